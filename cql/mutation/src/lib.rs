@@ -96,9 +96,8 @@ pub use read::{
     Narrowing, Nearest, Neighbour, Operator, Order, PageLimit, PartitionAction, PartitionHead,
     PartitionRows, Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult,
     ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows,
-    RowCopies, RowName, RowRead, RowResult, RowSelection, RowSource, RowVersions, Scorer,
-    ShortRead, SortedRows, SourceEnd, Statics, WrittenRows, is_prefix_pattern, reconcile,
-    reconcile_narrowed,
+    RowCopies, RowName, RowRead, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd,
+    Statics, WrittenRows, is_prefix_pattern, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, PlainRow,

@@ -7,12 +7,10 @@ mod read;
 mod update;
 mod write;
 
-use std::cell::RefCell;
 use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::RowResult;
 use cql_types::{ShardId, TableId};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Published};
@@ -37,8 +35,6 @@ pub struct LocalShards {
     /// deadlock.
     memory: ReadMemory,
     tracer: Tracer,
-    /// The buffers of [`LocalShards::read_row`].
-    row: RefCell<RowResult>,
 }
 
 impl LocalShards {
@@ -56,7 +52,6 @@ impl LocalShards {
             states,
             memory,
             tracer: Tracer::default(),
-            row: RefCell::default(),
         }
     }
 

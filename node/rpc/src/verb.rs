@@ -176,7 +176,7 @@ verbs! {
     GROUP0_RECOVERY = 31 "group0_recovery" { class: Control, mutates: true, fencing: None, idempotent: false, feature: None }
     /// Has a node run a round of a view check. Its repairs are fenced writes of their own, so it may be cancelled.
     VIEW_CHECK = 35 "view_check" { class: Background, mutates: false, fencing: None, idempotent: true, feature: Some("view_check_rounds") }
-    /// As `digest`, for one row and without a read command.
+    /// As `digest`, for one row, with a shorter request and a faster hash.
     ROW_DIGEST = 37 "row_digest" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("row_digests"), points_of: DIGEST }
 }
 

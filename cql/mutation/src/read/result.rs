@@ -13,6 +13,7 @@
 
 use bytes::Bytes;
 use cql_types::{PartitionKey, Token, length_u32, length_usize};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::Position;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
@@ -162,6 +163,17 @@ impl ReadResult {
             None => rows,
             Some(end) => digest_128(&[&rows.to_le_bytes()[..], &end.encode()].concat()),
         }
+    }
+
+    /// The digest of the result of a [`RowRead`](super::RowRead), by whatever path it was read; the
+    /// same in all releases. It covers the same cells as [`ReadResult::digest`].
+    ///
+    /// A result with its row is complete, wherever it says that it ends. One that ended before it
+    /// came to the row differs from that of an absent row.
+    #[must_use]
+    pub fn row_digest(&self) -> u128 {
+        let is_cut_short = self.rows == 0 && self.more.is_some();
+        xxh3_128(&self.items) ^ u128::from(is_cut_short)
     }
 
     /// Whether both have the same rows and end at the same place; what equal [digests](ReadResult::digest) say.

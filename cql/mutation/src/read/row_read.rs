@@ -1,4 +1,4 @@
-//! The read of one row by its primary key, which needs far less than a read command.
+//! The read of one row by its primary key, whose encoding is far shorter than that of a command.
 //!
 //! ```text
 //! flags   table, 16 bytes   length, partition key   length, clustering key   columns   now   tombstones
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cql_types::{PartitionKey, Seconds, TableId, Uuid};
 
 use super::{ColumnSet, Filter, Order, PageLimit, Partitions, ReadCommand, ReadResult, Statics};
-use crate::clustering::{ClusteringKey, Slice, Slices};
+use crate::clustering::{ClusteringKey, Slices};
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_signed, put_varint};
 
 const STATICS_FETCH: u8 = 0x01;
@@ -85,13 +85,14 @@ impl RowRead {
 
     /// A command with the same result. Its only limit is that of tombstones.
     #[must_use]
-    pub fn to_command(&self) -> ReadCommand {
+    #[inline]
+    pub fn into_command(self) -> ReadCommand {
         ReadCommand {
             table: self.table,
-            partitions: Partitions::Keys(vec![self.key.clone()]),
-            slices: Slices::new([Slice::row(&self.clustering)]),
+            partitions: Partitions::Keys(vec![self.key]),
+            slices: Slices::row(&self.clustering),
             order: Order::Forward,
-            columns: self.columns.clone(),
+            columns: self.columns,
             statics: self.statics,
             distinct: false,
             filter: Filter::default(),

@@ -2,8 +2,8 @@
 //! when a reader could.
 
 use cql_mutation::{
-    ColumnSet, PartitionHead, PartitionUpdate, Position, ReadResult, RowRead, RowResult,
-    RowVersions, Slices, Statics, head_of,
+    ColumnSet, DirectRead, PartitionUpdate, Position, ReadResult, RowRead, RowRef, Slices, Statics,
+    merge,
 };
 use cql_schema::ColumnNumber;
 use cql_types::Seconds;
@@ -35,59 +35,44 @@ fn any_read() -> impl Strategy<Value = RowRead> {
         .prop_map(|(row, columns, statics, now)| row_read(row, &columns, statics, now))
 }
 
-/// Reads sources into `out`. Their range tombstones are either in the head or `stored`.
-fn fill(out: &mut RowResult, read: &RowRead, sources: &[PartitionUpdate], stored: bool) {
-    let (mut head, mut stored_deletion, mut rows) = (PartitionHead::default(), None, Vec::new());
-    for source in sources {
-        let static_row = source.static_row.as_ref().map(|row| row.as_ref());
-        head.add(source.deletion, static_row);
-        if stored {
-            stored_deletion = source
-                .tombstones
-                .covering(&read.clustering)
-                .max(stored_deletion);
-        } else {
-            head.tombstones.add(source.tombstones.clone());
-        }
-        let found = source.rows.iter().find(|(key, _)| *key == read.clustering);
-        rows.extend(found.map(|(_, row)| row.as_ref()));
-    }
-    let versions = RowVersions {
-        token: token(1),
-        head: &head,
-        stored_deletion,
-        rows: &rows,
-    };
-    assert!(out.fill(read, &table(), versions));
+fn reconciled(read: &RowRead, sources: Vec<PartitionUpdate>) -> ReadResult {
+    let (command, data) = (read.clone().into_command(), Data::from([(1, sources)]));
+    crate::reading::read(&command, &table(), &data, Copying::Whole)
 }
 
-fn result_of(read: &RowRead, writes: &[Write]) -> RowResult {
-    let mut out = RowResult::default();
-    fill(&mut out, read, &[update(writes)], false);
-    out
+fn result_of(read: &RowRead, writes: &[Write]) -> ReadResult {
+    reconciled(read, vec![update(writes)])
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
+    /// One replica may read its row inline, and another one on the general path.
     #[test]
-    fn the_result_is_that_of_the_reconciler(
-        sources in prop::collection::vec(writes(16), 1..5),
-        reads in prop::collection::vec(any_read(), 1..4),
-        stored in any::<bool>(),
+    fn a_direct_read_has_the_result_of_the_reconciler(
+        sources in prop::collection::vec(writes(16), 1..5), read in any_read(),
     ) {
         let sources = Vec::from_iter(sources.iter().map(|writes| update(writes)));
-        let data = Data::from([(1, sources.clone())]);
-        // No read may see what an earlier one has left in the buffers.
-        let mut out = RowResult::default();
-        for read in reads {
-            let command = read.to_command();
-            let expected = crate::reading::read(&command, &table(), &data, Copying::Whole);
-            fill(&mut out, &read, &sources, stored);
-            prop_assert_eq!(out.digest(), expected.row_digest());
-            prop_assert_eq!(out.to_result(), expected);
-            prop_assert_eq!(RowRead::of(&command), Some(read));
+        let read = RowRead { statics: Statics::Skip, ..read };
+        let (command, table) = (read.clone().into_command(), table());
+        let mut direct = DirectRead::new(&command, &table, None).unwrap();
+        let mut merged = None::<Vec<u8>>;
+        for source in &sources {
+            direct.add_deletion(source.deletion);
+            direct.add_ranges(source.tombstones.clone());
+            if let Some((_, row)) = source.rows.iter().find(|(key, _)| *key == read.clustering) {
+                let mut both = Vec::new();
+                match &merged {
+                    None => both.extend_from_slice(row.as_bytes()),
+                    Some(earlier) => merge(RowRef::trusted(earlier), row.as_ref(), &mut both),
+                }
+                merged = Some(both);
+            }
         }
+        if let Some(row) = &merged {
+            let _ = direct.offer(&read.clustering, RowRef::trusted(row));
+        }
+        prop_assert_eq!(direct.finish(), reconciled(&read, sources));
     }
 
     #[test]
@@ -96,11 +81,11 @@ proptest! {
     ) {
         let [here, there] = [&only_here, &only_there]
             .map(|own| result_of(&read, &[&shared[..], &own[..]].concat()));
-        let is_match = here.digest() == there.digest();
-        prop_assert_eq!(is_match, here.to_result().has_same_rows(&there.to_result()));
+        let is_match = here.row_digest() == there.row_digest();
+        prop_assert_eq!(is_match, here.has_same_rows(&there));
         if is_match {
             let merged = result_of(&read, &[shared, only_here, only_there].concat());
-            prop_assert!(merged.to_result().has_same_rows(&here.to_result()));
+            prop_assert!(merged.has_same_rows(&here));
         }
     }
 
@@ -113,7 +98,7 @@ proptest! {
         prop_assert_eq!(RowRead::decode(&bytes), Ok(read));
         *at.get_mut(&mut bytes) = byte;
         if let Ok(other) = RowRead::decode(&bytes) {
-            prop_assert_eq!(RowRead::of(&other.to_command()), Some(other));
+            prop_assert_eq!(RowRead::of(&other.clone().into_command()), Some(other));
         }
     }
 }
@@ -166,7 +151,7 @@ fn digests_differ_only_in_what_a_reader_sees(#[case] missed: Vec<Write>, #[case]
     let read = row_read(1, &[0, 1], Statics::Skip, 4);
     let behind = result_of(&read, &[live(0, 5, 1)]);
     let ahead = result_of(&read, &[vec![live(0, 5, 1)], missed].concat());
-    assert_eq!(behind.digest() == ahead.digest(), is_match);
+    assert_eq!(behind.row_digest() == ahead.row_digest(), is_match);
 }
 
 #[test]
@@ -175,8 +160,8 @@ fn a_deleted_row_is_as_an_absent_one_but_a_result_that_is_cut_short_is_not() {
     const ABSENT: u128 = 0x99aa_06d3_0147_98d8_6001_c324_468d_497f;
     let read = row_read(1, &[0], Statics::StandAlone, 0);
     let deleted = [live(0, 5, 1), Write::DeletePartition { at: 6, second: 0 }];
-    assert_eq!(result_of(&read, &[]).digest(), ABSENT);
-    assert_eq!(result_of(&read, &deleted).digest(), ABSENT);
+    assert_eq!(result_of(&read, &[]).row_digest(), ABSENT);
+    assert_eq!(result_of(&read, &deleted).row_digest(), ABSENT);
     let mut cut_short = ReadResult::default();
     assert_eq!(cut_short.row_digest(), ABSENT);
     cut_short.more = Some(Box::new(Position {
@@ -191,17 +176,9 @@ fn a_deleted_row_is_as_an_absent_one_but_a_result_that_is_cut_short_is_not() {
 }
 
 #[test]
-fn a_row_in_parts_and_other_commands_are_left_to_the_reconciler() {
-    let read = row_read(1, &[0], Statics::Skip, 0);
-    let head_of_row = head_of(update(&[live(0, 5, 1)]).rows[0].1.as_ref());
-    let versions = RowVersions {
-        token: token(1),
-        head: &PartitionHead::default(),
-        stored_deletion: None,
-        rows: &[head_of_row.as_ref()],
-    };
-    assert!(!RowResult::default().fill(&read, &table(), versions));
-    let [mut slice, mut distinct] = [read.to_command(), read.to_command()];
+fn only_the_command_of_one_row_is_a_row_read() {
+    let command = row_read(1, &[0], Statics::Skip, 0).into_command();
+    let [mut slice, mut distinct] = [command.clone(), command];
     slice.slices = Slices::all();
     distinct.distinct = true;
     assert!(!RowRead::can_replace(&slice) && !RowRead::can_replace(&distinct));

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_mutation::{ReadCommand, ReadResult, RowRead, RowResult};
+use cql_mutation::{ReadCommand, ReadResult, RowRead};
 use cql_schema::Table;
 use cql_types::{HostId, Token};
 use node_env::{Deadline, Stopwatch};
@@ -163,7 +163,7 @@ impl InFlightReads {
             return Err(Fallback::OtherReplicas);
         }
         let slot = self.reads.borrow().vacant_key();
-        let (rows, depends_on) = self.request_rows(routed, &read, choice.rows, slot)?;
+        let (rows, depends_on) = self.request_rows(routed, choice.rows, slot)?;
         let digest = choice.digest.and_then(|host| {
             let (target, context) = (self.target(slot, DIGEST), routed.context);
             let remote = &replicated.remote;
@@ -216,7 +216,6 @@ impl InFlightReads {
     fn request_rows(
         self: &Rc<Self>,
         routed: &RoutedRead<'_>,
-        read: &RowRead,
         host: HostId,
         slot: usize,
     ) -> Result<(Call<ReadResult>, LogPosition), Fallback> {
@@ -224,7 +223,7 @@ impl InFlightReads {
         if host != routed.state.local.host_id || route.owner(token) != Some(local.shard()) {
             return Ok((self.send_for_rows(routed, host, slot)?, LogPosition::NONE));
         }
-        match local.read_row(route, routed.table, read, token, RowResult::to_result) {
+        match local.read_row(routed.state, route, routed.table, routed.command, token) {
             Ok((rows, depends_on)) => Ok((Call::served(host, rows), depends_on)),
             Err(PointError::Declined(why)) => Err(why),
             Err(PointError::Failed(_)) => Err(Fallback::ReadFailed),

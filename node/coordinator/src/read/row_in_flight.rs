@@ -97,7 +97,7 @@ impl Limits {
             row_limit: self.row_limit,
             per_partition_limit: self.per_partition_limit,
             page: self.page,
-            ..read.to_command()
+            ..read.clone().into_command()
         }
     }
 }

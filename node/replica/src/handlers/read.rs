@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use cql_mutation::{ReadResult, ReplicaRows, RowResult};
+use cql_mutation::{ReadResult, ReplicaRows};
 use cql_types::{TableId, WriteTime};
 use node_env::injected_bug;
 use node_rpc::{HandlerResult, Reply, Request};
@@ -41,20 +41,22 @@ pub(super) fn serve_row_digest(service: &Rc<ReplicaService>, request: Request) -
     if let Err(error) = check_fence(service, &state, version) {
         return fail(error);
     }
-    if let Some(route) = state.route(read.table)
-        && let Some(table) = state.schema.table_by_id(read.table)
-        && knows_truncation(&state, read.table, truncation)
+    let table = state.schema.table_by_id(read.table);
+    let located = table.map(|table| (table, table.token(&read.key)));
+    let mut command = read.into_command();
+    command.page = ReadMode::short_row_limit(command.page);
+    if let Some((table, token)) = located
+        && let Some(route) = state.route(table.id)
+        && knows_truncation(&state, table.id, truncation)
     {
-        let token = table.token(&read.key);
         let owner = route.owner(token);
         service.count_forwarded(owner);
         // After an error here, the general read reports it.
         if owner == Some(local.shard())
             && local.replica().fast_paths().is_enabled()
-            && let Ok((digest, position)) =
-                local.read_row(&route, table, &read, token, RowResult::digest)
+            && let Ok((rows, position)) = local.read_row(&state, &route, table, &command, token)
         {
-            let response = encode(Ok(digest));
+            let response = encode(Ok(rows.row_digest()));
             return if local.is_durable(position) {
                 Reply::Now(Ok(response))
             } else {
@@ -62,8 +64,6 @@ pub(super) fn serve_row_digest(service: &Rc<ReplicaService>, request: Request) -
             };
         }
     }
-    let mut command = read.to_command();
-    command.page = ReadMode::short_row_limit(command.page);
     let (service, deadline) = (Rc::clone(service), request.deadline);
     Reply::later(async move {
         let rows = async {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{Ranking, ReadCommand, ReadResult, RowRead, RowResult};
+use cql_mutation::{Ranking, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{ShardId, Token, length_usize};
 use futures_util::future::try_join_all;
@@ -17,7 +17,7 @@ use crate::read_memory::ReadMode;
 use crate::read_routing::{ReadHosts, Scope, not_routed, read_owner, route_read};
 use crate::request::{PointRead, Read, ReplicaRequest};
 use crate::search_routing::route_search;
-use crate::view::Route;
+use crate::view::{Route, ShardView};
 
 impl LocalShards {
     /// Reads a part of a page, and waits until it is durable. It may end anywhere.
@@ -75,30 +75,28 @@ impl LocalShards {
         Ok(Some((found.result, found.depends_on)))
     }
 
-    /// Reads a short row that this shard owns in the newest state, whose `route` this is. Returns
-    /// what `take` makes of it, which may be told when the position is durable.
+    /// Reads a short row that `route` gives to this shard in the state `planned`. The result may be
+    /// sent when the position is durable.
     ///
     /// # Errors
     /// [`PointError`] says whether the general read can serve it.
     #[inline]
-    pub fn read_row<T>(
+    pub fn read_row(
         &self,
+        planned: &ShardView,
         route: &Route,
         table: &Table,
-        read: &RowRead,
+        command: &ReadCommand,
         token: Token,
-        take: impl FnOnce(&RowResult) -> T,
-    ) -> Result<(T, LogPosition), PointError> {
-        let row = &mut *self.row.borrow_mut();
-        let depends_on = self.replica.read_row(route, table, read, token, row)?;
-        let size = ReadMode::ShortRow.check_size(|| row.byte_count() as u64);
+    ) -> Result<(ReadResult, LogPosition), PointError> {
+        let replica = &self.replica;
+        let found = replica.read_inline(planned, route, table, command, token)?;
+        let size = ReadMode::ShortRow.check_size(|| found.result.byte_count() as u64);
         if size.is_err() {
             return Err(PointError::Declined(Fallback::LongRow));
         }
-        if self.tracer.current().is_some() {
-            self.tracer.note_read(self.shard(), &row.to_result());
-        }
-        Ok((take(row), depends_on))
+        self.tracer.note_read(self.shard(), &found.result);
+        Ok((found.result, found.depends_on))
     }
 
     /// As [`LocalShards::read_local`], for a request of another node. A short row of another shard

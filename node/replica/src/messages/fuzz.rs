@@ -43,7 +43,10 @@ pub fn bodies(bytes: &Bytes) {
     }
     if let Ok(request) = row_digest::decode(bytes) {
         let read = request.read;
-        assert_eq!(RowRead::of(&read.to_command()).as_ref(), Some(&read));
+        assert_eq!(
+            RowRead::of(&read.clone().into_command()).as_ref(),
+            Some(&read)
+        );
         let mut again = Vec::new();
         read.encode(&mut again);
         assert_eq!(RowRead::decode(&again), Ok(read));

@@ -3,9 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{
-    DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, RowRead, RowResult,
-};
+use cql_mutation::{DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
 use cql_types::Token;
 use node_storage::{
@@ -127,23 +125,6 @@ impl Replica {
                 .try_read_inline(table, command, Some(token), route.ranges())
         })
         .map_err(|error| name_long_slice(error, command))
-    }
-
-    /// Reads one row into `out`, and returns the position of the log that it depends on. `route` is
-    /// of the newest state, and leads to this shard.
-    #[inline]
-    pub(crate) fn read_row(
-        &self,
-        route: &Route,
-        table: &Table,
-        read: &RowRead,
-        token: Token,
-        out: &mut RowResult,
-    ) -> Result<LogPosition, PointError> {
-        self.read_if_served(route, table, || {
-            self.store
-                .try_read_row(table, read, token, route.ranges(), out)
-        })
     }
 
     /// Runs a point read of storage, unless a tablet has yet to arrive or the table was replaced.

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use cql_mutation::{DirectRead, RangeChunks, RowRef};
+use cql_mutation::{DirectRead, RangeChunks};
 use cql_types::Space;
 use smallvec::SmallVec;
 
@@ -15,7 +15,7 @@ use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::layout::range_tombstones::read_overlapping;
 use crate::layout::value::decode_header;
-use crate::memtable::{Memtable, Partition, Row};
+use crate::memtable::{Memtable, Partition};
 
 /// A slice with more chunks of range tombstones is left to the scan, which reads them as it goes.
 const RANGE_CHUNKS_MAX: usize = 3;
@@ -83,16 +83,10 @@ impl DirectSources<'_> {
         {
             self.add_header(read, header)?;
         }
-        let new = found
-            .iter()
-            .filter_map(|partition| partition.row(clustering));
-        let mut versions = new
-            .map(Row::as_ref)
-            .chain(stored.row().map(RowRef::trusted));
-        if let Some(newest) = versions.next() {
-            let mut merge = VersionMerge::default();
+        let mut merge = VersionMerge::default();
+        if let Some(row) = merge.merged_row(clustering, found, &stored) {
             // No row follows, so it does not matter whether the read would take one.
-            let _ = read.offer(clustering, merge.merge(newest, versions));
+            let _ = read.offer(clustering, row);
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use cql_mutation::{
     Deletion, Order, PartitionAction, PartitionHead, Partitions, Progress, RangeChunks,
-    RangeTombstone, ReadCommand, Reconciler, RowRef, Slice,
+    RangeTombstone, ReadCommand, Reconciler, Slice,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
@@ -19,7 +19,7 @@ use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::layout::range_tombstones::{add_header, stored_deletion};
-use crate::memtable::{Memtable, Partition, Row};
+use crate::memtable::{Memtable, Partition};
 use crate::row_cache::StoredRow;
 use crate::space::SpaceRange;
 
@@ -220,16 +220,9 @@ impl<'a> SingleRows<'a> {
             Some(stored) => stored,
             None => self.stored(prefix, clustering, deletion)?,
         };
-        let stored = stored.row().map(RowRef::trusted);
-        let new = found
-            .iter()
-            .filter_map(|partition| partition.row(clustering))
-            .map(Row::as_ref);
-        let mut versions = new.chain(stored);
-        let Some(first) = versions.next() else {
+        let Some(row) = self.merge.merged_row(clustering, found, &stored) else {
             return Ok(Some(Progress::Budget));
         };
-        let row = self.merge.merge(first, versions);
         Ok((!row.is_head()).then(|| self.reconciler.offer(clustering, row)))
     }
 }

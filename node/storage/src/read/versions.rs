@@ -2,6 +2,9 @@
 
 use cql_mutation::{RowRef, merge, replaces};
 
+use crate::memtable::{Partition, Row};
+use crate::row_cache::StoredRow;
+
 /// Buffers for merging, kept from row to row.
 #[derive(Default)]
 pub(super) struct VersionMerge {
@@ -10,6 +13,24 @@ pub(super) struct VersionMerge {
 }
 
 impl VersionMerge {
+    /// Looks a row up in the partitions of the memtables, newest first, and merges it with what the
+    /// engine has `stored`. `None` if no source has it.
+    #[inline]
+    pub(super) fn merged_row<'m>(
+        &'m mut self,
+        clustering: &[u8],
+        partitions: &[&'m Partition],
+        stored: &'m StoredRow,
+    ) -> Option<RowRef<'m>> {
+        let unflushed = partitions.iter().copied();
+        let mut versions = unflushed
+            .filter_map(|partition| partition.row(clustering))
+            .map(Row::as_ref)
+            .chain(stored.row().map(RowRef::trusted));
+        let newest = versions.next()?;
+        Some(self.merge(newest, versions))
+    }
+
     /// The merge of all versions, or the head of one that is large. It copies nothing if `newest`
     /// overwrites the others.
     #[inline]

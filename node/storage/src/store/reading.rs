@@ -110,30 +110,12 @@ impl Shard {
         keys: read::SingleKeys<'_>,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<ReadOutput>, StorageError> {
-        self.with_row_cache(table, command.bypass_cache, |memtables, reader, cache| {
+        let access = self.cache_access();
+        let bypass_cache = self.bypasses_block_cache(table, command.bypass_cache);
+        self.with_memtables(bypass_cache, |memtables, reader| {
+            let cache = self.uses_row_cache(command.bypass_cache).then_some(access);
             read::read_single_rows(table, command, keys, owned_ranges, memtables, reader, cache)
         })
-    }
-
-    /// Runs a point read of a table, with the row cache if it may use that.
-    #[inline]
-    pub(super) fn with_row_cache<T>(
-        &self,
-        table: &Table,
-        bypass_cache: bool,
-        read: impl FnOnce(&[&Memtable], Reader, Option<CacheAccess<'_>>) -> Result<T, StorageError>,
-    ) -> Result<T, StorageError> {
-        let access = self.cache_access();
-        self.with_memtables(
-            self.bypasses_block_cache(table, bypass_cache),
-            |memtables, reader| {
-                read(
-                    memtables,
-                    reader,
-                    self.uses_row_cache(bypass_cache).then_some(access),
-                )
-            },
-        )
     }
 
     /// Runs a direct read in this turn; `None` if it is declined. It fails if it would block.

@@ -5,9 +5,7 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{
-    DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, RowRead, RowResult,
-};
+use cql_mutation::{DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token};
 
@@ -236,49 +234,6 @@ impl ShardStore {
             return output.map_err(|error| error.in_table(table));
         }
         output
-    }
-
-    /// As [`ShardStore::try_read_now`] for one row, whose result replaces that in `out`. Returns the
-    /// position of the log that it depends on; `None` if the row is large.
-    ///
-    /// # Errors
-    /// As [`ShardStore::try_read_now`].
-    pub fn try_read_row(
-        &self,
-        table: &Table,
-        read: &RowRead,
-        token: Token,
-        owned_ranges: &[SpaceRange],
-        out: &mut RowResult,
-    ) -> Result<Option<LogPosition>, StorageError> {
-        debug_assert_eq!(
-            token,
-            table.token(&read.key),
-            "a read was routed by another key"
-        );
-        let Some(space) = space_of(owned_ranges, token) else {
-            return Err(StorageError::TokenNotOwned { token }.in_table(table));
-        };
-        let row = read::LocatedRow {
-            table,
-            read,
-            space,
-            token,
-        };
-        let shard = &self.shard;
-        let mut timer = shard.activity.begin(table.id, Operation::Read);
-        let found = shard.with_row_cache(table, read.bypass_cache, |memtables, reader, cache| {
-            read::read_row(row, memtables, &reader, cache, out)
-        });
-        if let Ok(Some(_)) = &found {
-            shard.counters.reads.add(1);
-            shard.counters.inline_reads.add(1);
-            shard.requests.count(table.id, || token);
-            shard.counters.rows_visited.add(out.stats().rows_scanned);
-        } else {
-            shard.activity.cancel(Operation::Read, &mut timer);
-        }
-        found.map_err(|error| error.in_table(table))
     }
 
     /// As [`ShardStore::try_read_now`]. With fast paths it also serves a short slice of one partition.
