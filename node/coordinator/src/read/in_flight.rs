@@ -153,6 +153,9 @@ impl InFlightReads {
         timeout: Duration,
     ) -> Result<ReadCompletion, Fallback> {
         let (local, replicated) = (&self.reader.local, &self.reader.replicated);
+        // The steps below may load a newer state, which would release the version of this one.
+        let version = local.replica().hold_version();
+        debug_assert_eq!(version.version(), routed.context.version);
         let Some(read) = RowRead::of(routed.command) else {
             unreachable!("a read of several rows or with a filter was planned as that of one row")
         };
@@ -191,7 +194,7 @@ impl InFlightReads {
             client: Some(Client {
                 promise,
                 trace: local.tracer().current(),
-                _version: local.replica().hold_version(),
+                _version: version,
             }),
         });
         assert_eq!(taken, slot, "the requests of a read name another slot");
