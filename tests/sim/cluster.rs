@@ -31,6 +31,7 @@ mod rejoined_node;
 mod replicated_writes;
 mod request_paths;
 mod role_migration;
+mod scans;
 mod schema_agreement;
 mod size_estimates;
 mod tablet_moves;

@@ -96,6 +96,16 @@ impl ReadPage {
         }
     }
 
+    /// The limit of the next part if the page has reached `limit` without a row, which only visits
+    /// can do. Such a page has no position yet to end at, so it goes on to one more partition.
+    fn extended_limit(&self, limit: PageLimit) -> Option<PageLimit> {
+        self.parts.is_empty().then(|| PageLimit {
+            visits: 1,
+            tombstones: limit.tombstones.saturating_sub(self.stats.tombstones),
+            ..limit
+        })
+    }
+
     /// The position behind the last partition that has a row in the page.
     fn behind_last_partition(&self, remaining_rows: Option<u64>) -> Option<Box<Position>> {
         let part = self.parts.last()?;
@@ -187,7 +197,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         let mut page = ReadPage::default();
         let mut prefetch = Prefetch::of(table, &command);
         while let Some(routed) = parts.pop_front() {
-            let Some(mut page_left) = left else {
+            let Some(mut page_left) = left.or_else(|| page.extended_limit(limit)) else {
                 page.more = page.behind_last_partition(limited.then_some(rows_left));
                 break;
             };
@@ -310,7 +320,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
     fn response_limit(&self, left: PageLimit, permit: &ReadPermit) -> PageLimit {
         PageLimit {
             bytes: left.bytes.min(permit.response_bytes()).min(PART_BYTES_MAX),
-            visits: VISITS_PER_RESPONSE,
+            visits: left.visits.min(VISITS_PER_RESPONSE),
             row_bytes: row_bytes(self.memory, permit, self.table).min(left.row_bytes),
             ..left
         }
