@@ -108,16 +108,7 @@ impl ReadPage {
 
     /// The position behind the last partition that has a row in the page.
     fn behind_last_partition(&self, remaining_rows: Option<u64>) -> Option<Box<Position>> {
-        let part = self.parts.last()?;
-        let last = part.iter().last()?;
-        Some(Box::new(Position {
-            token: last.partition.token,
-            key: part.partition_key(&last.partition)?,
-            clustering: None,
-            partition_has_rows: true,
-            remaining_rows,
-            remaining_in_partition: None,
-        }))
+        self.parts.last()?.behind_last_partition(remaining_rows)
     }
 }
 

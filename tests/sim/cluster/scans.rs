@@ -4,6 +4,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use cql_mutation::{Partitions, ReadCommand};
+use cql_protocol::OutgoingParameters;
 use cql_schema::Table;
 use cql_types::Consistency::{All, One};
 use cql_types::{PartitionKey, Seconds};
@@ -56,6 +57,26 @@ fn a_page_that_uses_up_its_visits_without_a_row_does_not_end_the_scan() {
                 }
             }
             assert_eq!(rows, 1, "{visits} visits");
+        }
+    });
+}
+
+/// The second node has one shard, and the others have two.
+#[test]
+fn a_page_that_the_last_row_fills_is_no_digest_mismatch() {
+    run(1, async {
+        let (_network, members) = cluster_of(3, 1, &[TABLE]).await;
+        let first = keys_by_token(&table_of(&members[0]))[0];
+        members[0].insert(All, "k.t", first).await.unwrap();
+        let parameters = OutgoingParameters {
+            page_size: Some(1),
+            ..OutgoingParameters::new(All)
+        };
+        for member in &members {
+            let mut client = member.node.connect(0).await.unwrap();
+            let page = client.query_with("SELECT p FROM k.t", &parameters).await;
+            assert_eq!(page.unwrap().cells().len(), 1);
+            assert_eq!(member.counters().digest_mismatches.get(), 0);
         }
     });
 }

@@ -142,6 +142,29 @@ fn read_partition<'c>(
 }
 
 impl ReadResult {
+    /// Whether the [digests](ReadResult::digest) of other replicas confirm this result of a command.
+    ///
+    /// When the last row of a range fills a page, a replica that has yet to ask another shard ends
+    /// behind that partition, and one that has not says that nothing follows. Their rows agree, and
+    /// this result then takes the end that lets the read go on.
+    pub fn match_digests(&mut self, digests: &[u128], command: &ReadCommand) -> bool {
+        let own = self.digest();
+        if digests.iter().all(|digest| *digest == own) {
+            return true;
+        }
+        let rows_left = command.rows_left().saturating_sub(self.rows);
+        let Some(end) = self.behind_last_partition(command.row_limit.map(|_| rows_left)) else {
+            return false;
+        };
+        let equivalent = [self.digest_with_end(None), self.digest_with_end(Some(&end))];
+        let is_match =
+            equivalent.contains(&own) && digests.iter().all(|digest| equivalent.contains(digest));
+        if is_match {
+            self.more = Some(end);
+        }
+        is_match
+    }
+
     /// Reads the answer of another node to a command.
     ///
     /// # Errors

@@ -131,6 +131,20 @@ impl ReadResult {
         PartitionKey::from_bytes(self.items.slice_ref(partition.key)).ok()
     }
 
+    /// The position behind the partition of the last row; `None` without a row.
+    #[must_use]
+    pub fn behind_last_partition(&self, remaining_rows: Option<u64>) -> Option<Box<Position>> {
+        let last = self.iter().last()?;
+        Some(Box::new(Position {
+            token: last.partition.token,
+            key: self.partition_key(&last.partition)?,
+            clustering: None,
+            partition_has_rows: true,
+            remaining_rows,
+            remaining_in_partition: None,
+        }))
+    }
+
     /// One answer of several that follow each other; it goes on where the last one does.
     #[must_use]
     pub fn whole(mut parts: Vec<Self>) -> Self {
@@ -158,8 +172,13 @@ impl ReadResult {
     /// them, agree, and reads do not repair that.
     #[must_use]
     pub fn digest(&self) -> u128 {
+        self.digest_with_end(self.more.as_deref())
+    }
+
+    /// The digest that the result would have if it ended there.
+    pub(super) fn digest_with_end(&self, end: Option<&Position>) -> u128 {
         let rows = digest_128(&self.items).wrapping_add(self.stats.rejected);
-        match &self.more {
+        match end {
             None => rows,
             Some(end) => digest_128(&[&rows.to_le_bytes()[..], &end.encode()].concat()),
         }

@@ -85,3 +85,24 @@ fn digests_do_not_suffice_for_what_columns_leave_out() {
     let together = answer(&command, &[a, b].concat(), Copying::Whole);
     assert_eq!(together.row_count(), 1);
 }
+
+/// One replica has asked all of its shards, and the other one has stopped at the full page.
+#[test]
+fn the_same_rows_match_whether_or_not_their_replica_knows_that_nothing_follows() {
+    let mut command = command();
+    (command.page.rows, command.row_limit) = (1, Some(5));
+    let [complete, newer] =
+        [1, 2].map(|at| answer(&command, &[written(1, 0, at, b"v")], Copying::Whole));
+    let mut stopped = complete.clone();
+    stopped.more = complete.behind_last_partition(Some(4));
+    assert!(complete.more.is_none() && stopped.more.is_some());
+    for own in [&complete, &stopped] {
+        let mut rows = own.clone();
+        assert!(!rows.match_digests(&[stopped.digest(), newer.digest()], &command));
+        assert!(rows.match_digests(&[complete.digest(), stopped.digest()], &command));
+        assert_eq!(rows, stopped);
+    }
+    let two = [written(1, 0, 1, b"v"), written(2, 0, 1, b"v")];
+    let mut longer = answer(&command, &two, Copying::Whole);
+    assert!(!longer.match_digests(&[complete.digest()], &command));
+}

@@ -184,25 +184,27 @@ impl ReplicatedReader {
             digest.map(ReadResponse::Digest)
         };
         let responses = self.query_replicas(read, send).await?;
-        if responses.len() > 1 {
-            let mut digests = responses.iter().map(|(_, response)| match response {
-                ReadResponse::Rows(rows) if row.is_some() => rows.row_digest(),
-                ReadResponse::Rows(rows) => rows.digest(),
-                ReadResponse::Digest(digest) => *digest,
-            });
-            let first = digests.next();
-            if digests.any(|digest| Some(digest) != first) {
-                self.counters.digest_mismatches.add(1);
-                self.local
-                    .note(|| "Digest mismatch: starting read repair".to_owned());
-                return Ok(None);
+        let (mut first, mut digests) = (None, SmallVec::<[u128; 2]>::new());
+        for (_, response) in responses {
+            match response {
+                ReadResponse::Rows(rows) if first.is_none() => first = Some(rows),
+                ReadResponse::Rows(rows) if row.is_some() => digests.push(rows.row_digest()),
+                ReadResponse::Rows(rows) => digests.push(rows.digest()),
+                ReadResponse::Digest(digest) => digests.push(digest),
             }
         }
-        Ok(responses
-            .into_iter()
-            .find_map(|(_, response)| match response {
-                ReadResponse::Rows(rows) => Some(rows),
-                ReadResponse::Digest(_) => None,
-            }))
+        let Some(mut rows) = first else {
+            return Ok(None);
+        };
+        let is_match = match row {
+            Some(_) => digests.iter().all(|digest| *digest == rows.row_digest()),
+            None => digests.is_empty() || rows.match_digests(&digests, command),
+        };
+        if !is_match {
+            self.counters.digest_mismatches.add(1);
+            self.local
+                .note(|| "Digest mismatch: starting read repair".to_owned());
+        }
+        Ok(is_match.then_some(rows))
     }
 }
