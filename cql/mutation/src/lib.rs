@@ -95,7 +95,7 @@ pub use read::{
     Filter, FilterColumn, FilterRow, FirstRanges, IndexedCondition, LiveRowSink, NamedRows,
     Narrowing, Nearest, Neighbour, Operator, Order, PageLimit, PartitionAction, PartitionHead,
     PartitionRows, Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult,
-    ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows,
+    ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, Rounds,
     RowCopies, RowName, RowRead, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd,
     Statics, WrittenRows, is_prefix_pattern, reconcile, reconcile_narrowed,
 };

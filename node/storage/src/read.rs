@@ -40,7 +40,7 @@ pub(crate) use cached_rows::CacheAccess;
 pub(crate) use copy::{Copied, CopyBudget, copy, copy_candidates};
 pub(crate) use direct::DirectSources;
 pub(crate) use raw_rows::read_raw_rows;
-pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};
+pub(crate) use scan::{MergeScan, ScanPoll};
 pub use single::keys_of_single_rows;
 pub(crate) use single::{SingleKeys, read_single_rows};
 

@@ -10,8 +10,9 @@ use cql_mutation::{
     CellRef, CellValue, ColumnRef, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder,
     Deletion, Filter, FilterColumn, FirstRanges, LargeRow, Liveness, Nearest, Operator, Order,
     PageLimit, PartitionAction, PartitionHead, PartitionUpdate, Partitions, Position, Predicate,
-    Progress, RangeChunks, RangeTombstones, ReadCommand, ReadResult, Reconciler, RowBuilder,
-    RowCopies, RowPart, RowRef, RowSource, Slice, Slices, SortedRows, SourceEnd, Statics,
+    Progress, RangeChunks, RangeTombstones, ReadCommand, ReadResult, Reconciler, Rounds,
+    RowBuilder, RowCopies, RowPart, RowRef, RowSource, Slice, Slices, SortedRows, SourceEnd,
+    Statics,
 };
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, Seconds, Token, WriteTime};
@@ -306,6 +307,28 @@ proptest! {
         let mut encoded = Vec::new();
         result.encode(&mut encoded);
         prop_assert_eq!(ReadResult::decode(&Bytes::from(encoded)), Ok(result));
+    }
+
+    /// Replicas cut their memtables at different rows.
+    #[test]
+    fn a_page_is_the_same_in_any_number_of_rounds(
+        written in writes(24), cut in 1..3_usize, reverse in any::<bool>(),
+        rows in 1..6_u64, bytes in 1..400_u64, visits in 1..7_u64,
+    ) {
+        let (table, data) = (table(), Data::from([(1, vec![update(&written)])]));
+        let mut command = all_columns(4);
+        command.order = if reverse { Order::Reverse } else { Order::Forward };
+        command.page = PageLimit { rows, bytes, visits, ..PageLimit::NONE };
+        let at_once = read(&command, &table, &data, Copying::Whole);
+        let mut rounds = Rounds::new(command.page);
+        while let Some((position, limit)) =
+            rounds.push(read(&command, &table, &data, Copying::Cut(cut)), Some)
+        {
+            (command.resume, command.page) = (Some(position), limit);
+        }
+        let in_rounds = rounds.finish();
+        prop_assert!(in_rounds.has_same_rows(&at_once), "{:?} != {:?}", in_rounds, at_once);
+        prop_assert_eq!(in_rounds.stats.visits(), at_once.stats.visits());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use backend::Direction;
 use bytes::Bytes;
 use cql_mutation::{
-    Order, PageLimit, PartitionAction, PartitionHead, Position, Progress, RangeChunks, ReadCommand,
+    Order, PartitionAction, PartitionHead, Position, Progress, RangeChunks, ReadCommand,
     ReadResult, Reconciler, ReplicaRows, RowRef, SortedRows,
 };
 use cql_types::{PartitionKey, Token};
@@ -78,14 +78,6 @@ pub(crate) enum ScanPoll {
     Pending,
     /// The scan is at its end.
     Done,
-}
-
-/// How a scan ended.
-#[derive(Debug)]
-pub(crate) struct ScanOutput {
-    pub(crate) result: ReadResult,
-    /// Rows may follow, although the page is not full: copy again from here on, for what is left of the page.
-    pub(crate) again: Option<(Box<Position>, PageLimit)>,
 }
 
 impl<'c> MergeScan<'c> {
@@ -196,8 +188,8 @@ impl<'c> MergeScan<'c> {
         rows
     }
 
-    /// The rows, and where to go on if the copies ended before the page was full.
-    pub(crate) fn finish(self) -> ScanOutput {
+    /// The rows. They also say where to go on if the copies ended before the page was full.
+    pub(crate) fn finish(self) -> ReadResult {
         let rows_left = self.command.rows_left();
         let mut result = self.reconciler.finish();
         let limit_left = rows_left.saturating_sub(result.row_count());
@@ -208,9 +200,7 @@ impl<'c> MergeScan<'c> {
         if limit_left == 0 {
             result.more = None;
         }
-        let page_left = self.command.page.remaining_after(&result);
-        let again = result.more.clone().zip(page_left);
-        ScanOutput { result, again }
+        result
     }
 
     /// Passes partitions that have nothing but a row in the engine, for so much work. A header would lie before the row.

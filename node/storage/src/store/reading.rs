@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{DirectRead, ReadCommand, Reconciler, ReplicaRows};
+use cql_mutation::{DirectRead, ReadCommand, ReadResult, Reconciler, ReplicaRows};
 use cql_schema::Table;
 
 use super::read_threads::on_thread;
@@ -16,7 +16,7 @@ use crate::layout::long_keys::Reader;
 use crate::memtable::Memtable;
 use crate::read::{
     self, CacheAccess, Candidates, Copied, CopyBudget, DirectSources, MergeScan, ReadOutput,
-    ScanOutput, ScanPoll,
+    ScanPoll,
 };
 use crate::space::{SpaceRange, space_of};
 use crate::yield_now::yield_now;
@@ -54,7 +54,7 @@ pub(super) trait RoundOutput: Send + 'static {
 }
 
 /// The live rows.
-impl RoundOutput for ScanOutput {
+impl RoundOutput for ReadResult {
     /// A connection has a time slice of its own.
     const POLLS_SOCKETS: bool = false;
 

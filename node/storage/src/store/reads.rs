@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
+use cql_mutation::{DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, Rounds};
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token};
 
@@ -15,7 +15,7 @@ use super::slice_backoff::Backoff;
 use super::{ShardStore, nearest};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
-use crate::read::{self, BareRow, ReadOutput, ScanOutput};
+use crate::read::{self, BareRow, ReadOutput};
 use crate::space::{SpaceRange, space_of};
 use crate::table_activity::Operation;
 use crate::yield_now::yield_now;
@@ -319,7 +319,7 @@ impl ShardStore {
         self.shard.requests.count_read(table, command);
         let mut command = command.clone();
         let mut round = 0;
-        let mut parts = Vec::with_capacity(1);
+        let mut rounds = Rounds::new(command.page);
         let mut depends_on = LogPosition::NONE;
         let mut indexed = IndexRead::new(table, &command);
         loop {
@@ -337,27 +337,25 @@ impl ShardStore {
                 number: round,
                 candidates,
             };
-            let (end, position) = self
+            let (mut result, position): (ReadResult, _) = self
                 .shard
                 .read_round(next, &mut needs_disk)
                 .await
                 .map_err(|error| error.in_table(table))?;
-            let ScanOutput {
-                mut result,
-                mut again,
-            } = end;
-            if let Some(indexed) = &mut indexed {
+            if let Some(indexed) = &indexed {
                 result.stats.is_index_building = indexed.is_building;
-                again = again.and_then(|(position, page)| Some((position, indexed.charge(page)?)));
             }
             self.shard
                 .counters
                 .rows_visited
                 .add(result.stats.rows_scanned);
-            parts.push(result);
+            let again = rounds.push(result, |left| match &mut indexed {
+                Some(indexed) => indexed.charge(left),
+                None => Some(left),
+            });
             depends_on = depends_on.max(position);
             let Some((position, page_left)) = again else {
-                let result = ReadResult::whole(parts);
+                let result = rounds.finish();
                 return Ok(ReadOutput { result, depends_on });
             };
             command.resume = Some(position);

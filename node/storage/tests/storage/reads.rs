@@ -544,3 +544,35 @@ also_on_sstable!(
     a_token_of_another_shard_is_refused,
     a_write_after_a_read_has_begun_is_not_in_its_page,
 );
+
+/// Deleted rows fill the copies of a memtable, so it takes several rounds; the engine takes one.
+#[test]
+fn a_page_has_the_same_digest_before_and_after_a_flush() {
+    run(async {
+        let mut world = World::new(1);
+        world.memtable_bytes = 1 << 20;
+        let instance = world.boot(1).await.unwrap();
+        let write = |ck: i32| match ck % 4 {
+            0 => Write::Insert {
+                ck,
+                cells: Vec::new(),
+            },
+            _ => Write::DeleteRow { ck },
+        };
+        let batch = Batch {
+            time: 1,
+            writes: Vec::from_iter((0..120).map(|ck| (1, write(ck)))),
+        };
+        let (store, batch) = (&instance.shards[0], write_batch(&instance.table, &batch, 0));
+        store.admit(batch.encoded_len()).await.unwrap();
+        store.apply(batch).unwrap();
+        let partitions = Partitions::Keys(vec![key(1)]);
+        let mut command = ReadCommand::all_of(&instance.table, partitions, Seconds(0));
+        command.page.rows = 20;
+        let unflushed = instance.read(0, &command).await.unwrap().result;
+        store.flush().await.unwrap();
+        let flushed = instance.read(0, &command).await.unwrap().result;
+        assert_eq!(unflushed.row_count(), 20);
+        assert_eq!(unflushed.digest(), flushed.digest());
+    });
+}
