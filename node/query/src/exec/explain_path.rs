@@ -61,7 +61,8 @@ fn write_lines(
         ))];
     }
     let reads = BTreeSet::from_iter(drafts.iter().map(|draft| {
-        line(coordinator.plan_read(state, draft.table(), draft.command(), reply.options.level))
+        let level = read_level(coordinator, state, draft.command(), reply.options.level);
+        line(coordinator.plan_read(state, draft.table(), draft.command(), level))
     }));
     reads.into_iter().chain([plan(&mutations)]).collect()
 }

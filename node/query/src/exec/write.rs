@@ -25,6 +25,7 @@ use crate::clients::Clients;
 use crate::exec::batch_limits::check_batch;
 use crate::exec::execution::Execution;
 use crate::exec::outcome::Outcome;
+use crate::exec::read::read_level;
 use crate::exec::write_reply::WriteReply;
 use crate::failure;
 use crate::limits::QueryLimits;
@@ -404,7 +405,8 @@ impl WriteExecution {
             },
             ..draft.command().clone()
         };
-        let options = self.reply.options;
+        let mut options = self.reply.options;
+        options.level = read_level(&self.coordinator, &self.state, &command, options.level);
         let failed = |error: &ReadError| failure::read_first(error, options.level);
         let reading = self
             .coordinator

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cql_protocol::ErrorCode;
 use cql_types::Consistency::{All, Any, One, Quorum};
 use cql_types::HostId;
 use node_cluster::{ClusterFeature, PurgeHold, RetainedRange};
@@ -288,6 +289,23 @@ fn a_node_that_is_cut_off_does_not_answer_alone(#[values(false, true)] restarts:
         until("one replica is enough again", || required.load().is_empty()).await;
         assert_eq!(alone.run(One, SELECT).await, [0; 0]);
         is_refusing
+    });
+}
+
+/// Its own replica has no list, so a read of it alone would make the statement invalid.
+#[test]
+fn a_node_that_is_cut_off_does_not_read_a_list_alone_before_a_write() {
+    run(1, async {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, v int, l list<int>)";
+        let cluster = cluster(InjectedBugs::NONE, "1111", 3, table).await;
+        let alone = cluster.node(victim(&cluster));
+        isolate(&cluster.network, alone.number);
+        await_healed(&cluster, alone.host()).await;
+        let set = "UPDATE k.t SET l = [1] WHERE p = 0";
+        cluster.node(1).run(All, set).await;
+        let update = alone.request(One, "UPDATE k.t SET l[0] = 2 WHERE p = 0");
+        let code = update.await.unwrap_err().code();
+        assert_eq!(code, Some(ErrorCode::Unavailable));
     });
 }
 
