@@ -53,7 +53,6 @@ mod shortfall;
 mod strong_write;
 mod system_tables;
 mod trace_store;
-mod traced_call;
 mod unique_ids;
 mod view_check;
 mod views;

@@ -22,12 +22,11 @@ use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::request_truncation;
 use node_replica::{
     Fallback, Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, RequestContext,
-    ShardView, Trace, Update, Updated, WriteCause, WriteError,
+    ShardView, Trace, TracedCall, Update, Updated, WriteCause, WriteError,
 };
 use node_rpc::{CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, verb};
 
 use crate::counters::CoordinatorCounters;
-use crate::traced_call::TracedCall;
 
 /// About so many bytes of a [`FencedWriter`] are in flight at a time: a replica accepts only so much that it has not acknowledged.
 const WINDOW_BYTES: usize = 4 << 20;

@@ -45,6 +45,7 @@ mod search_routing;
 mod shard_client;
 mod shard_handle;
 mod trace;
+mod traced_call;
 pub mod truncation;
 mod undecided;
 mod update;
@@ -82,6 +83,7 @@ pub use shard_handle::{
     ReleasedRows, RequestQueue, ResponseQueue, ShardHandle, ShardInbox, ShardStats,
 };
 pub use trace::{Counts, Recording, Step, Trace, Tracer};
+pub use traced_call::TracedCall;
 pub use undecided::Undecided;
 pub use update::{Operation, Update, Updated, Vote};
 pub use view::{ReplicationFactors, Route, ShardView};

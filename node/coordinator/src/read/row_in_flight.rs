@@ -10,12 +10,12 @@ use node_cluster::VersionHold;
 use node_env::{Deadline, InjectedBugs, Stopwatch, injected_bug};
 use node_replica::{
     Completions, Fallback, LogPosition, Promise, ReadError, ReadMode, RequestContext, Trace,
+    TracedCall,
 };
 
 use super::outcome::ReadOutcome;
 use super::sent::SentRequest;
 use crate::plan::Replicas;
-use crate::traced_call::TracedCall;
 
 /// A read in flight. It outlives its client until all its requests have their responses.
 pub(super) struct RowInFlight {

@@ -5,12 +5,13 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_replica::messages::traced::TracedResponse;
-use node_replica::{Step, Trace};
 use node_rpc::{CallError, Peer, Verb, body};
 
+use crate::messages::traced::TracedResponse;
+use crate::trace::{Step, Trace};
+
 /// A call in flight whose steps go to a trace.
-pub(crate) struct TracedCall {
+pub struct TracedCall {
     trace: Trace,
     /// The name of the wrapped verb.
     name: &'static str,
@@ -20,7 +21,8 @@ pub(crate) struct TracedCall {
 
 impl TracedCall {
     /// Records that a request of so many bytes is sent.
-    pub(crate) fn begin(trace: Trace, peer: Peer, verb: &Verb, bytes: usize) -> Self {
+    #[must_use]
+    pub fn begin(trace: Trace, peer: Peer, verb: &Verb, bytes: usize) -> Self {
         let (name, node) = (verb.name, peer.address.ip());
         trace.note(format!("Sending {name} to {node}, {bytes} bytes"));
         let sent = trace.elapsed();
@@ -33,7 +35,10 @@ impl TracedCall {
     }
 
     /// Records the steps of the replica, and returns the response to the wrapped verb.
-    pub(crate) fn finish(self, response: Result<Bytes, CallError>) -> Result<Bytes, CallError> {
+    ///
+    /// # Errors
+    /// The call has failed, or its response is malformed.
+    pub fn finish(self, response: Result<Bytes, CallError>) -> Result<Bytes, CallError> {
         let Self {
             trace,
             name,
