@@ -116,6 +116,8 @@ cluster_features! {
     /// The Raft group of a tablet commits a write time on request, and its replicas report where
     /// they stand.
     TabletLogTimes = "tablet_log_times",
+    /// Replicas of strongly consistent tablets accept traced requests.
+    TabletTraces = "tablet_traces",
     /// Nodes report the topology versions that they have drained.
     TopologyBarrier = "topology_barrier",
     /// Replicas accept traced requests.

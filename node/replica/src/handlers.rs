@@ -18,6 +18,7 @@ use node_storage::LogPosition;
 use crate::messages;
 
 pub use service::ReplicaService;
+pub use traced::serve_traced;
 
 impl ReplicaService {
     /// Adds the verbs of coordinators to the handlers of this shard.

@@ -62,7 +62,7 @@ pub use error::{
 pub use fallback::{ApplyOutcome, Fallback, PointError};
 pub use fencing::{Fence, FencingToken, Origin};
 pub use full_disk::adds_data;
-pub use handlers::ReplicaService;
+pub use handlers::{ReplicaService, serve_traced};
 pub use known_columns::SCHEMA_TIMEOUT;
 pub use local_shards::LocalShards;
 pub use mailbox::{Mailbox, ShardResponse, ShardResult};

@@ -178,6 +178,8 @@ verbs! {
     VIEW_CHECK = 35 "view_check" { class: Background, mutates: false, fencing: None, idempotent: true, feature: Some("view_check_rounds") }
     /// As `digest`, for one row, with a shorter request and a faster hash.
     ROW_DIGEST = 37 "row_digest" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("row_digests"), points_of: DIGEST }
+    /// As `traced`, for `tablet_operation` and `tablet_read`.
+    TABLET_TRACED = 38 "tablet_traced" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("tablet_traces"), points_of: TRACED }
 }
 
 /// The verb with that number.

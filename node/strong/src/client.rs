@@ -6,19 +6,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{Consistency, HostId, TableId, Token, Uuid, WriteTime, length_u32};
 use futures_util::{TryStreamExt as _, stream};
-use node_cluster::Tablet;
+use node_cluster::{ClusterFeature, Tablet};
 use node_env::{Backoff, Deadline, Reader, SeededRng};
 use node_replica::messages::read;
 use node_replica::messages::response::decode_read;
+use node_replica::messages::traced;
 use node_replica::{
-    LocalShards, ReadCause, ReadError, ReadMode, RequestContext, ShardView, Unavailable,
-    WriteCause, WriteError,
+    LocalShards, ReadCause, ReadError, ReadMode, RequestContext, ShardView, Trace, TracedCall,
+    Unavailable, WriteCause, WriteError,
 };
-use node_rpc::{CallError, Handlers, Peer, Peers, RemoteError, verb};
+use node_rpc::{CallError, Handlers, Peer, Peers, RemoteError, Verb, verb};
 
 use crate::envelope::peer;
 use crate::handle::StrongHandle;
@@ -104,21 +106,38 @@ fn call_error(host: HostId, operation: &Operation, error: CallError) -> Refusal 
     Refusal::Failed(kind(WriteCause::Call(host, Box::new(error))))
 }
 
+/// Calls a replica, whose steps go to `trace` if there is one.
+async fn call_peer(
+    peers: &Peers,
+    peer: Peer,
+    verb: &'static Verb,
+    body: &[u8],
+    trace: Option<Trace>,
+    deadline: Deadline,
+) -> Result<Bytes, CallError> {
+    let Some(trace) = trace else {
+        return peers.call(peer, verb, body, deadline).await;
+    };
+    let call = TracedCall::begin(trace, peer, verb, body.len());
+    let wrapped = traced::encode(verb, body);
+    let response = peers.call(peer, &verb::TABLET_TRACED, &wrapped, deadline);
+    call.finish(response.await)
+}
+
 pub(crate) async fn call(
     peers: &Peers,
     peer: Option<Peer>,
     host: HostId,
     (header, token): (Header, Token),
     operation: &Operation,
+    trace: Option<Trace>,
     deadline: Deadline,
 ) -> Response {
     let (peer, body) = (
         peer.ok_or(Refusal::Retry(None))?,
         request::encode(header, token, operation),
     );
-    let response = peers
-        .call(peer, &verb::TABLET_OPERATION, &body, deadline)
-        .await;
+    let response = call_peer(peers, peer, &verb::TABLET_OPERATION, &body, trace, deadline).await;
     request::decode_response(
         &response.map_err(|error| call_error(host, operation, error))?,
         operation,
@@ -155,6 +174,13 @@ impl StrongClient {
     #[must_use]
     pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
         self.service.register_handlers(handlers)
+    }
+
+    /// The trace of the current request, if it has one and other nodes can add to it.
+    fn trace(&self) -> Option<Trace> {
+        let local = &self.service.local;
+        let trace = local.tracer().current();
+        trace.filter(|_| local.state().feature_enabled(ClusterFeature::TabletTraces))
     }
 
     fn is_up(&self, state: &ShardView, host: HostId) -> bool {
@@ -322,8 +348,9 @@ impl StrongClient {
                 Some(peer) => {
                     counters.forwarded.add(1);
                     let target = (Header::new(table, truncation), token);
+                    let (peers, trace) = (&self.peers, self.trace());
                     // On the heap, so that a request that has reached its leader does not carry it.
-                    Box::pin(call(&self.peers, peer, host, target, operation, deadline)).await
+                    Box::pin(call(peers, peer, host, target, operation, trace, deadline)).await
                 }
             };
             match response {
@@ -512,15 +539,9 @@ impl StrongClient {
             .note(|| format!("Sending the read to replica {host}"));
         let attempt =
             Deadline::after(READ_ATTEMPT_MIN.max(deadline.remaining() / 2)).or_earlier(deadline);
-        let response = self
-            .peers
-            .call(
-                peer.ok_or(ReadError::stale())?,
-                &verb::TABLET_READ,
-                &body,
-                attempt,
-            )
-            .await;
+        let (peer, trace) = (peer.ok_or(ReadError::stale())?, self.trace());
+        let response =
+            call_peer(&self.peers, peer, &verb::TABLET_READ, &body, trace, attempt).await;
         let response = response.map_err(|error| match error {
             CallError::Remote(RemoteError::TooLarge(size)) => {
                 ReadError::Rejected(ReadCause::ResponseTooLarge(host, size))

@@ -455,9 +455,10 @@ impl GroupHost {
                 Header::new(&request.table, request.truncation),
                 request.token,
             );
-            request.responder.respond(
-                client::call(&peers, peer, host, target, &request.operation, deadline).await,
-            );
+            let operation = &request.operation;
+            let response =
+                client::call(&peers, peer, host, target, operation, None, deadline).await;
+            request.responder.respond(response);
             Completed::Request
         }));
     }

@@ -14,7 +14,7 @@ use node_replica::messages::read;
 use node_replica::messages::response::encode_read;
 use node_replica::{
     LocalShards, MessageError, ReadCause, ReadError, ReadMode, ReplicaBehind, Route,
-    SCHEMA_TIMEOUT, ShardView,
+    SCHEMA_TIMEOUT, ShardView, serve_traced,
 };
 use node_rpc::{Handlers, Reply, Request, verb};
 
@@ -204,6 +204,7 @@ impl StrongService {
     /// Adds its verbs to the handlers of this shard.
     pub(crate) fn register_handlers(self: &Rc<Self>, handlers: Handlers) -> Handlers {
         let (operations, reads, handle) = (Rc::clone(self), Rc::clone(self), self.handle.clone());
+        let traced = Rc::clone(self);
         handlers
             .with(
                 &verb::TABLET_RAFT,
@@ -218,21 +219,42 @@ impl StrongService {
                 },
             )
             .with(&verb::TABLET_OPERATION, move |request| {
-                let service = Rc::clone(&operations);
-                Reply::later(async move {
-                    Ok(request::encode_response(
-                        service.serve_operation(request).await,
-                    ))
-                })
+                operations.reply_to_operation(request)
             })
             .with(&verb::TABLET_READ, move |request| {
-                let service = Rc::clone(&reads);
-                Reply::later(async move {
-                    Ok(encode_read(
-                        service.serve_read(request).await,
-                        ReadResult::encode,
-                    ))
-                })
+                reads.reply_to_read(request)
             })
+            .with(&verb::TABLET_TRACED, move |request| {
+                traced.reply_to_traced(request)
+            })
+    }
+
+    fn reply_to_operation(self: &Rc<Self>, request: Request) -> Reply {
+        let service = Rc::clone(self);
+        Reply::later(async move {
+            let response = service.serve_operation(request).await;
+            Ok(request::encode_response(response))
+        })
+    }
+
+    fn reply_to_read(self: &Rc<Self>, request: Request) -> Reply {
+        let service = Rc::clone(self);
+        Reply::later(async move {
+            let rows = service.serve_read(request).await;
+            Ok(encode_read(rows, ReadResult::encode))
+        })
+    }
+
+    fn reply_to_traced(self: &Rc<Self>, request: Request) -> Reply {
+        let service = Rc::clone(self);
+        Reply::later(async move {
+            let dispatch = |number: u16, request: Request| {
+                if number == verb::TABLET_OPERATION.number {
+                    return Some(service.reply_to_operation(request));
+                }
+                (number == verb::TABLET_READ.number).then(|| service.reply_to_read(request))
+            };
+            serve_traced(&service.local, request, dispatch).await
+        })
     }
 }

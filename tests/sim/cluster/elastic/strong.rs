@@ -713,6 +713,34 @@ fn a_tablet_that_has_lost_its_majority_is_recovered_on_request() {
 }
 
 #[test]
+fn a_trace_has_the_steps_of_a_replica_on_another_node() {
+    run(1, async {
+        let cluster = strong(4, 3).await;
+        let (_, others) = cluster.replicas(0);
+        let mut client = others[0].node.connect(0).await.unwrap();
+        for (statement, step) in [
+            ("UPDATE k.t SET v = 1 WHERE p = 0", "Message received from"),
+            (SELECT, "Passed the Raft read barrier"),
+        ] {
+            client.is_traced = true;
+            let parameters = OutgoingParameters::new(Quorum);
+            client.query_with(statement, &parameters).await.unwrap();
+            client.is_traced = false;
+            let id = client.trace.unwrap();
+            sleep(SECOND).await;
+            let select =
+                format!("SELECT activity FROM system_traces.events WHERE session_id = {id}");
+            let cells = client.query(&select).await.unwrap().cells();
+            let mut events = cells.into_iter().flatten().flatten();
+            assert!(
+                events.any(|event| event.starts_with(step.as_bytes())),
+                "{step}"
+            );
+        }
+    });
+}
+
+#[test]
 fn a_former_leader_does_not_report_a_failed_condition() {
     assert_needed(InjectedBug::TrustFormerLeader, async |bugs| {
         let cluster = strong_with(bugs, 3, 3, 2).await;
