@@ -14,7 +14,12 @@ const EVERY_NODE_CRATE: &str = "Crates of `node/` above";
 const LOWEST: &[&str] = &["node/env", "node/config"];
 
 /// What the tests of every crate may use. They name `node-rpc` to turn on its `simulation` feature.
-const FOR_TESTS: &[&str] = &["backend-memory", "backend-trials", "node-rpc"];
+const FOR_TESTS: &[&str] = &[
+    "backend-engines",
+    "backend-memory",
+    "backend-trials",
+    "node-rpc",
+];
 
 /// The manifest that `cargo hakari` writes.
 const GENERATED_MANIFEST: &str = "tests/workspace-hack/Cargo.toml";

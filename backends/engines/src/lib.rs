@@ -93,6 +93,33 @@ mod tests {
     }
 
     #[test]
+    fn every_block_cache_follows_its_limit_in_both_directions() {
+        const CACHE_BYTES: u64 = 8 << 20;
+        for factory in engines().iter().filter(|one| one.name() != "memory") {
+            let (name, directory) = (factory.name(), tempfile::tempdir().unwrap());
+            let options = OpenOptions {
+                cache_bytes: CACHE_BYTES,
+                ..OpenOptions::new(directory.path().join("data"))
+            };
+            let engine = factory.open(&options, Arc::new(KeepAll)).unwrap();
+            let keys = || (0..30_000).map(u32::to_be_bytes);
+            let mut ingest = engine.ingest().unwrap();
+            keys().for_each(|key| ingest.put(&key, &key.repeat(100)).unwrap());
+            ingest.finish().unwrap();
+            let (large, small) = (CACHE_BYTES / 2..=CACHE_BYTES, 0..=CACHE_BYTES / 4);
+            for (limit, expected) in [(CACHE_BYTES, &large), (0, &small), (u64::MAX, &large)] {
+                engine.limit_cache(limit);
+                assert!(engine.cache_bytes().unwrap() <= *expected.end(), "{name}");
+                let inserted = engine.cache_inserted_bytes().unwrap();
+                keys().for_each(|key| assert!(engine.get(&key).unwrap().is_some()));
+                let bytes = engine.cache_bytes().unwrap();
+                assert!(expected.contains(&bytes), "{name}: {bytes} of {limit}");
+                assert!(engine.cache_inserted_bytes().unwrap() > inserted, "{name}");
+            }
+        }
+    }
+
+    #[test]
     fn every_engine_reports_the_bytes_of_a_verification_as_it_goes() {
         for factory in engines() {
             let (name, directory) = (factory.name(), tempfile::tempdir().unwrap());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, KeepAll};
+use backend_lsm::BlockCache;
 use backend_lsm::checkpoint::{copy_losses, link_tree};
 use backend_lsm::salvage::Losses;
 
@@ -33,7 +34,7 @@ pub(crate) fn checkpoint(map: &Map, target: &Path) -> Result<(), Error> {
     }
     let folder = Arc::new(DatabaseDirectory::open(target)?);
     let opener = Opener {
-        cache_bytes: CACHE_BYTES,
+        cache: Arc::new(BlockCache::new(CACHE_BYTES)),
         hooks: Arc::new(KeepAll),
         losses: Losses::read(folder.path())?,
         sequence_floor: 0.into(),

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, GcHooks};
+use backend_lsm::BlockCache;
 use backend_lsm::salvage::Losses;
 use fjall::config::{PartitioningPolicy, PinningPolicy};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
@@ -28,7 +29,7 @@ pub(crate) const BLOCK_BYTES: u32 = 4 << 10;
 /// The name of the one map.
 const MAP: &str = "map";
 
-/// The handle that reads hold: the map, and the directory that stays in use while they do.
+/// The handle that ingests and maintenance hold: the map, and the directory that stays in use while they do.
 pub(crate) struct Map {
     pub(crate) keyspace: Keyspace,
     pub(crate) folder: Arc<DatabaseDirectory>,
@@ -42,7 +43,7 @@ pub(crate) struct Opened {
 
 /// How to open the database of an engine, as often as it takes.
 pub(crate) struct Opener {
-    pub(crate) cache_bytes: u64,
+    pub(crate) cache: Arc<BlockCache>,
     pub(crate) hooks: Arc<dyn GcHooks>,
     pub(crate) losses: Losses,
     /// The highest sequence number that a caller has got. A reopened tree goes on from there, also if
@@ -64,6 +65,7 @@ impl Opener {
         let (database, keyspace) = self
             .open_files(&path)
             .map_err(|error| translate("open the database", error))?;
+        self.cache.count_cache_of(&keyspace.tree);
         // New values must count as newer than a loss, even if that has taken the newest ones.
         let after_losses = self.losses.newest().map_or(0, |lost| lost + 1);
         let floor = after_losses.max(self.sequence_floor.load(Ordering::SeqCst));
@@ -83,7 +85,7 @@ impl Opener {
     fn open_files(&self, path: &Path) -> fjall::Result<(Database, Keyspace)> {
         let filters = Arc::new(Filters(AssertUnwindSafe(Arc::clone(&self.hooks))));
         let database = Database::builder(path)
-            .cache_size(self.cache_bytes)
+            .cache_size(self.cache.tree_cache_bytes())
             .max_cached_files(Some(backend::directory::cached_files()))
             // Of several workers the first hands every compaction back to the queue that it takes it from, and keeps a
             // processor busy while another compacts. What needs a second one are inserts, and there are none.

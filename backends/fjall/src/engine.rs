@@ -6,18 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health, Ingest, Progress,
-    ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
+    Bytes, CacheLookups, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health,
+    Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
 };
 use backend_lsm::in_place::bytes_between;
-use backend_lsm::nonblocking::NonblockingSnapshot;
 use backend_lsm::salvage::{Loss, verify_tables_with_progress};
 use fjall::{AbstractTree as _, Keyspace};
 
 use crate::checkpoint::checkpoint;
 use crate::error::translate;
 use crate::ingest::FjallIngest;
-use crate::snapshot::{FjallChanges, FjallSnapshot, View};
 use crate::state::FjallState;
 
 /// From this many runs on, an ingest rewrites everything first: the worker has fallen far behind, and the manifest has
@@ -26,7 +24,7 @@ const RUNS_SOFT_LIMIT: u64 = 128;
 
 /// fjall behind the storage trait.
 pub struct FjallEngine {
-    state: Arc<FjallState>,
+    pub(crate) state: Arc<FjallState>,
 }
 
 impl FjallEngine {
@@ -34,11 +32,6 @@ impl FjallEngine {
         Self {
             state: Arc::new(state),
         }
-    }
-
-    fn view(&self) -> Result<View, Error> {
-        self.state
-            .with(|opened| View::new(opened, self.state.losses()))
     }
 
     /// In this order, since the worker of a reopened database would meet the damage again.
@@ -76,6 +69,7 @@ impl FjallEngine {
             damaged.fetch_or(is_damage, Ordering::Release);
             return Err(error);
         }
+        self.state.refresh_view();
         // fjall keeps the replaced tables until an ingest and another compaction have followed, or it is reopened.
         self.state.note_orphan_files();
         let written_bytes = keyspace.disk_space();
@@ -98,26 +92,19 @@ fn runs(keyspace: &Keyspace) -> u64 {
 
 impl Engine for FjallEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.view()?.get(key)
+        self.snapshot().get(key)
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        let view = self.view().ok();
-        Arc::new(FjallSnapshot { view })
+        self.snapshot_with(ReadOptions::default())
     }
 
     fn snapshot_with(&self, options: ReadOptions) -> Arc<dyn Snapshot> {
-        let (true, Ok(map)) = (options.nonblocking, self.state.map()) else {
-            return self.snapshot();
-        };
-        let (tree, losses, owner) = (&map.keyspace.tree, self.state.losses(), Arc::clone(&map));
-        let snapshot = NonblockingSnapshot::new(tree, losses, owner, options.bypass_cache);
-        Arc::new(snapshot)
+        self.state.views.take_snapshot(options)
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
-        let view = self.view().ok().map(View::survivors);
-        Arc::new(FjallSnapshot { view })
+        self.state.views.take_survivors()
     }
 
     fn sequence(&self) -> Option<u64> {
@@ -125,8 +112,7 @@ impl Engine for FjallEngine {
     }
 
     fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
-        let (map, losses) = (self.state.map().ok()?, self.state.losses());
-        Some(Arc::new(FjallChanges::new(map, losses, sequence)))
+        self.state.changes_since(sequence).ok()
     }
 
     fn damage(&self) -> Damage {
@@ -139,7 +125,9 @@ impl Engine for FjallEngine {
 
     fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
         self.state.map()?;
-        self.state.losses().remove(lost, restored)
+        self.state.losses().remove(lost, restored)?;
+        self.state.refresh_view();
+        Ok(())
     }
 
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
@@ -215,6 +203,8 @@ impl Engine for FjallEngine {
     }
 
     fn stats(&self) -> Stats {
+        // fjall has no hook at the end of its worker's compactions, and a node calls this every second.
+        self.state.refresh_view();
         let stats = self.state.with(|opened| {
             let keyspace = &opened.map.keyspace;
             Stats {
@@ -223,7 +213,7 @@ impl Engine for FjallEngine {
                 entries: keyspace.approximate_len() as u64,
                 runs: runs(keyspace),
                 runs_limit: Some(RUNS_SOFT_LIMIT),
-                cache_bytes: opened.database.cache_size(),
+                cache_bytes: self.state.cache().used_bytes(),
                 pinned_bytes: 0,
                 pending_discards: 0,
                 ingests: self.state.ingests.load(Ordering::Relaxed),
@@ -242,6 +232,22 @@ impl Engine for FjallEngine {
     fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
         let map = self.state.map().ok()?;
         Some(bytes_between(&map.keyspace.tree, start, end))
+    }
+
+    fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
+        Some(self.state.cache().take_lookups())
+    }
+
+    fn cache_bytes(&self) -> Option<u64> {
+        Some(self.state.cache().used_bytes())
+    }
+
+    fn cache_inserted_bytes(&self) -> Option<u64> {
+        Some(self.state.cache().inserted_bytes())
+    }
+
+    fn limit_cache(&self, bytes: u64) {
+        self.state.cache().set_limit(bytes);
     }
 
     fn health(&self) -> Health {

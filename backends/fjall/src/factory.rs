@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use backend::directory::DatabaseDirectory;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+use backend_lsm::BlockCache;
 use backend_lsm::salvage::Losses;
 
 use crate::checkpoint::is_checkpoint;
@@ -38,16 +39,21 @@ impl Factory for FjallFactory {
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
-        let folder = Arc::new(DatabaseDirectory::open(&options.directory)?);
-        let opener = Opener {
-            cache_bytes: options.cache_bytes,
-            hooks,
-            has_worker: (!is_checkpoint(folder.path())).into(),
-            losses: Losses::read(folder.path())?,
-            sequence_floor: 0.into(),
-        };
-        Ok(Arc::new(FjallEngine::new(FjallState::open(
-            opener, &folder,
-        )?)))
+        Ok(Arc::new(open_engine(options, hooks)?))
     }
+}
+
+pub(crate) fn open_engine(
+    options: &OpenOptions,
+    hooks: Arc<dyn GcHooks>,
+) -> Result<FjallEngine, Error> {
+    let folder = Arc::new(DatabaseDirectory::open(&options.directory)?);
+    let opener = Opener {
+        cache: Arc::new(BlockCache::new(options.cache_bytes)),
+        hooks,
+        has_worker: (!is_checkpoint(folder.path())).into(),
+        losses: Losses::read(folder.path())?,
+        sequence_floor: 0.into(),
+    };
+    Ok(FjallEngine::new(FjallState::open(opener, &folder)?))
 }

@@ -102,6 +102,7 @@ impl FjallIngest {
                 return Err(translate("install an ingest", error));
             }
             self.writer = None;
+            self.state.refresh_view();
         }
         self.state.ingests.fetch_add(1, Ordering::Relaxed);
         Ok(self.entries.taken())

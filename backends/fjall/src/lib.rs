@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   ingest ──► Keyspace::start_ingestion ──► table files, manifest, all synced       the journal stays empty
-//!   readers ─► Database::snapshot, Keyspace::get, Snapshot::range                    they wait for an install
+//!   readers ─► a published view of the tables, with the reader of `lsm`              they wait for no install
 //!   fjall's worker ──► compactions, when it likes ──► hooks                          `compact(Due)` is always idle
 //! ```
 //!
@@ -15,7 +15,8 @@
 //!   another name, synced whole and renamed, so it exists whole or not at all; later nothing makes a directory.
 //! - **A way back.** One failed compaction poisons fjall until it is opened again, and a failed install can leave the
 //!   manifest ahead of what is in memory. The next ingest reopens the files, as soon as nobody reads.
-//! - **Nonblocking reads.** fjall always waits for the disk, so these read its tables as `lsm` does.
+//! - **Nonblocking reads.** fjall waits for installs and for the disk, and its cache cannot shrink. So its tables are read as
+//!   `lsm` reads them.
 //! - **Salvage.** A table with a damaged block is replaced by its readable part, while the database is closed.
 //! - **Checkpoints.** An empty database gets links to the table files.
 //! - **A way out of a full disk.** While there is no room for its merges, the worker is off and files are rewritten in place.
@@ -33,8 +34,9 @@ mod factory;
 mod in_place;
 mod ingest;
 mod salvage;
-mod snapshot;
 mod state;
+#[cfg(test)]
+mod tests;
 
 pub use engine::FjallEngine;
 pub use factory::FjallFactory;

@@ -40,7 +40,8 @@ impl FjallState {
             if is_damaged(&table)? {
                 *last_found = Some(table.id());
                 copy = Some(SalvagedTable::write(
-                    &table,
+                    (&map.keyspace.tree, &table),
+                    self.cache(),
                     map.folder.path(),
                     BLOCK_BYTES,
                 )?);

@@ -1,7 +1,9 @@
 //! State shared by an engine and its ingest: the open database, and how it is reopened after an error.
 //!
-//! A reader holds the map, and the files can only be reopened while nobody does: the tables of an old version delete
+//! The files can only be reopened while nobody holds the map or a view: the tables of an old version delete
 //! their files when the last reader goes, and a new database may have given the names to others by then.
+//!
+//! Views are published under the read lock of `status`, and suspended under its write lock. Snapshots take neither.
 
 use std::io;
 use std::sync::Arc;
@@ -9,23 +11,24 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use backend::directory::DatabaseDirectory;
-use backend::{Error, Health};
-use backend_lsm::changes::sequence_after;
+use backend::{Changes, Error, Health};
+use backend_lsm::BlockCache;
 use backend_lsm::in_place::InPlace;
 use backend_lsm::salvage::Losses;
-use fjall::{AbstractTree as _, PersistMode};
+use backend_lsm::tree_views::{Source, Suspension, TreeViews};
+use fjall::PersistMode;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::database::{BLOCK_BYTES, Map, Opened, Opener};
 
-/// A salvage blocks new readers for at most so many milliseconds, while the others finish.
+/// A salvage holds up new readers for at most so many milliseconds, while the others finish.
 const READERS_WAIT_MS: u32 = 50;
 
 /// Before that, it waits at most so long for a compaction of the worker.
 const WORKER_WAIT_MS: u32 = 5_000;
 
 /// Fails with [`Error::IngestInProgress`] after about `limit_ms`.
-fn wait_until(limit_ms: u32, holds: impl Fn() -> Result<bool, Error>) -> Result<(), Error> {
+fn wait_until(limit_ms: u32, mut holds: impl FnMut() -> Result<bool, Error>) -> Result<(), Error> {
     for _ in 0..limit_ms {
         if holds()? {
             return Ok(());
@@ -50,6 +53,7 @@ enum Status {
 /// State shared by an engine and its ingest.
 pub(crate) struct FjallState {
     status: RwLock<Status>,
+    pub(crate) views: TreeViews,
     opener: Opener,
     /// Whether an ingest is alive.
     ingesting: AtomicBool,
@@ -75,8 +79,9 @@ pub(crate) struct FjallState {
 impl FjallState {
     pub(crate) fn open(opener: Opener, folder: &Arc<DatabaseDirectory>) -> Result<Self, Error> {
         let opened = opener.open(folder)?;
-        Ok(Self {
+        let state = Self {
             status: RwLock::new(Status::Open(opened)),
+            views: TreeViews::new(Arc::clone(&opener.cache)),
             maintenance: Mutex::default(),
             in_place: InPlace::new(Arc::clone(&opener.hooks), BLOCK_BYTES),
             opener,
@@ -90,7 +95,33 @@ impl FjallState {
             ingests: AtomicU64::default(),
             compactions: AtomicU64::default(),
             compaction_written_bytes: AtomicU64::default(),
-        })
+        };
+        state.refresh_view();
+        Ok(state)
+    }
+
+    pub(crate) fn cache(&self) -> &BlockCache {
+        &self.opener.cache
+    }
+
+    fn source<'a>(&'a self, map: &'a Map) -> Source<'a> {
+        Source {
+            tree: &map.keyspace.tree,
+            losses: self.losses(),
+            directory: &map.folder,
+        }
+    }
+
+    /// Lets readers see what has changed. A database that is not open publishes it when it is reopened.
+    pub(crate) fn refresh_view(&self) {
+        if let Status::Open(opened) = &*self.status() {
+            self.views.refresh(self.source(&opened.map));
+        }
+    }
+
+    /// As [`backend::Engine::changes_since`].
+    pub(crate) fn changes_since(&self, sequence: u64) -> Result<Arc<dyn Changes>, Error> {
+        self.with(|opened| self.views.changes_from(self.source(&opened.map), sequence))
     }
 
     pub(crate) const fn losses(&self) -> &Losses {
@@ -101,8 +132,7 @@ impl FjallState {
     pub(crate) fn sequence(&self) -> Result<u64, Error> {
         // The database is not reopened meanwhile.
         self.with(|opened| {
-            let version = opened.map.keyspace.tree.current_version();
-            let sequence = sequence_after(version.iter_tables());
+            let sequence = self.views.next_sequence(self.source(&opened.map));
             let floor = &self.opener.sequence_floor;
             floor.fetch_max(sequence, Ordering::SeqCst);
             sequence
@@ -158,8 +188,10 @@ impl FjallState {
             return Ok(());
         }
         let mut status = self.status.write();
+        let mut suspension = self.views.suspend();
+        let has_readers = !suspension.has_no_readers();
         let folder = match &*status {
-            Status::Open(opened) if Arc::strong_count(&opened.map) > 1 => {
+            Status::Open(opened) if has_readers || Arc::strong_count(&opened.map) > 1 => {
                 let busy =
                     io::Error::new(io::ErrorKind::ResourceBusy, "readers are still using it");
                 return if needed {
@@ -172,7 +204,7 @@ impl FjallState {
             Status::Failed { folder, .. } => Arc::clone(folder),
             Status::Closed => return Err(Error::Closed),
         };
-        self.reopen(&mut status, folder)
+        self.reopen(&mut status, suspension, folder)
     }
 
     /// Changes the files between closing and reopening them. Holding `map` until now has kept others from reopening them.
@@ -193,17 +225,19 @@ impl FjallState {
         if !matches!(*status, Status::Open(_)) {
             return Err(Error::Closed);
         }
+        let mut suspension = self.views.suspend();
         wait_until(READERS_WAIT_MS, || {
             if self.ingesting.load(Ordering::Acquire) {
                 return Err(Error::IngestInProgress);
             }
-            Ok(Arc::strong_count(&map) == 2)
+            Ok(Arc::strong_count(&map) == 2 && suspension.has_no_readers())
         })?;
         let folder = Arc::clone(&map.folder);
         drop(map);
+        suspension.release_tables();
         *status = Status::Closed;
         let changed = change();
-        self.reopen(&mut status, folder).and(changed)
+        self.reopen(&mut status, suspension, folder).and(changed)
     }
 
     /// Changes the tree while nobody but the caller holds `map`.
@@ -219,8 +253,13 @@ impl FjallState {
         if !matches!(*status, Status::Open(_)) {
             return Err(Error::Closed);
         }
-        wait_until(READERS_WAIT_MS, || Ok(Arc::strong_count(map) == 2))?;
-        change()
+        let mut suspension = self.views.suspend();
+        wait_until(READERS_WAIT_MS, || {
+            Ok(Arc::strong_count(map) == 2 && suspension.has_no_readers())
+        })?;
+        let changed = change();
+        suspension.resume_with(self.source(map));
+        changed
     }
 
     pub(crate) fn has_worker(&self) -> bool {
@@ -238,11 +277,18 @@ impl FjallState {
         })
     }
 
-    fn reopen(&self, status: &mut Status, folder: Arc<DatabaseDirectory>) -> Result<(), Error> {
+    fn reopen(
+        &self,
+        status: &mut Status,
+        mut suspension: Suspension<'_>,
+        folder: Arc<DatabaseDirectory>,
+    ) -> Result<(), Error> {
         // The old database must be gone first: it has the files in use.
+        suspension.release_tables();
         *status = Status::Closed;
         match self.opener.open(&folder) {
             Ok(opened) => {
+                suspension.resume_with(self.source(&opened.map));
                 *status = Status::Open(opened);
                 self.needs_recovery.store(false, Ordering::Release);
                 self.is_failure_counted.store(false, Ordering::Release);
@@ -291,18 +337,20 @@ impl FjallState {
         *self.last_error.lock() = last_error;
     }
 
+    /// Shards ask for it, so it does not wait for a reopen.
     pub(crate) fn health(&self) -> Health {
-        match (&*self.status(), &*self.last_error.lock()) {
-            (Status::Closed, _) => Health::Failed {
+        let status = self.status.try_read();
+        match (status.as_deref(), &*self.last_error.lock()) {
+            (Some(Status::Closed), _) => Health::Failed {
                 reason: "the engine is closed".to_owned(),
             },
-            (Status::Failed { reason, .. }, _) => Health::Failed {
+            (Some(Status::Failed { reason, .. }), _) => Health::Failed {
                 reason: reason.clone(),
             },
-            (Status::Open(_), Some(reason)) => Health::ReadOnly {
+            (Some(Status::Open(_)) | None, Some(reason)) => Health::ReadOnly {
                 reason: reason.clone(),
             },
-            (Status::Open(_), None) => Health::Ok,
+            (Some(Status::Open(_)) | None, None) => Health::Ok,
         }
     }
 
@@ -311,6 +359,7 @@ impl FjallState {
             return Err(Error::IngestInProgress);
         }
         let mut status = self.status.write();
+        self.views.suspend().release_tables();
         *status = Status::Closed;
         Ok(())
     }

@@ -13,23 +13,20 @@ use lsm_tree::{Table, UserKey};
 use crate::view::View;
 
 /// A sequence number above those of all entries of some tables.
-pub fn sequence_after<'t>(tables: impl Iterator<Item = &'t Table>) -> u64 {
+pub(crate) fn sequence_after<'t>(tables: impl Iterator<Item = &'t Table>) -> u64 {
     let highest = tables.map(Table::get_highest_seqno).max();
     highest.map_or(0, |highest| highest + 1)
 }
 
 /// The tables of one version that have an entry from a sequence number on.
-pub struct NewerTables {
+struct NewerTables {
     runs: Vec<Vec<Table>>,
     sequence: u64,
 }
 
 impl NewerTables {
     /// Picks them from sorted runs.
-    pub fn of<'t>(
-        runs: impl Iterator<Item = impl Iterator<Item = &'t Table>>,
-        sequence: u64,
-    ) -> Self {
+    fn of<'t>(runs: impl Iterator<Item = impl Iterator<Item = &'t Table>>, sequence: u64) -> Self {
         let is_newer = |table: &&Table| table.get_highest_seqno() >= sequence;
         Self {
             runs: Vec::from_iter(runs.map(|run| Vec::from_iter(run.filter(is_newer).cloned()))),
@@ -38,10 +35,7 @@ impl NewerTables {
     }
 
     /// As [`Changes::visit`].
-    ///
-    /// # Errors
-    /// A table cannot be read.
-    pub fn visit(
+    fn visit(
         &self,
         start: &[u8],
         end: &[u8],

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CacheLookups, Changes, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
-    FilterMemory, Health, Ingest, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats,
-    VerifyReport,
+    Bytes, CacheLookups, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, FilterMemory,
+    Health, Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
@@ -16,12 +15,10 @@ use crate::changes::{ViewChanges, sequence_after};
 use crate::discards::KeyRange;
 use crate::ingest::LsmIngest;
 use crate::losses::Loss;
-use crate::run_scan::Bounds;
-use crate::scan::ViewScan;
+use crate::snapshot::ViewSnapshot;
 use crate::state::LsmState;
-use crate::table::LastBlocks;
 use crate::verify;
-use crate::view::{OnLoss, ThreadView};
+use crate::view::OnLoss;
 
 /// From this many runs on, an ingest does a compaction step first.
 const RUNS_SOFT_LIMIT: usize = 64;
@@ -89,17 +86,9 @@ impl LsmEngine {
         progress
     }
 
-    fn cache_usage(&self) -> u64 {
-        self.state.opener.cache.size() + self.state.opener.pin_budget.used()
-    }
-
-    fn new_snapshot(&self, lost: OnLoss) -> LsmSnapshot {
-        LsmSnapshot {
-            view: self.state.thread_view().ok(),
-            lost,
-            options: ReadOptions::default(),
-            last_blocks: LastBlocks::default(),
-        }
+    fn new_snapshot(&self, lost: OnLoss, options: ReadOptions) -> Arc<dyn Snapshot> {
+        let view = self.state.thread_view().ok();
+        Arc::new(ViewSnapshot::new(view, lost, options))
     }
 
     /// Replaced views that are still read, or were when a writer looked last.
@@ -117,18 +106,15 @@ impl Engine for LsmEngine {
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        Arc::new(self.new_snapshot(OnLoss::Fails))
+        self.new_snapshot(OnLoss::Fails, ReadOptions::default())
     }
 
     fn snapshot_with(&self, options: ReadOptions) -> Arc<dyn Snapshot> {
-        Arc::new(LsmSnapshot {
-            options,
-            ..self.new_snapshot(OnLoss::Fails)
-        })
+        self.new_snapshot(OnLoss::Fails, options)
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
-        Arc::new(self.new_snapshot(OnLoss::IsAbsent))
+        self.new_snapshot(OnLoss::IsAbsent, ReadOptions::default())
     }
 
     fn sequence(&self) -> Option<u64> {
@@ -241,7 +227,7 @@ impl Engine for LsmEngine {
             entries: view.tables().map(|table| table.metadata.item_count).sum(),
             runs: view.runs().len() as u64,
             runs_limit: Some(RUNS_SOFT_LIMIT as u64),
-            cache_bytes: self.cache_usage(),
+            cache_bytes: self.state.opener.cache.used_bytes(),
             pinned_bytes: view.tables().map(pinned).sum(),
             pending_discards: self.state.discards.len(),
             ingests: self.state.ingests.load(Ordering::Relaxed),
@@ -255,11 +241,19 @@ impl Engine for LsmEngine {
     }
 
     fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
-        Some(self.state.opener.cache_counters.take())
+        Some(self.state.opener.cache.take_lookups())
     }
 
     fn cache_bytes(&self) -> Option<u64> {
-        Some(self.cache_usage())
+        Some(self.state.opener.cache.used_bytes())
+    }
+
+    fn cache_inserted_bytes(&self) -> Option<u64> {
+        Some(self.state.opener.cache.inserted_bytes())
+    }
+
+    fn limit_cache(&self, bytes: u64) {
+        self.state.opener.cache.set_limit(bytes);
     }
 
     fn compaction_backlog_bytes(&self) -> u64 {
@@ -298,42 +292,5 @@ impl Engine for LsmEngine {
 
     fn close(&self) -> Result<(), Error> {
         self.state.close()
-    }
-}
-
-/// A view that somebody reads.
-struct LsmSnapshot {
-    /// `None` when the engine was closed already.
-    view: Option<Arc<ThreadView>>,
-    lost: OnLoss,
-    options: ReadOptions,
-    last_blocks: LastBlocks,
-}
-
-impl LsmSnapshot {
-    fn view(&self) -> Result<&Arc<ThreadView>, Error> {
-        self.view.as_ref().ok_or(Error::Closed)
-    }
-}
-
-impl Snapshot for LsmSnapshot {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        let last_blocks = self.options.bypass_cache.then_some(&self.last_blocks);
-        self.view()?.get(key, self.lost, self.options, last_blocks)
-    }
-
-    fn multi_get(&self, keys: &[&[u8]], out: &mut Vec<Option<Bytes>>) -> Result<(), Error> {
-        self.view()?.multi_get(keys, self.lost, self.options, out)
-    }
-
-    fn scan(
-        &self,
-        start: std::ops::Bound<&[u8]>,
-        end: std::ops::Bound<&[u8]>,
-        direction: Direction,
-    ) -> Result<Box<dyn Scan>, Error> {
-        let view = self.view()?.clone();
-        let bounds = Bounds::new(start, end, direction, self.options);
-        Ok(Box::new(ViewScan::new(view, bounds, self.lost)?))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use backend::ghost_cache::GhostCache;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
 use lsm_tree::Cache;
 
@@ -17,7 +16,7 @@ use crate::manifest;
 use crate::opener::{OpenTree, Opener};
 use crate::state::LsmState;
 use crate::strategy::{StrategyOptions, TABLE_BYTES_MIN};
-use crate::table::PinBudget;
+use crate::table::BlockCache;
 
 /// Opens databases of `lsm-tree`.
 #[derive(Clone, Debug)]
@@ -87,14 +86,10 @@ impl LsmFactory {
             self.block_bytes,
             self.strategy_options,
         );
-        let pin_budget = Arc::new(PinBudget::of_cache(options.cache_bytes));
+        let cache = Arc::new(BlockCache::new(options.cache_bytes));
         let opener = Opener {
-            cache: Arc::new(Cache::with_capacity_bytes(
-                options.cache_bytes - pin_budget.limit(),
-            )),
-            pin_budget,
-            ghosts: Arc::new(GhostCache::new(options.cache_bytes)),
-            cache_counters: Arc::default(),
+            tree_cache: Arc::new(Cache::with_capacity_bytes(cache.tree_cache_bytes())),
+            cache,
             filters: Arc::new(Filters::new(hooks, discards.clone(), self.faults.clone())),
             block_bytes: self.block_bytes,
             losses: Losses::read(&directory.path)?,

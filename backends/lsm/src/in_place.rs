@@ -31,7 +31,7 @@ pub use install::{Replacement, SKIPPED};
 use crate::discards::{Discards, KeyRange};
 use crate::error::translate;
 use crate::strategy::StrategyOptions;
-use crate::table::{FileCounters, PinBudget, TableReader};
+use crate::table::TableReader;
 use crate::view::{bytes_of, table_bytes};
 use layout::{Input, Layout};
 use rewrite::{Rewrite, Rewritten};
@@ -324,9 +324,7 @@ pub fn bytes_between(tree: &AnyTree, start: &[u8], end: &[u8]) -> u64 {
 
 /// About the bytes of a table's keys in some ranges, by its index.
 fn bytes_within(tree: &AnyTree, table: &Table, ranges: &[KeyRange]) -> u64 {
-    let (unpinned, uncounted) = (Arc::new(PinBudget::of_cache(0)), Arc::default());
-    let counters = FileCounters::new(&uncounted);
-    let reader = TableReader::new(tree, table.clone(), unpinned, None, counters);
+    let reader = TableReader::new(tree, table.clone(), None);
     let bytes = |range: &KeyRange| {
         let end = match &range.end {
             Some(end) => reader.offset_of(end)?,

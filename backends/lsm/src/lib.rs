@@ -22,13 +22,13 @@
 //! - **A full disk can be emptied**: when no merge fits, files are rewritten [in place](in_place), one at a time.
 //! - **Nothing runs by itself**: no journal, no memtable, no worker. An empty database has no files but its lock.
 //! - **Memory**: filters and indexes are partitioned. A sixteenth of the cache's capacity pins the partitions that are read
-//!   first; the others share the rest with data blocks.
+//!   first; the others share a [`BlockCache`] with data blocks, which the node resizes.
 //! - **What a shard thread never does**: delete files. Superseded views are kept until a writer finds them unused.
 //!
 //! A value is a slice of the engine's block: no copy per read, and a value that is kept keeps its block of 4 KiB or more.
 //! Key-value separation stays off: its files miss a sync that a loss of power would find.
 
-pub mod changes;
+mod changes;
 pub mod checkpoint;
 mod compaction;
 mod compaction_filter;
@@ -44,15 +44,16 @@ pub mod in_place;
 mod ingest;
 mod losses;
 mod manifest;
-pub mod nonblocking;
 mod opener;
 mod run_scan;
 pub mod salvage;
 mod scan;
+mod snapshot;
 mod space_amplification;
 mod state;
 mod strategy;
 mod table;
+pub mod tree_views;
 mod verify;
 mod view;
 
@@ -60,3 +61,4 @@ pub use engine::LsmEngine;
 pub use error::describe_damage;
 pub use factory::LsmFactory;
 pub use fault::{FaultSwitch, Refusal};
+pub use table::BlockCache;

@@ -138,6 +138,8 @@ pub struct Losses {
     pub damaged: Arc<AtomicBool>,
     file: PathBuf,
     list: Mutex<Arc<[Loss]>>,
+    /// It is held while the file is written, for which readers of the list must not wait.
+    writing: Mutex<()>,
 }
 
 impl Losses {
@@ -158,6 +160,7 @@ impl Losses {
                 damaged: Arc::default(),
                 file,
                 list: Mutex::new(losses.into()),
+                writing: Mutex::default(),
             }),
             None => Err(Error::Corrupt {
                 what: format!("{} is not a valid list of lost keys", file.display()),
@@ -212,8 +215,8 @@ impl Losses {
     )]
     fn replace(&self, change: impl FnOnce(&[Loss]) -> Vec<Loss>) -> Result<(), Error> {
         let writing = |error| Error::io("write the list of lost keys", error);
-        let mut list = self.list.lock();
-        let all = change(&list);
+        let _writing = self.writing.lock();
+        let all = change(&self.list());
         let lines: String = all.iter().map(Loss::to_line).collect();
         let temporary = self.file.with_file_name(".tmp-lost");
         let mut file = File::create(&temporary).map_err(writing)?;
@@ -223,7 +226,7 @@ impl Losses {
         if let Some(folder) = self.file.parent() {
             sync_directory(folder).map_err(writing)?;
         }
-        *list = all.into();
+        *self.list.lock() = all.into();
         Ok(())
     }
 }

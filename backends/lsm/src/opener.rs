@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 
 use backend::Error;
 use backend::directory::{cached_files, create_durably, sync_directory};
-use backend::ghost_cache::GhostCache;
 use lsm_tree::config::{BlockSizePolicy, PinningPolicy};
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter};
 use parking_lot::Mutex;
@@ -14,7 +13,7 @@ use crate::compaction_filter::Filters;
 use crate::directory::Directory;
 use crate::error::translate;
 use crate::losses::Losses;
-use crate::table::{CacheCounters, PinBudget};
+use crate::table::BlockCache;
 
 /// A tree and the directory it lives in; the directory is free when both are gone.
 pub(crate) struct OpenTree {
@@ -60,10 +59,8 @@ impl OpenTree {
 
 /// How the trees of an engine are set up.
 pub(crate) struct Opener {
-    pub(crate) cache: Arc<Cache>,
-    pub(crate) pin_budget: Arc<PinBudget>,
-    pub(crate) ghosts: Arc<GhostCache>,
-    pub(crate) cache_counters: Arc<CacheCounters>,
+    pub(crate) cache: Arc<BlockCache>,
+    pub(crate) tree_cache: Arc<Cache>,
     pub(crate) filters: Arc<Filters>,
     pub(crate) block_bytes: u32,
     pub(crate) losses: Losses,
@@ -85,7 +82,7 @@ impl Opener {
         let seqno = SequenceNumberCounter::default();
         let visible_seqno = SequenceNumberCounter::default();
         let tree = Config::new(&directory.path, seqno.clone(), visible_seqno.clone())
-            .use_cache(self.cache.clone())
+            .use_cache(self.tree_cache.clone())
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(cached_files()))))
             .data_block_size_policy(BlockSizePolicy::all(self.block_bytes))
             .index_block_partitioning_policy(PinningPolicy::all(true))
@@ -95,6 +92,7 @@ impl Opener {
             .with_compaction_filter_factory(Some(self.filters.clone()))
             .open()
             .map_err(|error| translate("open the database", error))?;
+        self.cache.count_cache_of(&tree);
         // Newer than everything that was ever lost, also when nothing of that age is left.
         let newest = tree.get_highest_seqno().max(self.losses.newest());
         let next = newest.map_or(0, |newest| newest + 1);

@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use backend::Error;
 use backend::directory::{create_durably, sync_directory};
 use lsm_tree::table::Writer;
-use lsm_tree::{InternalValue, Table};
+use lsm_tree::{AbstractTree as _, AnyTree, GlobalTableId, InternalValue, Table};
 use rustix::io::Errno;
 
 use crate::discards::KeyRange;
@@ -22,6 +22,7 @@ use crate::error::translate;
 pub use crate::losses::{Loss, Losses};
 use crate::opener::OpenTree;
 use crate::state::LsmState;
+use crate::table::BlockCache;
 pub use crate::verify::{verify_tables, verify_tables_with_progress};
 use crate::view::find;
 
@@ -30,6 +31,9 @@ const DAMAGED_DIRECTORY: &str = "damaged";
 
 /// Has the checksums of the new files, one a line, since the manifest keeps those of the old ones.
 const CHECKSUMS_FILE: &str = "salvaged";
+
+/// At most this many damaged blocks of a table are taken from the cache, since each costs time for every entry.
+const RESCUED_BLOCKS_MAX: usize = 64;
 
 /// Whether a salvage has written a file with this checksum.
 pub(crate) fn is_salvaged(directory: &Path, checksum: u128) -> bool {
@@ -53,13 +57,14 @@ impl LsmState {
                 break;
             }
         }
-        let Some(reader) = damaged else {
+        let Some((reader, tree)) = damaged.zip(open.tree()) else {
             self.opener.losses.damaged.store(false, Ordering::Release);
             return Ok(());
         };
         // There may be others: the next step looks again.
         let copy = SalvagedTable::write(
-            reader.table(),
+            (tree, reader.table()),
+            &self.opener.cache,
             &open.directory.path,
             self.opener.block_bytes,
         )?;
@@ -93,11 +98,16 @@ pub struct SalvagedTable {
     reason = "an engine owns the files of its directory"
 )]
 impl SalvagedTable {
-    /// Writes it into the engine's directory, which has room for one.
+    /// Writes it into the engine's directory, which has room for one. A damaged block that `cache` has is not lost.
     ///
     /// # Errors
     /// [`Error::Io`].
-    pub fn write(table: &Table, directory: &Path, block_bytes: u32) -> Result<Self, Error> {
+    pub fn write(
+        (tree, table): (&AnyTree, &Table),
+        cache: &BlockCache,
+        directory: &Path,
+        block_bytes: u32,
+    ) -> Result<Self, Error> {
         let mut copy = Self {
             id: table.id(),
             original: table.path.to_path_buf(),
@@ -107,8 +117,9 @@ impl SalvagedTable {
         };
         // A salvage before this one may have been cut short.
         drop(fs::remove_file(copy.path()));
-        let (lost, checksum) = copy_readable_entries(table, copy.path(), block_bytes)
-            .map_err(|error| translate("write the readable part of a damaged table", error))?;
+        let (lost, checksum) =
+            copy_readable_entries((tree, table), cache, copy.path(), block_bytes)
+                .map_err(|error| translate("write the readable part of a damaged table", error))?;
         copy.checksum = checksum;
         copy.lost.extend(lost.into_iter().map(|keys| Loss {
             seqno: table.get_highest_seqno(),
@@ -176,7 +187,8 @@ fn replacing(error: io::Error) -> Error {
 
 /// Returns the keys that may be lost, and the checksum of the new file.
 fn copy_readable_entries(
-    table: &Table,
+    (tree, table): (&AnyTree, &Table),
+    cache: &BlockCache,
     to: PathBuf,
     block_bytes: u32,
 ) -> lsm_tree::Result<(Vec<KeyRange>, u128)> {
@@ -191,7 +203,19 @@ fn copy_readable_entries(
     let mut from: Option<Vec<u8>> = None;
     let mut next = table.metadata.key_range.min().to_vec();
     let mut written = 0_u64;
-    for item in table.iter() {
+    let id = GlobalTableId::from((tree.id(), table.id()));
+    let rescued = cache.blocks_damaged_on_disk(id, table, RESCUED_BLOCKS_MAX);
+    let mut entries = table.iter();
+    let next_entry = || {
+        // The tree's reader looks only into its own cache, which may evict them at any time.
+        for (offset, block) in &rescued {
+            if table.cache.get_block(id, *offset).is_none() {
+                table.cache.insert_block(id, *offset, block.clone());
+            }
+        }
+        entries.next()
+    };
+    for item in std::iter::from_fn(next_entry) {
         let Some(mut item) = unless_damaged(item)? else {
             from.get_or_insert_with(|| next.clone());
             continue;

@@ -9,6 +9,7 @@
 //! The tree's own reader looks each partition up in the block cache, parses index entries at every step of its searches, and
 //! allocates each key. This one takes about half the time. Partitions beyond the budget are searched in the block cache.
 
+mod block_cache;
 mod block_file;
 mod block_index;
 mod bloom;
@@ -20,10 +21,9 @@ mod pin_budget;
 mod reader;
 mod reverse_cursor;
 
-pub(crate) use cache_counters::{CacheCounters, FileCounters};
+pub use block_cache::BlockCache;
 pub(crate) use cursor::{Opened, TableCursor};
 pub(crate) use data_block::prefetch_restart_points;
 pub(crate) use last_blocks::LastBlocks;
-pub(crate) use pin_budget::PinBudget;
 pub(crate) use reader::{Lookup, TableReader, check_may_block};
 pub(crate) use reverse_cursor::ReverseCursor;

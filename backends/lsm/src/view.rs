@@ -1,22 +1,23 @@
 //! A view: the immutable tables of one version, and how a key is found in them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{Bytes, Error, FilterMemory, ReadOptions};
 use lsm_tree::table::filter::standard_bloom::Builder as BloomBuilder;
-use lsm_tree::{AbstractTree, InternalValue, SeqNo, Table};
+use lsm_tree::{AbstractTree, AnyTree, InternalValue, SeqNo, Table};
+use rustix::io::Errno;
 
-use crate::directory::Directory;
 use crate::discards::KeyRange;
 use crate::error::translate;
 use crate::filter_limit;
-use crate::losses::Loss;
+use crate::losses::{Loss, Losses};
 use crate::opener::{OpenTree, Opener};
 use crate::table::{
-    FileCounters, LastBlocks, Lookup, TableReader, check_may_block, prefetch_restart_points,
+    BlockCache, LastBlocks, Lookup, TableReader, check_may_block, prefetch_restart_points,
 };
 
 /// Reads see all of a view: its tables are those of one version.
@@ -67,21 +68,26 @@ pub(crate) enum OnLoss {
 impl View {
     /// The tables of the tree's newest version; those of `previous` keep what is pinned. Waits for an install that is in progress.
     pub(crate) fn of(open: &OpenTree, opener: &Opener, previous: Option<&Self>) -> Self {
+        let (cache, directory) = (&opener.cache, Arc::clone(&open.directory));
+        Self::of_tree(open.tree(), cache, &opener.losses, directory, previous)
+    }
+
+    /// As [`View::of`], also for a tree that another engine drives. `directory` keeps its directory in use.
+    pub(crate) fn of_tree(
+        tree: Option<&AnyTree>,
+        cache: &Arc<BlockCache>,
+        losses: &Losses,
+        directory: Arc<dyn Send + Sync>,
+        previous: Option<&Self>,
+    ) -> Self {
         let known = previous.iter().flat_map(|view| view.runs.iter().flatten());
         // By address: a reopened tree has other files under the same numbers.
         let address = |table: &Table| std::ptr::from_ref(&table.metadata);
         let known = BTreeMap::from_iter(known.map(|reader| (address(reader.table()), reader)));
-        let losses = &opener.losses;
-        let runs = open.tree().map_or_else(Vec::new, |tree| {
+        let runs = tree.map_or_else(Vec::new, |tree| {
             let reader = |table: &Table| match known.get(&address(table)) {
                 Some(reader) => Arc::clone(reader),
-                None => Arc::new(TableReader::new(
-                    tree,
-                    table.clone(),
-                    Arc::clone(&opener.pin_budget),
-                    Some(Arc::clone(&opener.ghosts)),
-                    FileCounters::new(&opener.cache_counters),
-                )),
+                None => Arc::new(TableReader::new(tree, table.clone(), Some(cache))),
             };
             let version = tree.current_version();
             let levels = version.iter_levels();
@@ -97,26 +103,9 @@ impl View {
             filter_memory: FilterMemory::default(),
             losses: losses.list(),
             damaged: losses.damaged.clone(),
-            _directory: Arc::<Directory>::clone(&open.directory),
-        }
-        .with_filter_limit(filter_limit_bytes)
-    }
-
-    /// Some tables of a tree that another engine drives. `directory` keeps their directory in use.
-    pub(crate) fn of_runs(
-        runs: Vec<Run>,
-        losses: Arc<[Loss]>,
-        damaged: Arc<AtomicBool>,
-        directory: Arc<dyn Send + Sync>,
-    ) -> Self {
-        Self {
-            runs,
-            filter_limit_bytes: u64::MAX,
-            filter_memory: FilterMemory::default(),
-            losses,
-            damaged,
             _directory: directory,
         }
+        .with_filter_limit(filter_limit_bytes)
     }
 
     /// The same tables, with no more than `bytes` of filters in use. Later views inherit the limit.
@@ -137,7 +126,9 @@ impl View {
     /// An error of a table. If a block is damaged, the next compaction looks for its table.
     pub(crate) fn failed(&self, doing: &'static str, error: lsm_tree::Error) -> Error {
         let error = translate(doing, error);
-        if matches!(error, Error::Corrupt { .. }) {
+        if matches!(error, Error::Corrupt { .. })
+            || matches!(&error, Error::Io { source, .. } if is_unreadable(source))
+        {
             self.damaged.store(true, Ordering::Release);
         }
         error
@@ -319,6 +310,11 @@ impl View {
             )
         })
     }
+}
+
+/// Whether an error is that of a bad sector or of a truncated file.
+fn is_unreadable(error: &io::Error) -> bool {
+    Errno::from_io_error(error) == Some(Errno::IO) || error.kind() == io::ErrorKind::UnexpectedEof
 }
 
 /// The newest version of a key in one table.

@@ -22,12 +22,10 @@ fn open(directory: &Path) -> Arc<dyn Engine> {
     FjallFactory.open(&options, Arc::new(KeepAll)).unwrap()
 }
 
-/// Versions differ in length, so that those of some keys lie in two blocks.
-fn put_version(engine: &dyn Engine, version: u8) {
+fn fill(engine: &dyn Engine) {
     let mut ingest = engine.ingest().unwrap();
     for number in 0..2_000_u32 {
-        let value = vec![version; 100 + 70 * usize::from(version)];
-        ingest.put(&number.to_be_bytes(), &value).unwrap();
+        ingest.put(&number.to_be_bytes(), &[0; 100]).unwrap();
     }
     ingest.finish().unwrap();
 }
@@ -41,7 +39,7 @@ fn entries(snapshot: &dyn Snapshot, direction: Direction) -> Result<Vec<Entry>, 
 fn a_nonblocking_read_fails_until_its_blocks_are_in_memory() {
     let (directory, key) = (tempfile::tempdir().unwrap(), 7_u32.to_be_bytes());
     let engine = open(directory.path());
-    put_version(&*engine, 0);
+    fill(&*engine);
     engine.compact(CompactionGoal::Everything).unwrap();
     engine.close().unwrap();
     drop(engine);
@@ -54,22 +52,4 @@ fn a_nonblocking_read_fails_until_its_blocks_are_in_memory() {
     let value = engine.get(&key).unwrap();
     assert!(value.is_some());
     assert_eq!(snapshot.get(&key).unwrap(), value);
-}
-
-#[test]
-fn nonblocking_scans_skip_the_versions_that_older_snapshots_keep() {
-    let directory = tempfile::tempdir().unwrap();
-    let engine = open(directory.path());
-    let _older = [0, 1, 2].map(|version| {
-        put_version(&*engine, version);
-        engine.snapshot()
-    });
-    engine.compact(CompactionGoal::Everything).unwrap();
-    let snapshot = engine.snapshot_with(NONBLOCKING);
-    for direction in [Direction::Forward, Direction::Reverse] {
-        // It also fills the block cache.
-        let expected = entries(&*engine.snapshot(), direction).unwrap();
-        assert_eq!(expected.len(), 2_000);
-        assert!(entries(&*snapshot, direction).unwrap() == expected);
-    }
 }

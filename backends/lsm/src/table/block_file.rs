@@ -5,9 +5,17 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 
 use backend::page_cache;
-use lsm_tree::CompressionType;
 use lsm_tree::table::block::BlockType;
 use lsm_tree::table::{Block, BlockHandle};
+use lsm_tree::{CompressionType, Table};
+
+pub(super) fn compression_of(table: &Table, block_type: BlockType) -> CompressionType {
+    match block_type {
+        BlockType::Data => table.metadata.data_block_compression,
+        BlockType::Index => table.metadata.index_block_compression,
+        BlockType::Filter | BlockType::Meta => CompressionType::None,
+    }
+}
 
 /// `Ok(None)` if anything is amiss; the tree's reader then tries again, and says what it is.
 ///
@@ -15,8 +23,9 @@ use lsm_tree::table::{Block, BlockHandle};
 /// `WouldBlock`, if the read is `nonblocking` and the page cache lacks a part of the block.
 pub(super) fn read_block(
     file: &File,
+    table: &Table,
     handle: &BlockHandle,
-    (block_type, compression): (BlockType, CompressionType),
+    block_type: BlockType,
     nonblocking: bool,
 ) -> io::Result<Option<Block>> {
     let mut bytes = vec![0; handle.size() as usize];
@@ -27,6 +36,7 @@ pub(super) fn read_block(
     };
     match read {
         Ok(()) => {
+            let compression = compression_of(table, block_type);
             let block = Block::from_reader(&mut &bytes[..], compression).ok();
             Ok(block.filter(|block| block.header.block_type == block_type))
         }

@@ -4,21 +4,21 @@ use std::fs::File;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use backend::ghost_cache::{Admission, GhostCache, Miss};
+use backend::ghost_cache::Miss;
 use backend::{Bytes, ReadOptions};
 use lsm_tree::file_accessor::FileAccessor;
 use lsm_tree::table::block::BlockType;
 use lsm_tree::table::util::load_block;
 use lsm_tree::table::{Block, BlockHandle, GlobalTableId, IndexBlock};
-use lsm_tree::{AbstractTree, AnyTree, CompressionType, SeqNo, Table, UserKey};
+use lsm_tree::{AbstractTree, AnyTree, SeqNo, Table, UserKey};
 
-use super::block_file::read_block;
+use super::block_cache::BlockCache;
+use super::block_file::{compression_of, read_block};
 use super::block_index::BlockIndex;
 use super::bloom::Bloom;
 use super::cache_counters::FileCounters;
 use super::data_block::{self, Malformed};
 use super::last_blocks::LastBlocks;
-use super::pin_budget::PinBudget;
 
 /// A block that is decoded for pinning grows to at most so many times its size.
 const GROWTH: u64 = 4;
@@ -30,9 +30,8 @@ pub(crate) struct TableReader {
     files: Option<FileAccessor>,
     filter: OnceLock<Partitioned<Bloom>>,
     index: OnceLock<Partitioned<Arc<BlockIndex>>>,
-    budget: Arc<PinBudget>,
-    /// Without one, every block of a scan is cached.
-    ghosts: Option<Arc<GhostCache>>,
+    /// Without one, it pins nothing and uses the tree's own cache.
+    cache: Option<Arc<BlockCache>>,
     pinned_bytes: AtomicU64,
     /// Shared by all readers of the file.
     is_replaced: Arc<AtomicBool>,
@@ -81,13 +80,7 @@ pub(crate) fn check_may_block(options: ReadOptions) -> lsm_tree::Result<()> {
 
 impl TableReader {
     /// Reads nothing yet.
-    pub(crate) fn new(
-        tree: &AnyTree,
-        table: Table,
-        budget: Arc<PinBudget>,
-        ghosts: Option<Arc<GhostCache>>,
-        cache_counters: FileCounters,
-    ) -> Self {
+    pub(crate) fn new(tree: &AnyTree, table: Table, cache: Option<&Arc<BlockCache>>) -> Self {
         let files = tree.tree_config().descriptor_table.clone();
         let is_partitioned = table.regions.index.is_some() && table.regions.filter_tli.is_some();
         Self {
@@ -98,12 +91,13 @@ impl TableReader {
             table,
             filter: OnceLock::new(),
             index: OnceLock::new(),
-            budget,
-            ghosts,
+            cache: cache.cloned(),
             pinned_bytes: AtomicU64::new(0),
             is_replaced: Arc::default(),
             uses_filter: true,
-            cache_counters,
+            cache_counters: cache.map_or_else(FileCounters::default, |cache| {
+                FileCounters::new(&cache.counters)
+            }),
         }
     }
 
@@ -115,8 +109,7 @@ impl TableReader {
             files: self.files.clone(),
             filter: OnceLock::new(),
             index: OnceLock::new(),
-            budget: Arc::clone(&self.budget),
-            ghosts: self.ghosts.clone(),
+            cache: self.cache.clone(),
             pinned_bytes: AtomicU64::new(0),
             is_replaced: Arc::clone(&self.is_replaced),
             cache_counters: self.cache_counters.clone(),
@@ -216,9 +209,17 @@ impl TableReader {
         })
     }
 
+    #[inline]
+    fn cached(&self, handle: &BlockHandle) -> Option<Block> {
+        match &self.cache {
+            Some(cache) => cache.lookup(self.id, handle.offset()),
+            None => self.table.cache.get_block(self.id, handle.offset()),
+        }
+    }
+
     /// A data block, unless it would have to be read from the file.
     pub(crate) fn cached_block(&self, handle: &BlockHandle, key: &[u8]) -> Option<Bytes> {
-        let block = self.table.cache.get_block(self.id, handle.offset())?;
+        let block = self.cached(handle)?;
         self.cache_counters.count(key, true);
         self.checked(Ok(block.data.into())).ok()
     }
@@ -383,14 +384,15 @@ impl TableReader {
         load: impl FnOnce(&BlockHandle) -> Option<(usize, T)>,
     ) -> Option<&'a T> {
         slot.get().or_else(|| {
-            let handle = handle()
-                .filter(|handle| self.budget.has_room(u64::from(handle.size()) * GROWTH))?;
+            let budget = &self.cache.as_ref()?.pin_budget;
+            let handle =
+                handle().filter(|handle| budget.has_room(u64::from(handle.size()) * GROWTH))?;
             let (bytes, loaded) = load(&handle)?;
             let bytes = bytes as u64;
-            if self.budget.try_acquire(bytes) {
+            if budget.try_acquire(bytes) {
                 match slot.set(loaded) {
                     Ok(()) => drop(self.pinned_bytes.fetch_add(bytes, Ordering::Relaxed)),
-                    Err(_pinned_by_another_thread) => self.budget.release(bytes),
+                    Err(_pinned_by_another_thread) => budget.release(bytes),
                 }
             }
             slot.get()
@@ -418,7 +420,7 @@ impl TableReader {
         block_type: BlockType,
         options: ReadOptions,
     ) -> lsm_tree::Result<Block> {
-        match self.table.cache.get_block(self.id, handle.offset()) {
+        match self.cached(handle) {
             Some(block) => self.checked(Ok(block)),
             None => self.read(handle, block_type, Miss::Lookup, options),
         }
@@ -434,12 +436,7 @@ impl TableReader {
         let Some(files) = &self.files else {
             unreachable!("a file without partitions is left to the tree's reader")
         };
-        let (table, metadata) = (&self.table, &self.table.metadata);
-        let compression = match block_type {
-            BlockType::Data => metadata.data_block_compression,
-            BlockType::Index => metadata.index_block_compression,
-            BlockType::Filter | BlockType::Meta => CompressionType::None,
-        };
+        let table = &self.table;
         let file = match files.access_for_table(&self.id) {
             Some(file) => file,
             None => {
@@ -449,27 +446,21 @@ impl TableReader {
                 file
             }
         };
-        let read = read_block(
-            &file,
-            handle,
-            (block_type, compression),
-            options.nonblocking,
-        );
+        let read = read_block(&file, table, handle, block_type, options.nonblocking);
         let Some(block) = self.checked(read.map_err(Into::into))? else {
             check_may_block(options)?;
             let (path, cache) = (&table.path, &table.cache);
+            let compression = compression_of(table, block_type);
             let block = load_block(self.id, path, files, cache, handle, block_type, compression);
             return self.checked(block);
         };
         if options.bypass_cache && block_type == BlockType::Data {
             return Ok(block);
         }
-        let (cache, offset) = (&table.cache, handle.offset());
-        let admits = |ghosts: &GhostCache| {
-            ghosts.admit(table.id(), *offset, block.data.len(), miss) != Admission::Rejected
-        };
-        if self.ghosts.as_deref().is_none_or(admits) {
-            cache.insert_block(self.id, offset, block.clone());
+        let offset = handle.offset();
+        match &self.cache {
+            Some(cache) => cache.offer(self.id, offset, &block, miss),
+            None => table.cache.insert_block(self.id, offset, block.clone()),
         }
         Ok(block)
     }
@@ -477,6 +468,8 @@ impl TableReader {
 
 impl Drop for TableReader {
     fn drop(&mut self) {
-        self.budget.release(*self.pinned_bytes.get_mut());
+        if let Some(cache) = &self.cache {
+            cache.pin_budget.release(*self.pinned_bytes.get_mut());
+        }
     }
 }

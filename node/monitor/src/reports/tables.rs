@@ -250,7 +250,7 @@ impl TableStats {
                 Counter "messina_table_errors_total" = requests.errors,
                 /// Tombstones scanned by those reads.
                 Counter "messina_table_tombstones_read_total" = requests.tombstones,
-                /// Data blocks found in the block cache; only with `sstable` and `lsm`.
+                /// Data blocks found in the block cache; not with `memory`.
                 Counter "messina_table_cache_hits_total" = cache.map(|cache| cache.hits),
                 /// Data blocks read from files; only with `sstable` and `lsm`.
                 Counter "messina_table_cache_misses_total" = cache.map(|cache| cache.misses),

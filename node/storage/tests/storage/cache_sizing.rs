@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use backend::{Capability, Engine, Factory, GcHooks, OpenOptions};
 use backend_memory::EngineKind;
 use cql_mutation::{ClusteringKey, Liveness, PartitionUpdate, Partitions, ReadCommand, RowBuilder};
 use cql_schema::{ColumnNumber, Table};
@@ -13,6 +14,7 @@ use node_env::ProcessMemory;
 use node_env::simulation::run;
 use node_storage::StorageOptions;
 use rstest::rstest;
+use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::row_cache::{row_command, write};
@@ -33,6 +35,11 @@ const TICK: Duration = Duration::from_millis(110);
 
 /// Boots a node with `rows` flushed rows.
 async fn loaded(world: &mut World, rows: i32) -> Instance {
+    let factory = world.factory();
+    loaded_on(world, &*factory, rows).await
+}
+
+async fn loaded_on(world: &mut World, factory: &dyn Factory, rows: i32) -> Instance {
     let table = Table::builder("ks", "t").partition_key("pk", CqlType::Int);
     let mut table = table.regular("v", CqlType::Text).build().unwrap();
     table.options.caching.insert("keys".into(), "ALL".into());
@@ -43,7 +50,7 @@ async fn loaded(world: &mut World, rows: i32) -> Instance {
         resident_bytes_max: MEMORY_BYTES,
         ..world.options(1)
     };
-    let instance = world.boot_with(options).await.unwrap();
+    let instance = world.boot_on(options, factory).await.unwrap();
     for pk in 0..rows {
         let mut row = RowBuilder::new();
         row.liveness(Liveness::non_expiring(WriteTime(1)));
@@ -135,6 +142,62 @@ fn memory_goes_to_repeated_scans_and_returns_to_point_reads() {
 
         let hits = read_points(&instance, HOT_ROWS, 10).await;
         assert!(hits > HOT_ROWS / 10 * 9, "{hits}");
+    });
+}
+
+/// An engine that has no simulated disk, with real files.
+struct OnRealFiles(Box<dyn Factory>, TempDir);
+
+impl OnRealFiles {
+    /// With tmpfs, no read depends on the page cache.
+    fn new(name: &str) -> Self {
+        let mut engines = backend_engines::engines().into_iter();
+        let folder = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new());
+        let factory = engines.find(|factory| factory.name() == name);
+        Self(factory.unwrap(), folder.unwrap())
+    }
+}
+
+impl Factory for OnRealFiles {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn capabilities(&self) -> &'static [Capability] {
+        self.0.capabilities()
+    }
+
+    fn open(
+        &self,
+        options: &OpenOptions,
+        hooks: Arc<dyn GcHooks>,
+    ) -> Result<Arc<dyn Engine>, backend::Error> {
+        let options = OpenOptions {
+            directory: self.1.path().join("engine"),
+            ..options.clone()
+        };
+        self.0.open(&options, hooks)
+    }
+}
+
+#[rstest]
+fn no_scan_shrinks_the_row_cache_for_good(#[values("lsm", "fjall")] engine: &str) {
+    let factory = OnRealFiles::new(engine);
+    run(async {
+        let mut world = World::on(EngineKind::Memory, 1);
+        let instance = loaded_on(&mut world, &factory, ROWS).await;
+        let most = HOT_ROWS / 10 * 9;
+        assert!(read_points(&instance, HOT_ROWS, 6).await > most);
+        scan(&instance, ROWS).await;
+        assert!(read_points(&instance, HOT_ROWS, 1).await > most);
+
+        for _ in 0..20 {
+            scan(&instance, HOT_ROWS).await;
+        }
+        let blocks = instance.storage.engine().cache_bytes().unwrap();
+        assert!(blocks > CACHE_BYTES / 2, "{blocks}");
+        let hits = read_points(&instance, HOT_ROWS, 10).await;
+        assert!(hits > most, "{hits}");
     });
 }
 

@@ -1,0 +1,135 @@
+//! Reads beside what only the inside of the engine can hold.
+
+use std::ops::Bound::Unbounded;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use backend::{CompactionGoal, Direction, Engine as _, Health, KeepAll, OpenOptions, ReadOptions};
+use fjall::AbstractTree as _;
+use tempfile::TempDir;
+
+use crate::engine::FjallEngine;
+use crate::factory::open_engine;
+
+const KEYS: u32 = 2_000;
+const KEY: [u8; 4] = 7_u32.to_be_bytes();
+
+const NONBLOCKING: ReadOptions = ReadOptions {
+    nonblocking: true,
+    bypass_cache: false,
+};
+
+/// Versions differ in length, so that those of some keys lie in two blocks.
+fn value(version: u8) -> Vec<u8> {
+    vec![version; 100 + 70 * usize::from(version)]
+}
+
+fn put_version(engine: &FjallEngine, version: u8) {
+    let mut ingest = engine.ingest().unwrap();
+    for key in (0..KEYS).map(u32::to_be_bytes) {
+        ingest.put(&key, &value(version)).unwrap();
+    }
+    ingest.finish().unwrap();
+}
+
+/// An engine without a worker, which has version 0 of each key.
+fn filled() -> (TempDir, FjallEngine) {
+    let folder = TempDir::new().unwrap();
+    let engine = open_engine(&OpenOptions::new(folder.path()), Arc::new(KeepAll)).unwrap();
+    engine.state.set_worker(false).unwrap();
+    put_version(&engine, 0);
+    (folder, engine)
+}
+
+/// Runs `read` on another thread while `hold` runs its argument; `None` if it waits for that.
+fn beside<T: Send>(hold: impl FnOnce(&mut dyn FnMut()), read: impl Fn() -> T + Sync) -> Option<T> {
+    let (read, mut outcome) = (&read, None);
+    std::thread::scope(|scope| {
+        hold(&mut || {
+            let (sender, receiver) = mpsc::channel();
+            scope.spawn(move || sender.send(read()).is_ok());
+            outcome = receiver.recv_timeout(Duration::from_secs(60)).ok();
+        });
+    });
+    outcome
+}
+
+#[test]
+fn reads_do_not_wait_for_an_install() {
+    let (_folder, engine) = filled();
+    assert!(engine.get(&KEY).unwrap().is_some());
+    let map = engine.state.map().unwrap();
+    let found = beside(
+        |body| {
+            let _installing = map.keyspace.tree.get_version_history_lock();
+            body();
+        },
+        || engine.snapshot_with(NONBLOCKING).get(&KEY).unwrap(),
+    );
+    assert_eq!(found.flatten().unwrap(), value(0));
+}
+
+#[test]
+fn a_snapshot_does_not_wait_for_a_reopen_and_shows_no_later_ingest() {
+    let (_folder, engine) = filled();
+    let taken = beside(
+        |body| {
+            let change = || {
+                body();
+                Ok(())
+            };
+            let map = engine.state.map().unwrap();
+            engine.state.while_closed(map, change).unwrap();
+        },
+        || {
+            let read = engine.snapshot_with(NONBLOCKING).get(&KEY);
+            assert!(read.unwrap_err().is_would_block());
+            assert_eq!(engine.health(), Health::Ok);
+            engine.snapshot()
+        },
+    );
+    put_version(&engine, 1);
+    assert_eq!(taken.unwrap().get(&KEY).unwrap().unwrap(), value(0));
+    assert_eq!(engine.get(&KEY).unwrap().unwrap(), value(1));
+}
+
+#[test]
+fn reads_follow_a_compaction_that_the_engine_has_not_run_itself() {
+    let (_folder, engine) = filled();
+    put_version(&engine, 1);
+    let misses = || {
+        assert_eq!(engine.get(&KEY).unwrap().unwrap(), value(1));
+        let lookups = engine.take_cache_lookups().unwrap();
+        lookups.iter().map(|(_, counts)| counts.misses).sum::<u64>()
+    };
+    assert_eq!(misses(), 1);
+    let map = engine.state.map().unwrap();
+    map.keyspace.major_compact().unwrap();
+    assert_eq!(misses(), 0);
+    assert_eq!(engine.stats().files, 1);
+    assert_eq!(misses(), 1);
+}
+
+/// Earlier releases read through fjall's snapshots, and so left such tables.
+#[test]
+fn reads_skip_the_older_versions_of_a_table() {
+    let (_folder, engine) = filled();
+    let _older = [1, 2].map(|version| {
+        let snapshot = engine.state.with(|opened| opened.database.snapshot());
+        put_version(&engine, version);
+        (snapshot.unwrap(), engine.snapshot())
+    });
+    engine.compact(CompactionGoal::Everything).unwrap();
+    assert!(engine.stats().entries > u64::from(KEYS));
+    let (snapshot, mut keys) = (engine.snapshot(), Vec::from_iter(0..KEYS));
+    for direction in [Direction::Forward, Direction::Reverse] {
+        let mut scan = snapshot.scan(Unbounded, Unbounded, direction).unwrap();
+        for key in keys.iter().map(|key| key.to_be_bytes()) {
+            let (found, stored) = scan.next().unwrap().unwrap();
+            assert_eq!((&found[..], &stored[..]), (&key[..], &value(2)[..]));
+            assert_eq!(snapshot.get(&key).unwrap().unwrap(), value(2));
+        }
+        assert!(scan.next().unwrap().is_none());
+        keys.reverse();
+    }
+}
