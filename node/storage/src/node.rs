@@ -56,6 +56,9 @@ const SPACE_BLOCK: u32 = 64;
 /// reads wait on their shards, before they copy anything.
 const THREAD_READS_MAX: usize = 512;
 
+/// The local store has places of its own, so that group 0 does not wait behind all reads of clients.
+const LOCAL_THREAD_READS_MAX: usize = 256;
+
 /// The parts that the stores of a node share.
 pub(crate) struct Node {
     pub(crate) env: Env,
@@ -63,6 +66,7 @@ pub(crate) struct Node {
     pub(crate) engine: Arc<dyn Engine>,
     /// A read holds one while it has a blocking snapshot.
     pub(crate) thread_read_permits: Arc<Semaphore>,
+    pub(crate) local_thread_read_permits: Arc<Semaphore>,
     pub(crate) row_cache: Arc<RowCache>,
     pub(crate) cache_sizing: CacheSizing,
     pub(crate) backlog: Arc<CompactionBacklog>,
@@ -215,6 +219,7 @@ impl Node {
             options,
             engine,
             thread_read_permits: Arc::new(Semaphore::new(THREAD_READS_MAX)),
+            local_thread_read_permits: Arc::new(Semaphore::new(LOCAL_THREAD_READS_MAX)),
             row_cache,
             backlog,
             cpu_priority,

@@ -70,7 +70,12 @@ where
     R: AsyncFnOnce(&I, P, Reader) -> Result<T, StorageError> + Send + 'static,
 {
     let node = &shard.node;
-    let permit = Arc::clone(&node.thread_read_permits).acquire_owned().await;
+    let permits = if shard.log.id().shard == LogId::LOCAL {
+        &node.local_thread_read_permits
+    } else {
+        &node.thread_read_permits
+    };
+    let permit = Arc::clone(permits).acquire_owned().await;
     let permit = Arc::new(permit.map_err(|_| StorageError::Stopped)?);
     let options = ReadOptions {
         nonblocking: false,

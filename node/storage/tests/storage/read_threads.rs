@@ -4,11 +4,14 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use cql_mutation::{Partitions, ReadCommand};
+use cql_types::Seconds;
 use node_env::simulation::run;
 use node_env::{FailStop, ShardScope, TaskGroup};
+use node_storage::LiveRows;
 
 use crate::model::{Batch, Col, Write};
-use crate::world::{Instance, SPACE, World, write_batch};
+use crate::world::{Instance, SPACE, World, key, write_batch};
 
 /// A node with one flushed row, which no cache keeps.
 async fn with_cold_row() -> (World, Instance) {
@@ -57,5 +60,32 @@ fn reads_beyond_the_queue_of_the_read_threads_wait_for_their_place() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let on_threads = instance.shards[0].counters().disk_reads.get();
         assert_eq!((rows.get(), on_threads), (READS, READS));
+    });
+}
+
+#[test]
+fn the_local_store_does_not_wait_behind_the_reads_of_shards() {
+    const READS: u64 = 5_000;
+    run(async {
+        let (_world, instance) = with_cold_row().await;
+        let (instance, begun) = (Rc::new(instance), Rc::new(Cell::new(0_u64)));
+        let tasks = TaskGroup::new("reads");
+        for _ in 0..READS {
+            let (instance, begun) = (Rc::clone(&instance), Rc::clone(&begun));
+            let read = async move {
+                begun.set(begun.get() + 1);
+                instance.partition(1).await.unwrap();
+            };
+            tasks.spawn("read", read).unwrap();
+        }
+        while begun.get() < READS {
+            tokio::task::yield_now().await;
+        }
+        let (table, ranges) = (&instance.table, instance.owned_ranges(0));
+        let command = ReadCommand::all_of(table, Partitions::Keys(vec![key(1)]), Seconds(0));
+        let read = instance.local.read(table, &command, &ranges, LiveRows);
+        assert_eq!(read.await.unwrap().result.row_count(), 1);
+        let on_threads = instance.shards[0].counters().disk_reads.get();
+        assert!(on_threads < READS / 2, "{on_threads}");
     });
 }
