@@ -130,8 +130,15 @@ impl IndexRead {
             UnflushedPostings::new((table, command, owned_ranges), lookups, memtables, indexes)
                 .map(|postings| (postings, attempt, shard.node.env.bugs))
         };
-        let searched =
-            on_shard_or_thread(shard, &mut self.needs_disk, command, take, find_candidates).await?;
+        let searched = on_shard_or_thread(
+            shard,
+            command.bypass_cache,
+            &mut self.needs_disk,
+            command,
+            take,
+            find_candidates,
+        )
+        .await?;
         let (candidates, work) = match searched {
             Searched::Unusable { is_building } => {
                 self.is_building = is_building;
@@ -159,7 +166,15 @@ impl IndexRead {
             let (read, indexes) = ((table, command, owned_ranges), &shard.node.indexes);
             UnflushedPostings::new(read, &self.lookups, memtables, indexes.load_for_thread())
         };
-        let read = on_shard_or_thread(shard, &mut false, &wanted, take, read_filter_rows).await;
+        let read = on_shard_or_thread(
+            shard,
+            command.bypass_cache,
+            &mut false,
+            &wanted,
+            take,
+            read_filter_rows,
+        )
+        .await;
         match read {
             Ok((rows, work)) => {
                 shard.counters.index_searches.add(1);

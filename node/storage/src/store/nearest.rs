@@ -321,7 +321,15 @@ impl<R: Read> Search<'_, R> {
                 &indexes,
             ))
         };
-        let probed = on_shard_or_thread(self.shard, needs_disk, probe, take, run_probe).await;
+        let probed = on_shard_or_thread(
+            self.shard,
+            self.command.bypass_cache,
+            needs_disk,
+            probe,
+            take,
+            run_probe,
+        )
+        .await;
         Ok(self.unless_damaged(probed)?.flatten())
     }
 

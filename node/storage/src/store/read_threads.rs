@@ -26,6 +26,7 @@ use crate::memtable::Memtable;
 /// `needs_disk` says that an earlier part of the request did, and is set if this one does.
 pub(super) async fn on_shard_or_thread<I, P, T, R>(
     shard: &Shard,
+    bypass_cache: bool,
     needs_disk: &mut bool,
     input: &I,
     take: impl Fn(&[&Memtable]) -> Result<P, StorageError>,
@@ -38,7 +39,9 @@ where
     R: AsyncFn(&I, P, Reader) -> Result<T, StorageError> + Send + 'static,
 {
     if !*needs_disk {
-        let taken = shard.with_memtables(false, |memtables, reader| Ok((take(memtables)?, reader)));
+        let taken = shard.with_memtables(bypass_cache, |memtables, reader| {
+            Ok((take(memtables)?, reader))
+        });
         let done = match taken {
             Ok((taken, reader)) => read(input, taken, reader).await,
             Err(error) => Err(error),
@@ -49,7 +52,7 @@ where
         }
     }
     // On the heap, so that other reads do not carry it.
-    Box::pin(on_thread(shard, false, input.clone(), take, read)).await
+    Box::pin(on_thread(shard, bypass_cache, input.clone(), take, read)).await
 }
 
 /// Reads on a read thread. While those have too many reads, it waits for its place.

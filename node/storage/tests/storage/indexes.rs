@@ -122,6 +122,32 @@ fn an_index_search_that_needs_the_disk_leaves_its_shard() {
 }
 
 #[test]
+fn a_search_that_bypasses_the_cache_adds_no_postings_to_it() {
+    run(async {
+        let (mut world, mut instance) = filled_in(World::on(EngineKind::Sstable, 1), 1, ROWS).await;
+        create_indexes(&mut world, &mut instance);
+        await_builds(&instance).await;
+        // Compactions end meanwhile.
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        let inserted = || instance.storage.engine().cache_inserted_bytes().unwrap();
+        // No row has both values, so these searches read only postings.
+        let search_all = async |bypass_cache: bool| {
+            for v in 0..100 {
+                let w = (v + 1) % 30;
+                let mut command = filter(&[("v", Operator::Eq, v), ("w", Operator::Eq, w)]);
+                command.bypass_cache = bypass_cache;
+                assert_eq!(read(&instance, &command).await.row_count(), 0);
+            }
+        };
+        search_all(true).await;
+        search_all(true).await;
+        let before = inserted();
+        search_all(false).await;
+        assert!(inserted() - before > 3 * ROWS, "{before}, {}", inserted());
+    });
+}
+
+#[test]
 fn many_candidates_of_one_partition_are_read_in_both_orders() {
     run(async {
         let (_world, instance) = indexed(1).await;
