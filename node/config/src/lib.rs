@@ -57,7 +57,7 @@ pub use host::{Host, HostNames, Seed, Seeds};
 pub use injections::{StartupInjection, StartupInjections};
 pub use load::{Loaded, Sources, load, load_with_version};
 pub use markdown::options_markdown;
-pub use memory::{MIN_MEMORY, Machine, MemorySplit, default_memory, usable_memory};
+pub use memory::{MIN_MEMORY, Machine, MemorySplit, default_memory, resident_limit, usable_memory};
 pub use options::{Live, OptionSpec, Options, TABLE, spec};
 pub use policy::{AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies};
 pub use problem::{ConfigError, Problem, Source};

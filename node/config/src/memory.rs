@@ -41,6 +41,16 @@ impl MemorySplit {
     }
 }
 
+/// The resident size that the caches shrink to stay within.
+///
+/// The program's own pages take half of the smallest `memory`, which would leave the caches nothing.
+/// So a small node gets up to 64 MiB on top.
+#[must_use]
+pub fn resident_limit(memory: Bytes) -> Bytes {
+    let with_allowance = memory.0.saturating_add(64 << 20).min(256 << 20);
+    Bytes(memory.0.max(with_allowance))
+}
+
 /// A quarter of what there is, at least [`MIN_MEMORY`].
 #[must_use]
 pub fn default_memory(machine: &Machine) -> Bytes {
@@ -83,6 +93,12 @@ mod tests {
             Some(Bytes(512 * MB))
         );
         assert_eq!(usable_memory("", None), None);
+    }
+
+    #[test]
+    fn only_a_small_node_may_exceed_its_memory() {
+        let limits = [64, 128, 200, 256, 1024].map(|mb| resident_limit(Bytes(mb * MB)).0 / MB);
+        assert_eq!(limits, [128, 192, 256, 256, 1024]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_types::length_usize;
 use node_cluster::JoinOptions;
-use node_config::{CommitlogSync, Config};
+use node_config::{CommitlogSync, Config, resident_limit};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
@@ -135,7 +135,7 @@ fn storage_options(config: &Config) -> StorageOptions {
         log_directory: config.commitlog_directory(),
         memtable_bytes: memory.memtables,
         cache_bytes: memory.caches,
-        resident_bytes_max: config.memory().0,
+        resident_bytes_max: resident_limit(config.memory()).0,
         reserve: Reserve::Automatic,
         log: LogOptions {
             sync: match options.commitlog_sync {
