@@ -252,7 +252,7 @@ impl TableStats {
                 Counter "messina_table_tombstones_read_total" = requests.tombstones,
                 /// Data blocks found in the block cache; not with `memory`.
                 Counter "messina_table_cache_hits_total" = cache.map(|cache| cache.hits),
-                /// Data blocks read from files; only with `sstable` and `lsm`.
+                /// Data blocks read from files; not with `memory`.
                 Counter "messina_table_cache_misses_total" = cache.map(|cache| cache.misses),
                 /// Estimated size of the flushed data and attached indexes on this node, in bytes.
                 Gauge "messina_table_disk_bytes" = size.map(|size| size.disk_bytes),
