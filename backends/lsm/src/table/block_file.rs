@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
 
 use backend::page_cache;
 use lsm_tree::table::block::BlockType;
@@ -22,7 +23,7 @@ pub(super) fn compression_of(table: &Table, block_type: BlockType) -> Compressio
 /// # Errors
 /// `WouldBlock`, if the read is `nonblocking` and the page cache lacks a part of the block.
 pub(super) fn read_block(
-    file: &File,
+    file: &Arc<File>,
     table: &Table,
     handle: &BlockHandle,
     block_type: BlockType,

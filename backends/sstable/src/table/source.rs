@@ -106,7 +106,8 @@ impl Source {
         };
         read.map_err(|error| {
             if error.kind() == io::ErrorKind::WouldBlock {
-                Error::would_block()
+                // It names the bytes that were missed.
+                Error::io("read without waiting", error)
             } else if error.kind() == io::ErrorKind::UnexpectedEof {
                 self.fault(
                     part,
