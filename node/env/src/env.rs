@@ -42,6 +42,8 @@ pub struct Env {
     pub bugs: InjectedBugs,
     /// Whether requests take their fast paths, which only a simulation disables.
     pub fast_paths: FastPaths,
+    /// Whether shards try to read from the disk through `io_uring`. A simulated node cannot.
+    pub io_uring: bool,
     rng: SeededRng,
 }
 
@@ -80,6 +82,7 @@ impl Env {
             process_memory: None,
             injections: Injections::new(),
             bugs: InjectedBugs::NONE,
+            io_uring: false,
             fast_paths: FastPaths::ENABLED,
             rng,
         }
