@@ -15,8 +15,8 @@ use crate::policy::{
 use crate::ttl::Ttl;
 use crate::value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
-    InternodeCompression, LogFormat, LogLevel, OptionValue, Partitioner, Restriction, RoleManager,
-    Snitch,
+    InternodeCompression, IoUring, LogFormat, LogLevel, OptionValue, Partitioner, Restriction,
+    RoleManager, Snitch,
 };
 use crate::yaml::Node;
 
@@ -199,6 +199,9 @@ options! {
         /// Once the node has data, only `messina convert` changes it.
         /// See `docs/operations/engines.md`.
         backend: String = "sstable".to_owned(), AtStart, default "the engine of the existing data, or else `sstable`";
+        /// Whether shards read from the disk through `io_uring`. With `off`, or if the system forbids it, they use threads.
+        /// The metric `messina_io_uring_enabled` shows which it is.
+        io_uring: IoUring = IoUring::Auto, AtStart;
         /// Share of `memory` for Bloom filters. Above it, the largest filters are dropped, and reads do without them.
         /// Only the engines `sstable` and `lsm` support it.
         components_memory_reclaim_threshold: Fraction = Fraction(0.2), Yes;
