@@ -308,6 +308,9 @@ options! {
         commitlog_sync: CommitlogSync = CommitlogSync::Batch, AtStart;
         /// Interval between commit log syncs when `commitlog_sync` is `periodic`.
         commitlog_sync_period_in_ms: u64 = 10_000, AtStart, in 1..=HOUR_MS;
+        /// Whether a commit log that syncs every write does both through `io_uring`, in one system call. Durability is the same either way.
+        /// The metric `messina_log_io_uring_syncs_total` counts such syncs.
+        commitlog_io_uring: IoUring = IoUring::Off, AtStart;
         /// Size of a commit log segment.
         /// The maximum mutation size is half a segment.
         commitlog_segment_size_in_mb: u32 = 32, AtStart, in 1..=1024;

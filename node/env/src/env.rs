@@ -44,6 +44,8 @@ pub struct Env {
     pub fast_paths: FastPaths,
     /// Whether shards try to read from the disk through `io_uring`. A simulated node cannot.
     pub io_uring: bool,
+    /// Whether commit logs try to write and sync through `io_uring`.
+    pub commitlog_io_uring: bool,
     rng: SeededRng,
 }
 
@@ -83,6 +85,7 @@ impl Env {
             injections: Injections::new(),
             bugs: InjectedBugs::NONE,
             io_uring: false,
+            commitlog_io_uring: false,
             fast_paths: FastPaths::ENABLED,
             rng,
         }

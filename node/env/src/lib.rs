@@ -74,7 +74,7 @@ pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offlo
 pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
 pub use throttle::{BackgroundBudget, BudgetCounters, ClientLoad, Throttle};
-pub use uring::PageFetcher;
+pub use uring::{PageFetcher, SyncedWrite, SyncedWriter};
 
 /// Whether this build has the `simulation` feature, which the program that ships lacks.
 pub const HAS_SIMULATION: bool = cfg!(feature = "simulation");

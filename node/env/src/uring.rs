@@ -4,7 +4,9 @@
 mod page_fetcher;
 #[cfg(target_os = "linux")]
 mod ring;
+mod synced_writer;
 #[cfg(not(target_os = "linux"))]
 mod unsupported;
 
 pub use page_fetcher::PageFetcher;
+pub use synced_writer::{SyncedWrite, SyncedWriter};

@@ -254,6 +254,7 @@ fn run_node(
     let mut env = Env::real(threads).context("start the offload threads")?;
     env.process_memory = Some(Arc::new(SystemMemory));
     env.io_uring = config.options.io_uring == IoUring::Auto;
+    env.commitlog_io_uring = config.options.commitlog_io_uring == IoUring::Auto;
     let (final_log, ended) = (log.clone(), env.fail_stop.clone());
     env.fail_stop.set_exit(move || {
         final_log.drain();

@@ -115,7 +115,10 @@ impl ShardStore {
             assert!(opened.is_ok(), "the local store is open already");
         }
         node.segments.serve(&log);
-        let body = SyncLoop::new(Arc::clone(&log), Arc::clone(&node.env.clock));
+        let mut body = SyncLoop::new(Arc::clone(&log), Arc::clone(&node.env.clock));
+        if node.env.commitlog_io_uring {
+            body = body.with_io_uring();
+        }
         let sync_loop = node
             .env
             .spawn

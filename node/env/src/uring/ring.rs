@@ -2,11 +2,12 @@
 
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use io_uring::types::Fd;
+use io_uring::squeue::Flags;
+use io_uring::types::{Fd, FsyncFlags};
 use io_uring::{IoUring, opcode};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -158,5 +159,72 @@ impl<T> Drop for ReadRing<T> {
         if self.in_flight > 0 {
             std::mem::forget(std::mem::take(&mut self.sink));
         }
+    }
+}
+
+/// Writes that are linked to an `fdatasync`, for a thread that waits for both.
+pub(super) struct SyncRing {
+    /// `None` once the kernel has rejected a submission.
+    ring: Option<IoUring>,
+}
+
+impl SyncRing {
+    pub(super) fn new() -> io::Result<Self> {
+        Ok(Self {
+            ring: Some(new_ring(2)?),
+        })
+    }
+
+    /// Returns the results of the write and of the sync, as bytes or negated error numbers. The
+    /// second is `None` if the sync was not submitted. The whole is `None` if nothing was.
+    #[expect(unsafe_code, reason = "the kernel reads a borrowed buffer")]
+    pub(super) fn write_and_sync(
+        &mut self,
+        file: BorrowedFd<'_>,
+        offset: u64,
+        bytes: &[u8],
+    ) -> Option<(i32, Option<i32>)> {
+        let (file, length) = (Fd(file.as_raw_fd()), u32::try_from(bytes.len()).ok()?);
+        let write = opcode::Write::new(file, bytes.as_ptr(), length).offset(offset);
+        let sync = opcode::Fsync::new(file).flags(FsyncFlags::DATASYNC);
+        let entries = [
+            write.build().flags(Flags::IO_LINK).user_data(0),
+            sync.build().user_data(1),
+        ];
+        // An early return drops the ring, with whatever the kernel has not taken.
+        let mut ring = self.ring.take()?;
+        // SAFETY: The buffer and the descriptor are borrowed for this call, which returns only when
+        // each entry has completed or can no longer be submitted.
+        unsafe { ring.submission().push_multiple(&entries) }.ok()?;
+        while ring
+            .submit_and_wait(2)
+            .is_err_and(|error| error.kind() == io::ErrorKind::Interrupted)
+            && ring.submission().len() == 2
+        {}
+        // A sync that is submitted later has lost its link, and could overtake the write.
+        let submitted = 2 - ring.submission().len();
+        let (mut written, mut synced) = (None, None);
+        let mut left = submitted;
+        loop {
+            for completion in ring.completion() {
+                if completion.user_data() == 0 {
+                    written = Some(completion.result());
+                } else {
+                    synced = Some(completion.result());
+                }
+                left -= 1;
+            }
+            if left == 0 {
+                break;
+            }
+            // Waiting would submit the rest. After an error the buffer is still in use, so it goes on.
+            if submitted < 2 || ring.submit_and_wait(left).is_err() {
+                std::thread::yield_now();
+            }
+        }
+        if submitted == 2 {
+            self.ring = Some(ring);
+        }
+        Some((written?, synced))
     }
 }

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::fs::File;
 use std::io;
 use std::marker::PhantomData;
+use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::task::Context;
 
@@ -31,6 +32,23 @@ impl<T> ReadRing<T> {
     }
 
     pub(super) fn abandon(&mut self) {
+        match self.0 {}
+    }
+}
+
+pub(super) struct SyncRing(Infallible);
+
+impl SyncRing {
+    pub(super) fn new() -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub(super) fn write_and_sync(
+        &mut self,
+        _: BorrowedFd<'_>,
+        _: u64,
+        _: &[u8],
+    ) -> Option<(i32, Option<i32>)> {
         match self.0 {}
     }
 }
