@@ -31,7 +31,7 @@ pub(crate) enum Case {
     TextOverwrite,
     TextRead,
     /// `TextRead` with a shape for each row. The plan cache holds only some hundreds of plans.
-    UncachedRead,
+    NewShapeRead,
     /// `Read` by a statement with a marker that is not prepared.
     UnpreparedRead,
     /// INSERT into wide partitions.
@@ -76,7 +76,7 @@ impl Case {
         Self::Read,
         Self::TextOverwrite,
         Self::TextRead,
-        Self::UncachedRead,
+        Self::NewShapeRead,
         Self::UnpreparedRead,
         Self::Points,
         Self::Slice,
@@ -105,7 +105,7 @@ impl Case {
             Self::Read => "read",
             Self::TextOverwrite => "text-overwrite",
             Self::TextRead => "text-read",
-            Self::UncachedRead => "uncached-read",
+            Self::NewShapeRead => "new-shape-read",
             Self::UnpreparedRead => "unprepared-read",
             Self::Points => "points",
             Self::Slice => "slice",
@@ -244,7 +244,7 @@ impl Frames {
             | Case::Points
             | Case::TextOverwrite
             | Case::TextRead
-            | Case::UncachedRead
+            | Case::NewShapeRead
             | Case::UnpreparedRead
             | Case::LwtInsert
             | Case::LwtUpdate
@@ -368,7 +368,7 @@ fn request(
         ),
         Case::TextOverwrite => query(out, stream, level, &text_overwrite(number), &[]),
         Case::TextRead => query(out, stream, level, &text_read(number), &[]),
-        Case::UncachedRead => query(out, stream, level, &uncached_read(number), &[]),
+        Case::NewShapeRead => query(out, stream, level, &new_shape_read(number), &[]),
         Case::Points => point(out, number, 0, &statements.point),
         Case::PointsAgain => point(out, number * 2, 0, &statements.point),
         Case::ExpiringPoints => point(out, number, EXPIRING, &statements.expiring_point),
@@ -409,7 +409,7 @@ fn text_read(number: u64) -> String {
 
 /// White space spells the number. That makes another shape, but no other statement for the
 /// statistics, so only the miss adds to the cost of [`text_read`].
-fn uncached_read(number: u64) -> String {
+fn new_shape_read(number: u64) -> String {
     let blanks = format!("{number:b}").replace('0', " ").replace('1', "\t");
     format!("{}{blanks}", text_read(number))
 }
