@@ -554,6 +554,12 @@ impl Coordinator {
         self.local.durable_at(position).await
     }
 
+    /// Runs `work`, and sends its requests to other shards together when it returns.
+    #[inline]
+    pub fn batch_shard_requests<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.local.shard_client().batch(self.fast_paths(), work)
+    }
+
     /// Sends the response of another shard to a mailbox, under a number of its owner's choice.
     pub fn deliver(&self, request_id: RequestId, mailbox: Rc<Mailbox>, tag: usize) {
         self.local.shard_client().deliver(request_id, mailbox, tag);

@@ -122,11 +122,13 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     async fn run(&mut self, stop: &CancellationToken) -> CloseReason {
+        let service = self.service;
+        let coordinator = service.executor.coordinator();
         loop {
             self.collect_shard_responses();
             self.collect_completions();
             self.poll_pending().await;
-            let leaves_frames = self.execute_frames();
+            let leaves_frames = coordinator.batch_shard_requests(|| self.execute_frames());
             if self.login.is_some()
                 && stop
                     .run_until_cancelled(Box::pin(self.log_in()))
@@ -137,7 +139,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             }
             self.session.last_statement.forget();
             self.client.follow_keyspace(self.session.keyspace.as_ref());
-            let coordinator = self.service.executor.coordinator();
             self.unsynced.release(
                 |position| coordinator.is_durable(position),
                 &mut self.outbound,

@@ -44,6 +44,7 @@ mod request_context;
 mod search_routing;
 mod shard_client;
 mod shard_handle;
+mod shard_queue;
 mod trace;
 mod traced_call;
 pub mod truncation;

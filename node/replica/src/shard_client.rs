@@ -13,10 +13,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cql_types::ShardId;
-use node_env::Deadline;
 use node_env::scheduler::Scheduler;
+use node_env::{Deadline, FastPaths};
 use slab::Slab;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, SemaphorePermit, oneshot};
 
 use crate::error::NoResponse;
 use crate::mailbox::{Mailbox, ShardResponse, ShardResult};
@@ -24,6 +24,7 @@ use crate::request::{ReplicaRequest, Write};
 use crate::shard_handle::{
     Incoming, RequestEnvelope, ResponseEnvelope, ResponseQueue, ShardHandle, SlotNumber,
 };
+use crate::shard_queue::Outboxes;
 
 /// How often deadlines are looked at while requests are in flight.
 const TICK: Duration = Duration::from_millis(100);
@@ -35,6 +36,10 @@ const RESPONSES_PER_POLL: usize = 256;
 pub struct ShardClient {
     local: ShardId,
     shards: Vec<ShardHandle>,
+    requests: Outboxes<Incoming>,
+    responses: Outboxes<ResponseEnvelope>,
+    /// Whether [`ShardClient::batch`] is running. The outboxes are empty otherwise.
+    is_batching: Cell<bool>,
     slots: RefCell<Slab<Slot>>,
     /// The first request is in flight.
     has_requests: Notify,
@@ -42,6 +47,17 @@ pub struct ShardClient {
     rounds: Cell<u32>,
     /// Divides the time of this shard, and knows for whom it asks the others.
     pub scheduler: Rc<Scheduler>,
+}
+
+/// Sends the messages of a batch when it is dropped, so also after a panic.
+struct BatchGuard<'c>(&'c ShardClient);
+
+impl Drop for BatchGuard<'_> {
+    fn drop(&mut self) {
+        self.0.is_batching.set(false);
+        self.0.requests.flush();
+        self.0.responses.flush();
+    }
 }
 
 struct Slot {
@@ -87,6 +103,9 @@ impl ShardClient {
     pub fn new(local: ShardId, shards: Vec<ShardHandle>) -> Self {
         Self {
             local,
+            requests: Outboxes::new(shards.iter().map(|shard| shard.incoming.clone())),
+            responses: Outboxes::new(shards.iter().map(|shard| shard.responses.clone())),
+            is_batching: Cell::new(false),
             shards,
             slots: RefCell::default(),
             has_requests: Notify::new(),
@@ -109,6 +128,22 @@ impl ShardClient {
         others.map(|(_, shard)| shard)
     }
 
+    /// Runs `work`, and sends its requests and responses together when it returns, so that each
+    /// shard is woken once for them. Without fast paths, each one is sent at once.
+    #[inline]
+    pub fn batch<T>(&self, fast_paths: FastPaths, work: impl FnOnce() -> T) -> T {
+        self.is_batching.set(fast_paths.is_enabled());
+        let _guard = BatchGuard(self);
+        work()
+    }
+
+    /// Responds to a request of a shard. A shard that stops needs no response.
+    pub(crate) fn respond(&self, shard: ShardId, slot: SlotNumber, response: ShardResult) {
+        let envelope = ResponseEnvelope { slot, response };
+        self.responses
+            .send(shard.index(), envelope, self.is_batching.get());
+    }
+
     /// Sends a request without waiting.
     ///
     /// # Errors
@@ -123,7 +158,7 @@ impl ShardClient {
             return Err(request);
         };
         let slot = self.take_slot(deadline, Waiter::Unclaimed);
-        entry.send(self.envelope(slot, request));
+        self.enqueue(shard, entry, slot, request);
         Ok(RequestId(slot, self.rounds.get(), deadline))
     }
 
@@ -172,23 +207,31 @@ impl ShardClient {
         request: ReplicaRequest,
         deadline: Deadline,
     ) -> ShardResult {
-        let shard = self.shard(shard);
-        let entry = deadline.run(shard.reserve()).await;
+        let entry = deadline.run(self.shard(shard).reserve()).await;
         let entry = entry.map_err(|_| NoResponse::NotSent)?;
         let entry = entry.ok_or(NoResponse::Stopping)?;
         let (sender, response) = oneshot::channel();
         let slot = self.take_slot(deadline, Waiter::Future(sender));
-        entry.send(self.envelope(slot, request));
+        self.enqueue(shard, entry, slot, request);
         response.await.unwrap_or(Err(NoResponse::Dropped))
     }
 
-    fn envelope(&self, slot: SlotNumber, request: ReplicaRequest) -> Incoming {
-        Incoming::Request(RequestEnvelope {
+    fn enqueue(
+        &self,
+        shard: ShardId,
+        entry: SemaphorePermit<'_>,
+        slot: SlotNumber,
+        request: ReplicaRequest,
+    ) {
+        entry.forget();
+        let envelope = Incoming::Request(RequestEnvelope {
             from: self.local,
             share: self.scheduler.current(),
             slot,
             request,
-        })
+        });
+        self.requests
+            .send(shard.index(), envelope, self.is_batching.get());
     }
 
     fn take_slot(&self, deadline: Deadline, waiter: Waiter) -> SlotNumber {
@@ -216,16 +259,13 @@ impl ShardClient {
     ///
     /// # Cancel safety
     /// Responses that were not handed out are lost; their requests are told at the deadline, if it goes on.
-    pub async fn receive(self: Rc<Self>, mut responses: ResponseQueue) {
+    pub async fn receive(self: Rc<Self>, responses: ResponseQueue) {
         let mut batch = Vec::new();
         let mut tick = pin!(self.tick());
         loop {
             tokio::select! {
                 biased;
-                count = responses.0.recv_many(&mut batch, RESPONSES_PER_POLL) => {
-                    if count == 0 {
-                        return;
-                    }
+                _ = responses.0.recv_many(&mut batch, RESPONSES_PER_POLL) => {
                     self.rounds.update(|rounds| rounds.wrapping_add(1));
                     for ResponseEnvelope { slot, response } in batch.drain(..) {
                         let mut slot = self.slots.borrow_mut().remove(slot);
@@ -289,8 +329,10 @@ mod tests {
         })
     }
 
-    async fn next(requests: &mut RequestQueue) -> SlotNumber {
-        match requests.0.recv().await {
+    async fn next(requests: &RequestQueue) -> SlotNumber {
+        let mut batch = Vec::new();
+        requests.recv_many(&mut batch, 1).await;
+        match batch.pop() {
             Some(Incoming::Request(envelope)) => envelope.slot,
             other => panic!("no request but {other:?}"),
         }
@@ -312,7 +354,7 @@ mod tests {
     #[test]
     fn an_unclaimed_response_reaches_no_other_request() {
         run(async {
-            let (shard_client, mut requests, _tasks) = two_shards();
+            let (shard_client, requests, _tasks) = two_shards();
             let soon = Deadline::after(Duration::from_secs(1));
             let late = shard_client.call(ShardId(1), write(), soon).await;
             assert_eq!(late.unwrap_err(), NoResponse::TimedOut);
@@ -329,12 +371,12 @@ mod tests {
                 Deadline::after(Duration::from_secs(60)),
             );
             let slots = [
-                next(&mut requests).await,
-                next(&mut requests).await,
-                next(&mut requests).await,
+                next(&requests).await,
+                next(&requests).await,
+                next(&requests).await,
             ];
             for (number, slot) in (1..).zip(slots) {
-                shard_client.shard(ShardId(0)).respond(slot, gone(number));
+                shard_client.respond(ShardId(0), slot, gone(number));
             }
             assert_eq!(
                 number_of(shard_client.response(request_id.unwrap()).await),
@@ -348,22 +390,22 @@ mod tests {
     #[test]
     fn responses_carry_the_tag_of_their_mailbox() {
         run(async {
-            let (shard_client, mut requests, _tasks) = two_shards();
+            let (shard_client, requests, _tasks) = two_shards();
             let mailbox = Rc::new(Mailbox::default());
             for tag in [10, 20] {
                 let deadline = Deadline::after(Duration::from_secs(1));
                 let request_id = shard_client.send(ShardId(1), write(), deadline).unwrap();
                 shard_client.deliver(request_id, Rc::clone(&mailbox), tag);
             }
-            let (first, second) = (next(&mut requests).await, next(&mut requests).await);
-            shard_client.shard(ShardId(0)).respond(second, gone(2));
+            let (first, second) = (next(&requests).await, next(&requests).await);
+            shard_client.respond(ShardId(0), second, gone(2));
             let mut responses = VecDeque::new();
             mailbox.ready().await;
             mailbox.drain_into(&mut responses);
             // The other one has no response, and is told so.
             mailbox.ready().await;
             mailbox.drain_into(&mut responses);
-            shard_client.shard(ShardId(0)).respond(first, gone(1));
+            shard_client.respond(ShardId(0), first, gone(1));
             let delivered = responses
                 .into_iter()
                 .map(|response| (response.tag, response.response));
@@ -373,6 +415,28 @@ mod tests {
                 panic!("unexpected responses");
             };
             assert_eq!(number_of(received), 2);
+        });
+    }
+
+    #[test]
+    fn a_batch_is_sent_at_its_end_and_counts_towards_the_bound() {
+        run(async {
+            let (shard_client, requests, _tasks) = two_shards();
+            let soon = Deadline::after(Duration::from_secs(1));
+            let send = || shard_client.send(ShardId(1), write(), soon).is_ok();
+            shard_client.batch(FastPaths::ENABLED, || {
+                assert!(send() && send());
+                assert!(requests.is_empty());
+            });
+            assert_eq!((next(&requests).await, next(&requests).await), (0, 1));
+            shard_client.batch(FastPaths::DISABLED, || {
+                assert!(send());
+                assert!(!requests.is_empty());
+            });
+            shard_client.batch(FastPaths::ENABLED, || while send() {});
+            next(&requests).await;
+            assert!(send());
+            assert!(!send());
         });
     }
 

@@ -18,10 +18,11 @@ use cql_types::{ShardId, Space, TableId, Token};
 use node_env::Metric;
 use node_env::scheduler::Share;
 use node_storage::{SpaceRange, UnflushedRows, UnflushedSize};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 use crate::error::{FetchError, NoResponse};
 use crate::request::{ReplicaRequest, ReplicaResponse};
+use crate::shard_queue::{Receiver, Sender, queue};
 
 /// Requests that may wait for one shard. Beyond this, senders wait, each within its own deadline.
 const QUEUE_MAX: usize = 4_096;
@@ -96,8 +97,10 @@ pub struct ShardStats {
 /// Leads to a shard. Clones lead to the same.
 #[derive(Clone)]
 pub struct ShardHandle {
-    incoming: mpsc::Sender<Incoming>,
-    responses: mpsc::UnboundedSender<ResponseEnvelope>,
+    /// The free entries of `incoming`. Each message takes one, and the receiver returns it.
+    entries: Arc<Semaphore>,
+    pub(crate) incoming: Sender<Incoming>,
+    pub(crate) responses: Sender<ResponseEnvelope>,
 }
 
 impl fmt::Debug for ShardHandle {
@@ -115,23 +118,52 @@ pub struct ShardInbox {
 }
 
 /// Requests of other shards, in order.
-pub struct RequestQueue(pub(crate) mpsc::Receiver<Incoming>);
+pub struct RequestQueue {
+    entries: Arc<Semaphore>,
+    incoming: Receiver<Incoming>,
+}
+
+impl RequestQueue {
+    /// Waits for messages, moves up to `limit` of them into `into`, and frees their entries.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub(crate) async fn recv_many(&self, into: &mut Vec<Incoming>, limit: usize) {
+        let count = self.incoming.recv_many(into, limit).await;
+        self.entries.add_permits(count);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.incoming.is_empty()
+    }
+}
+
+impl Drop for RequestQueue {
+    fn drop(&mut self) {
+        self.entries.close();
+    }
+}
 
 /// Responses of other shards.
-pub struct ResponseQueue(pub(crate) mpsc::UnboundedReceiver<ResponseEnvelope>);
+pub struct ResponseQueue(pub(crate) Receiver<ResponseEnvelope>);
 
 impl ShardHandle {
     /// The two ends of a shard's queues.
     #[must_use]
     pub fn new() -> (Self, ShardInbox) {
-        let (incoming, requests) = mpsc::channel(QUEUE_MAX);
-        let (responses, received) = mpsc::unbounded_channel();
+        let (incoming, requests) = queue();
+        let (responses, received) = queue();
+        let entries = Arc::new(Semaphore::new(QUEUE_MAX));
         let inbox = ShardInbox {
-            requests: RequestQueue(requests),
+            requests: RequestQueue {
+                entries: Arc::clone(&entries),
+                incoming: requests,
+            },
             responses: ResponseQueue(received),
         };
         (
             Self {
+                entries,
                 incoming,
                 responses,
             },
@@ -140,18 +172,13 @@ impl ShardHandle {
     }
 
     /// Reserves an entry of the queue, unless that is full.
-    pub(crate) fn try_reserve(&self) -> Option<mpsc::Permit<'_, Incoming>> {
-        self.incoming.try_reserve().ok()
+    pub(crate) fn try_reserve(&self) -> Option<SemaphorePermit<'_>> {
+        self.entries.try_acquire().ok()
     }
 
     /// Waits for a free entry of the queue; `None` when the shard stops.
-    pub(crate) async fn reserve(&self) -> Option<mpsc::Permit<'_, Incoming>> {
-        self.incoming.reserve().await.ok()
-    }
-
-    /// Serves a request of the shard. One that stops needs no response.
-    pub(crate) fn respond(&self, slot: SlotNumber, response: Result<ReplicaResponse, NoResponse>) {
-        let _ = self.responses.send(ResponseEnvelope { slot, response });
+    pub(crate) async fn reserve(&self) -> Option<SemaphorePermit<'_>> {
+        self.entries.acquire().await.ok()
     }
 
     /// Makes the shard let go of tablets that have left it, and of what it has in these ranges; `None` when it stops or its
@@ -227,7 +254,8 @@ impl ShardHandle {
     async fn control<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
         let (reply, response) = oneshot::channel();
         let message = Incoming::Control(message(reply));
-        self.incoming.send(message).await.ok()?;
+        self.reserve().await?.forget();
+        self.incoming.send([message]);
         response.await.ok()
     }
 }

@@ -8,6 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use std::vec::Drain;
 
 use cql_types::ShardId;
 use node_env::{Deadline, Stopwatch, TaskGroup};
@@ -60,7 +61,7 @@ impl Responder {
 
     fn complete(&mut self, response: ShardResult) {
         if let Some(slot) = self.slot.take() {
-            self.shard_client.shard(self.shard).respond(slot, response);
+            self.shard_client.respond(self.shard, slot, response);
         }
     }
 }
@@ -78,12 +79,12 @@ impl Drop for Responder {
 pub async fn serve_shards(
     replica: Rc<Replica>,
     shard_client: Rc<ShardClient>,
-    mut queue: RequestQueue,
+    queue: RequestQueue,
     tasks: Rc<TaskGroup>,
 ) {
     let mut server = ShardServer {
         replica: Rc::clone(&replica),
-        shard_client,
+        shard_client: Rc::clone(&shard_client),
         tasks,
         held: VecDeque::new(),
     };
@@ -93,14 +94,11 @@ pub async fn serve_shards(
         tokio::select! {
             biased;
             durable = replica.store.durable(first.unwrap_or_default()), if first.is_some() => {
-                server.release(durable);
+                shard_client.batch(replica.fast_paths(), || server.release(durable));
             }
-            count = queue.0.recv_many(&mut batch, REQUESTS_PER_POLL) => {
-                if count == 0 {
-                    return;
-                }
+            () = queue.recv_many(&mut batch, REQUESTS_PER_POLL) => {
                 server.dispatch_all(&mut batch).await;
-                if !queue.0.is_empty() {
+                if !queue.is_empty() {
                     yield_now().await;
                 }
             }
@@ -110,14 +108,26 @@ pub async fn serve_shards(
 
 impl ShardServer {
     async fn dispatch_all(&mut self, batch: &mut Vec<Incoming>) {
-        let mut poll = (batch.len() > REQUESTS_PER_CLOCK_CHECK).then(Stopwatch::start);
-        for (done, incoming) in batch.drain(..).enumerate() {
-            let checks_clock = done > 0 && done.is_multiple_of(REQUESTS_PER_CLOCK_CHECK);
-            if checks_clock && poll.is_some_and(|poll| poll.elapsed() > POLL_TIME_MAX) {
-                yield_now().await;
-                poll = Some(Stopwatch::start());
+        let shard_client = Rc::clone(&self.shard_client);
+        let mut rest = batch.drain(..);
+        loop {
+            shard_client.batch(self.replica.fast_paths(), || self.dispatch_some(&mut rest));
+            if rest.as_slice().is_empty() {
+                return;
             }
+            yield_now().await;
+        }
+    }
+
+    /// Dispatches as many messages as the time of one poll allows.
+    fn dispatch_some(&mut self, rest: &mut Drain<'_, Incoming>) {
+        let poll = (rest.len() > REQUESTS_PER_CLOCK_CHECK).then(Stopwatch::start);
+        for (index, incoming) in rest.enumerate() {
             self.dispatch(incoming);
+            let checks_clock = (index + 1).is_multiple_of(REQUESTS_PER_CLOCK_CHECK);
+            if checks_clock && poll.is_some_and(|poll| poll.elapsed() > POLL_TIME_MAX) {
+                return;
+            }
         }
     }
 
