@@ -2,7 +2,8 @@
 """Server CPU per request of one build of messina, relative to that of another.
 
 Both builds run at once and get their requests in turn, so that a noisy machine slows both alike.
-Each node has one shard and a periodic commit log. The nodes use the addresses 127.0.47.x.
+Each node has a periodic commit log and, unless its case says otherwise, one shard. The client knows
+neither shards nor tablets. The nodes use the addresses 127.0.47.x.
 """
 
 import argparse
@@ -36,6 +37,7 @@ TLS = f"{{enabled: true, certificate: '{TESTDATA}/node.pem', keyfile: '{TESTDATA
 class Case:
     name: str
     nodes: int = 1
+    shards: int = 1
     flags: Sequence[str] = ()
     keyspace_options: str = ""
     has_tls: bool = False
@@ -44,6 +46,8 @@ class Case:
 
 CASES = [
     Case("plain"),
+    # Half of the requests belong to the other shard.
+    Case("two shards", shards=2),
     Case("TLS", flags=["--client-encryption-options", TLS], has_tls=True),
     Case("strongly consistent", nodes=3, keyspace_options=" AND consistency = 'global'"),
     # Little memory and a flush before the reads, so that the engine does its part.
@@ -113,7 +117,8 @@ def start(binary: Path, case: Case, first: int) -> Iterator[Cluster]:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="messina-bench-")))
         nodes = []
         for address in addresses:
-            command: list[str | Path] = [binary, "--smp=1", "--commitlog-sync=periodic", *case.flags]
+            command: list[str | Path] = [binary, f"--smp={case.shards}", *case.flags]
+            command += ["--commitlog-sync=periodic"]
             command += [f"--{role}-address={address}" for role in ("listen", "rpc", "api")]
             command += [f"--workdir={address}", f"--seeds={addresses[0]}", "--prometheus-port=0"]
             nodes.append(stack.enter_context(spawn("messina", command, folder)))
@@ -143,36 +148,36 @@ def is_ready(binary: Path, address: str, nodes: int) -> bool:
         return False
 
 
-def measure(clusters: Sequence[Cluster], text: str, requests: int) -> list[float]:
+def measure(clusters: Sequence[Cluster], text: str, requests: int, in_flight: int) -> list[float]:
     """Returns the µs of CPU that each cluster takes for a request."""
     rng = random.Random(1)
     statements = [cluster.connection.prepare(text) for cluster in clusters]
     keys = rng.sample(range(KEYS), KEYS)
-    batches = max(1, requests // IN_FLIGHT)
+    batches = max(1, requests // in_flight)
     before = [cluster.cpu_s() for cluster in clusters]
     for batch in range(batches):
         values = [
             sized(keys[number % KEYS].to_bytes(16))
             + b"".join(sized(rng.randbytes(34)) for _ in range(text.count("?") - 1))
-            for number in range(batch * IN_FLIGHT, (batch + 1) * IN_FLIGHT)
+            for number in range(batch * in_flight, (batch + 1) * in_flight)
         ]
         # The build that goes first finds the CPU caches colder.
         for at in rng.sample(range(len(clusters)), len(clusters)):
             clusters[at].connection.call(EXECUTE, [statements[at] + one for one in values])
     spent = (cluster.cpu_s() - cpu_s for cluster, cpu_s in zip(clusters, before, strict=True))
-    return [cpu_s / (batches * IN_FLIGHT) * 1e6 for cpu_s in spent]
+    return [cpu_s / (batches * in_flight) * 1e6 for cpu_s in spent]
 
 
-def compare(case: Case, baseline: Path, binary: Path, requests: int) -> list[str]:
+def compare(case: Case, baseline: Path, binary: Path, requests: int, in_flight: int) -> list[str]:
     progress(f"measuring: {case.name}")
     with start(baseline, case, 1) as first, start(binary, case, 11) as second:
         clusters, requests = [first, second], requests // case.nodes**2
         insert = "INSERT INTO k.t (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?)"
-        writes = measure(clusters, insert, requests)
+        writes = measure(clusters, insert, requests, in_flight)
         if case.is_flushed:
             for cluster in clusters:
                 nodetool(cluster.binary, cluster.addresses[0], "flush")
-        reads = measure(clusters, "SELECT * FROM k.t WHERE key = ?", requests)
+        reads = measure(clusters, "SELECT * FROM k.t WHERE key = ?", requests, in_flight)
     return [case.name, *(f"{new:.2f} / {old:.2f}: {new / old:.2f}" for old, new in (writes, reads))]
 
 
@@ -182,14 +187,18 @@ def main() -> int:
     parser.add_argument("baseline", type=Path, help="such as target/dist/messina")
     text = "writes and reads in each case; three nodes get a ninth (%(default)s)"
     parser.add_argument("--requests", type=int, default=1_000_000, help=text)
+    text = "requests that the client sends at once (%(default)s)"
+    parser.add_argument("--in-flight", type=int, default=IN_FLIGHT, help=text)
     options = parser.parse_args()
+    if not 1 <= options.in_flight <= IN_FLIGHT:
+        parser.error(f"--in-flight must be from 1 to {IN_FLIGHT}")
     if options.requests < KEYS:
         parser.error(f"--requests must be at least {KEYS}, or the CPU time is too short to measure")
     for path in (options.binary, options.baseline):
         if not os.access(path, os.X_OK):
             parser.error(f"{path} is not a program; build it with cargo first")
     binaries = options.baseline.resolve(), options.binary.resolve()
-    rows = [compare(case, *binaries, options.requests) for case in CASES]
+    rows = [compare(case, *binaries, options.requests, options.in_flight) for case in CASES]
     print(machine.hardware(), end="\n\n")
     print(markdown.table(["case", "write, µs: ratio", "read, µs: ratio"], rows))
     return 0
