@@ -12,6 +12,7 @@
 //!
 //! Cost: one lookup in a hash index, then one in the rows of the partition; no lock anywhere.
 
+mod hash_index;
 mod heavy_partitions;
 mod partition;
 mod row;

@@ -3,8 +3,9 @@
 use std::hash::BuildHasher as _;
 use std::ops::RangeBounds;
 
-use hashbrown::{DefaultHashBuilder, HashTable};
+use hashbrown::DefaultHashBuilder;
 
+use super::hash_index::HashIndex;
 use super::token_order::TokenOrder;
 use crate::layout::key::SpaceToken;
 
@@ -19,16 +20,11 @@ const CHUNK: usize = 256;
 pub(super) struct TokenMap<T> {
     chunks: Vec<Vec<(SpaceToken, T)>>,
     /// The hash and the number of each value; empty until the first one comes.
-    index: Vec<HashTable<(u32, u32)>>,
+    index: Vec<HashIndex>,
     sorted: TokenOrder,
     len: usize,
     /// Seeded at random: clients can choose their tokens.
     hasher: DefaultHashBuilder,
-}
-
-/// The hash as a table wants it, which uses the lowest and the highest bits.
-fn widen(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl<T> TokenMap<T> {
@@ -82,9 +78,8 @@ impl<T> TokenMap<T> {
     #[inline]
     fn find(&self, key: SpaceToken) -> Option<u32> {
         let (table, hash) = self.hash(key);
-        let is_it = |(other, number): &(u32, u32)| *other == hash && self.entry(*number).0 == key;
-        let (_, number) = self.index.get(table)?.find(widen(hash), is_it)?;
-        Some(*number)
+        let is_it = |number: u32| self.entry(number).0 == key;
+        self.index.get(table)?.find(hash, is_it)
     }
 
     #[inline]
@@ -112,10 +107,10 @@ impl<T> TokenMap<T> {
             Some(chunk) if chunk.len() < CHUNK => chunk.push((key, value)),
             _ => self.chunks.push(vec![(key, value)]),
         }
-        self.index.resize_with(TABLES, HashTable::new);
+        self.index.resize_with(TABLES, HashIndex::default);
         let (table, hash) = self.hash(key);
         if let Some(table) = self.index.get_mut(table) {
-            table.insert_unique(widen(hash), (hash, number), |(hash, _)| widen(*hash));
+            table.insert(hash, number);
         }
         self.value_mut(number)
     }
