@@ -42,6 +42,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::events::Events;
 use crate::inbound::{Inbound, MemoryPermit};
+use crate::look_ahead::LookAhead;
 use crate::outbound::{Outbound, RequestMeta};
 use crate::response::Response;
 use crate::service::Service;
@@ -83,6 +84,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
             service.requests.clone(),
             Arc::clone(&service.counters),
         ),
+        look_ahead: LookAhead::default(),
         outbound: Outbound::new(),
         unsynced: UnsyncedResponses::default(),
         sent: Slab::new(),
@@ -194,6 +196,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 Ok(Some((frame, permit))) => {
                     self.slice.count_frame();
                     self.handle(&frame, permit, needs_slow_path);
+                    if self.look_ahead.is_batch_due() && !self.inbound.is_empty() {
+                        self.look_ahead.prefetch_batch(
+                            self.service.executor.coordinator(),
+                            (&frame, &self.session.last_statement),
+                            self.inbound.unread(),
+                        );
+                    }
                 }
                 Ok(None) => return false,
                 Err(error) => self.reject(&error),

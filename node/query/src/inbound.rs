@@ -216,6 +216,11 @@ impl Inbound {
         self.buffer.is_empty()
     }
 
+    /// The input behind the frame that was taken last.
+    pub(crate) fn unread(&self) -> &[u8] {
+        &self.buffer
+    }
+
     /// The next whole frame, and its permit if it is large.
     pub(crate) fn next(&mut self) -> Result<Option<(Frame, Option<MemoryPermit>)>, FrameError> {
         let decoded = self.decoder.decode(&mut self.buffer);

@@ -41,7 +41,7 @@ pub(crate) struct Statement {
     /// The markers as described to clients.
     variables: ColumnsMetadata,
     /// The markers that are the partition key.
-    partition_key: Vec<u16>,
+    pub(crate) partition_key: Vec<u16>,
     /// The tables it was planned against, with their versions.
     tables: Vec<(TableId, Uuid)>,
     /// The schema it was planned against.

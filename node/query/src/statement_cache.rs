@@ -39,6 +39,11 @@ impl LastStatement {
         Ok(&self.0.insert((id, statement)).1)
     }
 
+    /// The statement and its id, unless it is forgotten.
+    pub(crate) fn executed(&self) -> Option<(&StatementId, &Statement)> {
+        self.0.as_ref().map(|(id, statement)| (id, &**statement))
+    }
+
     pub(crate) fn forget(&mut self) {
         self.0 = None;
     }

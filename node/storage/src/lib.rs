@@ -142,7 +142,8 @@ pub use statistics::file::fuzz_statistics;
 pub use stats::{LogCounters, NodeCounters, ShardCounters};
 pub use storage::Storage;
 pub use store::{
-    LiveRows, ShardStore, StoreStatus, TombstoneMode, UnflushedRows, UnflushedSize, WithTombstones,
+    LiveRows, Prefetcher, ShardStore, StoreStatus, TombstoneMode, UnflushedRows, UnflushedSize,
+    WithTombstones,
 };
 pub use stored_rows::{StoredRows, StoredRowsError};
 pub use table_activity::{LocalOperations, TableActivity};

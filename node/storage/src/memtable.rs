@@ -35,7 +35,7 @@ pub(crate) use row::{Row, large_row_bytes};
 use self::heavy_partitions::HeavyPartitions;
 use self::space_usage::{SpaceUsage, Usage};
 use self::token_map::TokenMap;
-use crate::cache_lines::touch;
+use crate::cache_lines::{prefetch, touch};
 use crate::commitlog::{LogId, LogPosition};
 use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::error::StorageError;
@@ -47,6 +47,12 @@ use crate::space::SpaceRange;
 
 /// A flush touches the rows of this many partitions before it reads any of them.
 const TOUCHED_PARTITIONS: usize = 8;
+
+/// The partitions of a smaller memtable stay in the processor's caches.
+const PREFETCHED_PARTITIONS_MIN: usize = 4_096;
+
+/// The most partitions that are prefetched together.
+pub(crate) const PREFETCH_BATCH: usize = 16;
 
 /// The rows that one shard accepted since the last seal.
 #[derive(Debug)]
@@ -275,6 +281,31 @@ impl Memtable {
         slot.as_slice()
             .iter()
             .find(|partition| partition.key() == key)
+    }
+
+    pub(crate) fn is_worth_prefetching(&self) -> bool {
+        self.partitions.len() >= PREFETCHED_PARTITIONS_MIN
+    }
+
+    /// Prefetches what [`Memtable::prefetch_partitions`] reads first.
+    #[inline]
+    pub(crate) fn prefetch_index(&self, key: SpaceToken) {
+        self.partitions.prefetch_slot(key);
+    }
+
+    /// Prefetches all partitions and then their only rows, so that the misses of each step overlap.
+    pub(crate) fn prefetch_partitions(&self, keys: &[SpaceToken]) {
+        let mut slots: [Option<&Slot>; PREFETCH_BATCH] = [None; PREFETCH_BATCH];
+        for (slot, key) in slots.iter_mut().zip(keys) {
+            *slot = self.partitions.prefetch_entry(*key);
+        }
+        for slot in slots.into_iter().flatten() {
+            if let Slot::One(partition) = slot
+                && let Some(Row::Whole(row)) = partition.only_row()
+            {
+                prefetch(row.as_bytes());
+            }
+        }
     }
 
     /// Partitions from `start` up to but not including `end`, in the order of their keys in the engine.

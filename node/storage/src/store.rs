@@ -13,6 +13,7 @@ mod index_read;
 mod maintenance;
 mod migration;
 mod nearest;
+mod prefetch;
 mod read_threads;
 mod reading;
 mod reads;
@@ -22,6 +23,7 @@ mod slice_backoff;
 mod unflushed_sizes;
 
 pub use migration::UnflushedRows;
+pub use prefetch::Prefetcher;
 pub use reads::{LiveRows, TombstoneMode, WithTombstones};
 pub use unflushed_sizes::UnflushedSize;
 
@@ -90,6 +92,15 @@ pub struct StoreStatus {
 }
 
 impl ShardStore {
+    /// Begins a batch of prefetches, unless fast paths are off or there is too little in memory.
+    #[must_use]
+    pub fn prefetcher(&self) -> Option<Prefetcher<'_>> {
+        if !self.fast_paths().is_enabled() {
+            return None;
+        }
+        Prefetcher::for_shard(&self.shard)
+    }
+
     pub(crate) fn open(
         node: &Arc<Node>,
         number: ShardId,

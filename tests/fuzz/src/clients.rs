@@ -65,6 +65,7 @@ pub(crate) fn requests(bytes: &[u8]) {
     let Some((compression, bytes)) = chosen(Compression::ALL, bytes) else {
         return;
     };
+    node_query::fuzz_peek(bytes);
     let (mut decoder, mut input) = (
         FrameDecoder::new(Peer::Client, Limits::default()),
         BytesMut::from(bytes),

@@ -20,6 +20,7 @@ use crate::events::Events;
 use crate::exec::{InFlight, Outcome, Reply, needs_offload};
 use crate::inbound::{Inbound, MemoryPermit};
 use crate::login::Credentials;
+use crate::look_ahead::LookAhead;
 use crate::outbound::{Outbound, RequestMeta};
 use crate::responder::Responder;
 use crate::response::{Response, error_code, error_message};
@@ -78,6 +79,7 @@ pub(super) struct Connection<'s, S> {
     pub(super) socket: S,
     pub(super) session: Session,
     pub(super) inbound: Inbound,
+    pub(super) look_ahead: LookAhead,
     pub(super) outbound: Outbound,
     pub(super) unsynced: UnsyncedResponses,
     /// Requests that another shard has, by the number on its response.

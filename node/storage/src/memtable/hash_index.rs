@@ -1,6 +1,8 @@
 //! An open-addressing table of hashes and numbers. Unlike in a table with control bytes, a lookup
 //! usually reads one cache line, whose address follows from the hash.
 
+use crate::cache_lines::prefetch;
+
 const SLOTS_MIN: usize = 8;
 
 /// The number in a slot that is empty.
@@ -47,6 +49,13 @@ impl HashIndex {
     pub(super) fn find(&self, hash: u32, is_wanted: impl Fn(u32) -> bool) -> Option<u32> {
         let (_, slot) = self.probe(hash, |slot| slot.hash == hash && is_wanted(slot.number))?;
         (slot.number != EMPTY).then_some(slot.number)
+    }
+
+    #[inline]
+    pub(super) fn prefetch_home(&self, hash: u32) {
+        if let Some(slot) = self.slots.get(self.home(hash)) {
+            prefetch(&slot.hash);
+        }
     }
 
     pub(super) fn insert(&mut self, hash: u32, number: u32) {

@@ -7,6 +7,7 @@ use hashbrown::DefaultHashBuilder;
 
 use super::hash_index::HashIndex;
 use super::token_order::TokenOrder;
+use crate::cache_lines::prefetch;
 use crate::layout::key::SpaceToken;
 
 /// The index is split, because a table that grows stops its shard while it moves its entries.
@@ -92,6 +93,25 @@ impl<T> TokenMap<T> {
         Some(self.value_mut(self.find(key)?))
     }
 
+    /// Prefetches the slot of a key in the index.
+    #[inline]
+    pub(super) fn prefetch_slot(&self, key: SpaceToken) {
+        let (table, hash) = self.hash(key);
+        if let Some(table) = self.index.get(table) {
+            table.prefetch_home(hash);
+        }
+    }
+
+    /// Prefetches and returns the value with the hash of a key. It may be that of another key,
+    /// since a comparison would wait for the entry.
+    #[inline]
+    pub(super) fn prefetch_entry(&self, key: SpaceToken) -> Option<&T> {
+        let (table, hash) = self.hash(key);
+        let entry = self.entry(self.index.get(table)?.find(hash, |_| true)?);
+        prefetch(entry);
+        Some(&entry.1)
+    }
+
     /// Adds the value of a key that has none.
     pub(super) fn insert(&mut self, key: SpaceToken, value: T) -> &mut T {
         let Ok(number) = u32::try_from(self.len) else {
@@ -157,6 +177,9 @@ mod tests {
         for number in 0..3_100 {
             assert_eq!(map.get(key(number)), model.get(&key(number)));
         }
+        // Two of so few keys rarely have the same hash.
+        let is_found = |number: &i64| map.prefetch_entry(key(*number)) == model.get(&key(*number));
+        assert!((0..3_100).filter(is_found).count() > 3_090);
         let expected = model.range(key(7)..).map(|(key, value)| (*key, value));
         assert!(map.range(key(7)..).eq(expected));
     }
