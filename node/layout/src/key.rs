@@ -99,6 +99,22 @@ impl SpaceToken {
 pub type EntryKey = SmallVec<[u8; ENTRY_KEY_BYTES]>;
 const ENTRY_KEY_BYTES: usize = 64;
 
+/// Replaces `out` with the key of the row with an empty clustering key. `key` is the serialized
+/// partition key.
+#[inline]
+pub fn write_bare_row_key(space: Space, token: Token, key: &[u8], out: &mut Vec<u8>) {
+    write_prefix(space, token, key, out);
+    out.extend_from_slice(&[Kind::Row.byte(), SUB_ROW]);
+}
+
+#[inline]
+fn write_prefix(space: Space, token: Token, key: &[u8], out: &mut Vec<u8>) {
+    out.clear();
+    out.extend_from_slice(&space.0.to_be_bytes());
+    out.extend_from_slice(&encode_token(token));
+    encode_partition_key(key, out);
+}
+
 /// The keys of one partition: its prefix, to which kinds and clustering keys are added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartitionPrefix(Vec<u8>);
@@ -114,10 +130,7 @@ impl PartitionPrefix {
     /// As [`PartitionPrefix::new`], in the memory of `buffer`.
     #[inline]
     pub fn in_buffer(space: Space, token: Token, key: &PartitionKey, mut buffer: Vec<u8>) -> Self {
-        buffer.clear();
-        buffer.extend_from_slice(&space.0.to_be_bytes());
-        buffer.extend_from_slice(&encode_token(token));
-        encode_partition_key(key.as_bytes(), &mut buffer);
+        write_prefix(space, token, key.as_bytes(), &mut buffer);
         Self(buffer)
     }
 

@@ -31,6 +31,8 @@ struct KeyMarkers {
     partitioner: Partitioner,
     markers: [u16; KEY_COLUMNS_MAX],
     columns: usize,
+    /// Whether it reads a row whose key in the row cache follows from the partition key alone.
+    reads_cached_row: bool,
 }
 
 impl KeyMarkers {
@@ -51,6 +53,9 @@ impl KeyMarkers {
             partitioner: table.partitioner,
             markers,
             columns: key.len(),
+            reads_cached_row: matches!(statement.kind, StatementKind::Read(_))
+                && table.clustering().is_empty()
+                && table.options.caches_rows(),
         })
     }
 
@@ -159,6 +164,9 @@ impl LookAhead {
                     && let Some(space) = route.space(token)
                 {
                     prefetcher.add_partition(space, token);
+                    if known.reads_cached_row {
+                        prefetcher.add_cached_row(space, token, key);
+                    }
                     prefetched += 1;
                 }
             }

@@ -216,8 +216,13 @@ impl RowCache {
         self.installs.epoch()
     }
 
-    fn hash(&self, key: &[u8]) -> u64 {
+    pub(crate) fn hash(&self, key: &[u8]) -> u64 {
         xxh3_64_with_seed(key, self.seed)
+    }
+
+    /// Prefetches the entries of the keys with these hashes.
+    pub(crate) fn prefetch_rows(&self, hashes: &[u64]) {
+        self.entries.prefetch_entries(hashes);
     }
 
     #[inline]

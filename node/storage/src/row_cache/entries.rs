@@ -4,7 +4,8 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use cql_types::length_usize;
-use parking_lot::{RwLock, RwLockUpgradableReadGuard};
+use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
+use smallvec::SmallVec;
 
 use super::part::{CachedRow, PART_BYTES_MAX, Part, Record};
 
@@ -13,6 +14,9 @@ const PART_BYTES_MIN: u64 = 4 << 20;
 
 /// With this many parts, 32 shards seldom meet in one, and an index that grows stalls them briefly.
 const PARTS_MAX: u64 = 1 << 10;
+
+/// A prefetch holds the locks of at most this many parts at a time.
+const PREFETCHED_PARTS_MAX: usize = 8;
 
 /// Each lock lies in cache lines of its own.
 #[derive(Default)]
@@ -79,6 +83,26 @@ impl Entries {
     #[inline]
     pub(super) fn get(&self, hash: u64) -> Option<CachedRow> {
         self.part_of(hash).read().get(within_part(hash))
+    }
+
+    /// Prefetches entries, except those of parts that are being changed.
+    pub(super) fn prefetch_entries(&self, hashes: &[u64]) {
+        for hashes in hashes.chunks(PREFETCHED_PARTS_MAX) {
+            // An atomic operation waits for all earlier loads, so none may come between the lookups.
+            let mut parts =
+                SmallVec::<[(RwLockReadGuard<'_, Part>, u32); PREFETCHED_PARTS_MAX]>::new();
+            for &hash in hashes {
+                if let Some(part) = self.part_of(hash).try_read() {
+                    parts.push((part, within_part(hash)));
+                }
+            }
+            for (part, hash) in &parts {
+                part.prefetch_bucket(*hash);
+            }
+            for (part, hash) in &parts {
+                part.prefetch_record(*hash);
+            }
+        }
     }
 
     /// Adds an entry of key, header and row, unless its part is busy. `is_current` is asked under

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use hashbrown::HashTable;
 
-use crate::cache_lines::touch;
+use crate::cache_lines::{prefetch, touch};
 
 /// A longer row costs more to copy than to find.
 pub(super) const ENTRY_BYTES_MAX: usize = 8 << 10;
@@ -247,6 +247,26 @@ impl Part {
     #[inline]
     fn slot(&self, hash: u32) -> Option<&Slot> {
         self.index.find(widen(hash), |slot| slot.hash == hash)
+    }
+
+    /// Prefetches the slot that probably has a hash, which waits only for the index's control bytes.
+    #[inline]
+    pub(super) fn prefetch_bucket(&self, hash: u32) {
+        if let Some(slot) = self.index.find(widen(hash), |_| true) {
+            prefetch(&slot.hash);
+        }
+    }
+
+    /// Prefetches the start of a record. That does not count as a read of it.
+    #[inline]
+    pub(super) fn prefetch_record(&self, hash: u32) {
+        if let Some(slot) = self.slot(hash) {
+            let (index, offset) = self.log.locate(slot.place());
+            let segment = self.log.segments.get(index);
+            if let Some(record) = segment.and_then(|segment| segment.get(offset..)) {
+                prefetch(record);
+            }
+        }
     }
 
     #[inline]
