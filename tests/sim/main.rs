@@ -41,6 +41,7 @@ mod group0;
 mod injected_bugs;
 mod large_requests;
 mod log_corruption;
+mod look_ahead;
 mod machine;
 mod model;
 mod paging;
