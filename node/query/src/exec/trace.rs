@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use cql_protocol::{ErrorCode, Frame, Opcode, Request, StatementSource};
 use cql_schema::Schema;
 use node_coordinator::{Coordinator, Recording, Trace, TracedRequest};
-use node_env::Sampling;
+use node_env::{Rng as _, Sampling, SeededRng};
 
 use super::completion::Completer;
 use super::outcome::Outcome;
@@ -40,6 +40,12 @@ pub(crate) struct TracedExecution {
     sampling: Sampling,
 }
 
+/// Unique numbers advance in equal steps, and a traced request draws more of them than another. So
+/// one only seeds the decision, or each decision would bias the next.
+fn is_sampled(unique: u64, probability: f64) -> bool {
+    probability > 0.0 && (SeededRng::new(unique).next_u64() as f64) < probability * u64::MAX as f64
+}
+
 impl TracedExecution {
     /// Begins the trace of a request, if it is to have one.
     pub(crate) fn begin(
@@ -58,7 +64,7 @@ impl TracedExecution {
         };
         let reason = if frame.wants_tracing() {
             Reason::Requested
-        } else if (coordinator.unique() as f64) < sampling.probability * u64::MAX as f64 {
+        } else if is_sampled(coordinator.unique(), sampling.probability) {
             Reason::Sampled
         } else {
             sampling.logs_slow.then_some(Reason::MayBeSlow)?
