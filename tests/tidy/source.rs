@@ -79,6 +79,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "backends/memory/src/file_faults.rs",
             "backends/sstable/src/block/frame.rs",
             "backends/sstable/src/cache/lookups.rs",
+            "backends/sstable/src/table/source.rs",
             "node/storage/src/compression/catalog.rs",
         ],
     ),

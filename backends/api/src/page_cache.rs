@@ -1,5 +1,5 @@
 //! Reads of a file that do not wait for the disk, for an engine's
-//! [nonblocking](crate::ReadOptions::nonblocking) snapshots.
+//! snapshots with `ReadOptions::nonblocking`.
 
 use std::fs::File;
 use std::io;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// The bytes that a nonblocking read did not find in the page cache.
 ///
-/// An engine that returns the error of [`read_at`] in [`Error::Io`](crate::Error::Io) lets the node
+/// An engine that returns the error of [`read_at`] in `Error::Io` lets the node
 /// fetch them, and repeat the read without another thread.
 #[derive(Debug, thiserror::Error)]
 #[error("{bytes} bytes at offset {offset} are not in the page cache")]
