@@ -359,6 +359,8 @@ fn short_slices_are_direct_and_long_ones_fall_back() {
             client.query(&insert).await.unwrap();
         }
         for is_flushed in [false, true] {
+            // Only a read thread may open a new file, and this scan makes it open all of them.
+            client.query("SELECT count(*) FROM k.t").await.unwrap();
             for (clauses, rows, direct, general) in [
                 ("p = 1 AND c = 5", 1, 1, 0),
                 ("p = 1 AND c > 5 LIMIT 100", 100, 1, 0),

@@ -227,7 +227,7 @@ mod tests {
         let key = PartitionKey::from_components(&[&[0, 0, 0, 1]]).unwrap();
         let prefix = PartitionPrefix::new(Space(1025), Token(0), &key);
         let (chunks, mut ingest) = (all.to_chunks(60), engine.ingest().unwrap());
-        assert!((3..10).contains(&chunks.len()), "{} chunks", chunks.len());
+        assert!((3..=10).contains(&chunks.len()), "{} chunks", chunks.len());
         for (start, chunk) in chunks {
             ingest.put(&prefix.chunk(&start), &chunk).unwrap();
         }

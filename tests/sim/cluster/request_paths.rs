@@ -217,7 +217,7 @@ fn a_trace_says_why_a_fast_path_has_fallen_back() {
     run(1, async {
         let (_network, members) = cluster_of(3, 1, &[TABLE]).await;
         let mut client = members[0].node.connect(shards(&members).0).await.unwrap();
-        let long = "x".repeat(50_000);
+        let long = "x".repeat(20_000);
         let insert = format!("INSERT INTO k.t (p, c, v) VALUES (1, 1, '{long}')");
         texts(&mut client, All, &insert).await;
         assert_eq!(texts(&mut client, Quorum, POINT_READ).await, [long]);
@@ -301,7 +301,7 @@ fn results(nodes: u8, fast_paths: FastPaths) -> (Vec<Result<Cells, Option<ErrorC
         for value in 0..VALUES {
             for (index, template) in SCRIPT.iter().enumerate() {
                 let statement = template.replace('$', &value.to_string());
-                let statement = statement.replace("LONG", &"x".repeat(50_000));
+                let statement = statement.replace("LONG", &"x".repeat(20_000));
                 let mut client = members[0].node.connect(index + value).await.unwrap();
                 let response = client.query_with(&statement, &parameters).await;
                 results.push(

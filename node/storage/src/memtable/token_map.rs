@@ -154,6 +154,8 @@ impl<T> TokenMap<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use cql_types::{Space, Token};
 
     use super::*;

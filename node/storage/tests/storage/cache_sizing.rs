@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use backend::{Capability, Engine, Factory, GcHooks, OpenOptions};
-use backend_memory::EngineKind;
+use backend_memory::{EngineKind, SimulatedSstableFactory};
 use cql_mutation::{ClusteringKey, Liveness, PartitionUpdate, Partitions, ReadCommand, RowBuilder};
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{CqlType, Seconds, WriteTime};
@@ -35,7 +35,14 @@ const TICK: Duration = Duration::from_millis(110);
 
 /// Boots a node with `rows` flushed rows.
 async fn loaded(world: &mut World, rows: i32) -> Instance {
-    let factory = world.factory();
+    // The indexes and filters of the usual 4 KiB files would take the whole block cache.
+    let factory: Box<dyn Factory> = match world.engine {
+        EngineKind::Sstable => Box::new(SimulatedSstableFactory::with_sizes(
+            world.disk.clone(),
+            Default::default(),
+        )),
+        EngineKind::Memory => world.factory(),
+    };
     loaded_on(world, &*factory, rows).await
 }
 
@@ -250,7 +257,11 @@ fn the_caches_yield_to_the_resident_size_and_grow_back() {
         );
         world.process_memory = Some(Arc::clone(&process) as Arc<dyn ProcessMemory>);
         let instance = loaded(&mut world, HOT_ROWS).await;
-        assert_eq!(read_points(&instance, HOT_ROWS, 3).await, HOT_ROWS);
+        // While memory is free, the first pass admits every row that it reads on the shard.
+        let misses = HOT_ROWS - read_points(&instance, HOT_ROWS, 2).await;
+        let on_threads = instance.shards[0].counters().disk_reads.get();
+        assert_eq!(u64::try_from(misses), Ok(on_threads));
+        assert_eq!(read_points(&instance, HOT_ROWS, 1).await, HOT_ROWS);
         let storage = &instance.storage;
 
         process.free_bytes.store(MEMORY_BYTES, Ordering::Relaxed);

@@ -550,7 +550,7 @@ also_on_sstable!(
 fn a_page_has_the_same_digest_before_and_after_a_flush() {
     run(async {
         let mut world = World::new(1);
-        world.memtable_bytes = 1 << 20;
+        (world.memtable_bytes, world.segment_bytes) = (1 << 20, 1 << 20);
         let instance = world.boot(1).await.unwrap();
         let write = |ck: i32| match ck % 4 {
             0 => Write::Insert {

@@ -448,8 +448,15 @@ fn a_search_that_misses_sealed_memtables_gives_other_rows() {
 #[test]
 fn filters_keep_the_recall_and_read_few_rows() {
     run(async {
-        let mut run = Run::with_defaults().await;
+        // The rows that a search reads depend on the lists, and these on the rows of each flush. So
+        // the test chooses those, and no memtable fills.
+        let mut world = World::new(1);
+        world.memtable_bytes = 64 << 20;
+        let mut run = Run::new(world, Similarity::Cosine, SearchWidth::default(), 1).await;
         for row in 0..10_000 {
+            if row > 0 && row % 2_000 == 0 {
+                run.flush().await;
+            }
             // The filters exclude the topics that are searched for.
             let vector = run.vector(TOPICS - 1 - row * TOPICS / 10_000, DIMENSION);
             run.put((row, 0), row / 10, &vector).await;
