@@ -8,6 +8,7 @@ use backend_memory::EngineKind;
 use node_env::{InjectedBug, InjectedBugs};
 
 use crate::scenario::{ScenarioConfig, run_scenario};
+use crate::world::Workload;
 
 /// Scenarios that may be run until one goes wrong; one in ten or twenty does.
 const SCENARIOS: u64 = 200;
@@ -29,11 +30,12 @@ fn some_scenario_fails(config: ScenarioConfig, breaks: impl Fn(ScenarioConfig) -
     println!("with {:?}: {why}", broken(seed));
 }
 
-/// A flush beside a slice of the clean-up, which then deletes what it has not seen.
+/// A flush misses that tombstone GC removes the header of a partition, and does not write it again.
+/// Reads then miss the new range tombstone, and return a late write.
 #[test]
 fn with_two_merges_at_once_a_scenario_fails() {
     let config = ScenarioConfig {
-        writes_late: true,
+        workload: Workload::FlushesDuringGc,
         ..ScenarioConfig::new(0)
     };
     some_scenario_fails(config, |config| ScenarioConfig {
@@ -45,7 +47,7 @@ fn with_two_merges_at_once_a_scenario_fails() {
 #[test]
 fn without_the_purge_watermark_a_scenario_fails() {
     let config = ScenarioConfig {
-        writes_late: true,
+        workload: Workload::LateWrites,
         ..ScenarioConfig::new(0)
     };
     some_scenario_fails(config, |config| ScenarioConfig {

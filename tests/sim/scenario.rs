@@ -14,7 +14,7 @@ use node_env::{Clock as _, InjectedBugs, Rng, SeededRng, SyncPoint, TaskGroup};
 use crate::actor::{Actor, Faults, Stop};
 use crate::machine::{Machine, Node, run};
 use crate::verify::{verify_group0_log, verify_rows, verify_schema};
-use crate::world::{Coverage, KEYSPACE, World};
+use crate::world::{Coverage, KEYSPACE, Workload, World};
 
 /// The parameters of a scenario.
 #[derive(Clone, Copy, Debug)]
@@ -29,8 +29,7 @@ pub(crate) struct ScenarioConfig {
     pub(crate) bugs: InjectedBugs,
     /// How long a wall clock that has jumped must keep to its new time until the node follows it.
     pub(crate) clock_jump_timeout: Duration,
-    /// Whether clients mostly delete things and then write them with an older time.
-    pub(crate) writes_late: bool,
+    pub(crate) workload: Workload,
     /// Whether files of the logs are damaged while the node is down.
     pub(crate) corrupts_logs: bool,
     /// Whether statements, answers and the ends of runs are printed.
@@ -46,7 +45,7 @@ impl ScenarioConfig {
             ignored: None,
             bugs: InjectedBugs::NONE,
             clock_jump_timeout: Duration::from_secs(600),
-            writes_late: false,
+            workload: Workload::Mixed,
             corrupts_logs: false,
             is_verbose: false,
         }
@@ -123,7 +122,7 @@ pub(crate) fn run_scenario(config: ScenarioConfig) -> Result<ScenarioResult, Str
         {
             let mut world = scenario.world.borrow_mut();
             world.is_verbose = config.is_verbose;
-            world.writes_late = config.writes_late;
+            world.workload = config.workload;
         }
         let of_seed = Engines::of_seed(config.seed).of_node(1);
         scenario.machine.engine = config.engine.unwrap_or(of_seed);
@@ -538,6 +537,11 @@ fn maintenance(node: &Node, world: &Rc<RefCell<World>>, rng: &mut SeededRng) -> 
             .unwrap();
     }
     let (storage, mut rng) = (node.shared.storage.clone(), rng.fork("clean-ups"));
+    if world.borrow().workload == Workload::FlushesDuringGc {
+        let clean_ups = flush_during_gc(node, &world.borrow(), rng);
+        maintenance.spawn("clean-ups", clean_ups).unwrap();
+        return maintenance;
+    }
     let clean_ups = async move {
         loop {
             random_delay(&mut rng, Duration::from_millis(500)).await;
@@ -546,4 +550,34 @@ fn maintenance(node: &Node, world: &Rc<RefCell<World>>, rng: &mut SeededRng) -> 
     };
     maintenance.spawn("clean-ups", clean_ups).unwrap();
     maintenance
+}
+
+/// Starts tombstone GC after each deletion, and flushes a few of its steps later. GC runs at no
+/// other time, so that the tombstones that are due are still there.
+fn flush_during_gc(
+    node: &Node,
+    world: &World,
+    mut rng: SeededRng,
+) -> impl Future<Output = ()> + use<> {
+    let (storage, deleted) = (node.shared.storage.clone(), Rc::clone(&world.deleted));
+    let stores = node.shards.iter().map(|shard| shard.replica.store());
+    let stores = Vec::from_iter(stores.cloned());
+    async move {
+        loop {
+            // A pause ends in a flush too, since a late write in a memtable keeps tombstones.
+            let deletion = tokio::time::timeout(Duration::from_secs(1), deleted.notified()).await;
+            let purge = async {
+                if deletion.is_ok() {
+                    drop(storage.purge_tombstones().await);
+                }
+            };
+            let flush = async {
+                tokio::time::sleep(Duration::from_micros(rng.below(4_000))).await;
+                for store in &stores {
+                    drop(store.flush().await);
+                }
+            };
+            tokio::join!(biased; purge, flush);
+        }
+    }
 }

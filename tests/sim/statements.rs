@@ -156,17 +156,19 @@ impl Actor {
                     Effect::Rows { first, last },
                 )
             }
-            1 if table.shape.has_rows => {
-                let last = ck + i32::try_from(self.rng.below(4)).unwrap();
-                let end = last + 1;
-                (
-                    format!("{from} AND ck >= ‹{ck}› AND ck < ‹{end}›"),
-                    Effect::Rows { first: ck, last },
-                )
-            }
+            1 if table.shape.has_rows => return self.range_deletion(name, (pk, ck)),
             _ => (from, Effect::Partition),
         };
         Statement::deleting(text, vec![effect])
+    }
+
+    /// The deletion of a range of rows that begins at `ck`.
+    pub(crate) fn range_deletion(&mut self, name: &str, (pk, ck): (i32, i32)) -> Statement {
+        let last = ck + i32::try_from(self.rng.below(4)).unwrap();
+        let end = last + 1;
+        let rows = format!("pk = ‹{pk}› AND ck >= ‹{ck}› AND ck < ‹{end}›");
+        let text = format!("DELETE FROM {KEYSPACE}.{name} $USING WHERE {rows}");
+        Statement::deleting(text, vec![Effect::Rows { first: ck, last }])
     }
 
     pub(crate) fn insert(

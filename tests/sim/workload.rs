@@ -14,7 +14,7 @@ use crate::model::{GRACE_S, LONG_GRACE_S, Shape, Table};
 use crate::partition_model::Column;
 use crate::world::{
     COMMENTED, KEYSPACE, PARTITIONS, TABLES, TRANSIENT_KEYSPACE, TYPES, TableChange, Versioned,
-    World,
+    Workload, World,
 };
 
 /// Names of columns that come and go.
@@ -54,8 +54,11 @@ impl Actor {
     }
 
     async fn act(&mut self) -> Result<()> {
-        let table = self.rng.index(TABLES.len());
-        let writes_late = self.world.borrow().writes_late;
+        let workload = self.world.borrow().workload;
+        let table = match workload {
+            Workload::Mixed | Workload::LateWrites => self.rng.index(TABLES.len()),
+            Workload::FlushesDuringGc => 0,
+        };
         if self.rng.one_in(300) {
             return self.delete_ranges(table).await;
         }
@@ -63,7 +66,7 @@ impl Actor {
             return self.move_tablet(table).await;
         }
         match self.rng.below(100) {
-            0..44 if writes_late => self.write_late(table).await,
+            0..44 if workload != Workload::Mixed => self.write_late(table).await,
             0..48 => self.write(table).await,
             48..58 => self.write_late(table).await,
             58..65 => self.read_partition(table).await,
@@ -150,11 +153,14 @@ impl Actor {
     ) -> Option<(TableChange, String)> {
         let name = format!("{KEYSPACE}.{name}");
         let Some(table) = table else {
-            let shape = Shape {
+            let mut shape = Shape {
                 has_rows: !self.rng.one_in(4),
                 is_descending: self.rng.one_in(2),
                 grace_s: [0, GRACE_S, GRACE_S, LONG_GRACE_S][self.rng.index(4)],
             };
+            if self.world.borrow().workload == Workload::FlushesDuringGc {
+                (shape.has_rows, shape.grace_s) = (true, GRACE_S);
+            }
             return Some(self.create(&name, shape));
         };
         let regulars = table.columns.iter().filter(|column| !column.is_static);

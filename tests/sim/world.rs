@@ -30,6 +30,19 @@ pub(crate) const PARTITIONS: i32 = 6;
 /// A partition that only TRUNCATE empties, so that its outcome is always seen.
 pub(crate) const SENTINEL: i32 = 100;
 
+/// What clients mostly do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Workload {
+    /// They send statements of all kinds.
+    #[default]
+    Mixed,
+    /// They delete things and then write them with an older time.
+    LateWrites,
+    /// They do so with ranges of one table, and each deletion is flushed while tombstone GC purges
+    /// earlier ones.
+    FlushesDuringGc,
+}
+
 /// A change of a table.
 #[derive(Clone, Debug)]
 pub(crate) enum TableChange {
@@ -112,8 +125,9 @@ pub(crate) struct World {
     pub(crate) failure: Option<String>,
     /// Statements and answers are printed.
     pub(crate) is_verbose: bool,
-    /// Clients mostly delete things and then write them with an older time.
-    pub(crate) writes_late: bool,
+    pub(crate) workload: Workload,
+    /// A deletion was acknowledged, and its late write is still to come.
+    pub(crate) deleted: Rc<Notify>,
     /// Answers over all runs.
     pub(crate) answered: u64,
     pub(crate) trace: Trace,

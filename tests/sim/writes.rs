@@ -12,7 +12,7 @@ use crate::actor::{Actor, ROWS, Result, Stop};
 use crate::model::{GRACE_S, Outgoing, Table, Writer};
 use crate::partition_model::Effect;
 use crate::statements::Statement;
-use crate::world::{KEYSPACE, PARTITIONS, SENTINEL, TABLES, World};
+use crate::world::{KEYSPACE, PARTITIONS, SENTINEL, TABLES, Workload, World};
 
 /// Ranges that are deleted with one batch, and how many such batches come together.
 const RANGES_AT_ONCE: i32 = 300;
@@ -107,9 +107,14 @@ impl Actor {
             (world.number(), world.number())
         };
         let begin = tokio::time::Instant::now();
-        let deletion = self.deletion(TABLES[table], &copy, slot_index);
+        let deletion = if self.world.borrow().workload == Workload::FlushesDuringGc {
+            self.range_deletion(TABLES[table], slot_index)
+        } else {
+            self.deletion(TABLES[table], &copy, slot_index)
+        };
         let deletion = Sent::one(pk, deletion, time_of(newer));
         self.send(table, newer, time_of(newer), deletion).await?;
+        self.world.borrow().deleted.notify_one();
         // A flush may come between; half of the grace is for the way.
         let millis = self.rng.below(4) * self.rng.below(300);
         tokio::time::sleep(Duration::from_millis(millis)).await;
