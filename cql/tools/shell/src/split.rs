@@ -23,6 +23,8 @@ struct Progress {
     start: usize,
     end: usize,
     tokens: usize,
+    /// The number of leading tokens that are `EXPLAIN` or `EXPLAIN ANALYZE`.
+    explain_tokens: usize,
     is_in_batch: bool,
     is_after_apply: bool,
     /// From this many tokens on, the end of a line ends it.
@@ -34,13 +36,18 @@ impl Progress {
     fn add(&mut self, token: &Token<'_>) -> bool {
         if self.tokens == 0 {
             self.start = token.start;
-            self.is_in_batch = token.is("BEGIN");
             self.ends_with_line = ends_with_line(token);
+        }
+        if self.tokens == self.explain_tokens {
+            self.is_in_batch = token.is("BEGIN");
+            let keyword = ["EXPLAIN", "ANALYZE"].get(self.tokens);
+            self.explain_tokens += usize::from(keyword.is_some_and(|keyword| token.is(keyword)));
         }
         self.tokens += 1;
         self.end = token.end();
         // Only `BEGIN BATCH` and its variants hold statements.
-        if self.tokens == 2 && !token.is_any(&["BATCH", "UNLOGGED", "LOGGED", "COUNTER"])
+        if self.tokens == self.explain_tokens + 2
+            && !token.is_any(&["BATCH", "UNLOGGED", "LOGGED", "COUNTER"])
             || self.is_after_apply && token.is("BATCH")
         {
             self.is_in_batch = false;
@@ -189,7 +196,7 @@ mod tests {
 
     #[test]
     fn statements_end_where_cqlsh_ends_them() {
-        let cases: [(&str, &[&str], Option<&str>); 11] = [
+        let cases: [(&str, &[&str], Option<&str>); 14] = [
             ("a; b;; -- c;\n/* ; */", &["a;", "b;"], None),
             (
                 "a ';''\n;' \";\" $$;\n'$$;",
@@ -202,6 +209,13 @@ mod tests {
                 Some(";"),
             ),
             ("BEGIN UNLOGGED BATCH a;", &[], Some("APPLY BATCH")),
+            ("explain begin batch a; b;", &[], Some("APPLY BATCH")),
+            (
+                "EXPLAIN ANALYZE BEGIN BATCH a; APPLY BATCH; b;",
+                &["EXPLAIN ANALYZE BEGIN BATCH a; APPLY BATCH;", "b;"],
+                None,
+            ),
+            ("EXPLAIN BEGIN; a;", &["EXPLAIN BEGIN;", "a;"], None),
             ("BEGIN; a;", &["BEGIN;", "a;"], None),
             ("tracing on -- x\nexit", &["tracing on", "exit"], None),
             ("desc\ntables\n;", &["desc\ntables"], None),
