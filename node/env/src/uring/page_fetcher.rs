@@ -102,7 +102,8 @@ impl PageFetcher {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::rc::Rc;
 
