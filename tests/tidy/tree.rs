@@ -27,7 +27,9 @@ impl File {
             .lines()
             .enumerate()
             .map(|(index, line)| (index + 1, line))
-            .take_while(|(_, line)| line.trim() != "#[cfg(test)]")
+            .take_while(|(_, line)| {
+                line.trim() != "#[cfg(test)]" && !line.starts_with("#[cfg(all(test,")
+            })
     }
 }
 
