@@ -110,7 +110,7 @@ impl Load {
         Ok(per_op(100.0 * (hits()? - before), self.hot_rows))
     }
 
-    /// Of twenty requests, eight overwrite, eleven read a row, and one reads a slice.
+    /// The load has eight overwrites, eleven point reads and one slice in twenty requests.
     fn write_mixed_request(&mut self, out: &mut BytesMut, stream: i16, number: u64) {
         let (any, hot) = (self.rng.below(self.rows), self.rng.below(self.hot_rows));
         let ([id, at], key) = (point_key(any), any.to_be_bytes());
