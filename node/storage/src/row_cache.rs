@@ -344,7 +344,7 @@ impl RowCache {
                 self.installs.begin(*slot);
             }
         }
-        // Both calls lock each part, so a fill that is under way ends first, and is found in the cache.
+        // Both calls lock each part, so a fill in progress ends first, and is found in the cache.
         if changed.is_all {
             self.entries.clear();
         } else if self.entries.len() > 0 {
