@@ -1,6 +1,6 @@
 //! Looks at the requests that wait behind the current one, and has the store prefetch their rows.
 //!
-//! It is only a hint: an outdated statement or a malformed frame costs a useless prefetch.
+//! The look-ahead is only a hint: an outdated statement or a malformed frame costs a useless prefetch.
 
 use cql_protocol::Frame;
 use cql_types::{Partitioner, TableId};
@@ -11,10 +11,10 @@ use crate::statement::{Statement, StatementKind, WriteStatement};
 use crate::statement_cache::LastStatement;
 use crate::statement_id::StatementId;
 
-/// The frames of one batch. It is prime, so that statements that take turns are all learned.
+/// The number of frames in a batch is prime, so that statements that take turns are all learned.
 const BATCH_FRAMES: usize = 13;
 
-/// So many frames pass without a look after a batch that had little to prefetch.
+/// The number of frames that pass without a look after a batch that had little to prefetch.
 const BACKOFF_FRAMES: usize = 251;
 
 const STATEMENTS_MAX: usize = 8;
@@ -23,7 +23,7 @@ const KEY_COLUMNS_MAX: usize = 4;
 /// A longer key is not worth hashing twice.
 const KEY_BYTES_MAX: usize = 128;
 
-/// Where the requests of a statement have their partition key.
+/// The markers in which the requests of a statement have their partition key.
 #[derive(Clone, Copy)]
 struct KeyMarkers {
     id: StatementId,
@@ -31,7 +31,7 @@ struct KeyMarkers {
     partitioner: Partitioner,
     markers: [u16; KEY_COLUMNS_MAX],
     columns: usize,
-    /// Whether it reads a row whose key in the row cache follows from the partition key alone.
+    /// The statement reads a row whose key in the row cache follows from the partition key alone.
     reads_cached_row: bool,
 }
 
@@ -89,7 +89,7 @@ impl KeyMarkers {
 /// The look-ahead of one connection.
 #[derive(Default)]
 pub(crate) struct LookAhead {
-    /// Statements that the connection has executed, the newest first.
+    /// The statements that the connection has executed, the newest first.
     statements: [Option<KeyMarkers>; STATEMENTS_MAX],
     /// The frames that are executed before the next batch.
     countdown: usize,

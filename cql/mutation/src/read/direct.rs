@@ -37,20 +37,20 @@ pub trait LiveRowSink {
 /// The summary of the rows that a sink has taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WrittenRows {
-    /// As [`ReadResult::row_count`].
+    /// The number of rows, as [`ReadResult::row_count`] gives it.
     pub rows: u64,
-    /// As [`ReadResult::byte_count`].
+    /// The bytes of the rows, as [`ReadResult::byte_count`] gives them.
     pub bytes: u64,
-    /// Counts for warnings and metrics.
+    /// The counts for warnings and metrics.
     pub stats: ReadStats,
     /// The client's paging state. As in Cassandra, a full page has one although no row follows it.
     pub more: Option<Box<Position>>,
 }
 
-/// What became of the row behind a limit.
+/// The outcome for the row behind a limit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Rest {
-    /// None was offered.
+    /// No such row was offered.
     Nothing,
     NextPage,
     Declined,
@@ -73,12 +73,12 @@ pub struct DirectRead<'c> {
     tombstones: RangeTombstoneRuns,
     /// The deletion of a range at the last row.
     range_deletion: Option<Deletion>,
-    /// Whether nothing but a row's own content decides what is seen of it.
+    /// Plain rows are taken as they are if only their own content decides what is seen of them.
     takes_plain_rows: bool,
     sink: Option<&'c mut dyn LiveRowSink>,
     /// The result, unless there is a sink.
     items: Vec<u8>,
-    /// What a reader sees of the current row, if that is not plain.
+    /// The visible part of the current row, if that row is not plain.
     visible: Vec<u8>,
     rows: u64,
     /// The length of the result, with the item of its partition from the start.
@@ -181,7 +181,7 @@ impl<'c> DirectRead<'c> {
         left.first().cloned()
     }
 
-    /// How many more live rows the limits of the command allow in this page.
+    /// The number of further live rows that the limits of the command allow in this page.
     #[must_use]
     #[inline]
     pub const fn rows_wanted(&self) -> u64 {
@@ -251,7 +251,7 @@ impl<'c> DirectRead<'c> {
         self.rest = Rest::Declined;
     }
 
-    /// Whether the read is left to the reconciler. What its sink has taken must then be dropped.
+    /// Returns whether the read is left to the reconciler. The rows in its sink must then be dropped.
     #[must_use]
     #[inline]
     pub fn is_declined(&self) -> bool {
@@ -411,7 +411,7 @@ fn needs_liveness(table: &Table) -> bool {
     table.view.as_ref().is_some_and(|view| view.has_liveness())
 }
 
-/// What PER PARTITION LIMIT still allows of the only partition.
+/// The number of rows that PER PARTITION LIMIT still allows in the only partition.
 #[inline]
 fn rows_left_in_partition(command: &ReadCommand) -> u64 {
     let resume = command.resume.as_ref();

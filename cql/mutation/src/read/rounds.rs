@@ -13,7 +13,7 @@ use super::{PageLimit, Position, ReadResult};
 /// The results of the rounds of one page so far.
 #[derive(Debug)]
 pub struct Rounds {
-    /// A later one may begin with a row, so only their concatenation is a result.
+    /// A later part may begin with a row, so only the concatenation of the parts is a result.
     parts: Vec<ReadResult>,
     left: PageLimit,
     open: Option<OpenPartition>,
@@ -23,7 +23,7 @@ pub struct Rounds {
 #[derive(Debug)]
 struct OpenPartition {
     key: PartitionKey,
-    /// Its item in the page; empty until it has a row there.
+    /// The partition's item in the page, which is empty until the partition has a row there.
     item: Vec<u8>,
 }
 
@@ -68,7 +68,7 @@ impl Rounds {
         next.map(|(end, left)| (end, with_repetition(left, repeats)))
     }
 
-    /// The page.
+    /// Joins the results of all rounds into the page.
     #[must_use]
     pub fn finish(self) -> ReadResult {
         ReadResult::whole(self.parts)

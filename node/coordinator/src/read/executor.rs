@@ -36,7 +36,7 @@ pub(crate) struct ReplicatedReader {
     pub(super) speculation: RefCell<Speculation>,
     /// Replicas that hang or whose read repair has failed, and until when reads contact them last.
     unrepaired: RefCell<BTreeMap<HostId, Deadline>>,
-    /// How often a general path was entered for each table, so that tests see the path of a read.
+    /// The number of general reads of each table, from which tests see the path of a read.
     #[cfg(feature = "simulation")]
     pub(crate) general_reads: RefCell<BTreeMap<cql_types::TableId, u64>>,
 }
@@ -44,7 +44,7 @@ pub(crate) struct ReplicatedReader {
 /// A part of a page whose partitions have the same replicas.
 pub(super) struct ReplicatedRead<'r> {
     pub(super) table: &'r Arc<Table>,
-    /// Its version is that of the topology that names the replicas.
+    /// The context of the request, with the version of the topology that names the replicas.
     pub(super) context: RequestContext,
     pub(super) mode: ReadMode,
     pub(super) quorum: Quorum,
@@ -282,7 +282,7 @@ impl ReplicatedReader {
         ))
     }
 
-    /// How long a read by key waits before it contacts one more replica.
+    /// The time that a read by key waits before it contacts one more replica.
     #[inline]
     pub(super) fn delay_of(&self, policy: SpeculativeRetry) -> Option<Duration> {
         let speculation = self.speculation.borrow();
@@ -324,7 +324,7 @@ impl ReplicatedReader {
             .insert(host, Deadline::after(REPAIR_BACKOFF));
     }
 
-    /// Whether any replica is contacted last for now.
+    /// Returns whether any replica is contacted last for now.
     #[inline]
     pub(super) fn avoids_replicas(&self) -> bool {
         let mut unrepaired = self.unrepaired.borrow_mut();

@@ -40,7 +40,7 @@ pub(super) async fn serve(service: Rc<ReplicaService>, request: Request) -> Hand
 /// The request is malformed, its verb is unknown, or its handler has rejected it.
 ///
 /// # Cancel safety
-/// That of the handler.
+/// The call is as safe to cancel as the handler of the wrapped verb.
 pub async fn serve_traced(
     local: &LocalShards,
     mut request: Request,
