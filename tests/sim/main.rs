@@ -118,7 +118,10 @@ fn nothing_is_lost_in_crash_scenarios() {
     let seeds = seeds(SEEDS);
     let (mut responses, mut coverage) = (0, Coverage::default());
     for seed in seeds.clone() {
-        let scenario_result = run_scenario_or_panic(ScenarioConfig::new(seed));
+        let scenario_result = run_scenario_or_panic(ScenarioConfig {
+            fast_paths: messina_sim::fast_paths::of_seed(seed),
+            ..ScenarioConfig::new(seed)
+        });
         responses += scenario_result.responses;
         coverage += scenario_result.coverage;
     }

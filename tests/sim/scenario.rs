@@ -9,7 +9,7 @@ use std::time::Duration;
 use backend_memory::{EngineKind, Fault, Operation};
 use messina_sim::engines::Engines;
 use node_env::files::{Crash, Fault as FileFault, SyncFault, WriteFault};
-use node_env::{Clock as _, InjectedBugs, Rng, SeededRng, SyncPoint, TaskGroup};
+use node_env::{Clock as _, FastPaths, InjectedBugs, Rng, SeededRng, SyncPoint, TaskGroup};
 
 use crate::actor::{Actor, Faults, Stop};
 use crate::machine::{Machine, Node, run};
@@ -27,6 +27,7 @@ pub(crate) struct ScenarioConfig {
     pub(crate) ignored: Option<SyncPoint>,
     /// Rules that the storage does not keep.
     pub(crate) bugs: InjectedBugs,
+    pub(crate) fast_paths: FastPaths,
     /// How long a wall clock that has jumped must keep to its new time until the node follows it.
     pub(crate) clock_jump_timeout: Duration,
     pub(crate) workload: Workload,
@@ -44,6 +45,7 @@ impl ScenarioConfig {
             runs: 7,
             ignored: None,
             bugs: InjectedBugs::NONE,
+            fast_paths: FastPaths::ENABLED,
             clock_jump_timeout: Duration::from_secs(600),
             workload: Workload::Mixed,
             corrupts_logs: false,
@@ -127,6 +129,7 @@ pub(crate) fn run_scenario(config: ScenarioConfig) -> Result<ScenarioResult, Str
         let of_seed = Engines::of_seed(config.seed).of_node(1);
         scenario.machine.engine = config.engine.unwrap_or(of_seed);
         scenario.machine.bugs = config.bugs;
+        scenario.machine.fast_paths = config.fast_paths;
         scenario.machine.clock_jump_timeout = config.clock_jump_timeout;
         if let Some(point) = config.ignored {
             scenario.machine.sim.files.ignore_sync(point);

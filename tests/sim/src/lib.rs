@@ -1,6 +1,7 @@
 //! A node on a simulated machine, for the scenarios beside `src` and for the `sim` program.
 
 pub mod engines;
+pub mod fast_paths;
 pub mod fault_injection;
 pub mod machine;
 pub mod tablets;

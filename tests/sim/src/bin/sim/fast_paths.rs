@@ -1,22 +1,12 @@
-//! Which seeds run without the fast paths.
+//! The names of the fast paths' states, in flags and summaries.
 
-use node_env::{FastPaths, Rng as _, SeededRng};
+use node_env::FastPaths;
 
 /// The values of `--fast-paths`.
 pub(crate) const NAMES: [&str; 2] = ["on", "off"];
 
 /// The key under which the summary of a workload counts its seeds without the fast paths.
 pub(crate) const SEEDS_WITHOUT: &str = "seeds with fast paths off";
-
-/// Disables the fast paths for one of each two consecutive seeds. Which one is drawn from a stream
-/// of its own, so it neither shifts the schedule nor follows the number of nodes.
-pub(crate) fn of_seed(seed: u64) -> FastPaths {
-    if SeededRng::new(seed / 2).fork("fast paths").below(2) == seed % 2 {
-        FastPaths::DISABLED
-    } else {
-        FastPaths::ENABLED
-    }
-}
 
 pub(crate) fn name(fast_paths: FastPaths) -> &'static str {
     if fast_paths.is_enabled() { "on" } else { "off" }
@@ -33,7 +23,7 @@ pub(crate) fn named(name: &str) -> FastPaths {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use messina_sim::fast_paths::of_seed;
 
     #[test]
     fn half_of_the_seeds_run_without_fast_paths() {

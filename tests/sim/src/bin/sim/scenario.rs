@@ -52,7 +52,7 @@ impl ScenarioConfig {
             engines: Engines::of_seed(seed),
             faults: vec!["all".to_owned()],
             bugs: InjectedBugs::NONE,
-            fast_paths: crate::fast_paths::of_seed(seed),
+            fast_paths: messina_sim::fast_paths::of_seed(seed),
             has_churn: false,
             is_strong: false,
             is_healing: false,
