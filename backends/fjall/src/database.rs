@@ -46,8 +46,8 @@ pub(crate) struct Opener {
     pub(crate) cache: Arc<BlockCache>,
     pub(crate) hooks: Arc<dyn GcHooks>,
     pub(crate) losses: Losses,
-    /// The highest sequence number that a caller has got. A reopened tree goes on from there, also if
-    /// its newest entries are gone.
+    /// The sequence number that callers get, which follows the published views. A reopened tree goes
+    /// on from there, also if its newest entries are gone.
     pub(crate) sequence_floor: AtomicU64,
     /// Whether the database compacts by itself.
     pub(crate) has_worker: AtomicBool,

@@ -108,11 +108,11 @@ impl Engine for FjallEngine {
     }
 
     fn sequence(&self) -> Option<u64> {
-        self.state.sequence().ok()
+        self.state.sequence()
     }
 
     fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
-        self.state.changes_since(sequence).ok()
+        self.state.views.changes_from(sequence)
     }
 
     fn damage(&self) -> Damage {

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use backend::directory::DatabaseDirectory;
-use backend::{Changes, Error, Health};
+use backend::{Error, Health};
 use backend_lsm::BlockCache;
 use backend_lsm::in_place::InPlace;
 use backend_lsm::salvage::Losses;
@@ -115,28 +115,21 @@ impl FjallState {
     /// Lets readers see what has changed. A database that is not open publishes it when it is reopened.
     pub(crate) fn refresh_view(&self) {
         if let Status::Open(opened) = &*self.status() {
-            self.views.refresh(self.source(&opened.map));
+            // The lock keeps a reopen from reading the floor before it is raised.
+            let sequence = self.views.refresh(self.source(&opened.map));
+            let floor = &self.opener.sequence_floor;
+            floor.fetch_max(sequence, Ordering::SeqCst);
         }
-    }
-
-    /// As [`backend::Engine::changes_since`].
-    pub(crate) fn changes_since(&self, sequence: u64) -> Result<Arc<dyn Changes>, Error> {
-        self.with(|opened| self.views.changes_from(self.source(&opened.map), sequence))
     }
 
     pub(crate) const fn losses(&self) -> &Losses {
         &self.opener.losses
     }
 
-    /// As [`backend::Engine::sequence`].
-    pub(crate) fn sequence(&self) -> Result<u64, Error> {
-        // The database is not reopened meanwhile.
-        self.with(|opened| {
-            let sequence = self.views.next_sequence(self.source(&opened.map));
-            let floor = &self.opener.sequence_floor;
-            floor.fetch_max(sequence, Ordering::SeqCst);
-            sequence
-        })
+    /// As [`backend::Engine::sequence`]. Shards ask for it, so it waits for no install or reopen.
+    pub(crate) fn sequence(&self) -> Option<u64> {
+        let floor = &self.opener.sequence_floor;
+        (!self.views.is_closed()).then(|| floor.load(Ordering::SeqCst))
     }
 
     fn status(&self) -> RwLockReadGuard<'_, Status> {

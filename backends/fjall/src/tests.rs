@@ -1,10 +1,14 @@
 //! Reads beside what only the inside of the engine can hold.
 
 use std::ops::Bound::Unbounded;
+use std::ops::ControlFlow;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use backend::{CompactionGoal, Direction, Engine as _, Health, KeepAll, OpenOptions, ReadOptions};
+use backend::{
+    Changes, CompactionGoal, Direction, Engine as _, Health, KeepAll, OpenOptions, ReadOptions,
+    Visited,
+};
 use fjall::AbstractTree as _;
 use tempfile::TempDir;
 
@@ -91,6 +95,52 @@ fn a_snapshot_does_not_wait_for_a_reopen_and_shows_no_later_ingest() {
     put_version(&engine, 1);
     assert_eq!(taken.unwrap().get(&KEY).unwrap().unwrap(), value(0));
     assert_eq!(engine.get(&KEY).unwrap().unwrap(), value(1));
+}
+
+fn changed_keys(changes: &dyn Changes) -> u32 {
+    let mut count = 0;
+    let visited = changes.visit(&[0], &[0xff], &mut |_, visited| {
+        count += u32::from(matches!(visited, Visited::Changed(_)));
+        ControlFlow::Continue(())
+    });
+    visited.unwrap();
+    count
+}
+
+/// Repair asks for both on a shard.
+#[test]
+fn sequence_numbers_and_changes_do_not_wait_for_an_install_or_a_reopen() {
+    let (_folder, engine) = filled();
+    let ask = || (engine.sequence().unwrap(), engine.changes_since(0).unwrap());
+    let map = engine.state.map().unwrap();
+    let taken = beside(
+        |body| {
+            let _installing = map.keyspace.tree.get_version_history_lock();
+            body();
+        },
+        ask,
+    );
+    let (sequence, changes) = taken.unwrap();
+    assert_eq!(changed_keys(&*changes), KEYS);
+    drop(changes);
+
+    let taken = beside(
+        |body| {
+            let change = || {
+                body();
+                Ok(())
+            };
+            engine.state.while_closed(map, change).unwrap();
+        },
+        ask,
+    );
+    let (during_reopen, changes) = taken.unwrap();
+    assert_eq!(during_reopen, sequence);
+    assert_eq!(changed_keys(&*changes), KEYS);
+    assert_eq!(changed_keys(&*engine.changes_since(sequence).unwrap()), 0);
+    put_version(&engine, 1);
+    let later = engine.changes_since(sequence).unwrap();
+    assert_eq!(changed_keys(&*later), KEYS);
 }
 
 #[test]

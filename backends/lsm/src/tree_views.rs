@@ -8,7 +8,9 @@ use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use backend::directory::DatabaseDirectory;
-use backend::{Bytes, Changes, Direction, Error, Published, ReadOptions, Scan, Snapshot};
+use backend::{
+    Bytes, ChangeVisitor, Changes, Direction, Error, Published, ReadOptions, Scan, Snapshot,
+};
 use lsm_tree::{AbstractTree as _, AnyTree};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -105,13 +107,9 @@ impl TreeViews {
         }
     }
 
-    /// Publishes the newest version of the tree and its losses, if either has changed. It waits for
-    /// an install that is in progress.
-    pub fn refresh(&self, source: Source<'_>) {
-        drop(self.refreshed(source));
-    }
-
-    fn refreshed(&self, source: Source<'_>) -> Arc<View> {
+    /// Publishes the newest version of the tree and its losses, if either has changed, and returns a
+    /// sequence number above those of its entries. It waits for an install that is in progress.
+    pub fn refresh(&self, source: Source<'_>) -> u64 {
         let mut publisher = self.publisher.lock();
         let view = match self.published.load().into_open() {
             Some(view)
@@ -128,17 +126,21 @@ impl TreeViews {
             }
         };
         publisher.drop_unread();
-        view
+        sequence_after(view.tables())
     }
 
-    /// As [`backend::Engine::sequence`]. Each later snapshot has the entries below it.
-    pub fn next_sequence(&self, source: Source<'_>) -> u64 {
-        sequence_after(self.refreshed(source).tables())
+    /// Whether reads fail because the tree is closed. A suspended tree is not.
+    pub fn is_closed(&self) -> bool {
+        matches!(self.published.load(), Current::Closed)
     }
 
-    /// As [`backend::Engine::changes_since`].
-    pub fn changes_from(&self, source: Source<'_>, sequence: u64) -> Arc<dyn Changes> {
-        Arc::new(ViewChanges::new(self.refreshed(source), sequence))
+    /// As [`backend::Engine::changes_since`]. Like a snapshot, it is taken without a wait.
+    pub fn changes_from(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        match self.published.load() {
+            Current::Open(view) => Some(Arc::new(ViewChanges::new(view, sequence))),
+            Current::Suspended(resumed) => Some(Arc::new(SuspendedChanges { resumed, sequence })),
+            Current::Closed => None,
+        }
     }
 
     /// As [`backend::Engine::snapshot_with`].
@@ -252,5 +254,23 @@ impl Snapshot for SuspendedSnapshot {
         direction: Direction,
     ) -> Result<Box<dyn Scan>, Error> {
         self.once_resumed()?.scan(start, end, direction)
+    }
+}
+
+/// Changes that were taken during a suspension.
+struct SuspendedChanges {
+    resumed: Arc<Resumed>,
+    sequence: u64,
+}
+
+impl Changes for SuspendedChanges {
+    fn visit(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visitor: &mut ChangeVisitor<'_>,
+    ) -> Result<(), Error> {
+        let view = self.resumed.wait().as_ref().ok_or(Error::Closed)?;
+        ViewChanges::new(Arc::clone(&view.0), self.sequence).visit(start, end, visitor)
     }
 }
