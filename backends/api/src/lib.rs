@@ -14,6 +14,8 @@
 //! What an engine must do is written in [`contract`], as numbered clauses; [`conformance`] holds a check for each:
 //! one line, [`backend_conformance!`], makes them tests of an engine.
 
+#[doc(hidden)]
+pub mod block_cache;
 mod budget;
 mod capability;
 mod changes;

@@ -2,69 +2,49 @@
 //! serves only the maintenance that reads through the tree.
 
 use std::fs::File;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use backend::CacheLookups;
-use backend::ghost_cache::{Admission, GhostCache, Miss};
+use backend::block_cache::{CachedBlock, ShardedCache, Sharding};
+use backend::ghost_cache::Miss;
 use hashbrown::DefaultHashBuilder;
 use lsm_tree::table::block::Header;
 use lsm_tree::table::{Block, BlockHandle, BlockOffset, GlobalTableId};
 use lsm_tree::{AbstractTree as _, AnyTree, Table};
 use parking_lot::Mutex;
-use quick_cache::sync::{Cache, DefaultLifecycle};
-use quick_cache::{OptionsBuilder, Weighter};
 
 use super::block_file::read_block;
 use super::cache_counters::CacheCounters;
 use super::pin_budget::PinBudget;
 
-/// A block costs this much beyond its bytes, for its header and its entry in the cache.
-const BLOCK_OVERHEAD_BYTES: u64 = 160;
-
 /// A block that is larger than its shard is not cached, so the shards are few and large.
-const SHARDS_MAX: u64 = 128;
-const SHARD_BYTES_MIN: u64 = 4 << 20;
-
-/// The share of blocks that were read again. With shards of a multiple of [`CAPACITY_UNIT`] it is
-/// exact, and does not drift from resize to resize.
-const HOT_SHARE: f64 = 31.0 / 32.0;
-const CAPACITY_UNIT: u64 = 32;
+const SHARDING: Sharding = Sharding {
+    shards_max: 128,
+    shard_bytes_min: 4 << 20,
+};
 
 /// The tree's cache has four shards for each core, and each should hold several blocks.
 const TREE_CACHE_BYTES_WANTED: u64 = 4 << 20;
 
-type Key = (GlobalTableId, BlockOffset);
-
 #[derive(Clone)]
-struct ByLength;
+struct Decoded(Block);
 
-impl Weighter<Key, Block> for ByLength {
-    fn weight(&self, _: &Key, block: &Block) -> u64 {
-        let bytes = block.data.len();
-        // The allocator has four size classes for each power of two.
-        let allocated = bytes.next_multiple_of((bytes.next_power_of_two() / 8).clamp(8, 64 << 10));
-        allocated as u64 + BLOCK_OVERHEAD_BYTES
+impl CachedBlock for Decoded {
+    #[inline]
+    fn memory_bytes(&self) -> usize {
+        self.0.data.len()
     }
 }
 
 /// The decoded blocks, the pinned partitions and the tree's own cache, within one capacity.
 pub struct BlockCache {
-    blocks: Cache<Key, Block, ByLength, DefaultHashBuilder>,
-    /// It replaces the ghosts of `blocks`, whose number each resize would round down.
-    ghosts: GhostCache,
+    blocks: ShardedCache<GlobalTableId, Decoded, DefaultHashBuilder>,
     /// The part of the capacity that `blocks` may take.
     block_bytes_max: u64,
-    inserted_bytes: AtomicU64,
     tree_cache_bytes: u64,
     tree_cache: Mutex<Weak<lsm_tree::Cache>>,
     pub(super) pin_budget: PinBudget,
     pub(super) counters: Arc<CacheCounters>,
-}
-
-/// Rounds down, because the cache rounds the capacity of its shards up.
-fn divisible(bytes: u64, shards: usize) -> u64 {
-    bytes - bytes % (shards as u64 * CAPACITY_UNIT)
 }
 
 impl BlockCache {
@@ -74,28 +54,16 @@ impl BlockCache {
         let pin_budget = PinBudget::of_cache(capacity);
         let tree_cache_bytes = TREE_CACHE_BYTES_WANTED.clamp(capacity / 32, capacity / 8);
         let block_bytes_max = capacity - pin_budget.limit() - tree_cache_bytes;
-        let shards: usize = 1 << (capacity / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX).ilog2();
-        let options = OptionsBuilder::new()
-            .shards(shards)
-            .estimated_items_capacity(
-                usize::try_from(capacity.min(1 << 40) >> 12).unwrap_or(usize::MAX),
-            )
-            .weight_capacity(divisible(block_bytes_max, shards))
-            .hot_allocation(HOT_SHARE)
-            .ghost_allocation(0.0)
-            .build()
-            .expect("both capacities are set");
-        let (hasher, lifecycle) = (DefaultHashBuilder::default(), DefaultLifecycle::default());
-        Self {
-            blocks: Cache::with_options(options, ByLength, hasher, lifecycle),
-            ghosts: GhostCache::new(capacity),
+        let cache = Self {
+            blocks: ShardedCache::new(capacity, SHARDING),
             block_bytes_max,
-            inserted_bytes: AtomicU64::new(0),
             tree_cache_bytes,
             tree_cache: Mutex::new(Weak::new()),
             pin_budget,
             counters: Arc::default(),
-        }
+        };
+        cache.blocks.set_capacity(block_bytes_max);
+        cache
     }
 
     /// The capacity that the tree's own cache must be given.
@@ -116,12 +84,12 @@ impl BlockCache {
 
     /// As [`backend::Engine::cache_bytes`].
     pub fn used_bytes(&self) -> u64 {
-        self.blocks.weight() + self.fixed_bytes()
+        self.blocks.used_bytes() + self.fixed_bytes()
     }
 
     /// As [`backend::Engine::cache_inserted_bytes`].
     pub fn inserted_bytes(&self) -> u64 {
-        self.inserted_bytes.load(Ordering::Relaxed)
+        self.blocks.inserted_bytes()
     }
 
     /// As [`backend::Engine::limit_cache`]. Some room always stays for unpinned indexes and filters.
@@ -129,10 +97,7 @@ impl BlockCache {
         let wanted = bytes
             .saturating_sub(self.fixed_bytes())
             .clamp(self.block_bytes_max / 16, self.block_bytes_max);
-        let wanted = divisible(wanted, self.blocks.num_shards());
-        if wanted != self.blocks.capacity() {
-            self.blocks.set_capacity(wanted);
-        }
+        self.blocks.set_capacity(wanted);
     }
 
     /// As [`backend::Engine::take_cache_lookups`].
@@ -142,7 +107,7 @@ impl BlockCache {
 
     #[inline]
     pub(super) fn lookup(&self, table: GlobalTableId, offset: BlockOffset) -> Option<Block> {
-        self.blocks.get(&(table, offset))
+        self.blocks.lookup(table, *offset).map(|found| found.0)
     }
 
     /// Inserts a block that a read has missed, unless a scan passes it for the first time.
@@ -153,17 +118,8 @@ impl BlockCache {
         block: &Block,
         miss: Miss,
     ) {
-        let (key, length) = ((table, offset), block.data.len());
-        let admission = self.ghosts.admit(table.table_id(), *offset, length, miss);
-        if admission != Admission::Rejected {
-            let bytes = ByLength.weight(&key, block);
-            self.inserted_bytes.fetch_add(bytes, Ordering::Relaxed);
-            self.blocks.insert(key, block.clone());
-        }
-        if admission == Admission::Repeated {
-            // A hit keeps the block from being evicted with those that were read only once.
-            drop(self.blocks.get(&key));
-        }
+        let (number, decoded) = (table.table_id(), Decoded(block.clone()));
+        self.blocks.offer(table, number, *offset, decoded, miss);
     }
 
     /// Up to `count_max` cached blocks of a table that cannot be read from its file.
@@ -183,9 +139,9 @@ impl BlockCache {
             !matches!(read, Ok(Some(_)))
         };
         self.blocks
-            .iter()
-            .filter(|((of, offset), block)| *of == id && is_damaged(*offset, &block.header))
-            .map(|((_, offset), block)| (offset, block))
+            .blocks_of(id)
+            .map(|(offset, Decoded(block))| (BlockOffset(offset), block))
+            .filter(|(offset, block)| is_damaged(*offset, &block.header))
             .take(count_max)
             .collect()
     }

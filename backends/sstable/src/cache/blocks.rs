@@ -4,33 +4,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use backend::Bytes;
-use backend::ghost_cache::{Admission, GhostCache, Miss};
+use backend::block_cache::{CachedBlock, ShardedCache, Sharding};
+use backend::ghost_cache::Miss;
 use parking_lot::Mutex;
-use quick_cache::sync::{Cache, DefaultLifecycle};
-use quick_cache::{OptionsBuilder, Weighter};
 
 use crate::block::dictionary::LoadedDictionary;
 use crate::number_hasher::FixedState;
 
-/// What a block costs beyond its bytes: its header, its count of references and its entry in the cache.
-pub(crate) const BLOCK_OVERHEAD_BYTES: u64 = 160;
-
-/// Enough that 32 readers seldom meet in one.
-const SHARDS_MAX: u64 = 512;
-
-/// A block that is larger than its shard is not cached.
-const SHARD_BYTES_MIN: u64 = 1 << 20;
+/// There are enough shards that 32 readers seldom meet in one.
+const SHARDING: Sharding = Sharding {
+    shards_max: 512,
+    shard_bytes_min: 1 << 20,
+};
 
 /// Pinned bytes are taken from the cache in so many steps, since each step locks every shard.
 const STEPS: u64 = 64;
-
-/// The share of blocks that were read again. With shards of a multiple of [`CAPACITY_UNIT`] it is
-/// exact, and does not drift from resize to resize.
-const HOT_SHARE: f64 = 31.0 / 32.0;
-const CAPACITY_UNIT: u64 = 32;
-
-/// The ID of an SSTable, and an offset in it.
-type Key = (u64, u64);
 
 #[derive(Clone)]
 enum Cached {
@@ -38,18 +26,13 @@ enum Cached {
     Dictionary(Arc<LoadedDictionary>),
 }
 
-#[derive(Clone)]
-struct ByLength;
-
-impl Weighter<Key, Cached> for ByLength {
-    fn weight(&self, _: &Key, cached: &Cached) -> u64 {
-        let bytes = match cached {
-            Cached::Block(block) => block.len(),
-            Cached::Dictionary(dictionary) => dictionary.memory_bytes(),
-        };
-        // The allocator has four size classes for each power of two, so a block of just over 4 KiB takes 5.
-        let allocated = bytes.next_multiple_of((bytes.next_power_of_two() / 8).clamp(8, 64 << 10));
-        allocated as u64 + BLOCK_OVERHEAD_BYTES
+impl CachedBlock for Cached {
+    #[inline]
+    fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Block(block) => block.len(),
+            Self::Dictionary(dictionary) => dictionary.memory_bytes(),
+        }
     }
 }
 
@@ -66,13 +49,11 @@ pub(crate) enum Pin {
 
 /// Decoded blocks.
 pub(crate) struct BlockCache {
-    blocks: Cache<Key, Cached, ByLength, FixedState>,
-    /// It replaces the ghosts of `blocks`, whose number each resize would round down.
-    ghosts: GhostCache,
+    /// Its files are the IDs of SSTables.
+    blocks: ShardedCache<u64, Cached, FixedState>,
     capacity: u64,
     /// The part of the capacity that it may use now. It changes only under the lock of `reserved`.
     limit: AtomicU64,
-    inserted_bytes: AtomicU64,
     /// Both change only under the lock of `reserved`.
     pinned_indexes: AtomicU64,
     pinned_filters: AtomicU64,
@@ -82,40 +63,19 @@ pub(crate) struct BlockCache {
 
 impl BlockCache {
     pub(crate) fn new(capacity: u64) -> Self {
-        let shards: usize = 1 << (capacity / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX).ilog2();
-        let options = OptionsBuilder::new()
-            .shards(shards)
-            .estimated_items_capacity(
-                (capacity.min(1 << 40) >> 12)
-                    .try_into()
-                    .unwrap_or(usize::MAX),
-            )
-            .weight_capacity(Self::divisible(capacity, shards))
-            .hot_allocation(HOT_SHARE)
-            .ghost_allocation(0.0)
-            .build()
-            .expect("both capacities are set");
-        let lifecycle = DefaultLifecycle::default();
         Self {
-            blocks: Cache::with_options(options, ByLength, FixedState::default(), lifecycle),
-            ghosts: GhostCache::new(capacity),
+            blocks: ShardedCache::new(capacity, SHARDING),
             capacity,
             limit: AtomicU64::new(capacity),
-            inserted_bytes: AtomicU64::new(0),
             pinned_indexes: AtomicU64::new(0),
             pinned_filters: AtomicU64::new(0),
             reserved: Mutex::new(0),
         }
     }
 
-    /// Rounds down, because the cache rounds the capacity of its shards up.
-    fn divisible(capacity: u64, shards: usize) -> u64 {
-        capacity - capacity % (shards as u64 * CAPACITY_UNIT)
-    }
-
     #[inline]
     pub(crate) fn get(&self, table: u64, offset: u64) -> Option<Bytes> {
-        match self.blocks.get(&(table, offset))? {
+        match self.blocks.lookup(table, offset)? {
             Cached::Block(block) => Some(block),
             Cached::Dictionary(_) => None,
         }
@@ -127,25 +87,13 @@ impl BlockCache {
 
     /// Inserts a block that a read has missed, unless a scan passes it for the first time.
     pub(crate) fn offer(&self, table: u64, offset: u64, block: &Bytes, miss: Miss) {
-        let admission = self.ghosts.admit(table, offset, block.len(), miss);
-        if admission != Admission::Rejected {
-            self.add((table, offset), Cached::Block(block.clone()));
-        }
-        if admission == Admission::Repeated {
-            // A hit keeps the block from being evicted with those that were read only once.
-            drop(self.blocks.get(&(table, offset)));
-        }
-    }
-
-    fn add(&self, key: Key, cached: Cached) {
-        let bytes = ByLength.weight(&key, &cached);
-        self.inserted_bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.blocks.insert(key, cached);
+        let cached = Cached::Block(block.clone());
+        self.blocks.offer(table, table, offset, cached, miss);
     }
 
     /// As [`backend::Engine::cache_inserted_bytes`].
     pub(crate) fn inserted_bytes(&self) -> u64 {
-        self.inserted_bytes.load(Ordering::Relaxed)
+        self.blocks.inserted_bytes()
     }
 
     /// As [`backend::Engine::limit_cache`].
@@ -157,19 +105,19 @@ impl BlockCache {
     }
 
     pub(crate) fn dictionary(&self, table: u64, offset: u64) -> Option<Arc<LoadedDictionary>> {
-        match self.blocks.get(&(table, offset))? {
+        match self.blocks.lookup(table, offset)? {
             Cached::Dictionary(dictionary) => Some(dictionary),
             Cached::Block(_) => None,
         }
     }
 
     pub(crate) fn insert_dictionary(&self, table: u64, offset: u64, it: Arc<LoadedDictionary>) {
-        self.add((table, offset), Cached::Dictionary(it));
+        self.blocks.insert(table, offset, Cached::Dictionary(it));
     }
 
     pub(crate) fn used_bytes(&self) -> u64 {
         let _steady = self.reserved.lock();
-        self.blocks.weight() + self.pinned_bytes()
+        self.blocks.used_bytes() + self.pinned_bytes()
     }
 
     /// The most bytes of filters that it takes, whatever their limit.
@@ -238,13 +186,14 @@ impl BlockCache {
         let bytes = unpinned
             .max(self.capacity / 8)
             .min(self.capacity - reserved);
-        self.blocks
-            .set_capacity(Self::divisible(bytes, self.blocks.num_shards()));
+        self.blocks.set_capacity(bytes);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use backend::block_cache::BLOCK_OVERHEAD_BYTES;
+
     use super::*;
 
     #[test]

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use backend::block_cache::BLOCK_OVERHEAD_BYTES;
 use backend::{Bytes, Error};
 use parking_lot::Mutex;
 
 use crate::block::frame::{Handle, Part};
 use crate::block::index::{Index, IndexBuilder, TopIndex};
-use crate::cache::blocks::{BLOCK_OVERHEAD_BYTES, Pin};
+use crate::cache::blocks::Pin;
 use crate::table::source::{Source, unless_damaged};
 use crate::table::walk::rebuild_index;
 

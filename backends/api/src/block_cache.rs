@@ -1,0 +1,143 @@
+//! A cache of decoded blocks that can be resized, and that keeps large scans out.
+//!
+//! The built-in engines share it, and each decides how much of its capacity it pins instead. It is
+//! not part of the stable API.
+
+use std::hash::{BuildHasher, Hash};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{OptionsBuilder, Weighter};
+
+use crate::ghost_cache::{Admission, GhostCache, Miss};
+
+/// A block costs this much beyond its bytes, for its header, its count of references and its entry.
+pub const BLOCK_OVERHEAD_BYTES: u64 = 160;
+
+/// The share of blocks that were read again. With shards of a multiple of [`CAPACITY_UNIT`] it is
+/// exact, and does not drift from resize to resize.
+const HOT_SHARE: f64 = 31.0 / 32.0;
+const CAPACITY_UNIT: u64 = 32;
+
+/// What a [`ShardedCache`] holds. Each hit clones it.
+pub trait CachedBlock: Clone {
+    /// The bytes that it has asked the allocator for.
+    fn memory_bytes(&self) -> usize;
+}
+
+#[derive(Clone)]
+struct ByLength;
+
+impl<K, V: CachedBlock> Weighter<K, V> for ByLength {
+    fn weight(&self, _: &K, block: &V) -> u64 {
+        weight_of(block.memory_bytes())
+    }
+}
+
+#[inline]
+fn weight_of(bytes: usize) -> u64 {
+    // The allocator has four size classes for each power of two, so a block of just over 4 KiB takes 5.
+    let allocated = bytes.next_multiple_of((bytes.next_power_of_two() / 8).clamp(8, 64 << 10));
+    allocated as u64 + BLOCK_OVERHEAD_BYTES
+}
+
+/// Rounds down, because the cache rounds the capacity of its shards up.
+fn divisible(bytes: u64, shards: usize) -> u64 {
+    bytes - bytes % (shards as u64 * CAPACITY_UNIT)
+}
+
+/// How a cache is divided into shards, each of which has a lock.
+#[derive(Clone, Copy, Debug)]
+pub struct Sharding {
+    /// The most shards.
+    pub shards_max: u64,
+    /// The least size of a shard at the full capacity. A block that is larger than its shard is not cached.
+    pub shard_bytes_min: u64,
+}
+
+/// Blocks of type `V` by their file `F` and their offset in it, hashed by `S`.
+pub struct ShardedCache<F, V, S> {
+    blocks: Cache<(F, u64), V, ByLength, S>,
+    /// It replaces the ghosts of `blocks`, whose number each resize would round down.
+    ghosts: GhostCache,
+    inserted_bytes: AtomicU64,
+}
+
+impl<F: Copy + Eq + Hash, V: CachedBlock, S: BuildHasher + Clone + Default> ShardedCache<F, V, S> {
+    /// Creates a cache of `capacity` bytes.
+    #[must_use]
+    pub fn new(capacity: u64, sharding: Sharding) -> Self {
+        let wanted = (capacity / sharding.shard_bytes_min).clamp(1, sharding.shards_max);
+        let shards: usize = 1 << wanted.ilog2();
+        let items = usize::try_from(capacity.min(1 << 40) >> 12).unwrap_or(usize::MAX);
+        let options = OptionsBuilder::new()
+            .shards(shards)
+            .estimated_items_capacity(items)
+            .weight_capacity(divisible(capacity, shards))
+            .hot_allocation(HOT_SHARE)
+            .ghost_allocation(0.0)
+            .build()
+            .expect("both capacities are set");
+        Self {
+            blocks: Cache::with_options(
+                options,
+                ByLength,
+                S::default(),
+                DefaultLifecycle::default(),
+            ),
+            ghosts: GhostCache::new(capacity),
+            inserted_bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// Finds a block, and counts it as read again.
+    #[inline]
+    pub fn lookup(&self, file: F, offset: u64) -> Option<V> {
+        self.blocks.get(&(file, offset))
+    }
+
+    /// Inserts a block that a read has missed, unless a scan passes it for the first time.
+    /// `file_number` stands for the file among the misses, where a collision only admits a block.
+    pub fn offer(&self, file: F, file_number: u64, offset: u64, block: V, miss: Miss) {
+        let bytes = block.memory_bytes();
+        let admission = self.ghosts.admit(file_number, offset, bytes, miss);
+        if admission != Admission::Rejected {
+            self.insert(file, offset, block);
+        }
+        if admission == Admission::Repeated {
+            // A hit keeps the block from being evicted with those that were read only once.
+            drop(self.lookup(file, offset));
+        }
+    }
+
+    /// Inserts a block without noting a miss.
+    pub fn insert(&self, file: F, offset: u64, block: V) {
+        let bytes = weight_of(block.memory_bytes());
+        self.inserted_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.blocks.insert((file, offset), block);
+    }
+
+    /// The blocks of a file with their offsets, in no order. It walks the whole cache.
+    pub fn blocks_of(&self, file: F) -> impl Iterator<Item = (u64, V)> {
+        let entries = self.blocks.iter();
+        entries.filter_map(move |((of, offset), block)| (of == file).then_some((offset, block)))
+    }
+
+    /// The bytes that the blocks take, with their overhead.
+    pub fn used_bytes(&self) -> u64 {
+        self.blocks.weight()
+    }
+
+    /// The bytes of all blocks that were ever inserted, with their overhead.
+    pub fn inserted_bytes(&self) -> u64 {
+        self.inserted_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Evicts blocks beyond `bytes`, or makes room for more. A change locks every shard in turn.
+    pub fn set_capacity(&self, bytes: u64) {
+        let bytes = divisible(bytes, self.blocks.num_shards());
+        if bytes != self.blocks.capacity() {
+            self.blocks.set_capacity(bytes);
+        }
+    }
+}
