@@ -69,7 +69,7 @@ fn run(nodes: u32, tablets: usize) -> BenchResult {
     let mut settle = |event: &str, cluster: &mut Cluster| -> BenchResult {
         let moves = cluster.settle(|input| plan(input).actions)?;
         table.row(cells(event, moves, Some(cluster.aligned_percent())));
-        let moves = cluster.settle(plan_alignment)?;
+        let moves = cluster.settle(first_alignment)?;
         table.row(cells("  aligning", moves, Some(cluster.aligned_percent())));
         Ok(())
     };
@@ -119,6 +119,17 @@ fn cells(
 
 fn host(number: u32) -> HostId {
     HostId(Uuid::from_u128(u128::from(number) + 1))
+}
+
+/// Repeats the search for alignment until it has found moves or has tried all tablets.
+fn first_alignment(input: &BalancerInput<'_>) -> Vec<Action> {
+    let mut found = plan_alignment(input, 0);
+    while found.actions.is_empty()
+        && let Some(start) = found.next
+    {
+        found = plan_alignment(input, start);
+    }
+    found.actions
 }
 
 struct Cluster {

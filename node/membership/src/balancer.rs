@@ -18,7 +18,7 @@ use node_env::spawn::offload;
 use node_env::{Deadline, Env, Published, Stopwatch};
 use node_group0::Group0Handle;
 use node_topology::{
-    Action, BalancerInput, Plan, TopologyStep, plan, plan_alignment, request_steps,
+    AlignmentPlan, BalancerInput, Plan, TopologyStep, plan, plan_alignment, request_steps,
 };
 use tokio::time::sleep;
 
@@ -56,17 +56,21 @@ struct Planned {
     plan: Plan,
     steps: Vec<TopologyStep>,
     /// The moves that align shards; none unless there is nothing else to do.
-    alignment: Vec<Action>,
+    alignment: AlignmentPlan,
 }
 
 impl BalancerContext {
     /// What the balancer would do now; `None` before the cluster has enabled it, or while the node stops.
     pub fn plan(&self) -> impl Future<Output = Option<Plan>> + Send + use<> {
-        let planning = self.plan_all(false);
+        let planning = self.plan_all(None);
         async { planning.await.map(|planned| planned.plan) }
     }
 
-    fn plan_all(&self, may_align: bool) -> impl Future<Output = Option<Planned>> + Send + use<> {
+    /// Also searches for alignment if it gets the position at which to begin.
+    fn plan_all(
+        &self,
+        align_from: Option<usize>,
+    ) -> impl Future<Output = Option<Planned>> + Send + use<> {
         let (state, down, loads) = (
             self.published.load(),
             self.down.load(),
@@ -101,11 +105,10 @@ impl BalancerContext {
                 };
                 let plan = plan(&input);
                 let steps = request_steps(&state, &plan);
-                let alignment = if may_align && plan.actions.is_empty() && steps.is_empty() {
-                    plan_alignment(&input)
-                } else {
-                    Vec::new()
-                };
+                let alignment = align_from
+                    .filter(|_| plan.actions.is_empty() && steps.is_empty())
+                    .map(|start| plan_alignment(&input, start))
+                    .unwrap_or_default();
                 Planned {
                     plan,
                     steps,
@@ -201,11 +204,12 @@ async fn balance_once(
     let throttle = node.env.background.throttle(TIME_PERCENT);
     let began = Stopwatch::start();
     let may_align = !alignment_pace.is_paused();
+    let align_from = may_align.then_some(alignment_pace.start());
     let Some(Planned {
         mut plan,
         steps,
         alignment,
-    }) = node.plan_all(may_align).await
+    }) = node.plan_all(align_from).await
     else {
         alignment_pace.admit(false);
         return (true, Begun::Nothing);
@@ -224,11 +228,14 @@ async fn balance_once(
         alignment_pace.admit(false);
     } else if !may_align {
         alignment_pace.postpone();
-    } else if alignment.is_empty() {
-        alignment_pace.begin_rest(node.published.load().tablets.count());
+    } else if alignment.actions.is_empty() {
+        match alignment.next {
+            Some(next) => alignment_pace.advance(next),
+            None => alignment_pace.begin_rest(node.published.load().tablets.count()),
+        }
     } else if alignment_pace.admit(true) {
         // These moves do not count as begun, so they hasten no plan.
-        plan.actions = alignment;
+        plan.actions = alignment.actions;
     }
     let committed = async {
         for step in failed.into_iter().chain(steps) {

@@ -42,8 +42,9 @@ use self::hot::Scope;
 use self::planner::Planner;
 use self::view::TableView;
 use crate::alignment::misaligned_pairs;
-use crate::plan::{Action, Plan};
+use crate::plan::Plan;
 
+pub use align::AlignmentPlan;
 pub use heal::{Blocker, unhealed_replicas};
 pub use load::BalancerInput;
 
@@ -109,8 +110,14 @@ pub fn plan(input: &BalancerInput<'_>) -> Plan {
 
 /// A few moves between shards that give the replicas of tablets the same shard number, as far as
 /// the balance allows. They come last, so ask only when [`plan`] has no actions for this input.
+///
+/// The work of a search is limited. `start` is 0, or the [`AlignmentPlan::next`] of an earlier one.
 #[must_use]
-pub fn plan_alignment(input: &BalancerInput<'_>) -> Vec<Action> {
+pub fn plan_alignment(input: &BalancerInput<'_>, start: usize) -> AlignmentPlan {
+    search_alignment(input, start, align::TRIES_MAX)
+}
+
+fn search_alignment(input: &BalancerInput<'_>, start: usize, tries_max: usize) -> AlignmentPlan {
     let (state, topology) = (input.state, &*input.state.topology);
     let is_aligned = |tablet: &Tablet| misaligned_pairs(topology, &tablet.replicas) == 0;
     let mut maps = state.user_tablets();
@@ -119,13 +126,14 @@ pub fn plan_alignment(input: &BalancerInput<'_>) -> Vec<Action> {
         || state.has_topology_work()
         || maps.all(|(_, map)| map.tablets().iter().all(is_aligned))
     {
-        return Vec::new();
+        return AlignmentPlan::default();
     }
     let keyspaces = view::keyspace_views(state);
     let profiles = load_profiles(&state.system_cache);
     let (sizes, target_bytes) = (load::table_sizes(input), input.target_tablet_bytes);
     let tables = view::table_views(state, &keyspaces, &sizes, &profiles, target_bytes);
     let mut planner = Planner::new(*input, &tables);
-    align::align(&mut planner, &tables);
-    planner.finish().actions
+    let next = align::align(&mut planner, &tables, start, tries_max);
+    let actions = planner.finish().actions;
+    AlignmentPlan { actions, next }
 }

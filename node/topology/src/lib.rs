@@ -41,7 +41,9 @@ mod fixtures;
 
 pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
 pub use balance::{balance_shards, moves_between_shards};
-pub use balancer::{BalancerInput, Blocker, plan, plan_alignment, unhealed_replicas};
+pub use balancer::{
+    AlignmentPlan, BalancerInput, Blocker, plan, plan_alignment, unhealed_replicas,
+};
 pub use cancellation::{Cancellation, cancellation};
 pub use completion::{node_request_step, request_steps};
 pub use cut_off::healable_keyspaces;

@@ -5,6 +5,7 @@
 //! the shards have above their limits. Those rules part replicas only when they lower their sums.
 //! Small tables are judged without their bytes, but the rule for full shards never moves them.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use cql_types::{HostId, ShardId, TableId};
@@ -14,6 +15,7 @@ use super::planner::Planner;
 use super::view::{TableView, TabletView};
 use crate::alignment::{NodeShard, misaligned_pairs};
 use crate::balance::moves_between_shards;
+use crate::plan::Action;
 
 /// The most replicas that change their shard on one node in a plan. Each can cost a flush.
 pub(super) const NODE_MOVES_MAX: usize = 8;
@@ -21,8 +23,33 @@ pub(super) const NODE_MOVES_MAX: usize = 8;
 /// So many tablets of a shard are tried for a swap.
 const PARTNERS_MAX: usize = 16;
 
-/// The misaligned tablets on each shard. Those of a small table are kept apart under its ID.
-type Partners<'v> = BTreeMap<(Option<TableId>, TabletReplica), Vec<TabletView<'v>>>;
+/// A search ends once it has tried so many moves and swaps, because no other rule runs meanwhile.
+/// A tablet that cannot be aligned costs over 500 of them on nodes with 32 shards.
+pub(super) const TRIES_MAX: usize = 500_000;
+
+/// The result of one search for alignment.
+#[derive(Debug, Default)]
+pub struct AlignmentPlan {
+    /// The moves between shards.
+    pub actions: Vec<Action>,
+    /// The position of the first misaligned tablet that the search has left out at its work limit.
+    pub next: Option<usize>,
+}
+
+/// The state of one search.
+#[derive(Default)]
+struct Search<'v> {
+    /// The misaligned tablets on each shard. Those of a small table are kept apart under its ID.
+    partners: BTreeMap<(Option<TableId>, TabletReplica), Vec<TabletView<'v>>>,
+    /// The number of moves and swaps that it has tried.
+    tries: Cell<usize>,
+}
+
+impl Search<'_> {
+    fn count_try(&self) {
+        self.tries.update(|tries| tries + 1);
+    }
+}
 
 fn small_table(view: TabletView<'_>) -> Option<TableId> {
     view.table.is_small.then_some(view.table.table.id)
@@ -80,7 +107,7 @@ struct Exchange<'v> {
 /// loses no alignment. If one cannot follow, it stays, or with `needs_all` nothing is returned.
 fn exchange<'v>(
     planner: &Planner<'_>,
-    partners: &Partners<'v>,
+    search: &Search<'v>,
     view: TabletView<'v>,
     goal: NodeShard,
     needs_all: bool,
@@ -92,6 +119,7 @@ fn exchange<'v>(
         moves: Vec::new(),
     };
     for replica in &mut found.replicas {
+        search.count_try();
         let Some((from, to)) = step_towards(planner, *replica, goal) else {
             continue;
         };
@@ -101,8 +129,10 @@ fn exchange<'v>(
                 planner.is_free(*other)
                     && !taken.any(|(one, _)| std::ptr::eq(one.tablet, other.tablet))
             };
-            let others = partners.get(&(small_table(view), to)).into_iter().flatten();
+            let others = search.partners.get(&(small_table(view), to));
+            let others = others.into_iter().flatten();
             let swap = (others.copied().filter(is_free).take(PARTNERS_MAX))
+                .inspect(|_| search.count_try())
                 .filter(|other| shards.tolerates(view, (from, to), Some(*other)))
                 .map(|other| (other, with_shard(other.replicas(), from)))
                 .find(|(other, new)| {
@@ -124,7 +154,7 @@ fn exchange<'v>(
 /// The exchange that aligns a tablet best with the fewest moves, if one improves it at all.
 fn best_exchange<'v>(
     planner: &Planner<'_>,
-    partners: &Partners<'v>,
+    search: &Search<'v>,
     view: TabletView<'v>,
 ) -> Option<Exchange<'v>> {
     let topology = planner.topology;
@@ -133,7 +163,7 @@ fn best_exchange<'v>(
     let own = own.map(|replica| NodeShard::of(topology, *replica));
     let NodeShard { shard, shards } = own.clone().max_by_key(|one| one.shards)?;
     let before = misaligned_pairs(topology, view.replicas());
-    let near = own.filter_map(|goal| exchange(planner, partners, view, goal, false));
+    let near = own.filter_map(|goal| exchange(planner, search, view, goal, false));
     let near = near.filter(|found| misaligned(found) < before);
     let near = near.min_by_key(|found| (misaligned(found), found.moves.len()));
     let left = near.as_ref().map_or(before, misaligned);
@@ -145,27 +175,38 @@ fn best_exchange<'v>(
         shard: ShardId((shard.0 + step) % shards),
         shards,
     });
-    let mut far = goals.filter_map(|goal| exchange(planner, partners, view, goal, true));
+    let mut far = goals.filter_map(|goal| exchange(planner, search, view, goal, true));
     far.find(|found| misaligned(found) < left).or(near)
 }
 
 /// Aligns some tablets. The plan must have no other actions, and no tablet may be in transition.
-pub(super) fn align<'v>(planner: &mut Planner<'_>, tables: &'v [TableView<'v>]) {
+///
+/// The search begins at the position `start` among the misaligned tablets. If it reaches
+/// `tries_max`, it returns the position at which it has stopped.
+pub(super) fn align<'v>(
+    planner: &mut Planner<'_>,
+    tables: &'v [TableView<'v>],
+    start: usize,
+    tries_max: usize,
+) -> Option<usize> {
     let (state, topology) = (planner.input.state, planner.topology);
     let movable = tables.iter();
     let movable = movable.filter(|table| moves_between_shards(state, table.map));
     let views = movable.flat_map(TableView::tablets);
     let views =
         Vec::from_iter(views.filter(|view| misaligned_pairs(topology, view.replicas()) > 0));
-    let mut partners = Partners::new();
+    let mut search = Search::default();
     for &view in &views {
         for replica in view.replicas() {
             let key = (small_table(view), planner.usage.running(*replica));
-            partners.entry(key).or_default().push(view);
+            search.partners.entry(key).or_default().push(view);
         }
     }
     let mut moves: BTreeMap<HostId, usize> = BTreeMap::new();
-    for view in views {
+    for (position, view) in views.into_iter().enumerate().skip(start) {
+        if search.tries.get() >= tries_max {
+            return Some(position);
+        }
         // A swap takes two moves.
         let is_busy = |one: &TabletReplica| {
             let count = moves.get(&one.host);
@@ -177,11 +218,11 @@ pub(super) fn align<'v>(planner: &mut Planner<'_>, tables: &'v [TableView<'v>]) 
         if view.table.is_small {
             planner.count_replicas(view.table);
         }
-        let Some(found) = best_exchange(planner, &partners, view) else {
+        let Some(found) = best_exchange(planner, &search, view) else {
             continue;
         };
         if found.partners.len() >= planner.actions_left() {
-            return;
+            break;
         }
         for host in found.moves {
             *moves.entry(host).or_default() += 1;
@@ -195,4 +236,5 @@ pub(super) fn align<'v>(planner: &mut Planner<'_>, tables: &'v [TableView<'v>]) 
             planner.reassign(partner, replicas, "it makes room to align another tablet");
         }
     }
+    None
 }

@@ -9,9 +9,10 @@ use system_tables::types::NodeRequest;
 
 use super::align::NODE_MOVES_MAX;
 use super::model::{GIB, HOT_REQUESTS, Model, host, table};
+use super::{AlignmentPlan, search_alignment};
 use crate::alignment::misaligned_pairs;
 use crate::balance::balance_shards;
-use crate::plan::{Action, TabletChange};
+use crate::plan::{Action, Plan, TabletChange};
 use crate::shard_spread::spread_over_shards;
 
 /// Nodes with these shard counts in three racks, and a keyspace `k` with three replicas.
@@ -262,6 +263,33 @@ fn a_cluster_with_independent_shards_converges_unless_balancing_is_off() {
         align(&mut model);
         let aligned = aligned_percent(&model);
         assert!(aligned >= 80, "{bytes}: {aligned}");
+    }
+}
+
+#[test]
+fn a_search_stops_at_its_work_limit_and_later_ones_reach_the_other_tablets() {
+    let mut model = cluster(&[8; 6]);
+    let id = model.table("k", "t", 0);
+    scramble(&mut model, id, &mut SeededRng::new(1));
+    // The first tablet of each search uses up this limit.
+    let search = |model: &Model, start| search_alignment(&model.input(), start, 1);
+    assert_eq!(search(&model, 0).next, Some(1));
+    while !model.plan_alignment().actions.is_empty() {
+        let mut start = 0;
+        let actions = loop {
+            let AlignmentPlan { actions, next } = search(&model, start);
+            assert!(next.is_none_or(|next| next == start + 1));
+            if !actions.is_empty() {
+                break actions;
+            }
+            start = next.expect("limited searches have missed a move");
+        };
+        // Each of the three replicas may have a partner.
+        assert!(actions.len() <= 1 + 3);
+        model.apply(&Plan {
+            actions,
+            ..Plan::default()
+        });
     }
 }
 

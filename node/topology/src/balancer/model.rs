@@ -229,7 +229,7 @@ impl Model {
             })
     }
 
-    fn input(&self) -> super::BalancerInput<'_> {
+    pub(super) fn input(&self) -> super::BalancerInput<'_> {
         super::BalancerInput {
             state: &self.state,
             loads: &self.loads,
@@ -245,7 +245,7 @@ impl Model {
 
     pub(crate) fn plan_alignment(&self) -> Plan {
         Plan {
-            actions: super::plan_alignment(&self.input()),
+            actions: super::plan_alignment(&self.input(), 0).actions,
             ..Plan::default()
         }
     }
