@@ -4,6 +4,9 @@
 //! the sums that the rules for hot shards and for full shards lower, which are the squares of what
 //! the shards have above their limits. Those rules part replicas only when they lower their sums.
 //! Small tables are judged without their bytes, but the rule for full shards never moves them.
+//!
+//! A member of a Raft group stops while it changes its shard. So a plan aligns one replica of a
+//! strongly consistent tablet at most, and only if the others are up and form a majority.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -55,6 +58,17 @@ fn small_table(view: TabletView<'_>) -> Option<TableId> {
     view.table.is_small.then_some(view.table.table.id)
 }
 
+fn has_raft_group(view: TabletView<'_>) -> bool {
+    view.table.map.is_strongly_consistent()
+}
+
+/// Whether a tablet stays available while one of its replicas changes its shard.
+fn can_spare_replica(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
+    let is_up =
+        |one: &TabletReplica| !planner.is_down(one.host) && !planner.topology.is_excluded(one.host);
+    !has_raft_group(view) || view.replicas().len() >= 3 && view.replicas().iter().all(is_up)
+}
+
 /// The same replicas, with that of one node on another shard.
 fn with_shard(replicas: &[TabletReplica], to: TabletReplica) -> Vec<TabletReplica> {
     let moved = |one: &TabletReplica| if one.host == to.host { to } else { *one };
@@ -75,7 +89,8 @@ fn step_towards(
 }
 
 /// The replicas of a tablet once one of them has moved to the shard `to` of its node. The others
-/// follow where `may_follow` accepts their old and new shard, if that aligns more of them.
+/// follow where `may_follow` accepts their old and new shard, if that aligns more of them. Those of
+/// a Raft group stay, and are left to [`align`].
 pub(super) fn with_followers(
     planner: &Planner<'_>,
     view: TabletView<'_>,
@@ -84,6 +99,9 @@ pub(super) fn with_followers(
 ) -> Vec<TabletReplica> {
     let topology = planner.topology;
     let (alone, goal) = (with_shard(view.replicas(), to), NodeShard::of(topology, to));
+    if has_raft_group(view) {
+        return alone;
+    }
     let together = Vec::from_iter(alone.iter().map(|&replica| {
         let step = step_towards(planner, replica, goal).filter(|step| may_follow(*step));
         step.map_or(replica, |(_, new)| new)
@@ -105,6 +123,7 @@ struct Exchange<'v> {
 
 /// Aligns the replicas of a tablet with `goal`, each by a move or else by a swap with a tablet that
 /// loses no alignment. If one cannot follow, it stays, or with `needs_all` nothing is returned.
+/// Of a Raft group, only the first replica that can follow does.
 fn exchange<'v>(
     planner: &Planner<'_>,
     search: &Search<'v>,
@@ -147,6 +166,9 @@ fn exchange<'v>(
         }
         found.moves.push(to.host);
         *replica = to;
+        if has_raft_group(view) {
+            break;
+        }
     }
     Some(found)
 }
@@ -167,7 +189,7 @@ fn best_exchange<'v>(
     let near = near.filter(|found| misaligned(found) < before);
     let near = near.min_by_key(|found| (misaligned(found), found.moves.len()));
     let left = near.as_ref().map_or(before, misaligned);
-    if left == 0 {
+    if left == 0 || has_raft_group(view) {
         return near;
     }
     // All replicas may find room under a number that none of them has.
@@ -193,8 +215,8 @@ pub(super) fn align<'v>(
     let movable = tables.iter();
     let movable = movable.filter(|table| moves_between_shards(state, table.map));
     let views = movable.flat_map(TableView::tablets);
-    let views =
-        Vec::from_iter(views.filter(|view| misaligned_pairs(topology, view.replicas()) > 0));
+    let views = views.filter(|view| misaligned_pairs(topology, view.replicas()) > 0);
+    let views = Vec::from_iter(views.filter(|view| can_spare_replica(planner, *view)));
     let mut search = Search::default();
     for &view in &views {
         for replica in view.replicas() {

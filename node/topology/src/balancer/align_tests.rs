@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, ShardId, TableId, Token, Uuid, WriteTime};
-use node_cluster::{LoadProfile, Measure, RangeLoad, RepairTimes, Tablet, TabletReplica};
+use node_cluster::{
+    ClusterFeature, LoadProfile, Measure, RaftGroup, RangeLoad, RepairTimes, Tablet, TabletReplica,
+};
 use node_env::{Rng as _, SeededRng};
 use system_tables::types::NodeRequest;
 
@@ -291,6 +293,61 @@ fn a_search_stops_at_its_work_limit_and_later_ones_reach_the_other_tablets() {
             ..Plan::default()
         });
     }
+}
+
+/// Three nodes, and a strongly consistent table whose replicas are all on shard 0.
+fn strong_cluster(keyspace_factors: &str, bytes: u64) -> (Model, TableId) {
+    let mut model = cluster(&[4; 3]);
+    let feature = ClusterFeature::StrongTabletBalancing.name().to_owned();
+    model.topology().features.insert(feature);
+    model.keyspace("strong", keyspace_factors, None);
+    let id = model.table("strong", "t", bytes);
+    model.edit(id, |tablets| {
+        for tablet in tablets {
+            let hosts = tablet.replicas.iter().map(|one| one.host);
+            let group = RaftGroup::founded(Uuid::nil(), Token::MIN, hosts);
+            tablet.raft_group = Some(group.into());
+            for replica in &mut tablet.replicas {
+                replica.shard = ShardId(0);
+            }
+        }
+    });
+    (model, id)
+}
+
+fn check_single_moves(actions: &[Action]) {
+    assert!(!actions.is_empty());
+    for action in actions {
+        assert_eq!(sources(std::slice::from_ref(action)).len(), 1, "{action:?}");
+    }
+}
+
+#[test]
+fn no_replica_of_a_raft_group_follows_one_that_leaves_a_full_shard() {
+    let mut actions = strong_cluster("a=3", 64 * GIB).0.plan().actions;
+    actions.retain(|action| matches!(action.change, TabletChange::Reassign(_)));
+    check_single_moves(&actions);
+}
+
+#[test]
+fn alignment_leaves_a_raft_group_its_majority() {
+    let (mut model, id) = strong_cluster("a=2", 0);
+    scramble(&mut model, id, &mut SeededRng::new(1));
+    assert_eq!(model.plan_alignment().actions, []);
+
+    let (mut model, id) = strong_cluster("a=3", 0);
+    scramble(&mut model, id, &mut SeededRng::new(1));
+    model.down.insert(host(1));
+    assert_eq!(model.plan_alignment().actions, []);
+    model.down.clear();
+
+    let (pairs, mut plan) = (misaligned(&model), model.plan_alignment());
+    while !plan.actions.is_empty() {
+        check_single_moves(&plan.actions);
+        model.apply(&plan);
+        plan = model.plan_alignment();
+    }
+    assert!(misaligned(&model) < pairs);
 }
 
 #[test]
