@@ -18,6 +18,7 @@ use crate::error::{CallError, RemoteError, RequestTooLarge, SendError};
 use crate::frame::{self, FrameKind, Header};
 use crate::message;
 use crate::open_messages::{Envelope, OpenMessages};
+use crate::outbound_memory::OutboundMemory;
 use crate::packer::Packer;
 use crate::timer_queue::{Tick, TimerQueue};
 use crate::verb::{Class, Verb};
@@ -54,6 +55,7 @@ pub(crate) struct ClientState<W> {
     response_max: usize,
     /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
+    pub(crate) memory: OutboundMemory,
     pub(crate) packer: Packer,
     /// Whether the peer reads messages with several requests.
     pub(crate) shares_messages: bool,
@@ -105,6 +107,7 @@ impl<W> ClientState<W> {
             window,
             response_max,
             out: BytesMut::new(),
+            memory: OutboundMemory::unlimited(),
             packer: Packer::default(),
             shares_messages: false,
             open: OpenMessages::default(),
@@ -200,7 +203,7 @@ impl<W> ClientState<W> {
         self.open.write_messages(&mut self.packer, &mut self.out);
     }
 
-    /// Takes a request's share of the window.
+    /// Takes a request's share of the window and of the node's memory.
     #[inline]
     fn reserve(&mut self, body: &[u8], waiter: W) -> Result<SentRequest<W>, CallError> {
         let cost = body.len() + CALL_OVERHEAD;
@@ -212,6 +215,9 @@ impl<W> ClientState<W> {
         }
         if self.in_flight_bytes + cost > self.window {
             return Err(CallError::NotSent(SendError::Backpressure));
+        }
+        if !self.memory.admit_request(body.len()) {
+            return Err(CallError::NotSent(SendError::OutOfMemory));
         }
         self.in_flight_bytes += cost;
         Ok(SentRequest {
@@ -236,9 +242,11 @@ impl<W> ClientState<W> {
         call
     }
 
-    /// Sends a one-way message; returns whether it fit into the window.
+    /// Sends a one-way message; returns whether it fit into the window and the node's memory.
     pub(crate) fn notify(&mut self, verb: &Verb, body: &[u8]) -> bool {
-        if self.out.len() + body.len() + CALL_OVERHEAD > self.window {
+        if self.out.len() + body.len() + CALL_OVERHEAD > self.window
+            || !self.memory.admit_one_way(body.len())
+        {
             return false;
         }
         self.pings_left = unused_pings_max(verb.class);

@@ -65,6 +65,8 @@ pub(crate) struct EndpointInner {
     pub(crate) accepted_count: node_env::Counter,
     /// The bytes of inbound connections that count against the limit of the node.
     pub(crate) inbound_bytes: Arc<AtomicUsize>,
+    /// The bytes of outbound connections that count against their own limit.
+    pub(crate) outbound_bytes: Arc<AtomicUsize>,
     pub(crate) options: ConnectionOptions,
     pub(crate) handshakes: SerialOffload,
     /// Where each node was last heard, and when.
@@ -106,6 +108,7 @@ impl Endpoint {
             counters: RpcCounters::default(),
             accepted_count: node_env::Counter::default(),
             inbound_bytes: Arc::default(),
+            outbound_bytes: Arc::default(),
             options,
             handshakes: SerialOffload::new("internode TLS handshake", &env.spawn),
             last_seen: Mutex::default(),

@@ -85,6 +85,9 @@ pub enum SendError {
     /// The requests in flight fill the peer's flow control window.
     #[error("too many requests to the peer are in flight")]
     Backpressure,
+    /// The unsent requests to all peers have reached the memory limit of this node.
+    #[error("this node has no memory left for unsent requests; a peer or the network is slow")]
+    OutOfMemory,
     /// The last attempt to connect failed.
     #[error(transparent)]
     Connect(Arc<ConnectError>),

@@ -19,7 +19,7 @@ use crate::handshake::HELLO_MAX;
 const READ_BYTES: usize = 32 << 10;
 
 /// An empty buffer that has been longer than this is given back.
-const OUTPUT_RETAINED_MAX: usize = 256 << 10;
+pub(crate) const OUTPUT_RETAINED_MAX: usize = 256 << 10;
 
 /// The same for what comes in: more than parts of pages need, less than a large row.
 const INPUT_RETAINED_MAX: usize = 4 << 20;

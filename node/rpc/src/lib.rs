@@ -28,6 +28,7 @@
 //!   nor beyond its flow control window; it is not read from while it does not read.
 //! * The inbound connections of all shards share a memory limit, beyond which requests are rejected
 //!   with [`RemoteError::Overloaded`]. Control connections are exempt.
+//! * The outbound ones share another, beyond which requests fail with [`SendError::OutOfMemory`].
 //! * A verb that only a newer version knows is rejected, and the connection stays open.
 //!
 //! Without TLS, anyone who can reach the port and knows the cluster name is trusted.
@@ -54,6 +55,7 @@ mod message;
 mod network;
 mod open_messages;
 mod outbound;
+mod outbound_memory;
 mod packer;
 mod peers;
 mod server;

@@ -24,8 +24,9 @@ use crate::error::{CallError, ConnectError, SendError};
 use crate::frame::FrameKind;
 use crate::framed_socket::{FramedSocket, Timer};
 use crate::handshake::{HANDSHAKE_TIMEOUT, Hello, Preamble};
+use crate::outbound_memory::OutboundMemory;
 use crate::peers::Peer;
-use crate::verb::Verb;
+use crate::verb::{Class, Verb};
 
 /// How long calls fail immediately after a peer could not be reached. The longest delay is short,
 /// so that a node that comes back is soon found.
@@ -37,6 +38,10 @@ const SLOW_DIAL: Duration = Duration::from_secs(1);
 /// So many short one-way messages wait for a connection: the first heartbeat and the first vote count.
 const QUEUED_MAX: usize = 8;
 const QUEUED_BYTES_MAX: usize = 4 << 10;
+
+/// The input buffer is replaced after a read that completes so many bytes of responses. Each
+/// connection would otherwise keep the memory of its longest response.
+const LONG_INPUT_BYTES: usize = 64 << 10;
 
 /// The connection to a peer for one class of verbs.
 pub(crate) struct OutboundConnection {
@@ -241,9 +246,16 @@ impl OutboundConnection {
     async fn serve(&self, mut framed: FramedSocket, peer: &Hello) -> ConnectionError {
         let counters = self.endpoint.counters();
         counters.connections_opened.add(1);
-        let response_max = self.endpoint.hello().response_max();
-        let mut client =
-            ClientState::new(peer.max_in_flight_bytes, response_max, self.endpoint.now());
+        let local = self.endpoint.hello();
+        let mut client = ClientState::new(
+            peer.max_in_flight_bytes,
+            local.response_max(),
+            self.endpoint.now(),
+        );
+        if self.preamble.class != Class::Control {
+            let node = Arc::clone(&self.endpoint.inner.outbound_bytes);
+            client.memory = OutboundMemory::new(node, local.max_in_flight_bytes);
+        }
         client.packer = self.endpoint.packer(peer);
         client.shares_messages = peer.features.contains(SHARED_MESSAGES);
         for (verb, body) in self.queued.take() {
@@ -407,8 +419,12 @@ impl OutboundConnection {
         let has_read = match framed.poll_read(context) {
             Poll::Ready(read) => {
                 read?;
+                let received = framed.input.len();
                 while let Some((waiter, response)) = client.take_response(&mut framed.input, now)? {
                     self.complete(waiter, response);
+                }
+                if received - framed.input.len() > LONG_INPUT_BYTES {
+                    framed.release_input();
                 }
                 true
             }
@@ -426,6 +442,7 @@ impl OutboundConnection {
         }
         client.packer.report(self.endpoint.counters());
         framed.write_some(&mut client.out, context)?;
+        client.memory.after_write(&mut client.out);
         Ok(has_read)
     }
 }

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -18,7 +19,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
 use crate::client::CallResult;
-use crate::error::{CallError, RemoteError};
+use crate::error::{CallError, RemoteError, SendError};
 use crate::frame::{FrameKind, Header};
 use crate::handlers::{Handlers, Reply, echo};
 use crate::handshake::Hello;
@@ -335,6 +336,40 @@ fn responses_that_wait_for_the_network_count_against_the_memory_limit() {
         let responses = join_all((0..20).map(|_| call(&one, &other, &READ, &[]))).await;
         assert!((10..=14).contains(&count_overloaded(&responses)));
         assert_eq!(call(&one, &other, &READ, &[]).await.unwrap().len(), LONG);
+    });
+}
+
+#[test]
+fn stalled_peers_share_a_memory_limit_that_spares_healthy_ones_and_control_traffic() {
+    run(async {
+        let (network, one, healthy) = two();
+        let stalled = Vec::from_iter((3..11).map(|one| Node::simulated(&network, hello(one))));
+        for node in &stalled {
+            call(&one, node, &SHARD_ECHO, &[]).await.unwrap();
+            network.set_cut(address(1), node.hello.address.ip(), true);
+        }
+        // The 19 requests to a peer fit into its window.
+        let (sender, body) = (&one, &vec![0; 50_000]);
+        let flood = (0..19).flat_map(|millis| {
+            stalled.iter().map(move |node| async move {
+                tokio::time::sleep(Duration::from_millis(10 * millis)).await;
+                call(sender, node, &SHARD_ECHO, body).await
+            })
+        });
+        let held = || one.endpoint.inner.outbound_bytes.load(Ordering::Relaxed);
+        let meanwhile = async {
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            assert!((LONG..=1 << 20).contains(&held()), "{}", held());
+            for verb in [&SHARD_ECHO, &ECHO] {
+                call(&one, &healthy, verb, &vec![0; LONG]).await.unwrap();
+            }
+        };
+        let (responses, ()) = tokio::join!(join_all(flood), meanwhile);
+        let is_refused = |response: &CallResult| {
+            matches!(response, Err(CallError::NotSent(SendError::OutOfMemory)))
+        };
+        assert!(responses.iter().any(is_refused));
+        assert_eq!(held(), 0);
     });
 }
 
