@@ -387,15 +387,15 @@ fn short_slices_are_direct_and_long_ones_fall_back() {
     });
 }
 
-/// Sends so many slices of one row to a shard at once, and returns how many were read directly.
-async fn pipeline_slices(node: &Node, shard: usize, slices: i16) -> u64 {
+/// Sends so many reads of one partition to a shard at once, and returns how many were direct.
+async fn pipeline_reads(node: &Node, shard: usize, reads: i16) -> u64 {
     let encoder = RequestEncoder {
         version: Version::V4,
         compression: None,
     };
     let mut requests = BytesMut::new();
     encoder.startup(&mut requests, 0, &[("CQL_VERSION", "3.0.0")]);
-    for stream in 1..=slices {
+    for stream in 1..=reads {
         encoder.query(
             &mut requests,
             stream,
@@ -406,7 +406,7 @@ async fn pipeline_slices(node: &Node, shard: usize, slices: i16) -> u64 {
     let (before, mut connection) = (direct_reads(node), node.pipe(shard, 1 << 20));
     connection.write_all(&requests).await.unwrap();
     let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
-    let (mut responses, mut left) = (BytesMut::new(), slices);
+    let (mut responses, mut left) = (BytesMut::new(), reads);
     while left > 0 {
         let Some(frame) = decoder.decode(&mut responses).unwrap() else {
             assert!(connection.read_buf(&mut responses).await.unwrap() > 0);
@@ -436,11 +436,41 @@ fn slices_for_another_shard_fall_back_when_their_memory_is_used_up() {
         // The second round needs the memory of the first.
         for _ in 0..2 {
             let mut direct = [
-                pipeline_slices(&node, 0, 40).await,
-                pipeline_slices(&node, 1, 40).await,
+                pipeline_reads(&node, 0, 40).await,
+                pipeline_reads(&node, 1, 40).await,
             ];
             direct.sort_unstable();
             assert_eq!(direct, [16, 40]);
+        }
+        drop(client);
+        node.stop().await;
+    });
+}
+
+#[test]
+fn long_rows_of_another_shard_fall_back_when_their_memory_is_used_up() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        // An eighth of it has room for 25 of these rows.
+        machine.options.coordinator.read_bytes = 8 << 20;
+        let node = machine.boot(2).await.unwrap();
+        let mut client = node.connect(0).await.unwrap();
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, c text)";
+        let value = "x".repeat(40_000);
+        let insert = format!("INSERT INTO k.t (p, c) VALUES (1, '{value}')");
+        for statement in [KEYSPACE, table, insert.as_str()] {
+            client.query(statement).await.unwrap();
+        }
+        // The second round needs the memory of the first.
+        for _ in 0..2 {
+            let mut general = [0; 2];
+            for (shard, count) in general.iter_mut().enumerate() {
+                let before = general_reads(&node);
+                pipeline_reads(&node, shard, 40).await;
+                *count = general_reads(&node) - before;
+            }
+            general.sort_unstable();
+            assert!(matches!(general, [0, 1..=15]), "{general:?}");
         }
         drop(client);
         node.stop().await;

@@ -57,9 +57,9 @@ const VIRTUAL_PART: u64 = 16;
 /// Reads for coordinators get this much on top of it: a quarter.
 const REPLICA_PART: u64 = 4;
 
-/// Slices that are sent to other shards get an eighth on top of it. In one budget with the paged
+/// Slices and long rows from other shards get an eighth on top of it. In one budget with the paged
 /// reads, those that have fallen back would take it all, and keep all later ones falling back.
-const SLICE_PART: u64 = 8;
+const OTHER_SHARD_PART: u64 = 8;
 
 /// What a coordinator is made of.
 pub struct CoordinatorParts {
@@ -225,7 +225,7 @@ impl Coordinator {
                 clock: Arc::clone(&clock),
                 leader,
             },
-            slice_memory: ReadMemory::new(read_bytes / SLICE_PART, large.clone()),
+            other_shard_memory: ReadMemory::new(read_bytes / OTHER_SHARD_PART, large.clone()),
             memory: ReadMemory::new(read_bytes - virtual_bytes, large),
             options: options.clone(),
         });

@@ -309,6 +309,26 @@ impl ReadPermit {
         self.large.is_some()
     }
 
+    /// Makes it cover a response of so many bytes if they are free now, and returns whether it does.
+    /// A short row needs none, because a connection counts that much for each request.
+    #[must_use]
+    #[inline]
+    pub fn try_cover(&mut self, bytes: u64) -> bool {
+        bytes <= SHORT_ROW_BYTES || bytes <= self.response_bytes || self.try_grow(bytes)
+    }
+
+    #[cold]
+    fn try_grow(&mut self, bytes: u64) -> bool {
+        let units = u32::try_from((bytes - self.response_bytes).div_ceil(UNIT));
+        let budget = Arc::clone(self.reserved.semaphore());
+        let Ok(Ok(more)) = units.map(|units| budget.try_acquire_many_owned(units)) else {
+            return false;
+        };
+        self.reserved.merge(more);
+        self.response_bytes = bytes;
+        true
+    }
+
     /// Nothing is left of the read but a response of so many bytes.
     #[must_use]
     pub fn shrink_to(mut self, bytes: usize) -> Self {

@@ -6,9 +6,10 @@ use cql_mutation::{Mutation, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
 use cql_types::{ShardId, Token};
 use node_env::Deadline;
+use node_storage::ReadOutput;
 
 use crate::error::{ApplyError, FetchError, WriteError};
-use crate::fallback::PointError;
+use crate::fallback::{Fallback, PointError};
 use crate::fencing::Origin;
 use crate::read_memory::ReadPermit;
 use crate::update::{Update, Updated};
@@ -59,8 +60,25 @@ pub struct PointRead {
     pub shard: ShardId,
     /// The token of the first partition.
     pub token: Token,
-    /// The memory for the result of a slice. It comes back with the result, however long that waits.
+    /// The memory for a result that may wait for a client. The owner extends it to the result, and
+    /// it comes back with that. A caller without one must drop a long result at once.
     pub permit: Option<ReadPermit>,
+}
+
+impl PointRead {
+    /// Extends the permit to what was found, or leaves that to the general read, which can wait.
+    #[inline]
+    pub(crate) fn reserve_for(
+        &mut self,
+        found: Result<ReadOutput, PointError>,
+    ) -> Result<ReadOutput, PointError> {
+        if let (Some(permit), Ok(output)) = (&mut self.permit, &found)
+            && !permit.try_cover(output.result.byte_count() as u64)
+        {
+            return Err(PointError::Declined(Fallback::LongRow));
+        }
+        found
+    }
 }
 
 /// The response of a replica.

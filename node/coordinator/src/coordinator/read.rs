@@ -329,15 +329,15 @@ impl Coordinator {
             ReadOutcome::Pending(self.reader.fall_back(table, command, context, why))
         };
         // A connection counts only a few KiB for each request, and may be slow to take the results.
-        let permit = match rows {
-            InlineRows::Single => None,
-            InlineRows::Slice => {
-                match self.reader.slice_memory.try_acquire(DirectRead::BYTES_MAX) {
-                    Some(permit) => Some(permit),
-                    None => return fall_back(Fallback::TooManySlices),
-                }
-            }
+        let bytes = match rows {
+            // Most rows are short, so the owner reserves their memory once it knows their length.
+            InlineRows::Single => 0,
+            InlineRows::Slice => DirectRead::BYTES_MAX,
         };
+        let permit = self.reader.other_shard_memory.try_acquire(bytes);
+        if permit.is_none() {
+            return fall_back(Fallback::TooManySlices);
+        }
         let read = Read {
             table: Arc::clone(table),
             command: command.clone(),

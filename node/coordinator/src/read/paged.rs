@@ -29,8 +29,8 @@ pub(crate) struct PagedReader {
     pub(crate) replicated: ReplicatedReader,
     pub(crate) dropped_index: DroppedIndexGuard,
     pub(crate) memory: ReadMemory,
-    /// The budget for the results of slices that other shards read in one poll.
-    pub(crate) slice_memory: ReadMemory,
+    /// The budget for the slices and long rows that other shards read in one poll.
+    pub(crate) other_shard_memory: ReadMemory,
     pub(crate) options: Setting<CoordinatorOptions>,
 }
 

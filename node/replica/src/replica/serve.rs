@@ -177,9 +177,10 @@ impl ShardServer {
                     Err(error) => responder.respond(ReplicaResponse::Written(Err(error))),
                 }
             }
-            ReplicaRequest::ReadNow(point) => {
+            ReplicaRequest::ReadNow(mut point) => {
                 let read = &point.read;
-                match replica.read_point(&read.table, &read.command, point.token, read.moves) {
+                let found = replica.read_point(&read.table, &read.command, point.token, read.moves);
+                match point.reserve_for(found) {
                     Ok(found) => {
                         let rows = ReplicaResponse::Now(point, Ok(found.result));
                         self.hold(found.depends_on, responder, rows);
