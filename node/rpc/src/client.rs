@@ -60,7 +60,7 @@ pub(crate) struct ClientState<W> {
     /// Whether the peer reads messages with several requests.
     pub(crate) shares_messages: bool,
     open: OpenMessages,
-    /// The calls that were begun since the counter was last updated.
+    /// The number of calls that were begun since the counter was last updated.
     pub(crate) unreported_calls: u64,
     /// The rest of the shared message whose responses are being taken.
     responses: Bytes,
@@ -88,9 +88,9 @@ struct Call<W> {
 }
 
 struct SentRequest<W> {
-    /// `None` once told.
+    /// The waiter is taken when it gets its result or cancels the call.
     waiter: Option<W>,
-    /// Its share of the window, which is 0 once the peer has responded.
+    /// The request's share of the window, which is 0 once the peer has responded.
     cost: usize,
 }
 
@@ -125,7 +125,7 @@ impl<W> ClientState<W> {
     /// Begins a call.
     ///
     /// # Errors
-    /// Nothing is sent, and the reason why.
+    /// The request is not sent, and the error says why.
     pub(crate) fn send_request(
         &mut self,
         verb: &Verb,
@@ -156,7 +156,7 @@ impl<W> ClientState<W> {
     /// of a message calls it.
     ///
     /// # Errors
-    /// Nothing is sent, and the reason why.
+    /// The request is not sent, and the error says why.
     #[inline]
     pub(crate) fn send_shared(
         &mut self,

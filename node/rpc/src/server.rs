@@ -27,13 +27,13 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 pub(crate) struct ServerState {
     /// By the numbers of the peer.
     in_flight: HashMap<u32, InFlightCall>,
-    /// How many calls there were.
+    /// The number of calls that the connection has admitted.
     calls: u64,
     /// The requests of the last message that have not been taken yet.
     waiting: Option<WaitingRequests>,
     /// The rejected frame whose bytes are being dropped as they arrive.
     skipped: Option<SkippedFrame>,
-    /// Responses to requests of shared messages, which will share one in turn.
+    /// The responses to requests of shared messages wait here to share one in turn.
     responses: Vec<u8>,
     due: TimerQueue,
     /// Bytes that the requests without a response take, and how many they may.
@@ -77,13 +77,13 @@ struct SkippedFrame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RequestId {
     sequence: u64,
-    /// Its position in its message.
+    /// The request's position in its message.
     index: u16,
     call: u32,
 }
 
 impl RequestId {
-    /// Whether it is the first request of its message. The others follow it without a gap.
+    /// Returns whether the request is the first of its message. The others follow it without a gap.
     pub(crate) fn is_first_of_message(self) -> bool {
         self.index == 0
     }
@@ -312,7 +312,7 @@ impl ServerState {
         let Some(cost) = cost.map(std::mem::take).filter(|cost| *cost > 0) else {
             return;
         };
-        // A peer that has sent a shared message reads one.
+        // A peer that has sent a shared message can also read one.
         let is_shared = in_flight.costs.len() > 1;
         in_flight.unanswered -= 1;
         if in_flight.unanswered == 0 {
@@ -366,7 +366,7 @@ impl ServerState {
 
     /// Fails the requests of a call that have no response yet, and returns them.
     fn fail_call(&mut self, call: u32, error: &RemoteError) -> Vec<RequestId> {
-        // Those that have not been taken are never executed.
+        // The requests that have not been taken are never executed.
         self.waiting.take_if(|waiting| waiting.next.call == call);
         let Some(in_flight) = self.in_flight.get(&call) else {
             return Vec::new();
