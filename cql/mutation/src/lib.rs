@@ -80,7 +80,9 @@ pub use large::{
 };
 pub use list_equality::ListEquality;
 pub use merge::{Shadowed, merge, replaces};
-pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};
+pub use mutation::{
+    MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition, is_one_partition,
+};
 pub use owned::{Cell, Column, Row, Value};
 pub use postings::{
     ANALYSIS_VERSION, IndexedRow, Lookup, OVERFLOW_TERM, Posting, Postings, TermSet, VECTOR_TERM,

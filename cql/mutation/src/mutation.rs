@@ -70,6 +70,16 @@ impl MutationsByPartition {
     }
 }
 
+/// Whether no two mutations differ in their table or their partition key.
+#[must_use]
+pub fn is_one_partition(mutations: &[Mutation]) -> bool {
+    mutations.split_first().is_none_or(|(first, others)| {
+        others
+            .iter()
+            .all(|one| one.table == first.table && one.key == first.key)
+    })
+}
+
 /// The front of an encoded [`Mutation`]: enough to find its owner, or to see that its table is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MutationHeader<'a> {

@@ -22,7 +22,7 @@
 //!
 //! # Cost
 //! One sync before the batch, its bytes once more in the log, and a small deletion that many batches share.
-//! A batch that one shard owns is one frame of its log and needs none of this.
+//! A batch that one shard owns is one frame of its log, and a batch for one partition is one mutation. They need none of this.
 
 mod entry;
 mod manager;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cql_protocol::{ErrorKind, WriteType};
-use cql_types::Consistency::{One, Quorum};
+use cql_types::Consistency::{All, One, Quorum};
 use messina_tests::client::ClientError;
 use node_env::files::Crash;
 use node_env::injection::Action;
@@ -155,6 +155,43 @@ fn an_entry_that_nobody_confirms_is_a_timeout_of_the_batch_log() {
                 rejection.error.kind,
                 ErrorKind::WriteTimeout {
                     write_type: WriteType::BatchLog,
+                    ..
+                }
+            ),
+            "{rejection:?}"
+        );
+    });
+}
+
+/// The timeout must not have the type `BATCH`, which tells a client that the batch will be replayed.
+#[test]
+fn a_batch_for_one_partition_has_no_entry_and_times_out_as_a_simple_write() {
+    run(1, async {
+        let table = "CREATE TABLE k.t (p int, c int, PRIMARY KEY (p, c))";
+        let (_network, members) = cluster(1, &[table]).await;
+        members[0].inject("batch_logged", Action::Fail);
+        let rows = |p: i32, count: i32| {
+            let insert = |c| format!("INSERT INTO k.t (p, c) VALUES ({p}, {c});");
+            let inserts = String::from_iter((0..count).map(insert));
+            format!("BEGIN BATCH {inserts} APPLY BATCH")
+        };
+        members[0].request(All, &rows(1, 3)).await.unwrap();
+        for member in &members {
+            assert_eq!(member.keys("k.t").await, [1; 3]);
+            assert_eq!(member.own_rows("batchlog_v2").await, 0);
+        }
+
+        for replica in &members[1..] {
+            replica.inject("rpc_receive_write", Action::Delay(HEAL_TIMEOUT));
+        }
+        let Err(ClientError::Server(rejection)) = members[0].request(All, &rows(2, 2)).await else {
+            panic!("the batch has not timed out");
+        };
+        assert!(
+            matches!(
+                rejection.error.kind,
+                ErrorKind::WriteTimeout {
+                    write_type: WriteType::Simple,
                     ..
                 }
             ),

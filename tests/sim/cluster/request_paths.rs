@@ -170,6 +170,11 @@ fn explain_traces_and_counters_agree_on_three_nodes() {
             assert_eq!(remote.count(), remote_replicas, "{events:#?}");
         }
         let batch = format!("BEGIN BATCH {INSERT}; DELETE FROM k.t WHERE p = 2; APPLY BATCH");
+        let merged =
+            format!("BEGIN BATCH {INSERT}; DELETE FROM k.t WHERE p = 1 AND c = 3; APPLY BATCH");
+        // Each replica counts one write, since the statements are one mutation.
+        let (path, writes) = ("a write to all replicas", Some([0, 0, 3]));
+        check(&members, owner, Quorum, &merged, path, writes).await;
         for (level, statement, path) in [
             (Quorum, batch.as_str(), "a write through the batchlog"),
             (Quorum, CONDITIONAL, "a conditional update by Paxos"),
@@ -181,6 +186,32 @@ fn explain_traces_and_counters_agree_on_three_nodes() {
             ),
         ] {
             check(&members, owner, level, statement, path, None).await;
+        }
+    });
+}
+
+/// The statements have one timestamp, so a deletion or the greater value wins, whatever their order.
+#[rstest]
+fn conflicts_in_a_batch_for_one_partition_end_as_in_cassandra(#[values(1, 3)] nodes: u8) {
+    run(1, async {
+        let table =
+            "CREATE TABLE k.t (p int, c int, s int STATIC, v int, l list<int>, PRIMARY KEY (p, c))";
+        let (_network, members) = cluster_of(nodes, 1, &[table]).await;
+        let batch = "BEGIN BATCH \
+            UPDATE k.t SET v = 20, s = 31, l = l + [2] WHERE p = 1 AND c = 1; \
+            UPDATE k.t SET v = 10, s = 30, l = l + [1] WHERE p = 1 AND c = 1; \
+            DELETE FROM k.t WHERE p = 1 AND c = 2; \
+            INSERT INTO k.t (p, c, v) VALUES (1, 2, 40); \
+            DELETE FROM k.t WHERE p = 1 AND c > 2; \
+            INSERT INTO k.t (p, c, v) VALUES (1, 3, 50); \
+            APPLY BATCH";
+        members[0].request(All, batch).await.unwrap();
+        for member in &members {
+            let select = "SELECT c, v, s FROM k.t WHERE p = 1";
+            assert_eq!(member.request(One, select).await.unwrap(), [1, 20, 31]);
+            let appended =
+                "SELECT c FROM k.t WHERE p = 1 AND l CONTAINS 1 AND l CONTAINS 2 ALLOW FILTERING";
+            assert_eq!(member.request(One, appended).await.unwrap(), [1]);
         }
     });
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ConditionalUpdate, Mutation};
+use cql_mutation::{ConditionalUpdate, Mutation, is_one_partition};
 use cql_types::{Consistency, ShardId, WriteTime};
 use node_env::Deadline;
 use node_replica::truncation::{check_same_tables, tables_of};
@@ -186,6 +186,12 @@ impl Coordinator {
                     .write(state, targets, assigned, context().deadline)
             }
             WritePath::Replicated => {
+                // Each mutation is a hint of its own, so only a merged batch stays atomic as a hint.
+                let mutations = if mutations.len() > 1 && is_one_partition(&mutations) {
+                    by_partition(mutations)
+                } else {
+                    mutations
+                };
                 let (assigned, deadline) = (Some(self.clock.newest_time()), context().deadline);
                 return self.writer.write_for_client(
                     state,

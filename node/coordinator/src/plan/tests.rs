@@ -292,6 +292,8 @@ fn writes_to_one_shard_have_a_fast_and_a_general_path(
 #[case("three", "0", Logged, "a write to all replicas")]
 #[case("three one", "0", Unlogged, "a write to all replicas")]
 #[case("three", "00", Logged, "a write through the batchlog")]
+#[case("three three", "0", Logged, "a write to all replicas")]
+#[case("three five", "0", Logged, "a write through the batchlog")]
 #[case(
     "three",
     "00",

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cql_mutation::Mutation;
+use cql_mutation::{Mutation, is_one_partition};
 use cql_schema::{Table, is_superuser_writable};
 use cql_types::{Consistency, ShardId, TableId, Token};
 use node_replica::{ShardView, WriteCause, WriteError};
@@ -39,9 +39,10 @@ pub enum WritePath {
     OneShard(ShardId),
     /// Several shards of this node are the only replicas.
     LocalShards,
-    /// Other nodes have replicas, and all replicas get the write.
+    /// Other nodes have replicas, and all replicas get the write. A batch for one partition is
+    /// merged into one mutation first.
     Replicated,
-    /// A logged batch is stored in the batchlog before its replicas get it.
+    /// A logged batch for several partitions is stored in the batchlog before its replicas get it.
     Batchlog,
     /// The Raft leader of each partition commits it.
     StronglyConsistent,
@@ -120,8 +121,8 @@ pub(crate) fn plan_write(
         Some(shard) if shard == planner.shard => WritePath::Inline(shard),
         Some(shard) => WritePath::OtherShard(shard),
         None if mutations.is_empty() => WritePath::Nothing,
-        // One mutation is whole on each replica, whatever happens.
-        None if kind == WriteKind::Logged && mutations.len() > 1 => WritePath::Batchlog,
+        // Each replica logs the write of one partition as one frame, so it has all of it or nothing.
+        None if kind == WriteKind::Logged && !is_one_partition(mutations) => WritePath::Batchlog,
         None if has_remote_replicas => WritePath::Replicated,
         None => WritePath::LocalShards,
     })
@@ -234,14 +235,6 @@ fn plan_system_write(
     } else {
         Err(WriteError::no_table(unrouted))
     }
-}
-
-fn is_one_partition(mutations: &[Mutation]) -> bool {
-    mutations.split_first().is_none_or(|(first, others)| {
-        others
-            .iter()
-            .all(|one| one.table == first.table && one.key == first.key)
-    })
 }
 
 #[inline]

@@ -164,6 +164,7 @@ impl WriteExecution {
             return Ok(self.read_and_write(mutations, drafts).await);
         }
         self.admit(&mutations)?;
+        self.reply.simplify_batch(&mutations);
         let written = self.write_sliced(mutations).await;
         self.reply.respond(written)
     }
@@ -445,6 +446,7 @@ impl WriteExecution {
 
     /// Gives mutations that were admitted to the coordinator.
     fn begin(&mut self, mutations: Vec<Mutation>) -> Result<WriteOutcome, WriteError> {
+        self.reply.simplify_batch(&mutations);
         if self.reply.responder.wants_routing
             && let [one] = &mutations[..]
         {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::Mutation;
+use cql_mutation::{Mutation, is_one_partition};
 use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
 use node_coordinator::{
     Coordinator, LogPosition, RequestOptions, ShardView, WriteError, WriteKind, WriteOutcome,
@@ -59,6 +59,15 @@ impl WriteReply {
             WriteKind::Logged
         } else {
             WriteKind::Unlogged
+        }
+    }
+
+    /// Makes a logged batch for one partition a simple write, as Cassandra does. It has no batchlog
+    /// entry, and a timeout of the type `BATCH` would promise that it is replayed.
+    #[inline]
+    pub(super) fn simplify_batch(&mut self, mutations: &[Mutation]) {
+        if self.kind == WriteType::Batch && is_one_partition(mutations) {
+            self.kind = WriteType::Simple;
         }
     }
 
