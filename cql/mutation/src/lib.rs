@@ -8,6 +8,7 @@
 //!  write   RowBuilder ─► RowBuf ─► PartitionUpdate ─► Mutation ─► bytes: log, other shards, other nodes
 //!                                                        └─► memtable: merge, shadow
 //!          Mutation or its bytes ─► RowMutation, a view of one row ─► log, memtable
+//!          bytes of mutations ─► BorrowedBatch, a view of their rows ─► log, memtable
 //!  flush   merge with the older row, purge ─► engine
 //!  read    ReadCommand ─► Reconciler ◄─ RowSource (memtables, engine) ─► ReadResult
 //!                                        └ several replicas: ReplicaRows ─► reconcile ─► ReadResult, repairs
@@ -35,6 +36,7 @@ mod large;
 mod merge;
 mod purge;
 
+mod borrowed_batch;
 mod clustering;
 mod header;
 mod mutation;
@@ -59,6 +61,7 @@ mod codec;
 mod digest;
 mod owned;
 
+pub use borrowed_batch::{BorrowedBatch, BorrowedMutation};
 pub use clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice, Slices};
 pub use codec::DecodeError;
 pub use collection::{

@@ -62,15 +62,25 @@ impl<'a> RowMutation<'a> {
         if !reader.is_empty() {
             return None;
         }
+        let mut mutation = Self::checked(header, clustering, row)?;
+        mutation.encoded = Some(bytes);
+        Some(mutation)
+    }
+
+    /// The view of one encoded row of a mutation, or `None` if it is malformed or Paxos state.
+    #[inline]
+    pub(crate) fn checked(
+        header: MutationHeader<'a>,
+        clustering: &'a [u8],
+        row: &'a [u8],
+    ) -> Option<Self> {
         // A plain row has no deletion or collection, so the walk over it is its whole check.
         let plain = RowRef::trusted(row).plain_columns();
         let row = match plain {
             Some(_) => RowRef::trusted(row),
             None => RowRef::parse(row).ok()?,
         };
-        let mut mutation = Self::new(header, clustering, row, plain)?;
-        mutation.encoded = Some(bytes);
-        Some(mutation)
+        Self::new(header, clustering, row, plain)
     }
 
     #[inline]

@@ -25,8 +25,14 @@ const FLAG_DELETION: u8 = 0x01;
 const FLAG_STATIC: u8 = 0x02;
 const FLAG_RANGES: u8 = 0x04;
 
+/// The flags of an update that has rows and nothing else.
+pub(crate) const ONLY_ROWS: u8 = 0;
+
 /// The flags and the count of rows of an update that has one row and nothing else.
-pub(crate) const ONE_ROW: [u8; 2] = [0, 1];
+pub(crate) const ONE_ROW: [u8; 2] = [ONLY_ROWS, 1];
+
+/// The shortest row has two lengths, its format, its flags and its base time.
+pub(crate) const ROW_BYTES_MIN: usize = 11;
 
 /// The most bytes that the flags, a deletion and the count of rows take.
 pub(crate) const FIXED_BYTES_MAX: usize = 1 + 18 + 10;
@@ -275,8 +281,9 @@ impl PartitionUpdate {
         if flags & FLAG_RANGES != 0 {
             update.tombstones = RangeTombstones::decode(reader)?;
         }
-        // The shortest row: two lengths, and format, flags and base time.
-        let count = reader.count(11).or_truncated("the number of rows")?;
+        let count = reader
+            .count(ROW_BYTES_MIN)
+            .or_truncated("the number of rows")?;
         update.rows.reserve_exact(count);
         for _ in 0..count {
             let key = reader.bytes().or_truncated("the key of a row")?;

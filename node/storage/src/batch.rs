@@ -2,7 +2,7 @@
 //!
 //! Its bytes, the body of a frame, are in `docs/internals/storage-format.md`.
 
-use cql_mutation::{LongCell, Mutation, OmittedValue, RowBuf, RowMutation};
+use cql_mutation::{BorrowedBatch, LongCell, Mutation, OmittedValue, RowBuf, RowMutation};
 use cql_types::{Space, WriteTime, length_u32};
 
 use crate::commitlog::frame::{SharedValue, u32_at, u64_at};
@@ -66,6 +66,27 @@ impl WriteBatch {
             mutation.encode(out);
             0
         });
+    }
+
+    /// As [`WriteBatch::bytes_of`], for borrowed mutations.
+    pub(crate) fn bytes_of_borrowed(batch: &BorrowedBatch<'_>) -> usize {
+        HEADER_BYTES + PREFIX_BYTES * batch.mutations().len() + batch.encoded_len()
+    }
+
+    /// Appends the bytes of a batch whose mutations are encoded already. `spaces` has one for each.
+    pub(crate) fn encode_borrowed(
+        spaces: &[Space],
+        batch: &BorrowedBatch<'_>,
+        assigned: Option<WriteTime>,
+        out: &mut Vec<u8>,
+    ) {
+        put_header(assigned, spaces.len(), out);
+        for (space, mutation) in spaces.iter().zip(batch.mutations()) {
+            put_mutation(*space, out, |out| {
+                out.extend_from_slice(mutation.as_bytes());
+                0
+            });
+        }
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -247,6 +268,32 @@ mod tests {
         WriteBatch::encode_row(*space, &row, batch.assigned, &mut bytes);
         assert_eq!(bytes, expected);
         assert_eq!(WriteBatch::bytes_of_row(&row), batch.encoded_len());
+    }
+
+    #[test]
+    fn borrowed_mutations_are_logged_as_the_batch_of_owned_ones() {
+        let mut batch = batch();
+        batch.mutations[1].1.update.static_row = None;
+        batch.mutations[2].0 = Space(1_027);
+        let (mut spaces, mut encodings) = (Vec::new(), Vec::new());
+        for (space, mutation) in &batch.mutations {
+            let mut bytes = Vec::new();
+            mutation.encode(&mut bytes);
+            spaces.push(*space);
+            encodings.push(bytes);
+        }
+        let mut borrowed = BorrowedBatch::default();
+        for bytes in &encodings {
+            borrowed = borrowed.with_mutation(bytes).unwrap();
+        }
+        let (mut expected, mut bytes) = (Vec::new(), Vec::new());
+        batch.encode(&mut expected);
+        WriteBatch::encode_borrowed(&spaces, &borrowed, batch.assigned, &mut bytes);
+        assert_eq!(bytes, expected);
+        assert_eq!(
+            WriteBatch::bytes_of_borrowed(&borrowed),
+            batch.encoded_len()
+        );
     }
 
     /// The log has the bytes that it would have with copies, and shares them with the memtable.

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use cql_mutation::{LongCell, Mutation, PartitionUpdate, RowMutation};
+use cql_mutation::{BorrowedMutation, LongCell, Mutation, PartitionUpdate, RowMutation};
 use cql_types::{PartitionKey, Space, Token, WriteTime};
 use smallvec::SmallVec;
 
@@ -211,6 +211,34 @@ impl Memtable {
         let (key, part_bytes) = (mutation.partition_key(), self.part_bytes);
         self.change_partition(space_token, key, position, |partition| {
             partition.apply_row(mutation, position, part_bytes)
+        });
+    }
+
+    /// As [`Memtable::merge_row`], for a mutation of several rows.
+    pub(crate) fn merge_rows(
+        &mut self,
+        space: Space,
+        mutation: &BorrowedMutation<'_>,
+        position: LogPosition,
+    ) {
+        let pin = self.pins.get(&space);
+        let Some(pin) = pin.filter(|_| !self.postings.has_indexes_in(space)) else {
+            let Mutation {
+                token, key, update, ..
+            } = mutation.to_mutation();
+            return self.merge(space, token, key, update, Vec::new(), position);
+        };
+        pin.lower(mutation.min_timestamp());
+        self.spaces.enter(space, self.usage());
+        let space_token = SpaceToken::new(space, mutation.header().token);
+        let (key, part_bytes) = (mutation.partition_key(), self.part_bytes);
+        self.change_partition(space_token, key, position, |partition| {
+            let (mut before, mut after) = (0, 0);
+            for row in mutation.rows() {
+                let (was, is) = partition.apply_row(row, position, part_bytes);
+                (before, after) = (before + was, after + is);
+            }
+            (before, after)
         });
     }
 
@@ -570,7 +598,7 @@ impl IndexedMemtable for Memtable {
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{ClusteringKey, Liveness, RowBuilder};
+    use cql_mutation::{BorrowedBatch, ClusteringKey, Liveness, RowBuilder};
     use cql_schema::{ColumnNumber, Table};
     use cql_types::CqlType;
     use node_env::{Rng as _, SeededRng};
@@ -625,6 +653,40 @@ mod tests {
         for position in (1..600).map(LogPosition) {
             let mutation = random_row(&mut rng, &table);
             borrowed.merge_row(SPACE, &RowMutation::of(&mutation).unwrap(), position);
+            let Mutation {
+                token, key, update, ..
+            } = mutation;
+            owned.apply(SPACE, token, key.clone(), update, position);
+            let summary = |memtable: &Memtable| {
+                let partition = memtable.partition(SPACE, token, &key).unwrap();
+                let pin = memtable.pins[&SPACE].time();
+                format!("{partition:?} {pin:?} {:?}", memtable.usage_by_space())
+            };
+            assert_eq!(summary(&borrowed), summary(&owned));
+        }
+    }
+
+    #[test]
+    fn borrowed_mutations_of_several_rows_give_the_memtable_of_owned_ones() {
+        let table = Table::builder("k", "t").partition_key("p", CqlType::Blob);
+        let (table, mut rng) = (table.build().unwrap(), SeededRng::new(1));
+        let [mut owned, mut borrowed] =
+            [(); 2].map(|()| Memtable::new(Arc::default(), PART_BYTES, Origin::Replay));
+        for position in (1..200).map(LogPosition) {
+            let mut mutation = random_row(&mut rng, &table);
+            let rows = &mut mutation.update.rows;
+            for _ in 0..3 {
+                rows.extend(random_row(&mut rng, &table).update.rows);
+            }
+            // The builder would merge rows with one key, and could so make a large one.
+            rows.sort_by(|(a, _), (b, _)| a.cmp(b));
+            rows.dedup_by(|one, other| one.0 == other.0);
+            let mut bytes = Vec::new();
+            mutation.encode(&mut bytes);
+            let batch = BorrowedBatch::default().with_mutation(&bytes).unwrap();
+            for one in batch.mutations() {
+                borrowed.merge_rows(SPACE, &one, position);
+            }
             let Mutation {
                 token, key, update, ..
             } = mutation;

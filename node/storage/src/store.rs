@@ -37,7 +37,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use backend::Health;
-use cql_mutation::RowMutation;
+use cql_mutation::{BorrowedBatch, RowMutation};
 use cql_types::{ShardId, Space, WriteTime};
 use node_env::{Deadline, Metric, PageFetcher, Priority, metrics};
 use tokio::sync::Notify;
@@ -357,6 +357,31 @@ impl ShardStore {
             return Ok(None);
         }
         let applied = shard.apply_row(space, mutation, bytes, assigned);
+        applied
+            .map(Some)
+            .inspect_err(|_| shard.counters.rejected.add(1))
+    }
+
+    /// As [`ShardStore::try_apply_row`], for borrowed mutations, which become one frame.
+    ///
+    /// # Errors
+    /// As [`ShardStore::apply`].
+    ///
+    /// # Panics
+    /// If `spaces` does not have one space for each mutation.
+    pub fn try_apply_borrowed(
+        &self,
+        spaces: &[Space],
+        batch: &BorrowedBatch<'_>,
+        assigned: Option<WriteTime>,
+    ) -> Result<Option<LogPosition>, WriteError> {
+        let (shard, bytes) = (&*self.shard, WriteBatch::bytes_of_borrowed(batch));
+        let row_bytes_max = large_row_bytes(shard.node.options.part_bytes);
+        let is_large = |one: &RowMutation<'_>| one.row().as_bytes().len() > row_bytes_max;
+        if batch.rows().iter().any(is_large) || !self.can_admit(bytes) {
+            return Ok(None);
+        }
+        let applied = shard.apply_borrowed(spaces, batch, bytes, assigned);
         applied
             .map(Some)
             .inspect_err(|_| shard.counters.rejected.add(1))

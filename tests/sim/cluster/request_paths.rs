@@ -291,7 +291,7 @@ const DEFINITIONS: [&str; 4] = [
 ];
 
 /// Each runs for several values of `$`.
-const SCRIPT: [&str; 24] = [
+const SCRIPT: [&str; 27] = [
     "INSERT INTO k.t (p, c, v, l) VALUES ($, 1, 'a', [1, 2, 3])",
     "INSERT INTO k.t (p, c, v) VALUES ($, 2, 'LONG')",
     "UPDATE k.t SET s = $ WHERE p = $",
@@ -304,6 +304,9 @@ const SCRIPT: [&str; 24] = [
     "SELECT count(*) FROM k.t WHERE p = $ AND c = 1",
     "BEGIN BATCH INSERT INTO k.t (p, c) VALUES ($, 3); INSERT INTO k.u (p, v) VALUES ($, 1); APPLY BATCH",
     "BEGIN UNLOGGED BATCH DELETE FROM k.t WHERE p = $ AND c = 2; UPDATE k.u SET v = 2 WHERE p = 1$; APPLY BATCH",
+    "BEGIN BATCH UPDATE k.t SET v = 'b' WHERE p = $ AND c IN (4, 5); DELETE FROM k.t WHERE p = $ AND c = 5; INSERT INTO k.t (p, c, l) VALUES ($, 6, [1]); APPLY BATCH",
+    "BEGIN UNLOGGED BATCH UPDATE k.t SET v = 'c' WHERE p IN (3$, 4$) AND c IN (1, 2); UPDATE k.t SET v = 'd' WHERE p = 3$ AND c = 2; APPLY BATCH",
+    "BEGIN BATCH INSERT INTO k.t (p, c, v) VALUES (5$, 1, 'LONG'); INSERT INTO k.t (p, c) VALUES (5$, 2); APPLY BATCH",
     "SELECT c, v FROM k.t WHERE p = $ ORDER BY c DESC",
     "DELETE FROM k.t WHERE p = $ AND c > 2",
     "SELECT * FROM k.t WHERE p = $ AND c = 3",

@@ -8,6 +8,7 @@
 )]
 
 mod algebra;
+mod borrowed_batches;
 mod collections;
 mod conditional;
 mod counters;

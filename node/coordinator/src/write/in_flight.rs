@@ -142,7 +142,7 @@ impl InFlightWrites {
                 self.count_leader(id, host, leader.position);
             } else if host == state.local.host_id {
                 let mutations = std::mem::take(&mut mutations);
-                let (write, encoded) = (Write { mutations, origin }, request.single_mutation());
+                let (write, encoded) = (Write { mutations, origin }, Some(&request));
                 if let Some(position) = self.apply_local(id, write, encoded, deadline) {
                     self.await_sync(id, position);
                 }
@@ -189,7 +189,7 @@ impl InFlightWrites {
         for (host, peer) in &replicas.peers {
             if *host == local_host {
                 let mutations = std::mem::take(&mut mutations);
-                let (write, encoded) = (Write { mutations, origin }, request.single_mutation());
+                let (write, encoded) = (Write { mutations, origin }, Some(&request));
                 applied = self.apply_local(id, write, encoded, deadline);
             } else if !self.try_send(state, *peer, &request, deadline, id) {
                 self.send_later(id, *host, &request, deadline, Fallback::ConnectionNotReady);
@@ -309,7 +309,7 @@ impl InFlightWrites {
         unsynced.push_back((position, id));
     }
 
-    /// Begins this node's part of a write; `encoded` is the encoding of its only mutation.
+    /// Begins this node's part of a write; `encoded` has the same mutations.
     ///
     /// Returns the position in this shard's log if the write was applied there at once. The caller
     /// must then count this node when that is durable.
@@ -317,7 +317,7 @@ impl InFlightWrites {
         self: &Rc<Self>,
         id: usize,
         mut write: Write,
-        encoded: Option<&[u8]>,
+        encoded: Option<&WriteRequest>,
         deadline: Deadline,
     ) -> Option<LogPosition> {
         self.local

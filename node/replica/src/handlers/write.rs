@@ -1,11 +1,13 @@
 //! `write`: a replica applies mutations, and responds when they are durable.
 
+use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use cql_mutation::{Mutation, RowMutation};
 use cql_types::Consistency;
 use node_env::injected_bug;
 use node_rpc::{Reply, Request};
+use node_storage::LogPosition;
 use system_tables::system::batchlog_v2;
 
 use super::service::ReplicaService;
@@ -16,11 +18,12 @@ use crate::fencing::{Fence, Origin};
 use crate::messages::mutations;
 use crate::messages::response::{encode_write, encode_write_for};
 use crate::messages::write::split;
+use crate::replica::Replica;
 use crate::truncation::{fence_of, tables_of};
 use crate::write_routing::local_owner;
 
-/// A mutation of one row goes from the request into the commit log and the memtable. Any other
-/// write, and one that cannot be applied at once, is decoded first.
+/// Mutations that only change rows go from the request into the commit log and the memtable. Any
+/// other write, and one that cannot be applied at once, is decoded first.
 pub(super) fn serve(service: &Rc<ReplicaService>, request: Request) -> Reply {
     let (fence, level, list) = match split(&request.body) {
         Ok(write) => write,
@@ -29,18 +32,41 @@ pub(super) fn serve(service: &Rc<ReplicaService>, request: Request) -> Reply {
     let replica = service.local.replica();
     let single = mutations::single(list).filter(|_| replica.fast_paths().is_enabled());
     let decoded = match single.and_then(RowMutation::parse) {
-        Some(row) if row.header().table == batchlog_v2::TABLE.id() => Ok(vec![row.to_mutation()]),
+        Some(row) if row.header().table == batchlog_v2::TABLE.id() => vec![row.to_mutation()],
         Some(row) => match replica.try_apply_row(&row, &fence.into()) {
             Ok(Some(position)) => return Reply::WhenDurable(position.0, encode_write(Ok(()))),
-            Ok(None) => Ok(vec![row.to_mutation()]),
+            Ok(None) => vec![row.to_mutation()],
             Err(error) => return failed(&request, error.into()),
         },
-        None => mutations::decode(list),
+        None => match apply_or_decode(replica, list, fence) {
+            Ok(ControlFlow::Break(position)) => {
+                return Reply::WhenDurable(position.0, encode_write(Ok(())));
+            }
+            Ok(ControlFlow::Continue(decoded)) => decoded,
+            Err(error) => return failed(&request, error),
+        },
     };
-    match decoded {
-        Ok(decoded) => serve_decoded(service, request, fence, level, decoded),
-        Err(error) => failed(&request, error.into()),
+    serve_decoded(service, request, fence, level, decoded)
+}
+
+/// Applies a list of mutations from its bytes if it can, and otherwise returns them decoded.
+#[inline(never)]
+fn apply_or_decode(
+    replica: &Replica,
+    list: &[u8],
+    fence: Fence,
+) -> Result<ControlFlow<LogPosition, Vec<Mutation>>, WriteError> {
+    let borrowed = replica.fast_paths().is_enabled().then_some(list);
+    let Some(batch) = borrowed.and_then(mutations::borrow) else {
+        return Ok(ControlFlow::Continue(mutations::decode(list)?));
+    };
+    let is_entry = |row: &RowMutation<'_>| row.header().table == batchlog_v2::TABLE.id();
+    if !batch.rows().first().is_some_and(is_entry)
+        && let Some(position) = replica.try_apply_borrowed(&batch, &fence.into())?
+    {
+        return Ok(ControlFlow::Break(position));
     }
+    Ok(ControlFlow::Continue(batch.to_mutations()))
 }
 
 #[cold]

@@ -29,7 +29,7 @@ fn command() -> ReadCommand {
 /// Reads the bytes as each request and as each response, and merges what are rows.
 ///
 /// # Panics
-/// The view of a row differs from the decoded write.
+/// The view of a row or of a batch differs from the decoded write.
 pub fn bodies(bytes: &Bytes) {
     drop((
         write::decode(bytes),
@@ -57,6 +57,11 @@ pub fn bodies(bytes: &Bytes) {
         let (owned, columns) = (row.to_mutation(), known_columns::example(1));
         assert_eq!(columns.cover_mutation(&row), columns.cover(&owned.update));
         assert_eq!(mutations::decode(list), Ok(vec![owned]));
+    }
+    if let Ok((.., list)) = write::split(bytes)
+        && let Some(batch) = mutations::borrow(list)
+    {
+        assert_eq!(mutations::decode(list), Ok(batch.to_mutations()));
     }
     if let Ok(content) = response::decode_read(bytes) {
         let command = ReadCommand {

@@ -1,6 +1,6 @@
 //! A list of mutations, in writes and in batchlog entries: each follows its length, a u32, big-endian.
 
-use cql_mutation::Mutation;
+use cql_mutation::{BorrowedBatch, Mutation};
 use cql_types::length_u32;
 
 use crate::error::MessageError;
@@ -41,6 +41,19 @@ fn split_first(data: &[u8]) -> Option<(&[u8], &[u8])> {
 pub(crate) fn single(data: &[u8]) -> Option<&[u8]> {
     let (mutation, rest) = split_first(data)?;
     rest.is_empty().then_some(mutation)
+}
+
+/// The view of a list, or `None` if it is empty or must be decoded.
+pub(crate) fn borrow(mut data: &[u8]) -> Option<BorrowedBatch<'_>> {
+    let mut batch = BorrowedBatch::default();
+    loop {
+        let (mutation, rest) = split_first(data)?;
+        batch = batch.with_mutation(mutation)?;
+        if rest.is_empty() {
+            return Some(batch);
+        }
+        data = rest;
+    }
 }
 
 /// Decodes the first mutation, and leaves the rest in `data`.
@@ -84,10 +97,13 @@ mod tests {
             .collect();
         let mut data = Vec::new();
         encode(&mutations, &mut data);
+        assert_eq!(borrow(&data).unwrap().to_mutations(), mutations);
+        assert!(borrow(&[]).is_none());
         assert_eq!(decode(&data), Ok(mutations));
         let one = data.len() / 3;
         for end in (0..data.len()).filter(|end| end % one != 0) {
             assert!(decode(data.get(..end).unwrap()).is_err(), "{end}");
+            assert!(borrow(data.get(..end).unwrap()).is_none(), "{end}");
         }
     }
 }

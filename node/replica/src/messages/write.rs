@@ -62,12 +62,13 @@ impl WriteRequest {
         }
     }
 
-    /// The encoding of its mutation, if it has exactly one.
-    #[must_use]
+    /// The list of its encoded mutations.
     #[inline]
-    pub fn single_mutation(&self) -> Option<&[u8]> {
-        let (.., list) = split(&self.0).ok()?;
-        mutations::single(list)
+    pub(crate) fn list(&self) -> &[u8] {
+        match split(&self.0) {
+            Ok((.., list)) => list,
+            Err(error) => unreachable!("failed to split a write that this node encoded: {error}"),
+        }
     }
 
     /// The body of the request.

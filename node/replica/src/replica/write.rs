@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::Duration;
 
-use cql_mutation::{ClusteringKey, Mutation, MutationHeader, RowBuf, RowMutation};
+use cql_mutation::{
+    BorrowedBatch, ClusteringKey, Mutation, MutationHeader, PARTITION_END, RowBuf, RowMutation,
+};
 use cql_types::{Space, TableId, WriteTime};
 use futures_util::future::select;
 use node_env::{Deadline, injected_bug};
@@ -19,6 +21,8 @@ use crate::fallback::{ApplyOutcome, Fallback};
 use crate::fencing::{Fence, FencingToken, Origin};
 use crate::full_disk;
 use crate::known_columns::SCHEMA_TIMEOUT;
+use crate::messages::mutations::{borrow, single};
+use crate::messages::write::WriteRequest;
 use crate::request::Write;
 use crate::truncation::tables_of;
 use crate::view::ShardView;
@@ -42,7 +46,7 @@ pub(super) enum Tables {
 impl Replica {
     /// The fast path of all writes: applies mutations of this shard if that needs no wait.
     ///
-    /// `encoded` is the encoding of the only mutation, if the caller has it for other replicas.
+    /// `encoded` has the same mutations, if the caller has encoded them for other replicas.
     ///
     /// # Errors
     /// As [`Replica::apply`], except those that return the mutations.
@@ -50,21 +54,50 @@ impl Replica {
     pub fn try_apply(
         &self,
         mutations: Vec<Mutation>,
-        encoded: Option<&[u8]>,
+        encoded: Option<&WriteRequest>,
         origin: Origin,
     ) -> Result<ApplyOutcome, ApplyError> {
         if let [mutation] = &mutations[..]
             && let Some(mut row) = RowMutation::of(mutation)
             && row.row().as_bytes().len() <= COPIED_ROW_BYTES_MAX
         {
-            if let Some(bytes) = encoded {
+            if let Some(bytes) = encoded.and_then(|request| single(request.list())) {
                 row.reuse_encoding(bytes);
             }
             if let Some(position) = self.try_apply_row(&row, &origin)? {
                 return Ok(ApplyOutcome::Applied(position));
             }
+        } else if let Some(request) = encoded
+            && let Some(position) = self.try_apply_request(&mutations, request, &origin)?
+        {
+            return Ok(ApplyOutcome::Applied(position));
         }
         self.try_apply_owned(mutations, origin)
+    }
+
+    /// Applies the bytes of this node's own request, unless its mutations show that a view of them
+    /// would be declined, or that moving their rows is cheaper.
+    #[inline(never)]
+    fn try_apply_request(
+        &self,
+        mutations: &[Mutation],
+        request: &WriteRequest,
+        origin: &Origin,
+    ) -> Result<Option<LogPosition>, ApplyError> {
+        let is_copied = |(key, row): &(ClusteringKey, RowBuf)| {
+            row.as_bytes().len() <= COPIED_ROW_BYTES_MAX && key.as_bytes() != PARTITION_END
+        };
+        let view = self.state();
+        let is_plain =
+            |one: &Mutation| one.update.rows.iter().all(is_copied) && !view.has_views(one.table);
+        if !mutations.iter().all(is_plain) {
+            return Ok(None);
+        }
+        let Some(batch) = borrow(request.list()) else {
+            return Ok(None);
+        };
+        debug_assert_eq!(batch.to_mutations(), mutations);
+        self.try_apply_borrowed(&batch, origin)
     }
 
     /// Applies a mutation of one row from its view. Returns `None`, and changes nothing, for all that
@@ -75,14 +108,46 @@ impl Replica {
         mutation: &RowMutation<'_>,
         origin: &Origin,
     ) -> Result<Option<LogPosition>, ApplyError> {
-        if !self.store.fast_paths().is_enabled() {
-            return Ok(None);
+        let (view, rows) = (self.state(), std::slice::from_ref(mutation));
+        match self.ordinary_space(&view, mutation.header(), rows, origin) {
+            Some(space) => Ok(self.store.try_apply_row(space, mutation, origin.assigned)?),
+            None => Ok(None),
         }
-        let MutationHeader { table, token, .. } = *mutation.header();
+    }
+
+    /// As [`Replica::try_apply_row`], for borrowed mutations, which become one frame.
+    pub(crate) fn try_apply_borrowed(
+        &self,
+        batch: &BorrowedBatch<'_>,
+        origin: &Origin,
+    ) -> Result<Option<LogPosition>, ApplyError> {
         let view = self.state();
-        let Some(route) = view.route(table) else {
-            return Ok(None);
-        };
+        let spaces: Option<Vec<Space>> = batch
+            .mutations()
+            .map(|one| self.ordinary_space(&view, one.header(), one.rows(), origin))
+            .collect();
+        match spaces {
+            Some(spaces) => Ok(self
+                .store
+                .try_apply_borrowed(&spaces, batch, origin.assigned)?),
+            None => Ok(None),
+        }
+    }
+
+    /// The space for the rows of one mutation, if nothing keeps them from the fast path.
+    #[inline]
+    fn ordinary_space(
+        &self,
+        view: &ShardView,
+        header: &MutationHeader<'_>,
+        rows: &[RowMutation<'_>],
+        origin: &Origin,
+    ) -> Option<Space> {
+        if !self.store.fast_paths().is_enabled() {
+            return None;
+        }
+        let MutationHeader { table, token, .. } = *header;
+        let route = view.route(table)?;
         let is_ordinary = route.owner(token) == Some(self.shard)
             && route.views().is_empty()
             && !self.pending_tablets.borrow().any_pending()
@@ -96,20 +161,18 @@ impl Replica {
                 }) => {
                     version >= view.topology.fence_version
                         && truncation.is_none_or(|known| known == route.truncation())
-                        && route.knows_row(mutation)
+                        && rows.iter().all(|row| route.knows_row(row))
                 }
             };
         if !is_ordinary {
-            return Ok(None);
+            return None;
         }
         debug_assert!(
-            view.knows_columns(&[mutation.to_mutation()]),
+            rows.iter()
+                .all(|row| view.knows_columns(&[row.to_mutation()])),
             "a write has a column or field that this node has not applied"
         );
-        match route.space(token) {
-            Some(space) => Ok(self.store.try_apply_row(space, mutation, origin.assigned)?),
-            None => Ok(None),
-        }
+        route.space(token)
     }
 
     /// As [`Replica::try_apply`], for mutations of any shape.

@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use backend::ReadOptions;
-use cql_mutation::{Mutation, MutationHeader, RowMutation};
+use cql_mutation::{BorrowedBatch, Mutation, MutationHeader, RowMutation};
 use cql_types::{Partitioner, Space, WriteTime};
 use node_env::{LoopHandle, PageFetcher, Waker};
 use smallvec::SmallVec;
@@ -182,6 +182,47 @@ impl Shard {
             self.requests.count(table, || token);
             self.backlog.note_write(&self.node.backlog, space, token);
             active.merge_row(space, mutation, position);
+        }
+        self.finish_write();
+        Ok(position)
+    }
+
+    /// As [`Shard::apply_row`], for borrowed mutations. `spaces` has one for each of them.
+    pub(super) fn apply_borrowed(
+        &self,
+        spaces: &[Space],
+        batch: &BorrowedBatch<'_>,
+        bytes: usize,
+        assigned: Option<WriteTime>,
+    ) -> Result<LogPosition, WriteError> {
+        assert_eq!(
+            spaces.len(),
+            batch.mutations().len(),
+            "each mutation needs one space"
+        );
+        if let Some(space) = spaces.iter().find(|space| !space.is_for_data()) {
+            return Err(WriteError::NotForData { space: *space });
+        }
+        let _whole = self.node.env.fail_stop.guard("applying a write");
+        let write = |out: &mut Vec<u8>| WriteBatch::encode_borrowed(spaces, batch, assigned, out);
+        let (position, wake) = self.log.append(bytes, Vec::new(), write)?;
+        if wake {
+            self.to_sync.notify_one();
+        }
+        self.counters.writes.add(1);
+        self.counters.mutations.add(spaces.len() as u64);
+        {
+            let mut active = self.active.borrow_mut();
+            if let Some(assigned) = assigned {
+                active.assigned(assigned);
+            }
+            for (&space, mutation) in spaces.iter().zip(batch.mutations()) {
+                let MutationHeader { table, token, .. } = *mutation.header();
+                let _timer = self.activity.begin(table, Operation::Write);
+                self.requests.count(table, || token);
+                self.backlog.note_write(&self.node.backlog, space, token);
+                active.merge_rows(space, &mutation, position);
+            }
         }
         self.finish_write();
         Ok(position)
