@@ -23,6 +23,8 @@ RUNS = (
     ("", SIZE),
     (", 3 nodes", (*SIZE, "--nodes", "3", "--case", "overwrite")),
     (", 3 nodes", (*SIZE, "--nodes", "3", "--case", "read")),
+    (", 3 nodes", (*SIZE, "--nodes", "3", "--case", "partition-batch")),
+    (", 3 nodes", (*SIZE, "--nodes", "3", "--case", "unlogged-batch")),
     (", 2 in flight", (*FEW, "--case", "overwrite")),
     (", 2 in flight", (*FEW, "--case", "read")),
     (", 3 nodes, 2 in flight", (*FEW, "--nodes", "3", "--case", "overwrite")),

@@ -1,7 +1,10 @@
 //! The cases, and their requests, encoded before anything is measured.
 
 use bytes::BytesMut;
-use cql_protocol::{OutgoingParameters, OutgoingValues};
+use cql_protocol::{
+    BatchKind, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues,
+    StatementSource,
+};
 use cql_types::{Bound, Consistency};
 use messina_benches::BenchResult;
 use messina_benches::pipeline::{ENCODER, execute_at};
@@ -13,6 +16,12 @@ const COLUMN_BYTES: usize = 34;
 
 /// The first of the partitions whose rows have a TTL.
 const EXPIRING: u64 = 1 << 32;
+
+/// The first of the partitions that batches write.
+const BATCHED: u64 = 2 << 32;
+
+/// Rows of a batch. An unlogged batch for more partitions would draw a warning.
+const BATCH_ROWS: u64 = 10;
 
 const READ: &str = "SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = ?";
 
@@ -65,11 +74,17 @@ pub(crate) enum Case {
     /// `Points` and `Slice` in other partitions, whose rows have a TTL.
     ExpiringPoints,
     ExpiringSlice,
+    /// A logged BATCH of INSERTs over ten rows of one partition in the memtable.
+    PartitionBatch,
+    /// An unlogged BATCH of INSERTs over one row in each of ten partitions.
+    UnloggedBatch,
+    /// The same, logged. With several nodes it goes through the batchlog.
+    LoggedBatch,
 }
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 24] = [
+    pub(crate) const ALL: [Self; 27] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
@@ -94,6 +109,9 @@ impl Case {
         Self::Counter,
         Self::ExpiringPoints,
         Self::ExpiringSlice,
+        Self::PartitionBatch,
+        Self::UnloggedBatch,
+        Self::LoggedBatch,
     ];
 
     /// Its name in arguments and in the table.
@@ -123,6 +141,9 @@ impl Case {
             Self::Counter => "counter",
             Self::ExpiringPoints => "expiring-points",
             Self::ExpiringSlice => "expiring-slice",
+            Self::PartitionBatch => "partition-batch",
+            Self::UnloggedBatch => "unlogged-batch",
+            Self::LoggedBatch => "logged-batch",
         }
     }
 
@@ -254,6 +275,7 @@ impl Frames {
             | Case::EngineRead => rows,
             Case::Scan | Case::Count => 4,
             Case::PointsAgain => rows / 2,
+            Case::PartitionBatch | Case::UnloggedBatch | Case::LoggedBatch => rows / BATCH_ROWS,
             Case::Slice
             | Case::EngineSlice
             | Case::LimitedSlice
@@ -378,7 +400,45 @@ fn request(
         Case::ReversedSlice => slice(out, &statements.reversed_slice, number),
         Case::ExpiringSlice => slice(out, &statements.slice, EXPIRING + number),
         Case::LimitedSlice => limited_slice(out, stream, statements, [number, points * 9 / 10]),
+        Case::PartitionBatch | Case::UnloggedBatch | Case::LoggedBatch => {
+            batch(out, stream, case, statements, number);
+        }
     }
+}
+
+fn batch(out: &mut BytesMut, stream: i16, case: Case, statements: &Statements, number: u64) {
+    let first = BATCHED + number * BATCH_ROWS;
+    let rows = Vec::from_iter((0..BATCH_ROWS).map(|at| {
+        let partition = if case == Case::PartitionBatch {
+            first
+        } else {
+            first + at
+        };
+        [partition, at, number].map(u64::to_be_bytes)
+    }));
+    let mut values: Vec<[Bound<&[u8]>; 4]> = Vec::new();
+    for [partition, at, value] in &rows {
+        let cells: [&[u8]; 4] = [partition, at, value, b"reading"];
+        values.push(cells.map(Bound::Value));
+    }
+    let inserts = Vec::from_iter(values.iter().map(|values| OutgoingBatchStatement {
+        source: StatementSource::Prepared(&statements.point),
+        values: values.as_slice(),
+    }));
+    let kind = if case == Case::UnloggedBatch {
+        BatchKind::Unlogged
+    } else {
+        BatchKind::Logged
+    };
+    let batch = OutgoingBatch {
+        kind,
+        statements: &inserts,
+        consistency: statements.level,
+        serial_consistency: None,
+        timestamp: None,
+        keyspace: None,
+    };
+    ENCODER.batch(out, stream, &batch);
 }
 
 /// The slice of a partition from a bound on, paged as drivers do by default.
