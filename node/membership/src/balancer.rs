@@ -2,6 +2,7 @@
 
 mod alignment_pace;
 pub mod load;
+mod member_moves;
 mod merge_attempts;
 mod options;
 mod pace;
@@ -24,6 +25,7 @@ use tokio::time::sleep;
 
 use crate::LOGGER;
 use alignment_pace::AlignmentPace;
+use member_moves::{MemberMoves, moved_groups};
 use merge_attempts::MergeAttempts;
 use pace::{Begun, Pace, Size, Urgent};
 use rollbacks::Rollbacks;
@@ -132,6 +134,7 @@ pub async fn run(node: BalancerContext) {
     let mut rollbacks = Rollbacks::default();
     let mut pace: Option<Pace> = None;
     let mut merges = MergeAttempts::default();
+    let mut member_moves = MemberMoves::default();
     let mut alignment_pace = AlignmentPace::default();
     loop {
         let state = Arc::clone(states.load());
@@ -162,8 +165,15 @@ pub async fn run(node: BalancerContext) {
                     .as_ref()
                     .is_some_and(|pace| !pace.is_due(&urgent, size));
             if !is_deferred {
-                let (is_settled, begun) =
-                    balance_once(&node, &rollbacks, &mut merges, &mut alignment_pace, failed).await;
+                let (is_settled, begun) = balance_once(
+                    &node,
+                    &rollbacks,
+                    &mut merges,
+                    &mut member_moves,
+                    &mut alignment_pace,
+                    failed,
+                )
+                .await;
                 settled = is_settled.then_some(inputs);
                 let size = size.after(begun, Size::of(&node.published.load()));
                 pace = Some(Pace::after_plan(urgent, begun, size));
@@ -198,6 +208,7 @@ async fn balance_once(
     node: &BalancerContext,
     rollbacks: &Rollbacks,
     merges: &mut MergeAttempts,
+    member_moves: &mut MemberMoves,
     alignment_pace: &mut AlignmentPace,
     failed: Vec<TopologyStep>,
 ) -> (bool, Begun) {
@@ -220,7 +231,8 @@ async fn balance_once(
     );
     // A commit may wait long for a quorum, and needs no share meanwhile.
     drop(throttle);
-    plan.actions.retain(|action| !rollbacks.delays(action));
+    plan.actions
+        .retain(|action| !rollbacks.delays(action) && !member_moves.delays(action));
     merges.limit(&mut plan.actions, &node.published.load());
     let begun = Begun::by(&plan.actions);
     if !is_settled {
@@ -237,6 +249,7 @@ async fn balance_once(
         // These moves do not count as begun, so they hasten no plan.
         plan.actions = alignment.actions;
     }
+    let moved = moved_groups(&plan.actions, &node.published.load());
     let committed = async {
         for step in failed.into_iter().chain(steps) {
             node.group0.take_step(step).await?;
@@ -249,6 +262,7 @@ async fn balance_once(
     if let Err(error) = committed.await {
         tracing::warn!(target: LOGGER, %error, "failed to commit a plan of the balancer; planning again");
     }
+    member_moves.begin_rests(moved);
     sleep(pause).await;
     (is_settled, begun)
 }

@@ -17,7 +17,6 @@ use node_cluster::TabletReplica;
 use super::planner::Planner;
 use super::view::{TableView, TabletView};
 use crate::alignment::{NodeShard, misaligned_pairs};
-use crate::balance::moves_between_shards;
 use crate::plan::Action;
 
 /// The most replicas that change their shard on one node in a plan. Each can cost a flush.
@@ -64,9 +63,7 @@ fn has_raft_group(view: TabletView<'_>) -> bool {
 
 /// Whether a tablet stays available while one of its replicas changes its shard.
 fn can_spare_replica(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
-    let is_up =
-        |one: &TabletReplica| !planner.is_down(one.host) && !planner.topology.is_excluded(one.host);
-    !has_raft_group(view) || view.replicas().len() >= 3 && view.replicas().iter().all(is_up)
+    planner.can_reassign(view) && (!has_raft_group(view) || view.replicas().len() >= 3)
 }
 
 /// The same replicas, with that of one node on another shard.
@@ -211,10 +208,8 @@ pub(super) fn align<'v>(
     start: usize,
     tries_max: usize,
 ) -> Option<usize> {
-    let (state, topology) = (planner.input.state, planner.topology);
-    let movable = tables.iter();
-    let movable = movable.filter(|table| moves_between_shards(state, table.map));
-    let views = movable.flat_map(TableView::tablets);
+    let topology = planner.topology;
+    let views = tables.iter().flat_map(TableView::tablets);
     let views = views.filter(|view| misaligned_pairs(topology, view.replicas()) > 0);
     let views = Vec::from_iter(views.filter(|view| can_spare_replica(planner, *view)));
     let mut search = Search::default();

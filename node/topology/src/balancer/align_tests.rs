@@ -172,6 +172,18 @@ const fn even(base: u64) -> LoadProfile {
     }
 }
 
+fn four_hot_ranges() -> LoadProfile {
+    let ranges = (1..=4_u64).map(|part| RangeLoad {
+        first: Token::from_unsigned(part << 50),
+        last: Token::from_unsigned(((part + 1) << 50) - 1),
+        amount: 2 * HOT_REQUESTS,
+    });
+    LoadProfile {
+        base: 0,
+        ranges: ranges.collect(),
+    }
+}
+
 #[test]
 fn moves_between_nodes_keep_most_of_the_alignment_and_the_rest_follows() {
     let mut model = cluster(&[8; 6]);
@@ -228,15 +240,7 @@ fn all_replicas_of_a_tablet_leave_a_full_or_hot_shard_together() {
 
     let mut model = cluster(&[4; 3]);
     let id = model.table("k", "t", 0);
-    let ranges = (1..=4_u64).map(|part| RangeLoad {
-        first: Token::from_unsigned(part << 50),
-        last: Token::from_unsigned(((part + 1) << 50) - 1),
-        amount: 2 * HOT_REQUESTS,
-    });
-    let profile = LoadProfile {
-        base: 0,
-        ranges: ranges.collect(),
-    };
+    let profile = four_hot_ranges();
     store(&mut model, (id, Measure::Requests), &profile);
     model.settle();
     assert_eq!(loads(&model, id, &profile)[&host(1)], [2 * HOT_REQUESTS; 4]);
@@ -327,6 +331,46 @@ fn no_replica_of_a_raft_group_follows_one_that_leaves_a_full_shard() {
     let mut actions = strong_cluster("a=3", 64 * GIB).0.plan().actions;
     actions.retain(|action| matches!(action.change, TabletChange::Reassign(_)));
     check_single_moves(&actions);
+}
+
+/// Settles the cluster, and returns the moves between shards that this took.
+fn settle_shards(model: &mut Model) -> Vec<Action> {
+    let mut actions = model.settle();
+    actions.retain(|action| matches!(action.change, TabletChange::Reassign(_)));
+    actions
+}
+
+#[test]
+fn a_member_of_a_raft_group_stays_on_a_full_or_hot_shard_while_another_is_down() {
+    let (full, _) = strong_cluster("a=3", 64 * GIB);
+    let (mut hot, id) = strong_cluster("a=3", 0);
+    store(&mut hot, (id, Measure::Requests), &four_hot_ranges());
+    for mut model in [full, hot] {
+        model.down.insert(host(1));
+        assert_eq!(settle_shards(&mut model), []);
+        model.down.clear();
+        check_single_moves(&settle_shards(&mut model));
+    }
+}
+
+#[test]
+fn raft_groups_of_any_size_come_together_for_a_merge_one_member_at_a_time() {
+    for factors in ["a=1", "a=2", "a=3"] {
+        let (mut model, id) = strong_cluster(factors, 0);
+        model.put_table(table("strong", "t", &[("min_tablet_count", "256")]));
+        model.settle();
+        assert!(model.map(id).tablets().len() >= 256);
+        model.put_table(table("strong", "t", &[]));
+        model.edit(id, |tablets| {
+            for (tablet, shard) in tablets.iter_mut().zip((0..4).cycle()) {
+                for replica in &mut tablet.replicas {
+                    replica.shard = ShardId(shard);
+                }
+            }
+        });
+        check_single_moves(&settle_shards(&mut model));
+        assert!(model.map(id).tablets().len() <= 128, "{factors}");
+    }
 }
 
 #[test]

@@ -17,7 +17,6 @@ use super::planner::Planner;
 use super::rules::rack_gain;
 use super::spread::{Means, RELIEF_LIMIT, mean_at};
 use super::view::{TableView, TabletView};
-use crate::balance::moves_between_shards;
 
 /// A tablet with less than one in so many requests of its shard is not worth a move.
 const SHARE_MIN: u64 = 100;
@@ -106,8 +105,8 @@ fn relieve_shard(
             Goal::Cooler => rates.of(to).saturating_add(requests) < rate - rate / 5,
         };
         // A move within the node copies nothing.
-        let own = Some(rates.coolest(from.host))
-            .filter(|to| moves_between_shards(planner.input.state, view.table.map) && takes(*to));
+        let own =
+            Some(rates.coolest(from.host)).filter(|to| planner.can_reassign(view) && takes(*to));
         let Some(to) = own.or_else(|| other_node(planner, means, view, from.host, takes)) else {
             continue;
         };

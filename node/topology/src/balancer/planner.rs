@@ -10,6 +10,7 @@ use super::load::{BalancerInput, Usage};
 use super::rates::Rates;
 use super::shard_choice::{ReplicaCounts, ShardChoice};
 use super::view::{TableView, TabletView};
+use crate::balance::moves_between_shards;
 use crate::plan::{Action, Plan, ReplicaChange, TabletChange};
 
 /// The whole cluster may have so many transitions for each shard, within these bounds.
@@ -277,8 +278,35 @@ impl<'a> Planner<'a> {
         true
     }
 
-    /// Changes the shards of a tablet at once.
-    pub(super) fn reassign(&mut self, view: TabletView<'_>, to: Vec<TabletReplica>, reason: &str) {
+    /// Whether a replica of a tablet may change its shard now. A member of a Raft group stops for
+    /// that, so the group needs all others.
+    pub(super) fn can_reassign(&self, view: TabletView<'_>) -> bool {
+        let is_up =
+            |one: &TabletReplica| !self.is_down(one.host) && !self.topology.is_excluded(one.host);
+        let map = view.table.map;
+        moves_between_shards(self.input.state, map)
+            && (!map.is_strongly_consistent() || view.replicas().iter().all(is_up))
+    }
+
+    /// Changes the shards of a tablet at once, which [`Planner::can_reassign`] must allow. `to` has
+    /// its nodes in their present order. In a Raft group, only the first replica that differs moves.
+    pub(super) fn reassign(
+        &mut self,
+        view: TabletView<'_>,
+        mut to: Vec<TabletReplica>,
+        reason: &str,
+    ) {
+        assert!(
+            self.can_reassign(view),
+            "a tablet must keep its shards: {reason}"
+        );
+        if view.table.map.is_strongly_consistent() {
+            let pairs = to.iter_mut().zip(view.replicas());
+            for (new, old) in pairs.filter(|(new, old)| **new != **old).skip(1) {
+                assert_eq!(new.host, old.host, "the replicas have changed their order");
+                new.shard = old.shard;
+            }
+        }
         self.change(view, to, TabletChange::Reassign, reason);
     }
 
@@ -299,9 +327,10 @@ impl<'a> Planner<'a> {
         let lost = self
             .topology
             .format_addresses(view.replicas().iter().map(|one| one.host));
-        self.reassign(
+        self.change(
             view,
             to,
+            TabletChange::Reassign,
             &format!("all replicas are lost ({})", lost.unwrap_or_default()),
         );
     }

@@ -180,7 +180,8 @@ pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
         if surplus == 0 || !planner.can_act() {
             break;
         }
-        if may_join(planner, left.first, left, right) {
+        // A Raft group needs a plan for each member. Each plan claims the pair, so rule 7 leaves it.
+        if may_join(planner, left.first, left, right) && planner.can_reassign(left) {
             let width = |view: TabletView<'_>| view.last().unsigned() - view.first.unsigned();
             let (moved, kept) = if width(left) < width(right) {
                 (left, right)

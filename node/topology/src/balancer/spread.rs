@@ -17,7 +17,6 @@ use super::planner::Planner;
 use super::rules::rack_gain;
 use super::view::{TableView, TabletView};
 use crate::alignment::misaligned_pairs;
-use crate::balance::moves_between_shards;
 
 /// A tablet goes home while that leaves the node within this multiple of the mean utilisation.
 const HOME_LIMIT: f64 = 1.05;
@@ -292,11 +291,9 @@ pub(super) fn even_out_shards<'v>(planner: &mut Planner<'_>, tables: &'v [TableV
         .map(|(host, _)| host)
         .filter(|host| !planner.input.down.contains(host));
     let hosts = hosts.filter(|host| uneven_shards(planner, *host).is_some());
-    let state = planner.input.state;
-    let movable = tables
-        .iter()
-        .filter(|table| !table.is_small && moves_between_shards(state, table.map));
+    let movable = tables.iter().filter(|table| !table.is_small);
     for (host, mut views) in tablets_on(planner, movable, hosts) {
+        views.retain(|view| planner.can_reassign(*view));
         views.sort_by_key(|view| view.bytes);
         let mut on_shard: BTreeMap<ShardId, Vec<TabletView<'_>>> = BTreeMap::new();
         for view in views {
