@@ -164,7 +164,6 @@ impl WriteExecution {
             return Ok(self.read_and_write(mutations, drafts).await);
         }
         self.admit(&mutations)?;
-        self.reply.simplify_batch(&mutations);
         let written = self.write_sliced(mutations).await;
         self.reply.respond(written)
     }
@@ -211,6 +210,7 @@ impl WriteExecution {
         self.coordinator
             .check_clock(tables)
             .map_err(failure::clock)?;
+        self.reply.simplify_batch(mutations);
         if self.reply.kind != WriteType::Simple {
             self.reply.warnings =
                 check_batch(mutations, self.reply.kind, &self.state.schema, &self.limits)?;
@@ -282,7 +282,6 @@ impl WriteExecution {
         let WriteReply {
             responder,
             options: RequestOptions { level, .. },
-            kind,
             ..
         } = self.reply;
         if drafts
@@ -299,6 +298,8 @@ impl WriteExecution {
             // Also a rejection tells what was read.
             return Response::error(&responder, &error, SyncWait::read(position, level));
         }
+        // Only an admitted batch has its final write type.
+        let kind = self.reply.kind;
         let response = self.write_and_wait(mutations).await;
         let response =
             response.unwrap_or_else(|error| Response::error(&responder, &error, SyncWait::NONE));
@@ -446,7 +447,6 @@ impl WriteExecution {
 
     /// Gives mutations that were admitted to the coordinator.
     fn begin(&mut self, mutations: Vec<Mutation>) -> Result<WriteOutcome, WriteError> {
-        self.reply.simplify_batch(&mutations);
         if self.reply.responder.wants_routing
             && let [one] = &mutations[..]
         {

@@ -532,6 +532,25 @@ fn a_shard_that_cannot_read_its_raft_state_holds_up_only_those_that_need_it() {
 }
 
 #[test]
+fn a_logged_batch_for_one_partition_times_out_as_a_simple_write() {
+    run(1, async {
+        let cluster = strong(3, 3).await;
+        let (leader, followers) = leader_and_followers(&cluster);
+        leader.run(One, "ALTER TABLE k.t ADD l list<int>").await;
+        followers
+            .iter()
+            .for_each(|follower| follower.inject("rpc_send_tablet_raft", Action::Fail));
+        for change in ["v = 1", "l = l - [1]"] {
+            let batch = format!(
+                "BEGIN BATCH UPDATE k.t SET {change} WHERE p = 0; UPDATE k.t SET v = 2 WHERE p = 0 APPLY BATCH"
+            );
+            let error = format!("{:?}", leader.request(One, &batch).await.unwrap_err());
+            assert!(error.contains("write_type: Simple"), "{error}");
+        }
+    });
+}
+
+#[test]
 fn an_error_says_whether_the_write_may_have_been_applied() {
     run(1, async {
         let mut cluster = strong(3, 3).await;
