@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cql_protocol::{ErrorKind, WriteType};
+use cql_protocol::{ErrorCode, ErrorKind, WriteType};
 use cql_types::Consistency::{All, One, Quorum};
 use messina_tests::client::ClientError;
 use node_env::files::Crash;
 use node_env::injection::Action;
 use tokio::time::sleep;
 
+use super::hints::are_delivered;
 use super::{HEAL_TIMEOUT, cluster};
 use crate::cluster::Member;
 use crate::machine::run;
@@ -163,19 +164,59 @@ fn an_entry_that_nobody_confirms_is_a_timeout_of_the_batch_log() {
     });
 }
 
+const CLUSTERED: &str = "CREATE TABLE k.t (p int, c int, v text, PRIMARY KEY (p, c))";
+
+/// A logged batch of three rows in one partition.
+fn partition_batch(p: i32, value: &str) -> String {
+    let insert = |c: i32| format!("INSERT INTO k.t (p, c, v) VALUES ({p}, {c}, '{value}');");
+    let inserts = String::from_iter((0..3).map(insert));
+    format!("BEGIN BATCH {inserts} APPLY BATCH")
+}
+
+/// Several hints could be delivered apart, and no batchlog entry would complete them.
+#[test]
+fn a_batch_for_one_partition_is_one_hint() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[CLUSTERED]).await;
+        members[2].inject("rpc_receive_write", Action::Fail);
+        members[0]
+            .request(Quorum, &partition_batch(1, ""))
+            .await
+            .unwrap();
+        sleep(HEAL_TIMEOUT).await;
+        assert_eq!(members[0].counters().hints_written.get(), 1);
+        members[2].end_injections();
+        assert!(are_delivered(&members[0]).await);
+        assert_eq!(members[2].keys("k.t").await, [1; 3]);
+    });
+}
+
+/// Each row would fit into a frame, and no batchlog checks their sum.
+#[test]
+fn a_batch_for_one_partition_that_exceeds_a_frame_is_rejected_whole() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[CLUSTERED]).await;
+        let value = "x".repeat(members[0].machine.options.storage.log.body_max() * 2 / 5);
+        let batch = partition_batch(1, &value);
+        let error = members[0].request(One, &batch).await.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::Invalid), "{error}");
+        sleep(HEAL_TIMEOUT).await;
+        for member in &members {
+            assert_eq!(member.keys("k.t").await, [0; 0]);
+        }
+    });
+}
+
 /// The timeout must not have the type `BATCH`, which tells a client that the batch will be replayed.
 #[test]
 fn a_batch_for_one_partition_has_no_entry_and_times_out_as_a_simple_write() {
     run(1, async {
-        let table = "CREATE TABLE k.t (p int, c int, PRIMARY KEY (p, c))";
-        let (_network, members) = cluster(1, &[table]).await;
+        let (_network, members) = cluster(1, &[CLUSTERED]).await;
         members[0].inject("batch_logged", Action::Fail);
-        let rows = |p: i32, count: i32| {
-            let insert = |c| format!("INSERT INTO k.t (p, c) VALUES ({p}, {c});");
-            let inserts = String::from_iter((0..count).map(insert));
-            format!("BEGIN BATCH {inserts} APPLY BATCH")
-        };
-        members[0].request(All, &rows(1, 3)).await.unwrap();
+        members[0]
+            .request(All, &partition_batch(1, ""))
+            .await
+            .unwrap();
         for member in &members {
             assert_eq!(member.keys("k.t").await, [1; 3]);
             assert_eq!(member.own_rows("batchlog_v2").await, 0);
@@ -184,7 +225,9 @@ fn a_batch_for_one_partition_has_no_entry_and_times_out_as_a_simple_write() {
         for replica in &members[1..] {
             replica.inject("rpc_receive_write", Action::Delay(HEAL_TIMEOUT));
         }
-        let Err(ClientError::Server(rejection)) = members[0].request(All, &rows(2, 2)).await else {
+        let Err(ClientError::Server(rejection)) =
+            members[0].request(All, &partition_batch(2, "")).await
+        else {
             panic!("the batch has not timed out");
         };
         assert!(
