@@ -89,8 +89,29 @@ proptest! {
     fn a_batch_omits_nothing_of_any_mutation(writes in writes(5)) {
         let mutation = Mutation::new(&table(), partition(1), update(&writes));
         let bytes = encoded(&mutation);
+        let only_rows = PartitionUpdate {
+            rows: mutation.update.rows.clone(),
+            ..PartitionUpdate::default()
+        };
+        let has_view = !only_rows.is_empty() && only_rows == mutation.update;
+        let copies = borrowed(&bytes).map(|batch| batch.to_mutations());
+        prop_assert_eq!(copies, has_view.then_some(vec![mutation]));
+    }
+
+    /// These rows also have deletions, collections and cells that expire.
+    #[test]
+    fn a_batch_checks_any_row_as_decoding_does(
+        writes in writes(8), at in any::<prop::sample::Index>(), to in any::<u8>(),
+    ) {
+        let only_rows = PartitionUpdate {
+            rows: update(&writes).rows,
+            ..PartitionUpdate::default()
+        };
+        let mut bytes = encoded(&Mutation::new(&table(), partition(1), only_rows));
+        let at = at.index(bytes.len());
+        bytes[at] = to;
         if let Some(batch) = borrowed(&bytes) {
-            prop_assert_eq!(batch.to_mutations(), vec![mutation]);
+            prop_assert_eq!(Mutation::decode(&bytes), Ok(batch.to_mutations().remove(0)));
         }
     }
 

@@ -4,8 +4,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cql_mutation::{
-    Narrowing, Partitions, Ranking, ReadCommand, ReadResult, ReplicaRows, RowMutation, RowRead,
-    reconcile_narrowed,
+    Mutation, Narrowing, Partitions, Ranking, ReadCommand, ReadResult, ReplicaRows, RowMutation,
+    RowRead, reconcile_narrowed,
 };
 use cql_types::Seconds;
 use system_tables::system::messina_hints::TABLE;
@@ -61,7 +61,15 @@ pub fn bodies(bytes: &Bytes) {
     if let Ok((.., list)) = write::split(bytes)
         && let Some(batch) = mutations::borrow(list)
     {
-        assert_eq!(mutations::decode(list), Ok(batch.to_mutations()));
+        let owned = batch.to_mutations();
+        let bound: usize = owned.iter().map(Mutation::encoded_len).sum();
+        assert_eq!(batch.encoded_len(), bound);
+        for (one, owned) in batch.mutations().zip(&owned) {
+            // The commit log reserves no more than this for the bytes.
+            assert!(one.as_bytes().len() <= owned.encoded_len());
+            assert_eq!(Some(one.min_timestamp()), owned.update.min_timestamp());
+        }
+        assert_eq!(mutations::decode(list), Ok(owned));
     }
     if let Ok(content) = response::decode_read(bytes) {
         let command = ReadCommand {
