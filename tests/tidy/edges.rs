@@ -28,7 +28,6 @@ const GENERATED_MANIFEST: &str = "tests/workspace-hack/Cargo.toml";
 const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("lsm-tree", "backends/lsm"),
     ("fjall", "backends/fjall"),
-    ("io-uring", "node/env"),
     ("raft", "node/raft"),
     ("axum", "node/api"),
     ("prometheus-client", "node/api"),

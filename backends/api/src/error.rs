@@ -5,8 +5,6 @@ use std::path::PathBuf;
 
 use rustix::io::Errno;
 
-use crate::page_cache::Miss;
-
 /// Why a call of the engine failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -116,15 +114,6 @@ impl Error {
     #[must_use]
     pub fn is_would_block(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::WouldBlock)
-    }
-
-    /// The bytes that a nonblocking read has missed, if the engine names them.
-    #[must_use]
-    pub fn page_cache_miss(&self) -> Option<&Miss> {
-        let Self::Io { source, .. } = self else {
-            return None;
-        };
-        source.get_ref()?.downcast_ref()
     }
 
     /// True when the disk or a quota is full: free space, and writes go on without a restart (C14).

@@ -3,45 +3,19 @@
 
 use std::fs::File;
 use std::io;
-use std::sync::Arc;
-
-/// The bytes that a nonblocking read did not find in the page cache.
-///
-/// An engine that returns the error of [`read_at`] in `Error::Io` lets the node
-/// fetch them, and repeat the read without another thread.
-#[derive(Debug, thiserror::Error)]
-#[error("{bytes} bytes at offset {offset} are not in the page cache")]
-#[non_exhaustive]
-pub struct Miss {
-    /// The file that was read.
-    pub file: Arc<File>,
-    /// Where the first byte is that was not cached.
-    pub offset: u64,
-    /// How many bytes the read wanted from there on.
-    pub bytes: usize,
-}
 
 /// Fills `out` from the operating system's page cache.
 ///
 /// # Errors
 /// [`io::ErrorKind::WouldBlock`] if a part is not cached or lies beyond the end of the file, or if
-/// the file system cannot tell what is cached. A blocking read then finds out which it is. In the
-/// first two cases, the error holds a [`Miss`].
+/// the file system cannot tell what is cached. A blocking read then finds out which it is.
 #[cfg(target_os = "linux")]
-pub fn read_at(file: &Arc<File>, offset: u64, out: &mut [u8]) -> io::Result<()> {
+pub fn read_at(file: &File, offset: u64, out: &mut [u8]) -> io::Result<()> {
     use std::os::unix::fs::FileExt as _;
 
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
     let length = out.len();
-    let miss = |read: usize| {
-        let miss = Miss {
-            file: Arc::clone(file),
-            offset: offset + read as u64,
-            bytes: length - read,
-        };
-        Err(io::Error::new(io::ErrorKind::WouldBlock, miss))
-    };
     let read = preadv2(
         file,
         &mut [io::IoSliceMut::new(out)],
@@ -50,13 +24,13 @@ pub fn read_at(file: &Arc<File>, offset: u64, out: &mut [u8]) -> io::Result<()> 
     );
     match read {
         Ok(read) if read == length => Ok(()),
-        Ok(read) => miss(read),
-        Err(Errno::AGAIN) => miss(0),
         // Only files in memory, as on tmpfs, have seals. `fstatfs` could wait for a file server.
         Err(Errno::OPNOTSUPP | Errno::NOSYS) if rustix::fs::fcntl_get_seals(file).is_ok() => {
             file.read_exact_at(out, offset)
         }
-        Err(Errno::INTR | Errno::OPNOTSUPP | Errno::NOSYS) => Err(io::ErrorKind::WouldBlock.into()),
+        Ok(_) | Err(Errno::INTR | Errno::OPNOTSUPP | Errno::NOSYS) => {
+            Err(io::ErrorKind::WouldBlock.into())
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -66,7 +40,7 @@ pub fn read_at(file: &Arc<File>, offset: u64, out: &mut [u8]) -> io::Result<()> 
 /// # Errors
 /// Always [`io::ErrorKind::WouldBlock`].
 #[cfg(not(target_os = "linux"))]
-pub fn read_at(_file: &Arc<File>, _offset: u64, _out: &mut [u8]) -> io::Result<()> {
+pub fn read_at(_file: &File, _offset: u64, _out: &mut [u8]) -> io::Result<()> {
     Err(io::ErrorKind::WouldBlock.into())
 }
 
@@ -83,15 +57,14 @@ mod tests {
         let mut file = File::from(memfd_create("test", MemfdFlags::CLOEXEC).unwrap());
         file.write_all(b"abcd").unwrap();
         let mut bytes = [0; 3];
-        read_at(&Arc::new(file), 1, &mut bytes).unwrap();
+        read_at(&file, 1, &mut bytes).unwrap();
         assert_eq!(&bytes, b"bcd");
     }
 
     #[test]
     fn a_file_system_that_cannot_tell_what_is_cached_is_not_waited_for() {
         let file = File::open("/proc/self/status").unwrap();
-        let error = read_at(&Arc::new(file), 0, &mut [0; 4]).unwrap_err();
+        let error = read_at(&file, 0, &mut [0; 4]).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
-        assert!(error.get_ref().is_none(), "a fetch would not help");
     }
 }

@@ -52,7 +52,7 @@ impl FileSystem for RealFileSystem {
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
-        Ok(Arc::new(RealReadFile(Arc::new(File::open(path)?))))
+        Ok(Arc::new(RealReadFile(File::open(path)?)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -156,7 +156,7 @@ fn start_writeback(file: &File, offset: u64, bytes: u64) {
 fn start_writeback(_: &File, _: u64, _: u64) {}
 
 #[derive(Debug)]
-struct RealReadFile(Arc<File>);
+struct RealReadFile(File);
 
 impl ReadFile for RealReadFile {
     fn size(&self) -> io::Result<u64> {

@@ -11,8 +11,6 @@ counters! {
         bytes: Counter = "messina_log_written_bytes_total",
         /// Commit log syncs.
         syncs: Counter = "messina_log_syncs_total",
-        /// Commit log syncs that were linked to their write through `io_uring`.
-        linked_syncs: Counter = "messina_log_io_uring_syncs_total",
         /// Responses that waited for a commit log sync.
         waits: Counter = "messina_log_waits_total",
         /// Commit log segments created.

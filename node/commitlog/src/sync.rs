@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_env::{FileError, Loop, LoopPoll, NodeClock, Phase, SyncedWrite, SyncedWriter};
+use node_env::{FileError, Loop, LoopPoll, NodeClock, Phase};
 
 use super::frame;
 use super::state::{Run, Segment, SharedLog, SyncGroup};
@@ -29,10 +29,6 @@ pub struct SyncLoop {
     end: Option<(Arc<Segment>, u64)>,
     last_sync: Duration,
     has_failed: bool,
-    /// With it, a write in batch mode is linked to its sync.
-    ring: Option<SyncedWriter>,
-    /// The outcome of the sync that was linked to the last write, until `sync` takes it.
-    linked_sync: Option<Result<(), FileError>>,
 }
 
 impl SyncLoop {
@@ -48,21 +44,7 @@ impl SyncLoop {
             end: None,
             last_sync,
             has_failed: false,
-            ring: None,
-            linked_sync: None,
         }
-    }
-
-    /// Makes a log in batch mode write and sync through `io_uring`, if the system permits it.
-    #[must_use]
-    pub fn with_io_uring(mut self) -> Self {
-        if self.log.options.sync == SyncMode::Batch {
-            let ring = SyncedWriter::new().inspect_err(|error| {
-                tracing::debug!(target: LOGGER, %error, "io_uring is not available for the commit log");
-            });
-            self.ring = ring.ok();
-        }
-        self
     }
 
     /// Writes everything that is pending, moving it to other segments once if a write fails.
@@ -124,8 +106,6 @@ impl SyncLoop {
             "durable position {durable} is ahead of written position {}",
             self.written
         );
-        // A linked sync covers one file, and comes after one write.
-        let may_link = self.batch.runs.len() == 1 && self.dirty.is_empty();
         for (index, run) in self.batch.runs.iter().enumerate().skip(from) {
             let Some(bytes) = self.batch.bytes.get_mut(run.start..run.end) else {
                 unreachable!("a run of frames ends at byte {} of its batch", run.end)
@@ -134,22 +114,8 @@ impl SyncLoop {
             while let Some(size) = frame::seal(rest, &run.shared, run.segment.salt, durable) {
                 (_, rest) = rest.split_at_mut(size);
             }
-            let mut chunks = frame::chunks(bytes, &run.shared);
-            if may_link
-                && self.linked_sync.is_none()
-                && let (Some(ring), &[chunk]) = (&mut self.ring, chunks.as_slice())
-            {
-                self.linked_sync = match ring.write(&*run.segment.file, run.offset, chunk) {
-                    SyncedWrite::Durable => Some(Ok(())),
-                    SyncedWrite::Incomplete => None,
-                    SyncedWrite::SyncFailed(error) => Some(Err(error)),
-                };
-                if self.linked_sync.is_some() {
-                    chunks.clear();
-                }
-            }
             let mut offset = run.offset;
-            for chunk in chunks {
+            for chunk in frame::chunks(bytes, &run.shared) {
                 if let Err(error) = run.segment.file.write_at(offset, chunk) {
                     return Err((index, error));
                 }
@@ -169,17 +135,8 @@ impl SyncLoop {
 
     /// Syncs what was written and publishes it.
     fn sync(&mut self) -> Result<(), FileError> {
-        let is_synced = self.linked_sync.take().transpose()?.is_some();
-        assert!(
-            !is_synced || self.dirty.len() == 1,
-            "a linked sync covers one segment"
-        );
         for segment in &self.dirty {
-            if is_synced {
-                self.log.counters.linked_syncs.add(1);
-            } else {
-                segment.file.sync_data(SYNC_LOG_FRAMES)?;
-            }
+            segment.file.sync_data(SYNC_LOG_FRAMES)?;
             tracing::trace!(target: LOGGER, %segment, position = self.written, "synced a segment");
             self.log.counters.syncs.add(1);
         }

@@ -64,7 +64,7 @@ pub use problem::{ConfigError, Problem, Source};
 pub use ttl::Ttl;
 pub use value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
-    InternodeCompression, InternodeEncryption, IoUring, LogFormat, LogLevel, Partitioner,
-    Restriction, RoleManager, Snitch,
+    InternodeCompression, InternodeEncryption, LogFormat, LogLevel, Partitioner, Restriction,
+    RoleManager, Snitch,
 };
 pub use yaml::FILE_BYTES_MAX;

@@ -15,8 +15,8 @@ use crate::policy::{
 use crate::ttl::Ttl;
 use crate::value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
-    InternodeCompression, IoUring, LogFormat, LogLevel, OptionValue, Partitioner, Restriction,
-    RoleManager, Snitch,
+    InternodeCompression, LogFormat, LogLevel, OptionValue, Partitioner, Restriction, RoleManager,
+    Snitch,
 };
 use crate::yaml::Node;
 
@@ -199,9 +199,6 @@ options! {
         /// Once the node has data, only `messina convert` changes it.
         /// See `docs/operations/engines.md`.
         backend: String = "sstable".to_owned(), AtStart, default "the engine of the existing data, or else `sstable`";
-        /// Whether shards read from the disk through `io_uring`. With `off`, or if the system forbids it, they use threads.
-        /// The metric `messina_io_uring_enabled` shows which it is.
-        io_uring: IoUring = IoUring::Auto, AtStart;
         /// Share of `memory` for Bloom filters. Above it, the largest filters are dropped, and reads do without them.
         /// Only the engines `sstable` and `lsm` support it.
         components_memory_reclaim_threshold: Fraction = Fraction(0.2), Yes;
@@ -308,9 +305,6 @@ options! {
         commitlog_sync: CommitlogSync = CommitlogSync::Batch, AtStart;
         /// Interval between commit log syncs when `commitlog_sync` is `periodic`.
         commitlog_sync_period_in_ms: u64 = 10_000, AtStart, in 1..=HOUR_MS;
-        /// Whether a commit log that syncs every write does both through `io_uring`, in one system call. Durability is the same either way.
-        /// The metric `messina_log_io_uring_syncs_total` counts such syncs.
-        commitlog_io_uring: IoUring = IoUring::Off, AtStart;
         /// Size of a commit log segment.
         /// The maximum mutation size is half a segment.
         commitlog_segment_size_in_mb: u32 = 32, AtStart, in 1..=1024;

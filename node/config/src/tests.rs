@@ -296,12 +296,6 @@ fn what_is_not_served_is_ignored_with_a_warning() {
 }
 
 #[test]
-fn a_choice_may_look_like_a_boolean() {
-    let config = config("io_uring: off\n", &[], &[]);
-    assert_eq!(config.options.io_uring.to_string(), "off");
-}
-
-#[test]
 fn nodes_on_their_own_addresses_do_not_disturb_each_other() {
     let flags = [
         "--listen-address",

@@ -308,10 +308,6 @@ macro_rules! choices {
             /// Also `class_name: ...`, as Cassandra 5 writes classes that take parameters.
             fn from_node(node: &Node) -> Result<Self, String> {
                 let node = node.get("class_name").unwrap_or(node);
-                // YAML takes a choice such as `off` for a boolean.
-                if let Some(choice) = node.scalar_text().and_then(|text| Self::from_text(&text).ok()) {
-                    return Ok(choice);
-                }
                 match node.canonical_text() {
                     Some(text) => Self::from_text(&text),
                     None => Err(format!("expected {}, not {}", Self::KIND, node.describe())),
@@ -338,14 +334,6 @@ choices! {
         Periodic = "periodic",
     }
     rejects "group": "`group` is not supported; use `batch`, which is as durable and also groups syncs"
-
-    /// Whether the node uses `io_uring`.
-    IoUring {
-        /// If the system permits it.
-        Auto = "auto",
-        /// Never.
-        Off = "off",
-    }
 
     /// Who may connect.
     Authenticator {

@@ -42,10 +42,6 @@ pub struct Env {
     pub bugs: InjectedBugs,
     /// Whether requests take their fast paths, which only a simulation disables.
     pub fast_paths: FastPaths,
-    /// Whether shards try to read from the disk through `io_uring`. A simulated node cannot.
-    pub io_uring: bool,
-    /// Whether commit logs try to write and sync through `io_uring`.
-    pub commitlog_io_uring: bool,
     rng: SeededRng,
 }
 
@@ -84,8 +80,6 @@ impl Env {
             process_memory: None,
             injections: Injections::new(),
             bugs: InjectedBugs::NONE,
-            io_uring: false,
-            commitlog_io_uring: false,
             fast_paths: FastPaths::ENABLED,
             rng,
         }

@@ -26,7 +26,6 @@ mod sim;
 mod conformance;
 
 use std::fmt;
-use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -77,11 +76,6 @@ pub struct Entry {
 pub trait File: Send + Sync + fmt::Debug {
     /// The path that it was opened under, for messages.
     fn path(&self) -> &Path;
-
-    /// The descriptor of the operating system; `None` for a simulated file.
-    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
-        None
-    }
 
     /// Writes all of `bytes` at `offset`, extending the file as needed; not durable until synced.
     ///

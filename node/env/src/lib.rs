@@ -46,7 +46,6 @@ pub mod spawn;
 pub mod task_manager;
 mod tasks;
 mod throttle;
-mod uring;
 
 pub use backoff::Backoff;
 pub use clock::{Clock, SimClock, SystemClock};
@@ -74,7 +73,6 @@ pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offlo
 pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
 pub use throttle::{BackgroundBudget, BudgetCounters, ClientLoad, Throttle};
-pub use uring::{PageFetcher, SyncedWrite, SyncedWriter};
 
 /// Whether this build has the `simulation` feature, which the program that ships lacks.
 pub const HAS_SIMULATION: bool = cfg!(feature = "simulation");

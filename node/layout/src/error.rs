@@ -275,14 +275,6 @@ impl StorageError {
         matches!(self, Self::Engine(error) if error.is_would_block())
     }
 
-    /// The bytes that a nonblocking read has missed, if the engine names them.
-    pub fn page_cache_miss(&self) -> Option<&backend::page_cache::Miss> {
-        let Self::Engine(error) = self else {
-            return None;
-        };
-        error.page_cache_miss()
-    }
-
     /// Whether freeing space would fix it.
     #[must_use]
     pub fn is_no_space(&self) -> bool {

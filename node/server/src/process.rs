@@ -11,7 +11,7 @@ use std::sync::Arc;
 use backend::Factory;
 use cql_types::length_u32;
 use node_config::{
-    Config, ConfigError, FILE_BYTES_MAX, IoUring, Loaded, Machine, Sources, cgroup_memory_limit,
+    Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, cgroup_memory_limit,
     load_with_version, usable_memory,
 };
 use node_env::Env;
@@ -253,8 +253,6 @@ fn run_node(
     threads.offload_threads = threads.offload_threads.max(config.shards() as usize);
     let mut env = Env::real(threads).context("start the offload threads")?;
     env.process_memory = Some(Arc::new(SystemMemory));
-    env.io_uring = config.options.io_uring == IoUring::Auto;
-    env.commitlog_io_uring = config.options.commitlog_io_uring == IoUring::Auto;
     let (final_log, ended) = (log.clone(), env.fail_stop.clone());
     env.fail_stop.set_exit(move || {
         final_log.drain();

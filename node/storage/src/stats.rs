@@ -27,8 +27,6 @@ counters! {
         row_cache_misses: Counter = "messina_row_cache_misses_total",
         /// Reads that needed the disk, and continued on another thread.
         disk_reads: Counter = "messina_reads_from_disk_total",
-        /// Disk reads that a shard made through `io_uring`; a request may need several.
-        ring_reads: Counter = "messina_io_uring_reads_total",
         /// Rows scanned by reads, live or dead.
         rows_visited: Counter = "messina_rows_visited_total",
         /// Searches of attached indexes for the next candidates of a read.

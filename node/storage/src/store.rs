@@ -17,7 +17,6 @@ mod prefetch;
 mod read_threads;
 mod reading;
 mod reads;
-mod ring_reads;
 mod shard;
 mod slice_backoff;
 mod unflushed_sizes;
@@ -39,7 +38,7 @@ use std::time::Duration;
 use backend::Health;
 use cql_mutation::{BorrowedBatch, RowMutation};
 use cql_types::{ShardId, Space, WriteTime};
-use node_env::{Deadline, Metric, PageFetcher, Priority, metrics};
+use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
 
 use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget, ShardBacklog};
@@ -126,10 +125,7 @@ impl ShardStore {
             assert!(opened.is_ok(), "the local store is open already");
         }
         node.segments.serve(&log);
-        let mut body = SyncLoop::new(Arc::clone(&log), Arc::clone(&node.env.clock));
-        if node.env.commitlog_io_uring {
-            body = body.with_io_uring();
-        }
+        let body = SyncLoop::new(Arc::clone(&log), Arc::clone(&node.env.clock));
         let sync_loop = node
             .env
             .spawn
@@ -158,7 +154,6 @@ impl ShardStore {
             slice_backoff: SliceBackoff::new(),
             key_buffer: Cell::default(),
             attached: RefCell::default(),
-            page_fetcher: ring_reads::open(&node.env, number),
             flushed: Cell::new(LogPosition::NONE),
             must_sync: RefCell::default(),
             waiters: Waiters::default(),
@@ -186,8 +181,7 @@ impl ShardStore {
     /// Safe; a flush that was begun ends by itself.
     pub fn run(&self) -> impl Future<Output = ()> + 'static {
         type Task = Pin<Box<dyn Future<Output = ()>>>;
-        let mut tasks: [Task; 8] = [
-            Box::pin(ring_reads::run(Rc::clone(&self.shard))),
+        let mut tasks: [Task; 7] = [
             Box::pin(Rc::clone(&self.shard).wake_sync_thread()),
             Box::pin(Rc::clone(&self.shard).wake_waiters()),
             Box::pin(Rc::clone(&self.shard).limit_log_size()),
@@ -540,10 +534,7 @@ impl ShardStore {
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
         let (counters, status) = (self.counters(), self.status());
-        let fetcher = self.shard.page_fetcher.as_ref();
         let now = metrics! {
-            /// 1 if the shard reads from the disk through `io_uring`, 0 if only through threads.
-            Gauge "messina_io_uring_enabled" = fetcher.is_some_and(PageFetcher::is_running),
             /// 1 if the shard accepts writes, 0 if it needs a restart.
             Gauge "messina_shard_writable" = status.failure.is_none(),
             /// Bytes in memtables that are not flushed yet.

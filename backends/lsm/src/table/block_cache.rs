@@ -129,7 +129,7 @@ impl BlockCache {
         table: &Table,
         count_max: usize,
     ) -> Vec<(BlockOffset, Block)> {
-        let Ok(file) = File::open(&*table.path).map(Arc::new) else {
+        let Ok(file) = File::open(&*table.path) else {
             return Vec::new();
         };
         let is_damaged = |offset: BlockOffset, header: &Header| {

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::sync::Arc;
 
 use backend::page_cache;
 use lsm_tree::table::block::BlockType;
@@ -23,7 +22,7 @@ pub(super) fn compression_of(table: &Table, block_type: BlockType) -> Compressio
 /// # Errors
 /// `WouldBlock`, if the read is `nonblocking` and the page cache lacks a part of the block.
 pub(super) fn read_block(
-    file: &Arc<File>,
+    file: &File,
     table: &Table,
     handle: &BlockHandle,
     block_type: BlockType,

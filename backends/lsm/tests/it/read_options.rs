@@ -114,8 +114,7 @@ fn a_nonblocking_reverse_scan_fails_beyond_its_cached_blocks() {
     // It opens the file, and caches the block in which the scan begins.
     assert!(engine.get(&key(KEYS - 2)).unwrap().is_some());
     if evict(folder.path()) {
-        let error = reverse_keys(&*snapshot, KEYS).unwrap_err();
-        assert!(error.is_would_block() && error.page_cache_miss().is_some());
+        assert!(reverse_keys(&*snapshot, KEYS).unwrap_err().is_would_block());
     }
     let expected = Vec::from_iter((0..KEYS / 2).rev().map(|half| key(2 * half)));
     // Only a scan that is repeated is cached.

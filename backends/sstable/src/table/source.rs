@@ -106,8 +106,7 @@ impl Source {
         };
         read.map_err(|error| {
             if error.kind() == io::ErrorKind::WouldBlock {
-                // It names the bytes that were missed.
-                Error::io("read without waiting", error)
+                Error::would_block()
             } else if error.kind() == io::ErrorKind::UnexpectedEof {
                 self.fault(
                     part,

@@ -1,7 +1,6 @@
 //! Where a read runs: on its shard while the engine has its blocks in memory, and else on a thread that may wait for the disk.
 //!
 //! A round that needs the disk begins again there, with new copies of the memtables and a new snapshot.
-//! If the shard has an `io_uring`, a short round waits for that instead, and begins again on the shard.
 
 use std::sync::Arc;
 
@@ -9,7 +8,6 @@ use cql_mutation::{DirectRead, ReadCommand, ReadResult, Reconciler, ReplicaRows}
 use cql_schema::Table;
 
 use super::read_threads::on_thread;
-use super::ring_reads::DiskWaits;
 use super::shard::Shard;
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
@@ -22,9 +20,6 @@ use crate::read::{
 };
 use crate::space::{SpaceRange, space_of};
 use crate::yield_now::yield_now;
-
-/// A round that has yielded more often is not repeated on its shard, where it may miss again.
-const REPEATED_YIELDS_MAX: u32 = 2;
 
 /// One round of a read: it copies from memtables once, and merges that with one snapshot.
 pub(super) struct Round<'a> {
@@ -180,51 +175,16 @@ impl Shard {
             || self.cache_sampler.bypasses_block_cache(table) && !self.node.spaces.has_had_losses()
     }
 
-    /// Repeats a read of single rows that would have blocked, while the ring fetches its blocks.
-    /// `None` if the rows are large, or `waits` needs a thread.
-    pub(super) async fn fetch_single_rows(
-        &self,
-        table: &Table,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-        mut would_block: StorageError,
-        waits: &mut DiskWaits,
-    ) -> Result<Option<ReadOutput>, StorageError> {
-        let Some(keys) = read::keys_of_single_rows(command) else {
-            return Ok(None);
-        };
-        loop {
-            waits.fetch(self, would_block).await;
-            if waits.needs_thread() {
-                return Ok(None);
-            }
-            let keys = read::SingleKeys {
-                keys,
-                first_token: None,
-            };
-            match self.read_single_rows(table, command, keys, owned_ranges) {
-                Err(error) if error.is_would_block() => would_block = error,
-                read => return read,
-            }
-        }
-    }
-
-    /// `waits` is shared by all rounds of a request.
+    /// `needs_disk` says that an earlier part of the read did, and is set if this one does.
     pub(super) async fn read_round<T: RoundOutput>(
         &self,
         round: Round<'_>,
-        waits: &mut DiskWaits,
+        needs_disk: &mut bool,
     ) -> Result<(T, LogPosition), StorageError> {
-        while !waits.needs_thread() {
-            let mut yields = 0;
-            let would_block = match self.read_on_shard(&round, &mut yields).await {
-                Err(error) if error.is_would_block() => error,
+        if !*needs_disk {
+            match self.read_on_shard(&round).await {
+                Err(error) if error.is_would_block() => *needs_disk = true,
                 read => return read,
-            };
-            if yields <= REPEATED_YIELDS_MAX {
-                waits.fetch(self, would_block).await;
-            } else {
-                waits.use_thread();
             }
         }
         // On the heap, so that other reads do not carry it.
@@ -234,7 +194,6 @@ impl Shard {
     async fn read_on_shard<T: RoundOutput>(
         &self,
         round: &Round<'_>,
-        yields: &mut u32,
     ) -> Result<(T, LogPosition), StorageError> {
         let (copied, reader) = self
             .with_memtables(round.command.bypass_cache, |memtables, reader| {
@@ -244,7 +203,6 @@ impl Shard {
         let reconciler = T::reconciler(round.command, round.table);
         let mut scan = MergeScan::new(round.command, reconciler, copied, reader);
         while scan.poll()? == ScanPoll::Pending {
-            *yields = yields.saturating_add(1);
             if T::POLLS_SOCKETS {
                 tokio::task::yield_now().await;
             } else {

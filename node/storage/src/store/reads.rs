@@ -11,7 +11,6 @@ use cql_types::{PartitionKey, Space, Token};
 
 use super::index_read::IndexRead;
 use super::reading::{Round, unless_blocking};
-use super::ring_reads::DiskWaits;
 use super::slice_backoff::Backoff;
 use super::{ShardStore, nearest};
 use crate::commitlog::LogPosition;
@@ -309,28 +308,15 @@ impl ShardStore {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<ReadOutput, StorageError> {
-        let would_block = match self.try_read_now(table, command, None, owned_ranges) {
+        let mut needs_disk = match self.try_read_now(table, command, None, owned_ranges) {
             Ok(Some(output)) => return Ok(output),
-            Ok(None) => None,
-            Err(error) if error.is_would_block() => Some(Box::new(error)),
+            Ok(None) => false,
+            Err(error) if error.is_would_block() => true,
             Err(error) => return Err(error),
         };
         self.shard.counters.reads.add(1);
         let _timer = self.shard.activity.begin(table.id, command.into());
         self.shard.requests.count_read(table, command);
-        let mut waits = DiskWaits::default();
-        if let Some(would_block) = would_block {
-            let shard = &self.shard;
-            let read =
-                shard.fetch_single_rows(table, command, owned_ranges, *would_block, &mut waits);
-            if let Some(output) = read.await.map_err(|error| error.in_table(table))? {
-                shard
-                    .counters
-                    .rows_visited
-                    .add(output.result.stats.rows_scanned);
-                return Ok(output);
-            }
-        }
         let mut command = command.clone();
         let mut round = 0;
         let mut rounds = Rounds::new(command.page);
@@ -353,7 +339,7 @@ impl ShardStore {
             };
             let (mut result, position): (ReadResult, _) = self
                 .shard
-                .read_round(next, &mut waits)
+                .read_round(next, &mut needs_disk)
                 .await
                 .map_err(|error| error.in_table(table))?;
             if let Some(indexed) = &indexed {
@@ -397,7 +383,7 @@ impl ShardStore {
             candidates: None,
         };
         self.shard
-            .read_round(round, &mut DiskWaits::default())
+            .read_round(round, &mut false)
             .await
             .map_err(|error| error.in_table(table))
     }

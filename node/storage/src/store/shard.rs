@@ -11,7 +11,7 @@ use std::task::Poll;
 use backend::ReadOptions;
 use cql_mutation::{BorrowedBatch, Mutation, MutationHeader, RowMutation};
 use cql_types::{Partitioner, Space, WriteTime};
-use node_env::{LoopHandle, PageFetcher, Waker};
+use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
@@ -64,8 +64,6 @@ pub(super) struct Shard {
     pub(super) key_buffer: Cell<Vec<u8>>,
     /// What other shards had accepted for tablets that are here now. Who made a memtable flushes it, and then it is gone.
     pub(super) attached: RefCell<Vec<Weak<Memtable>>>,
-    /// Its `io_uring` for reads, if it has one.
-    pub(super) page_fetcher: Option<PageFetcher>,
     /// Everything up to here is in the engine.
     pub(super) flushed: Cell<LogPosition>,
     /// In periodic mode, the positions that must be synced all the same, ascending.
