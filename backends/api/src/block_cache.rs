@@ -6,6 +6,7 @@
 use std::hash::{BuildHasher, Hash};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
@@ -19,10 +20,20 @@ pub const BLOCK_OVERHEAD_BYTES: u64 = 160;
 const HOT_SHARE: f64 = 31.0 / 32.0;
 const CAPACITY_UNIT: u64 = 32;
 
+/// A call of [`ShardedCache::defragment`] copies about this much, so that its caller stays responsive.
+const DEFRAGMENT_STEP_BYTES: usize = 32 << 20;
+
+/// Fewer evicted bytes are not worth a defragmentation.
+const FRAGMENTED_BYTES_MIN: u64 = 1 << 20;
+
 /// What a [`ShardedCache`] holds. Each hit clones it.
 pub trait CachedBlock: Clone {
     /// The bytes that it has asked the allocator for.
     fn memory_bytes(&self) -> usize;
+
+    /// Returns a copy in a new allocation.
+    #[must_use]
+    fn reallocated(&self) -> Self;
 }
 
 #[derive(Clone)]
@@ -61,6 +72,14 @@ pub struct ShardedCache<F, V, S> {
     /// It replaces the ghosts of `blocks`, whose number each resize would round down.
     ghosts: GhostCache,
     inserted_bytes: AtomicU64,
+    defragmentation: Mutex<Defragmentation<F>>,
+}
+
+struct Defragmentation<F> {
+    /// The most bytes that the blocks were seen to take since the last pass began.
+    peak_bytes: u64,
+    /// The blocks that this pass has yet to copy.
+    pending: Vec<(F, u64)>,
 }
 
 impl<F: Copy + Eq + Hash, V: CachedBlock, S: BuildHasher + Clone + Default> ShardedCache<F, V, S> {
@@ -87,6 +106,10 @@ impl<F: Copy + Eq + Hash, V: CachedBlock, S: BuildHasher + Clone + Default> Shar
             ),
             ghosts: GhostCache::new(capacity),
             inserted_bytes: AtomicU64::new(0),
+            defragmentation: Mutex::new(Defragmentation {
+                peak_bytes: 0,
+                pending: Vec::new(),
+            }),
         }
     }
 
@@ -139,5 +162,85 @@ impl<F: Copy + Eq + Hash, V: CachedBlock, S: BuildHasher + Clone + Default> Shar
         if bytes != self.blocks.capacity() {
             self.blocks.set_capacity(bytes);
         }
+    }
+
+    /// Copies some of the blocks if the cache has shrunk by a third. Call it regularly, and not on a shard.
+    ///
+    /// Eviction leaves a few blocks in each of the allocator's pages, which then serve no other size
+    /// and cannot go back to the system. The copies fill the gaps of some pages, and free the others.
+    pub fn defragment(&self) {
+        let mut state = self.defragmentation.lock();
+        let used = self.used_bytes();
+        state.peak_bytes = state.peak_bytes.max(used);
+        let evicted = state.peak_bytes - used;
+        if state.pending.is_empty() && evicted >= (used / 2).max(FRAGMENTED_BYTES_MIN) {
+            state.pending = self.blocks.iter().map(|(key, _)| key).collect();
+            state.peak_bytes = used;
+        }
+        let mut copied = 0;
+        while copied < DEFRAGMENT_STEP_BYTES {
+            let Some(key) = state.pending.pop() else {
+                state.pending.shrink_to_fit();
+                return;
+            };
+            if let Some(block) = self.blocks.peek(&key) {
+                copied += block.memory_bytes();
+                // A soft replacement is no hit, and it fails if the block has been evicted meanwhile.
+                drop(self.blocks.replace(key, block.reallocated(), true));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hash::{BuildHasherDefault, DefaultHasher};
+
+    use super::*;
+
+    const BLOCK_BYTES: usize = 1 << 20;
+    const BLOCKS: u64 = 120;
+
+    #[derive(Clone)]
+    struct Block {
+        copies: u32,
+    }
+
+    impl CachedBlock for Block {
+        fn memory_bytes(&self) -> usize {
+            BLOCK_BYTES
+        }
+
+        fn reallocated(&self) -> Self {
+            Self {
+                copies: self.copies + 1,
+            }
+        }
+    }
+
+    #[test]
+    fn a_cache_that_has_shrunk_by_a_third_copies_each_block_once_and_in_steps() {
+        let sharding = Sharding {
+            shards_max: 1,
+            shard_bytes_min: 1,
+        };
+        let room_for = |blocks: u64| blocks * weight_of(BLOCK_BYTES);
+        let cache: ShardedCache<u8, Block, BuildHasherDefault<DefaultHasher>> =
+            ShardedCache::new(room_for(2 * BLOCKS), sharding);
+        (0..BLOCKS).for_each(|offset| cache.insert(0, offset, Block { copies: 0 }));
+        let copies_after_a_step = || {
+            cache.defragment();
+            Vec::from_iter(cache.blocks_of(0).map(|(_, block)| block.copies))
+        };
+        assert_eq!(copies_after_a_step(), [0; 120]);
+
+        cache.set_capacity(room_for(90));
+        assert_eq!(copies_after_a_step(), [0; 90]);
+
+        cache.set_capacity(room_for(60));
+        assert_eq!(copies_after_a_step().iter().sum::<u32>(), 32);
+        assert_eq!(copies_after_a_step(), [1; 60]);
+        assert_eq!(copies_after_a_step(), [1; 60]);
+        assert_eq!(cache.inserted_bytes(), room_for(BLOCKS));
     }
 }

@@ -34,6 +34,13 @@ impl CachedBlock for Decoded {
     fn memory_bytes(&self) -> usize {
         self.0.data.len()
     }
+
+    fn reallocated(&self) -> Self {
+        Self(Block {
+            header: self.0.header,
+            data: lsm_tree::Slice::from(&*self.0.data),
+        })
+    }
 }
 
 /// The decoded blocks, the pinned partitions and the tree's own cache, within one capacity.
@@ -98,6 +105,7 @@ impl BlockCache {
             .saturating_sub(self.fixed_bytes())
             .clamp(self.block_bytes_max / 16, self.block_bytes_max);
         self.blocks.set_capacity(wanted);
+        self.blocks.defragment();
     }
 
     /// As [`backend::Engine::take_cache_lookups`].

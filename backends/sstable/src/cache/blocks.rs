@@ -34,6 +34,14 @@ impl CachedBlock for Cached {
             Self::Dictionary(dictionary) => dictionary.memory_bytes(),
         }
     }
+
+    fn reallocated(&self) -> Self {
+        match self {
+            Self::Block(block) => Self::Block(Bytes::copy_from_slice(block)),
+            // Dictionaries are few, and share no pages with blocks.
+            Self::Dictionary(_) => self.clone(),
+        }
+    }
 }
 
 /// What is pinned. Reads of a pinned block write to no shared memory.
@@ -102,6 +110,8 @@ impl BlockCache {
         if self.limit.swap(bytes, Ordering::Relaxed) != bytes {
             self.resize(*reserved);
         }
+        drop(reserved);
+        self.blocks.defragment();
     }
 
     pub(crate) fn dictionary(&self, table: u64, offset: u64) -> Option<Arc<LoadedDictionary>> {
