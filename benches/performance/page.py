@@ -112,9 +112,13 @@ def _jit_percent(figures: Figures, name: str) -> str:
 
 
 def _beside_cassandra(rows: Mapping[str, Pair]) -> str:
+    def compared(messina: float, cassandra: float) -> str:
+        # A short scan can take less CPU time than the kernel counts.
+        return times(cassandra / messina) if messina and cassandra else "too short to measure"
+
     return markdown.table(
         ["Measurement", *SERVERS, request_tables.TIMES],
-        ([name, *map(number, pair), times(pair[1] / pair[0])] for name, pair in rows.items()),
+        ([name, *map(number, pair), compared(*pair)] for name, pair in rows.items()),
     )
 
 

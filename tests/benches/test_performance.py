@@ -68,6 +68,11 @@ def test_a_weakness_is_listed_only_if_it_was_measured() -> None:
     assert "JSON with LZ4 takes more" not in text
 
 
+def test_a_scan_that_took_no_clock_tick_has_no_ratio() -> None:
+    space = OUTPUTS["space"].replace('"cpu_s": 0.5', '"cpu_s": 0')
+    assert "| too short to measure |" in page.render(Figures({**OUTPUTS, "space": space}), IDENTITY)
+
+
 def test_a_missing_figure_is_an_error() -> None:
     with pytest.raises(BenchmarkError, match="the output of startup has no 'median ms'"):
         page.render(Figures({**OUTPUTS, "startup": ""}), IDENTITY)
