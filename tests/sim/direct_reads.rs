@@ -451,6 +451,7 @@ fn slices_for_another_shard_fall_back_when_their_memory_is_used_up() {
 fn long_rows_of_another_shard_fall_back_when_their_memory_is_used_up() {
     run(1, async {
         let mut machine = Machine::new(1);
+        machine.options.storage.log.segment_bytes = 256 << 10;
         // An eighth of it has room for 25 of these rows.
         machine.options.coordinator.read_bytes = 8 << 20;
         let node = machine.boot(2).await.unwrap();
