@@ -13,6 +13,9 @@ const EVERY_NODE_CRATE: &str = "Crates of `node/` above";
 /// The crates of `node/` to which that line does not apply.
 const LOWEST: &[&str] = &["node/env", "node/config"];
 
+/// The crate that all of `backends/` and `node/` may use.
+const ENCRYPTION: &str = "encryption";
+
 /// What the tests of every crate may use. They name `node-rpc` to turn on its `simulation` feature.
 const FOR_TESTS: &[&str] = &[
     "backend-engines",
@@ -32,6 +35,7 @@ const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("axum", "node/api"),
     ("prometheus-client", "node/api"),
     ("tokio-rustls", "node/tls"),
+    ("ring", "backends/encryption"),
     ("moka", "node/query"),
     ("ciborium", "node/rpc"),
 ];
@@ -94,6 +98,7 @@ fn is_ours(name: &str) -> bool {
         .iter()
         .any(|prefix| name.starts_with(prefix))
         || name == "messina"
+        || name == ENCRYPTION
 }
 
 /// The words of a line that stand in backticks.
@@ -139,11 +144,13 @@ pub(crate) fn forbidden_edges(tree: &Tree) -> Vec<String> {
         let Some(uses) = uses else {
             continue;
         };
+        let may_encrypt = from.starts_with("node/") || from.starts_with("backends/");
         let is_higher = from.starts_with("node/") && !LOWEST.contains(&from);
         for dependency in dependencies(manifest) {
             let fine = !is_ours(dependency.name)
                 || uses.contains(&dependency.name)
                 || (is_higher && shared.contains(&dependency.name))
+                || (may_encrypt && dependency.name == ENCRYPTION)
                 || (dependency.dev && FOR_TESTS.contains(&dependency.name));
             if !fine {
                 findings.push(format!(
@@ -227,6 +234,7 @@ pub(crate) fn cluster_below_storage(tree: &Tree) -> Vec<String> {
     let is_low = |name: &str| {
         [
             "backend",
+            ENCRYPTION,
             "cql-",
             "node-env",
             "node-commitlog",
