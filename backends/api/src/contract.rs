@@ -114,6 +114,16 @@
 //!   no other key is shown as changed.
 //! - **C44 watched sequence numbers**: an engine whose merges make old keys look changed avoids merges across the numbers that the
 //!   range hooks name. That saves work only, so it may merge across them for the sake of space or of reads.
+//! - **C45 encryption**: with a keyring, no key, value or property that the engine writes is in the clear, also in checkpoints
+//!   and imports. C25 and C26 then hold for deliberate changes of its blocks too. Repeated `compact` rewrites the files that were
+//!   written without a keyring, and counts them out of `unencrypted`. The chunks of exports and pieces are not encrypted.
+//! - **C46 keys**: a database that was written with a keyring opens only with that one, which may have gained keys since.
+//!   Otherwise the open fails as `wrong_key`, and changes nothing. Such a failure never counts as damage.
+//! - **C47 pieces**: the pieces of a range have what its export would have (C41), the oldest first. An ID stands for one content
+//!   in all databases, also in copies that went on separately. It is the same in a checkpoint, after a reopen, and after
+//!   ingests. A read of a piece reports damage.
+//! - **C48 import of pieces**: it keeps C42, for the chunks of the named pieces in their order. They may come from any earlier
+//!   release, and from several listings.
 //!
 //! # Less than everything
 //!

@@ -4,6 +4,7 @@
 //! The clause numbers refer to [`contract`](crate::contract).
 
 pub(crate) mod files;
+pub(crate) mod pieces;
 
 use std::ops::{Bound, ControlFlow, Range};
 use std::path::Path;
@@ -13,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 
 use self::files::{Export, FileRange, Import};
+use self::pieces::Piece;
 use crate::budget::DiskBudget;
 use crate::capability::Capability;
 use crate::changes::Changes;
@@ -113,6 +115,28 @@ pub trait Engine: Send + Sync {
         Err(Error::no_file_format())
     }
 
+    /// The pieces that make up a range now, the oldest first (C47). It reads no entries, and ignores
+    /// the ID of the range.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if keys of the range are lost, [`Error::Closed`]. [`Error::Io`], the default,
+    /// without [`Factory::supports_pieces`](crate::Factory::supports_pieces).
+    fn pieces(&self, _range: &FileRange) -> Result<Vec<Arc<dyn Piece>>, Error> {
+        Err(Error::no_pieces())
+    }
+
+    /// Begins to receive all chunks of the [pieces](Self::pieces) with these IDs, in this order (C48).
+    /// The range has the bounds with which they were listed, and any prefix and ID. It does not touch the disk.
+    ///
+    /// [`Import::snapshot`] then reads their merge, without an install.
+    ///
+    /// # Errors
+    /// [`Error::Closed`]. [`Error::Io`], the default, without
+    /// [`Factory::supports_pieces`](crate::Factory::supports_pieces).
+    fn import_pieces(&self, _range: &FileRange, _ids: &[u128]) -> Result<Box<dyn Import>, Error> {
+        Err(Error::no_pieces())
+    }
+
     /// Declares that nobody will ever read or write a key in `start..end` again (C23).
     ///
     /// `end: None` means to the end of the map.
@@ -203,6 +227,17 @@ pub trait Engine: Send + Sync {
     /// The default calls `stats`. An engine must override it if that can wait for the disk.
     fn cached_stats(&self) -> Stats {
         self.stats()
+    }
+
+    /// The live data files that are in the clear (C45); as cheap as [`stats`](Self::stats).
+    ///
+    /// The default counts all files.
+    fn unencrypted(&self) -> Unencrypted {
+        let stats = self.cached_stats();
+        Unencrypted {
+            files: stats.files,
+            bytes: stats.disk_bytes,
+        }
     }
 
     /// About how many bytes on disk hold the keys in `start..end`; `None` if the engine cannot tell. It may read indexes.
@@ -537,6 +572,15 @@ pub struct Stats {
     pub compactions: u64,
     /// Bytes written by compactions since open.
     pub compaction_written_bytes: u64,
+}
+
+/// The data files that are not encrypted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Unencrypted {
+    /// Their number.
+    pub files: u64,
+    /// Their bytes on disk.
+    pub bytes: u64,
 }
 
 /// A key range that waits for compaction.

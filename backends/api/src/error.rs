@@ -5,6 +5,9 @@ use std::path::PathBuf;
 
 use rustix::io::Errno;
 
+/// The operation that [`Error::wrong_key`] names. A new variant would break the engines that match all.
+const DECRYPT: &str = "decrypt stored data";
+
 /// Why a call of the engine failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -108,6 +111,34 @@ impl Error {
         let why = "the engine neither exports nor imports files; copy the entries instead";
         let source = io::Error::new(io::ErrorKind::Unsupported, why);
         Self::io("move a range as files", source)
+    }
+
+    /// The error of an engine that neither lists nor imports pieces.
+    #[must_use]
+    pub fn no_pieces() -> Self {
+        let why = "the engine does not support backups of its files; copy the entries instead";
+        let source = io::Error::new(io::ErrorKind::Unsupported, why);
+        Self::io("save or restore a range as files", source)
+    }
+
+    /// The error of a keyring for an engine that cannot encrypt.
+    #[must_use]
+    pub fn no_encryption() -> Self {
+        let why = "the engine does not support encryption; use one that does, such as sstable";
+        let source = io::Error::new(io::ErrorKind::Unsupported, why);
+        Self::io("encrypt the data files", source)
+    }
+
+    /// The error of data whose key is missing or wrong. It says nothing about the stored bytes (C46).
+    #[must_use]
+    pub fn wrong_key(why: String) -> Self {
+        Self::io(DECRYPT, io::Error::other(why))
+    }
+
+    /// Whether it is the error of a [missing or wrong key](Self::wrong_key).
+    #[must_use]
+    pub fn is_wrong_key(&self) -> bool {
+        matches!(self, Self::Io { doing, .. } if *doing == DECRYPT)
     }
 
     /// Whether a blocking read would have waited for the disk instead.

@@ -41,11 +41,13 @@ pub use budget::DiskBudget;
 pub use bytes::Bytes;
 pub use capability::Capability;
 pub use changes::{ChangeVisitor, Changes, Visited};
+pub use encryption::Keyring;
 pub use engine::files::{EntryCheck, Export, FileRange, Import};
+pub use engine::pieces::{Piece, PieceChunk};
 pub use engine::{
     Backlog, CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health,
     Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,
-    VerifyReport, Visitor,
+    Unencrypted, VerifyReport, Visitor,
 };
 pub use entries::Entries;
 pub use error::Error;

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use encryption::Keyring;
+
 use crate::capability::Capability;
 use crate::engine::Engine;
 use crate::error::Error;
@@ -50,6 +52,17 @@ pub trait Factory: Send + Sync {
         None
     }
 
+    /// Whether its engines list and import [pieces](Engine::pieces) (C47, C48). Their chunks have the
+    /// [file format](Self::file_format), which every later release of the engine must then import.
+    fn supports_pieces(&self) -> bool {
+        false
+    }
+
+    /// Whether its engines take a [keyring](Self::open_with_keyring), and then encrypt their files (C45, C46).
+    fn supports_encryption(&self) -> bool {
+        false
+    }
+
     /// Opens the database in a directory and creates it when there is none (C27).
     ///
     /// # Errors
@@ -60,6 +73,26 @@ pub trait Factory: Send + Sync {
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error>;
+
+    /// As [`open`](Self::open). With a keyring the engine encrypts all that it writes, and its
+    /// compactions rewrite what is still in the clear (C45). The database and its checkpoints need
+    /// that keyring from then on.
+    ///
+    /// # Errors
+    /// Those of [`open`](Self::open). [`Error::is_wrong_key`] holds if the database needs another
+    /// keyring (C46). [`Error::Io`], the default, for a keyring without
+    /// [`supports_encryption`](Self::supports_encryption).
+    fn open_with_keyring(
+        &self,
+        options: &OpenOptions,
+        hooks: Arc<dyn GcHooks>,
+        keyring: Option<Arc<Keyring>>,
+    ) -> Result<Arc<dyn Engine>, Error> {
+        match keyring {
+            Some(_) => Err(Error::no_encryption()),
+            None => self.open(options, hooks),
+        }
+    }
 }
 
 /// Where and how to open a database.

@@ -11,7 +11,8 @@ use std::sync::atomic::AtomicBool;
 use backend::{
     Backlog, Bytes, CacheLookups, Capability, Changes, CompactionGoal, Damage, DiskBudget, Engine,
     EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health, Import, Ingest,
-    Ingested, OpenOptions, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
+    Ingested, Keyring, OpenOptions, Piece, Progress, ReadOptions, Reclaimed, Snapshot, Stats,
+    Unencrypted, VerifyReport,
 };
 use backend_sstable::{Sizes, SstableFactory};
 
@@ -85,13 +86,30 @@ impl Factory for SimulatedSstableFactory {
         self.real().file_format()
     }
 
+    fn supports_pieces(&self) -> bool {
+        self.real().supports_pieces()
+    }
+
+    fn supports_encryption(&self) -> bool {
+        self.real().supports_encryption()
+    }
+
     fn open(
         &self,
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
+        self.open_with_keyring(options, hooks, None)
+    }
+
+    fn open_with_keyring(
+        &self,
+        options: &OpenOptions,
+        hooks: Arc<dyn GcHooks>,
+        keyring: Option<Arc<Keyring>>,
+    ) -> Result<Arc<dyn Engine>, Error> {
         let files = MemoryFiles::new(&self.disk);
-        let engine = self.real().open(options, hooks)?;
+        let engine = self.real().open_with_keyring(options, hooks, keyring)?;
         Ok(Arc::new(SimulatedEngine { engine, files }))
     }
 }
@@ -184,6 +202,21 @@ impl Engine for SimulatedEngine {
             import: while_alive(&self.files, || self.engine.import_range(range))?,
             files: self.files.clone(),
         }))
+    }
+
+    fn pieces(&self, range: &FileRange) -> Result<Vec<Arc<dyn Piece>>, Error> {
+        while_alive(&self.files, || self.engine.pieces(range))
+    }
+
+    fn import_pieces(&self, range: &FileRange, ids: &[u128]) -> Result<Box<dyn Import>, Error> {
+        Ok(Box::new(SimulatedImport {
+            import: while_alive(&self.files, || self.engine.import_pieces(range, ids))?,
+            files: self.files.clone(),
+        }))
+    }
+
+    fn unencrypted(&self) -> Unencrypted {
+        self.engine.unencrypted()
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {

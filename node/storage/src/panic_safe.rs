@@ -16,8 +16,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
     Backlog, Bytes, CacheLookups, Changes, CompactionGoal, Damage, Direction, DiskBudget, Engine,
-    EntryCheck, Error, Export, FileRange, FilterMemory, Health, Import, Ingest, Ingested, Progress,
-    ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    EntryCheck, Error, Export, FileRange, FilterMemory, Health, Import, Ingest, Ingested, Piece,
+    PieceChunk, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats, Unencrypted, VerifyReport,
 };
 use node_env::ShardScope;
 use node_env::spawn::panic_text;
@@ -92,6 +92,23 @@ impl Engine for PanicSafeEngine {
     fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
         let import = catch_panic(|| self.0.import_range(range))?;
         Ok(Box::new(PanicSafeImport(import)))
+    }
+
+    fn pieces(&self, range: &FileRange) -> Result<Vec<Arc<dyn Piece>>, Error> {
+        let pieces = catch_panic(|| self.0.pieces(range))?.into_iter();
+        let wrap = |piece| Arc::new(PanicSafePiece(piece)) as Arc<dyn Piece>;
+        Ok(pieces.map(wrap).collect())
+    }
+
+    fn import_pieces(&self, range: &FileRange, ids: &[u128]) -> Result<Box<dyn Import>, Error> {
+        let import = catch_panic(|| self.0.import_pieces(range, ids))?;
+        Ok(Box::new(PanicSafeImport(import)))
+    }
+
+    fn unencrypted(&self) -> Unencrypted {
+        // No files would pass for a finished encryption.
+        let unknown = Unencrypted { files: 1, bytes: 0 };
+        catch_panic(|| Ok(self.0.unencrypted())).unwrap_or(unknown)
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
@@ -228,6 +245,23 @@ struct PanicSafeExport(Arc<dyn Export>);
 impl Export for PanicSafeExport {
     fn read(&self, cursor: &[u8], bytes: usize) -> Result<Vec<u8>, Error> {
         ShardScope::check_may_block("export files");
+        catch_panic(|| self.0.read(cursor, bytes))
+    }
+}
+
+struct PanicSafePiece(Arc<dyn Piece>);
+
+impl Piece for PanicSafePiece {
+    fn id(&self) -> u128 {
+        self.0.id()
+    }
+
+    fn bytes(&self) -> u64 {
+        catch_panic(|| Ok(self.0.bytes())).unwrap_or(0)
+    }
+
+    fn read(&self, cursor: &[u8], bytes: usize) -> Result<PieceChunk, Error> {
+        ShardScope::check_may_block("read a piece of a backup");
         catch_panic(|| self.0.read(cursor, bytes))
     }
 }

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use backend::{
     Backlog, Bytes, CacheLookups, Capability, Changes, CompactionGoal, Direction, DiskBudget,
     Engine, Entry, EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health,
-    Import, Ingest, Ingested, OpenOptions, Progress, Reclaimed, Scan, Snapshot, SstableVisitor,
-    Stats, VerifyReport,
+    Import, Ingest, Ingested, Keyring, OpenOptions, Piece, Progress, Reclaimed, Scan, Snapshot,
+    SstableVisitor, Stats, Unencrypted, VerifyReport,
 };
 
 /// What it does to a call.
@@ -140,12 +140,30 @@ impl Factory for FaultInjectingFactory {
         self.inner.file_format()
     }
 
+    fn supports_pieces(&self) -> bool {
+        self.inner.supports_pieces()
+    }
+
+    fn supports_encryption(&self) -> bool {
+        self.inner.supports_encryption()
+    }
+
     fn open(
         &self,
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
-        let inner = self.fault_plan.call(|| self.inner.open(options, hooks))?;
+        self.open_with_keyring(options, hooks, None)
+    }
+
+    fn open_with_keyring(
+        &self,
+        options: &OpenOptions,
+        hooks: Arc<dyn GcHooks>,
+        keyring: Option<Arc<Keyring>>,
+    ) -> Result<Arc<dyn Engine>, Error> {
+        let open = || self.inner.open_with_keyring(options, hooks, keyring);
+        let inner = self.fault_plan.call(open)?;
         Ok(Arc::new(FaultInjectingEngine {
             inner,
             fault_plan: Arc::clone(&self.fault_plan),
@@ -224,6 +242,23 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
             inner: self.fault_plan.call(|| self.inner.import_range(range))?,
             fault_plan: Arc::clone(&self.fault_plan),
         }))
+    }
+
+    fn pieces(&self, range: &FileRange) -> Result<Vec<Arc<dyn Piece>>, Error> {
+        self.fault_plan.call(|| self.inner.pieces(range))
+    }
+
+    fn import_pieces(&self, range: &FileRange, ids: &[u128]) -> Result<Box<dyn Import>, Error> {
+        Ok(Box::new(FaultInjectingEngine {
+            inner: self
+                .fault_plan
+                .call(|| self.inner.import_pieces(range, ids))?,
+            fault_plan: Arc::clone(&self.fault_plan),
+        }))
+    }
+
+    fn unencrypted(&self) -> Unencrypted {
+        self.inner.unencrypted()
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {

@@ -9,8 +9,8 @@ use std::sync::atomic::AtomicBool;
 use backend::{
     Backlog, Bytes, CacheLookups, ChangeVisitor, Changes, CompactionGoal, Damage, Direction,
     DiskBudget, Engine, Entry, Error, Export, FileRange, FilterMemory, Health, Import, Ingest,
-    Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,
-    VerifyReport, Visited, Visitor,
+    Ingested, Piece, Progress, ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,
+    Unencrypted, VerifyReport, Visited, Visitor,
 };
 use cql_types::Space;
 
@@ -127,6 +127,18 @@ impl Engine for CompressingEngine {
 
     fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
         self.engine.import_range(range)
+    }
+
+    fn pieces(&self, range: &FileRange) -> Result<Vec<Arc<dyn Piece>>, Error> {
+        self.engine.pieces(range)
+    }
+
+    fn import_pieces(&self, range: &FileRange, ids: &[u128]) -> Result<Box<dyn Import>, Error> {
+        self.engine.import_pieces(range, ids)
+    }
+
+    fn unencrypted(&self) -> Unencrypted {
+        self.engine.unencrypted()
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
