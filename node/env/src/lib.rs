@@ -28,6 +28,7 @@ pub mod files;
 mod injected_bug;
 pub mod injection;
 
+mod key_source;
 mod latency;
 pub mod metrics;
 mod node_clock;
@@ -58,6 +59,7 @@ pub use files::{File, FileError, FileErrorKind, Files, RealFiles, SimFiles, Sync
 pub use injected_bug::InjectedBug;
 pub use injected_bug::InjectedBugs;
 pub use injection::{Injected, InjectionPoint, Injections};
+pub use key_source::{KeySource, KeySourceError};
 pub use latency::LatencyHistogram;
 pub use metrics::{Counter, Metric};
 pub use node_clock::{ClockStatus, ConditionalTimes, NodeClock, PeerClock};
