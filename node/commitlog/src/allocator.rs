@@ -6,10 +6,12 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use encryption::FileKey;
 use node_env::{Env, FileError, FileErrorKind, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
 use parking_lot::Mutex;
 
-use super::segment::{LogId, SegmentHeader};
+use super::cipher::PURPOSE;
+use super::segment::{LogId, SegmentHeader, encode_key_block};
 use super::state::{Segment, SharedLog, path};
 use super::{LogLocation, SYNC_LOG_DIRECTORY, SYNC_LOG_SEGMENT};
 
@@ -313,7 +315,8 @@ fn create(
     }
     let file = location.files.create(&path, length, SYNC_LOG_SEGMENT)?;
     // The header becomes durable with the first frames: the sync that covers them covers it.
-    file.write_at(0, &header(location, number, salt, length))?;
+    let (header, key) = header(location, number, salt, length);
+    file.write_at(0, &header)?;
     location
         .files
         .sync_dir(&location.directory, SYNC_LOG_DIRECTORY)?;
@@ -323,10 +326,11 @@ fn create(
         number,
         salt,
         length,
+        key,
     })
 }
 
-/// The same file under another number and salt; its old frames are in the engine.
+/// The same file under another number, salt and key; its old frames are in the engine.
 ///
 /// The header is not synced here: it becomes durable with the first frames, and replay goes by the header. The name is,
 /// so that numbers have no gap after a crash.
@@ -337,8 +341,8 @@ fn recycle(
     salt: u64,
 ) -> Result<Segment, FileError> {
     let path = path(location, number);
-    free.file
-        .write_at(0, &header(location, number, salt, free.length))?;
+    let (header, key) = header(location, number, salt, free.length);
+    free.file.write_at(0, &header)?;
     location.files.rename(&free.path, &path)?;
     location
         .files
@@ -349,20 +353,29 @@ fn recycle(
         number,
         salt,
         length: free.length,
+        key,
     })
 }
 
+/// The bytes before the first frame, which share one sector, and a new key if the log is encrypted.
 fn header(
     location: &LogLocation,
     number: u64,
     salt: u64,
     length: u64,
-) -> [u8; super::segment::HEADER] {
+) -> (Vec<u8>, Option<FileKey>) {
+    let keyring = location.keyring.as_deref();
+    let key = keyring.map(|keyring| keyring.file_key(PURPOSE));
     let header = SegmentHeader {
         log: location.id.number(),
         number,
         salt,
         length,
+        is_encrypted: key.is_some(),
     };
-    header.encode(location.owner)
+    let mut bytes = header.encode(location.owner).to_vec();
+    if let Some(key) = &key {
+        bytes.extend_from_slice(&encode_key_block(&key.header()));
+    }
+    (bytes, key)
 }

@@ -23,6 +23,8 @@ pub const HEADER: usize = 32;
 pub enum Kind {
     /// A batch of mutations.
     Mutations,
+    /// A batch of mutations that is encrypted, and then its tag.
+    Encrypted,
     /// Nothing: it stands behind the last frame and says that this one is durable. The next frame takes its place.
     End,
 }
@@ -32,6 +34,7 @@ impl Kind {
         match self {
             Self::Mutations => 1,
             Self::End => 2,
+            Self::Encrypted => 3,
         }
     }
 
@@ -39,6 +42,7 @@ impl Kind {
         match byte {
             1 => Some(Self::Mutations),
             2 => Some(Self::End),
+            3 => Some(Self::Encrypted),
             _ => None,
         }
     }

@@ -10,7 +10,7 @@
 //!
 //! Batches form by themselves: what arrives while one sync is in flight is written and synced together by the next.
 //! An append costs a copy of the body, but for long values, which log and memtable share, and a short uncontended lock; the
-//! crc is computed on the sync thread.
+//! crc is computed on the sync thread, which also encrypts if the node has a keyring.
 //! Segments are made when they are needed: the first, a short one, for the first frame, others in reserve once that one is
 //! half full.
 //!
@@ -25,8 +25,10 @@
 //!   So a replay knows when one is missing, also behind the last frame that is there.
 
 mod allocator;
+mod cipher;
 mod directory_id;
 pub mod frame;
+mod inventory;
 mod metrics;
 pub mod reader;
 pub mod segment;
@@ -39,10 +41,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_env::{FileError, SyncPoint};
+use node_env::{FileError, Keyring, SyncPoint};
 
 pub use allocator::{LogDisk, SegmentAllocator};
 pub use directory_id::DirectoryId;
+pub use inventory::count_plain_segments;
 pub use metrics::LogCounters;
 pub use segment::LogId;
 pub use state::SharedLog;
@@ -88,7 +91,7 @@ pub enum SyncMode {
 /// Sizes and mode of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Length of a segment in bytes; a frame is at most half of it.
+    /// Length of a segment in bytes; a frame is at most half of it, not counting the tag of an encrypted one.
     pub segment_bytes: u64,
     /// Length of the first segment of a log, shorter so that its first write does not wait long. Larger frames get one of
     /// the full length.
@@ -123,6 +126,7 @@ impl LogOptions {
     }
 
     /// The largest batch body that fits into a frame, and whose largest cell the engine takes as one value.
+    /// It is the same with encryption, so that every node takes what another one has taken.
     #[must_use]
     #[inline]
     pub fn body_max(&self) -> usize {
@@ -189,4 +193,6 @@ pub struct LogLocation {
     pub owner: DirectoryId,
     /// Which log it is.
     pub id: LogId,
+    /// With a keyring, new segments are encrypted. Plain ones can be read either way.
+    pub keyring: Option<Arc<Keyring>>,
 }

@@ -19,11 +19,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cql_types::Uuid;
+use encryption::ReadKey;
 use node_env::files::{Access, EntryKind, read_all};
 use node_env::{File, FileError, FileErrorKind, Files};
 
+use super::cipher;
 use super::frame::{self, ALIGN, Frame, Kind};
-use super::segment::{HEADER, LogId, SegmentHeader};
+use super::segment::{HEADER, KEY_BLOCK, LogId, SegmentHeader, decode_key_block, frames_start};
 use super::state::FIRST_NUMBER;
 use super::{LogLocation, SYNC_LOG_REMOVALS, SYNC_LOG_REPLAY};
 
@@ -109,6 +111,14 @@ pub enum ReplayError {
         /// The table's id.
         table: Uuid,
     },
+    /// The node lacks the key of a segment. Nothing is lost, so no option skips it.
+    #[error("cannot decrypt {}: {why}", .file.display())]
+    Key {
+        /// The encrypted segment.
+        file: PathBuf,
+        /// The cause and its remedy.
+        why: String,
+    },
     /// A file in a log's folder is not a segment of it.
     #[error("{} is not a segment of this commit log: {what}; move it away", .file.display())]
     NotASegment {
@@ -139,6 +149,55 @@ struct OldSegment {
     file: Arc<dyn File>,
     path: PathBuf,
     header: SegmentHeader,
+    /// `None` if the segment is plain, or its key block is damaged.
+    key: Option<ReadKey>,
+}
+
+impl OldSegment {
+    fn new(
+        location: &LogLocation,
+        file: Arc<dyn File>,
+        path: PathBuf,
+        header: SegmentHeader,
+    ) -> Result<Self, ReplayError> {
+        let key = if header.is_encrypted {
+            read_key(location, &*file, &path)?
+        } else {
+            None
+        };
+        Ok(Self {
+            file,
+            path,
+            header,
+            key,
+        })
+    }
+
+    /// The offset of its first frame.
+    fn start(&self) -> usize {
+        frames_start(self.header.is_encrypted)
+    }
+}
+
+/// The key of an encrypted segment. A damaged key block matters only once a frame of the segment is needed.
+fn read_key(
+    location: &LogLocation,
+    file: &dyn File,
+    path: &Path,
+) -> Result<Option<ReadKey>, ReplayError> {
+    let missing = |why: String| ReplayError::Key {
+        file: path.to_owned(),
+        why,
+    };
+    let Some(keyring) = &location.keyring else {
+        let why = "the node has no key; set encryption_key_file or encryption_key_command";
+        return Err(missing(why.to_owned()));
+    };
+    let mut block = [0; KEY_BLOCK];
+    file.read_at(HEADER as u64, &mut block)?;
+    let key = decode_key_block(&block).map(|header| keyring.read_key(cipher::PURPOSE, &header));
+    key.transpose()
+        .map_err(|error| missing(format!("{error}; restore the keyring of this node")))
 }
 
 /// Up to where the engine knows a log.
@@ -303,7 +362,8 @@ impl LogReader {
             match recovered_header {
                 Some(header) => {
                     tracing::warn!(target: LOGGER, file = %path.display(), "commit log segment header is damaged; reading its frames without it");
-                    self.segments.push(OldSegment { file, path, header });
+                    self.segments
+                        .push(OldSegment::new(location, file, path, header)?);
                 }
                 None => self.headerless.push(HeaderlessFile { file, path, header }),
             }
@@ -328,7 +388,8 @@ impl LogReader {
                 what: "it is shorter than its header says",
             })?;
         }
-        self.segments.push(OldSegment { file, path, header });
+        self.segments
+            .push(OldSegment::new(location, file, path, header)?);
         Ok(())
     }
 
@@ -370,22 +431,48 @@ impl LogReader {
                 continue; // in the engine already, or a second copy
             }
             self.next = peeked.sequence + 1;
-            let Some(body) = self.bytes.get(body..body + peeked.body) else {
+            let Some(length) = self.decrypt(peeked, body)? else {
+                continue;
+            };
+            let Some(body) = self.bytes.get(body..body + length) else {
                 unreachable!("peeked frame {} is out of bounds", peeked.sequence)
             };
-            let Peeked {
-                sequence,
-                durable_before,
-                kind,
-                ..
-            } = peeked;
             return Ok(Some(Frame {
-                sequence,
-                durable_before,
-                kind,
+                sequence: peeked.sequence,
+                durable_before: peeked.durable_before,
+                kind: Kind::Mutations,
                 body,
             }));
         }
+    }
+
+    /// Decrypts the body at `start` in place if it is encrypted, and returns the length of the plaintext.
+    /// `None` if the frame is damaged and an operator has said to skip it.
+    fn decrypt(&mut self, frame: Peeked, start: usize) -> Result<Option<usize>, ReplayError> {
+        let body = self.bytes.get_mut(start..start + frame.body);
+        let (Some(segment), Some(body)) = (self.segments.get(self.at), body) else {
+            unreachable!("peeked frame {} is out of bounds", frame.sequence)
+        };
+        let is_encrypted = frame.kind == Kind::Encrypted;
+        // The checksum is right, so a failure here is never a torn write.
+        let what = if is_encrypted != segment.header.is_encrypted {
+            "a frame and the header disagree on whether it is encrypted"
+        } else if !is_encrypted {
+            return Ok(Some(frame.body));
+        } else if let Some(key) = &segment.key {
+            match cipher::decrypt(key, self.id, frame.sequence, frame.durable_before, body) {
+                Some(length) => return Ok(Some(length)),
+                None => "an encrypted frame was modified or moved",
+            }
+        } else {
+            "its key block cannot be read"
+        };
+        self.report(ReplayError::Damaged {
+            log: self.id.to_string(),
+            file: segment.path.clone(),
+            what,
+        })?;
+        Ok(None)
     }
 
     /// Keeps in mind what the frame at the current place says of durability.
@@ -420,7 +507,7 @@ impl LogReader {
         let (mut begin, from) = (first.offset, first.at);
         for (segment, &end) in self.segments.iter().zip(&self.ends).skip(from) {
             if end > HEADER {
-                if begin <= HEADER {
+                if begin <= segment.start() {
                     // The header becomes durable with the first frames.
                     begin = 0;
                 }
@@ -478,7 +565,7 @@ impl LogReader {
         self.bytes = Vec::new();
         self.bytes = read_all(&*segment.file, SEGMENT_MAX)?;
         self.at = at;
-        self.offset = HEADER;
+        self.offset = segment.start();
         Ok(())
     }
 
@@ -622,6 +709,7 @@ fn header_of_frames(
     let bytes = read_all(file, SEGMENT_MAX)?;
     let first = frames(&bytes, HEADER, frame::parse_without_header).next();
     let salt = first.and_then(|(at, _)| frame::u64_at(bytes.get(at..)?, 8));
+    let is_encrypted = first.is_some_and(|(_, frame)| frame.kind == Kind::Encrypted);
     Ok(salt
         .zip(number_of(path))
         .map(|(salt, number)| SegmentHeader {
@@ -629,6 +717,7 @@ fn header_of_frames(
             number,
             salt,
             length: bytes.len() as u64,
+            is_encrypted,
         }))
 }
 
@@ -654,7 +743,7 @@ fn frames<'a>(
 }
 
 /// The suffix given to a file of a damaged log, once the log was replayed without what is missing.
-const ASIDE: &str = ".damaged";
+pub(crate) const ASIDE: &str = ".damaged";
 
 /// The logs in a folder, by id; a folder that is missing has none.
 pub fn list_logs(files: &dyn Files, folder: &Path) -> Result<Vec<LogId>, FileError> {

@@ -1,19 +1,26 @@
 //! The header of a commit-log segment, and its place in the directory. Layout in `docs/internals/storage-format.md`.
 
 use cql_types::{ShardId, length_usize};
+use encryption::KeyHeader;
 
 use super::frame::{self, u32_at, u64_at};
 use crate::directory_id::DirectoryId;
 
-/// Bytes before the first frame.
+/// Bytes before the first frame of a plain segment.
 pub const HEADER: usize = 64;
 
+/// Bytes behind the header of an encrypted segment. They have a checksum of their own, so damage to the header spares the key.
+pub const KEY_BLOCK: usize = 64;
+
 const MAGIC: [u8; 8] = *b"MSNALOG2";
+
+/// Of segments whose frames are encrypted.
+const ENCRYPTED_MAGIC: [u8; 8] = *b"MSNALOG3";
 
 /// Of segments that were made before directories had an identity.
 const FIRST_MAGIC: [u8; 8] = *b"MSNALOG1";
 
-/// Bytes of the fields that both have.
+/// Bytes of the fields that all versions have.
 const COMMON: usize = 40;
 
 /// Bytes under the checksum, which follows them.
@@ -93,13 +100,20 @@ pub struct SegmentHeader {
     pub salt: u64,
     /// Length of the file.
     pub length: u64,
+    /// Whether a key block follows, and the frames are encrypted.
+    pub is_encrypted: bool,
 }
 
 impl SegmentHeader {
     /// The bytes of the header in a log of this directory.
     pub fn encode(self, directory: DirectoryId) -> [u8; HEADER] {
         let mut out = [0; HEADER];
-        out[0..8].copy_from_slice(&MAGIC);
+        let magic = if self.is_encrypted {
+            ENCRYPTED_MAGIC
+        } else {
+            MAGIC
+        };
+        out[0..8].copy_from_slice(&magic);
         out[8..16].copy_from_slice(&self.log.to_le_bytes());
         out[16..24].copy_from_slice(&self.number.to_le_bytes());
         out[24..32].copy_from_slice(&self.salt.to_le_bytes());
@@ -115,7 +129,7 @@ impl SegmentHeader {
     pub fn decode(bytes: &[u8]) -> Option<(Self, Option<DirectoryId>)> {
         let magic = *bytes.first_chunk()?;
         let checked = match magic {
-            MAGIC => CHECKED,
+            MAGIC | ENCRYPTED_MAGIC => CHECKED,
             FIRST_MAGIC => COMMON,
             _ => return None,
         };
@@ -123,7 +137,7 @@ impl SegmentHeader {
             return None;
         }
         let directory = match magic {
-            MAGIC => Some(DirectoryId::from_bytes(
+            MAGIC | ENCRYPTED_MAGIC => Some(DirectoryId::from_bytes(
                 *bytes.get(COMMON..)?.first_chunk()?,
             )),
             _ => None,
@@ -133,9 +147,33 @@ impl SegmentHeader {
             number: u64_at(bytes, 16)?,
             salt: u64_at(bytes, 24)?,
             length: u64_at(bytes, 32)?,
+            is_encrypted: magic == ENCRYPTED_MAGIC,
         };
         Some((header, directory))
     }
+}
+
+/// The offset of the first frame of a segment.
+pub const fn frames_start(is_encrypted: bool) -> usize {
+    if is_encrypted {
+        HEADER + KEY_BLOCK
+    } else {
+        HEADER
+    }
+}
+
+/// The block from which the key of a segment is derived again.
+pub(crate) fn encode_key_block(key: &KeyHeader) -> [u8; KEY_BLOCK] {
+    let (mut out, key) = ([0; KEY_BLOCK], key.to_bytes());
+    out[..KeyHeader::LEN].copy_from_slice(&key);
+    out[KeyHeader::LEN..KeyHeader::LEN + 4].copy_from_slice(&crc32fast::hash(&key).to_le_bytes());
+    out
+}
+
+/// The inverse of [`encode_key_block`]; `None` if the block is damaged.
+pub(crate) fn decode_key_block(bytes: &[u8]) -> Option<KeyHeader> {
+    let key = bytes.first_chunk::<{ KeyHeader::LEN }>()?;
+    (crc32fast::hash(key) == u32_at(bytes, KeyHeader::LEN)?).then(|| KeyHeader::from_bytes(key))
 }
 
 /// The largest frame that a segment of this length takes: half of it.
@@ -154,6 +192,7 @@ mod tests {
             number: 3,
             salt: 99,
             length: 4096,
+            is_encrypted: false,
         };
         let directory = DirectoryId::from_bytes([7; 16]);
         let bytes = header.encode(directory);
@@ -177,6 +216,7 @@ mod tests {
             number: 3,
             salt: 99,
             length: 4096,
+            is_encrypted: false,
         };
         let mut bytes = header.encode(DirectoryId::from_bytes([7; 16]));
         bytes[..8].copy_from_slice(b"MSNALOG1");
@@ -184,6 +224,19 @@ mod tests {
         bytes[40..44].copy_from_slice(&crc.to_le_bytes());
         bytes[44..].fill(0);
         assert_eq!(SegmentHeader::decode(&bytes), Some((header, None)));
+    }
+
+    #[test]
+    fn key_blocks_come_back_and_damage_is_seen() {
+        let key = KeyHeader::from_bytes(&[7; KeyHeader::LEN]);
+        let bytes = encode_key_block(&key);
+        assert_eq!(decode_key_block(&bytes), Some(key));
+        for bit in 0..(KeyHeader::LEN + 4) * 8 {
+            let mut bad = bytes;
+            bad[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(decode_key_block(&bad), None);
+        }
+        assert_eq!(decode_key_block(&[0; KEY_BLOCK]), None);
     }
 
     #[test]

@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use encryption::{FileKey, TAG_LEN};
 use node_env::{File, FileError, Rng, SeededRng, Waker};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::frame::{self, Kind, SharedValue};
-use super::segment::HEADER;
+use super::segment::frames_start;
 use super::{LogError, LogLocation, LogOptions, LogPosition};
 use crate::metrics::LogCounters;
 
@@ -25,6 +26,15 @@ pub(crate) struct Segment {
     pub number: u64,
     pub salt: u64,
     pub length: u64,
+    /// The key of this use of the file, if the log is encrypted.
+    pub key: Option<FileKey>,
+}
+
+impl Segment {
+    /// The offset of its first frame.
+    fn start(&self) -> u64 {
+        frames_start(self.key.is_some()) as u64
+    }
 }
 
 impl std::fmt::Display for Segment {
@@ -102,6 +112,8 @@ struct Used {
 pub(super) struct State {
     pending: SyncGroup,
     next_sequence: u64,
+    /// The offset of the first frame in each segment.
+    frames_start: u64,
     /// `None` until the first frame asks for space: a log that nobody writes takes nothing of the disk.
     current: Option<Open>,
     pub(super) spares: VecDeque<Arc<Segment>>,
@@ -152,6 +164,7 @@ impl SharedLog {
         counters: Arc<LogCounters>,
         allocator: Waker,
     ) -> Self {
+        let frames_start = frames_start(location.keyring.is_some()) as u64;
         Self {
             location,
             options,
@@ -159,6 +172,7 @@ impl SharedLog {
             state: Mutex::new(State {
                 pending: SyncGroup::default(),
                 next_sequence: 1,
+                frames_start,
                 next_number: FIRST_NUMBER,
                 requested: 0,
                 wants_spares: false,
@@ -224,7 +238,19 @@ impl SharedLog {
             let size = size - frame::shared_bytes(shared);
             out.reserve(size);
             let start = out.len();
-            frame::append(out, sequence, Kind::Mutations, shared, write);
+            let is_encrypted = self.location.keyring.is_some();
+            let kind = if is_encrypted {
+                Kind::Encrypted
+            } else {
+                Kind::Mutations
+            };
+            frame::append(out, sequence, kind, shared, |out| {
+                write(out);
+                if is_encrypted {
+                    // The sync thread encrypts the body, and puts the tag here.
+                    out.extend_from_slice(&[0; TAG_LEN]);
+                }
+            });
             assert!(
                 out.len() - start <= size,
                 "a frame exceeds its reserved size"
@@ -267,7 +293,12 @@ impl SharedLog {
     fn check_size(&self, body: usize) -> Result<usize, LogError> {
         let max = self.options.body_max();
         if body <= max {
-            Ok(frame::size(body))
+            let tag = if self.location.keyring.is_some() {
+                TAG_LEN
+            } else {
+                0
+            };
+            Ok(frame::size(body + tag))
         } else {
             Err(LogError::TooLarge { bytes: body, max })
         }
@@ -457,14 +488,14 @@ impl SharedLog {
 const PERIODIC_BYTES: usize = 256 << 10;
 
 fn fits(segment: &Segment, size: usize) -> bool {
-    HEADER as u64 + size as u64 <= segment.length
+    segment.start() + size as u64 <= segment.length
 }
 
 impl Open {
     fn new(segment: Arc<Segment>) -> Self {
         Self {
+            offset: segment.start(),
             segment,
-            offset: HEADER as u64,
         }
     }
 
@@ -500,7 +531,7 @@ impl State {
             let is_first = self.current.is_none() && self.spares.is_empty();
             let short = options.first_segment_bytes;
             // Segments are filled with zeros first, so a short one answers the first write sooner.
-            let short_is_enough = HEADER as u64 + self.requested as u64 <= short;
+            let short_is_enough = self.length_min() <= short;
             return Some(if is_first && short_is_enough {
                 short
             } else {
@@ -514,7 +545,7 @@ impl State {
 
     /// The shortest segment that takes the largest frame that waits.
     pub(super) const fn length_min(&self) -> u64 {
-        HEADER as u64 + self.requested as u64
+        self.frames_start + self.requested as u64
     }
 
     /// Opens a segment; what was open takes no more frames. `last` is the sequence before its first frame.

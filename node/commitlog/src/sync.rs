@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use node_env::{FileError, Loop, LoopPoll, NodeClock, Phase};
 
+use super::cipher::FrameCipher;
 use super::frame;
 use super::state::{Run, Segment, SharedLog, SyncGroup};
 use super::{SYNC_LOG_FRAMES, SyncMode};
@@ -16,11 +17,16 @@ const LOGGER: &str = "node_storage::commitlog::sync";
 /// In periodic mode frames gather this long before they are written.
 const BATCH_WINDOW: Duration = Duration::from_millis(10);
 
+/// Encrypted frames are written once there are so many bytes, which bounds their copy to this and one frame.
+const ENCRYPTED_BYTES: usize = 512 << 10;
+
 /// The body of the sync thread of one shard.
 pub struct SyncLoop {
     log: Arc<SharedLog>,
     clock: Arc<NodeClock>,
     batch: SyncGroup,
+    /// The encrypted copy of some frames of the batch.
+    encrypted: Vec<u8>,
     /// Segments with frames that were written and not synced.
     dirty: Vec<Arc<Segment>>,
     /// The last sequence that was written.
@@ -39,6 +45,7 @@ impl SyncLoop {
             log,
             clock,
             batch: SyncGroup::default(),
+            encrypted: Vec::new(),
             dirty: Vec::new(),
             written: 0,
             end: None,
@@ -80,6 +87,9 @@ impl SyncLoop {
             self.end = Some((last.segment, end));
         }
         self.batch.clear();
+        if self.encrypted.capacity() > 4 * ENCRYPTED_BYTES {
+            self.encrypted = Vec::new();
+        }
         Ok(())
     }
 
@@ -110,17 +120,19 @@ impl SyncLoop {
             let Some(bytes) = self.batch.bytes.get_mut(run.start..run.end) else {
                 unreachable!("a run of frames ends at byte {} of its batch", run.end)
             };
-            let mut rest = &mut *bytes;
-            while let Some(size) = frame::seal(rest, &run.shared, run.segment.salt, durable) {
-                (_, rest) = rest.split_at_mut(size);
-            }
-            let mut offset = run.offset;
-            for chunk in frame::chunks(bytes, &run.shared) {
-                if let Err(error) = run.segment.file.write_at(offset, chunk) {
-                    return Err((index, error));
+            let written = match &run.segment.key {
+                None => write_plain(run, bytes, durable),
+                Some(key) => {
+                    let cipher = FrameCipher {
+                        key,
+                        log: self.log.id(),
+                        salt: run.segment.salt,
+                        durable,
+                    };
+                    write_encrypted(run, bytes, &cipher, &mut self.encrypted)
                 }
-                offset += chunk.len() as u64;
-            }
+            };
+            written.map_err(|error| (index, error))?;
             tracing::trace!(target: LOGGER, segment = %run.segment, offset = run.offset, bytes = run.len(), "wrote frames; the segment is dirty");
             if self
                 .dirty
@@ -186,6 +198,43 @@ impl SyncLoop {
             }
         }
     }
+}
+
+/// Seals the frames of a run in place, and writes them.
+fn write_plain(run: &Run, frames: &mut [u8], durable: u64) -> Result<(), FileError> {
+    let mut rest = &mut *frames;
+    while let Some(size) = frame::seal(rest, &run.shared, run.segment.salt, durable) {
+        (_, rest) = rest.split_at_mut(size);
+    }
+    let mut offset = run.offset;
+    for chunk in frame::chunks(frames, &run.shared) {
+        run.segment.file.write_at(offset, chunk)?;
+        offset += chunk.len() as u64;
+    }
+    Ok(())
+}
+
+/// Encrypts and seals the frames of a run in `buffer`, and writes them.
+fn write_encrypted(
+    run: &Run,
+    mut frames: &[u8],
+    cipher: &FrameCipher<'_>,
+    buffer: &mut Vec<u8>,
+) -> Result<(), FileError> {
+    let mut offset = run.offset;
+    buffer.clear();
+    while !frames.is_empty() {
+        let Some(others) = cipher.seal_first(frames, &run.shared, buffer) else {
+            unreachable!("a frame extends past its run")
+        };
+        frames = others;
+        if frames.is_empty() || buffer.len() >= ENCRYPTED_BYTES {
+            run.segment.file.write_at(offset, buffer.as_slice())?;
+            offset += buffer.len() as u64;
+            buffer.clear();
+        }
+    }
+    Ok(())
 }
 
 impl Loop for SyncLoop {

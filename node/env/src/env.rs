@@ -1,15 +1,19 @@
 //! The environment of a node: clock, files, DNS and threads in one value, passed to the components built on them.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Arc;
+
+use encryption::Keyring;
 
 use crate::clock::{Clock, SimClock, SystemClock};
 use crate::deadline::Deadline;
 use crate::fail_stop::FailStop;
 use crate::fast_paths::FastPaths;
-use crate::files::{Crash, Files, RealFiles, SimFiles};
+use crate::files::{Crash, FileError, FileErrorKind, FileOperation, Files, RealFiles, SimFiles};
 use crate::injected_bug::InjectedBugs;
 use crate::injection::Injections;
 use crate::node_clock::NodeClock;
@@ -26,6 +30,8 @@ pub struct Env {
     pub clock: Arc<NodeClock>,
     /// The node's files.
     pub files: Arc<dyn Files>,
+    /// The keys of the node's files, if it encrypts them. It must be set before the storage opens.
+    pub keyring: Option<Arc<Keyring>>,
     /// The hosts that the node can name.
     pub resolver: Arc<dyn Resolver>,
     /// Where the node's work goes.
@@ -73,6 +79,7 @@ impl Env {
         Self {
             clock,
             files,
+            keyring: None,
             resolver,
             fail_stop: spawn.fail_stop().clone(),
             spawn,
@@ -90,6 +97,40 @@ impl Env {
     #[must_use]
     pub fn rng(&self, user: &str) -> SeededRng {
         self.rng.fork(user)
+    }
+
+    /// The bytes to store for a file that is written whole: encrypted if the node has a keyring.
+    /// `purpose` names the kind of file, and is part of its format.
+    #[must_use]
+    pub fn encrypt<'a>(&self, purpose: &str, content: &'a [u8]) -> Cow<'a, [u8]> {
+        match &self.keyring {
+            Some(keyring) => Cow::Owned(keyring.encrypt(purpose, &[], content)),
+            None => Cow::Borrowed(content),
+        }
+    }
+
+    /// The inverse of [`Self::encrypt`], for the bytes of the file at `path`. A file from before encryption comes back as it is.
+    ///
+    /// # Errors
+    /// The file was modified, or the node lacks its key.
+    pub fn decrypt(
+        &self,
+        purpose: &str,
+        path: &Path,
+        stored: Vec<u8>,
+    ) -> Result<Vec<u8>, FileError> {
+        if !encryption::is_encrypted(&stored) {
+            return Ok(stored);
+        }
+        let failed =
+            |why: &str| FileError::plain(FileOperation::Read, path, FileErrorKind::Device, why);
+        let Some(keyring) = &self.keyring else {
+            return Err(failed(
+                "it is encrypted; set encryption_key_file or encryption_key_command",
+            ));
+        };
+        let content = keyring.decrypt(purpose, &[], &stored);
+        content.map_err(|error| failed(&error.to_string()))
     }
 
     /// The addresses that a host has now, in the order in which they should be tried; at least one.

@@ -51,6 +51,7 @@ mod throttle;
 pub use backoff::Backoff;
 pub use clock::{Clock, SimClock, SystemClock};
 pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
+pub use encryption::Keyring;
 pub use env::{Env, SimMachine};
 pub use fail_stop::FailStop;
 pub use fast_paths::FastPaths;

@@ -137,7 +137,7 @@ impl Node {
         }
         let disk = DiskSpace::open(env, &options);
         let hooks = Arc::new(CompactionFilter::default());
-        let engine = open_engine(factory, &options, &hooks)?;
+        let engine = open_engine(env, factory, &options, &hooks)?;
         let compression = Arc::clone(&hooks.compression);
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = found.find_logs(env, &options)?;
@@ -288,6 +288,7 @@ impl Node {
             directory: self.options.log_directory.clone(),
             owner: self.directory,
             id,
+            keyring: self.env.keyring.clone(),
         }
     }
 
@@ -481,6 +482,7 @@ fn compaction_context(
 }
 
 fn open_engine(
+    env: &Env,
     factory: &dyn Factory,
     options: &StorageOptions,
     hooks: &Arc<CompactionFilter>,
@@ -489,7 +491,9 @@ fn open_engine(
         directory: options.engine_directory(),
         cache_bytes: options.cache_bytes,
     };
-    let engine = catch_panic(|| factory.open(&options, Arc::clone(hooks) as Arc<_>))?;
+    let keyring = env.keyring.clone();
+    let engine =
+        catch_panic(|| factory.open_with_keyring(&options, Arc::clone(hooks) as Arc<_>, keyring))?;
     CompressingEngine::open(
         Arc::new(PanicSafeEngine::new(engine)),
         Arc::clone(&hooks.compression),

@@ -10,7 +10,7 @@ use cql_types::{ShardId, Space, TableId, Token, WriteTime};
 use node_env::spawn::LoopEnd;
 use node_env::{Deadline, Env, Metric, injected_bug, metrics};
 
-use crate::commitlog::LogId;
+use crate::commitlog::{LogId, count_plain_segments};
 use crate::compaction_log::CompactionLog;
 use crate::disk::DiskSpace;
 use crate::error::StorageError;
@@ -369,6 +369,16 @@ impl Storage {
     #[must_use]
     pub fn data_directory(&self) -> &std::path::Path {
         &self.node.options.directory
+    }
+
+    /// Counts the commit log segments that are not encrypted. With a keyring, those of earlier runs go once they are flushed,
+    /// and those that `start_without_commitlog` has set aside stay until an operator deletes them. Blocks.
+    ///
+    /// # Errors
+    /// The commit log directory cannot be read.
+    pub fn plain_log_segments(&self) -> Result<usize, StorageError> {
+        let Node { env, options, .. } = &*self.node;
+        Ok(count_plain_segments(&*env.files, &options.log_directory)?)
     }
 
     /// The free space of the node's disks, and its reserve.
