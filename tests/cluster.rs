@@ -29,6 +29,7 @@ mod repair;
 mod report;
 mod rest;
 mod rest_hosts;
+mod rest_tls;
 mod ring;
 mod roles;
 mod statements;

@@ -316,6 +316,12 @@ impl Node {
         (self.ip, self.ports.cql).into()
     }
 
+    /// The port of the metrics.
+    #[must_use]
+    pub fn metrics_port(&self) -> u16 {
+        self.ports.prometheus
+    }
+
     /// The folder that the node keeps its data in.
     #[must_use]
     pub fn workdir(&self) -> PathBuf {

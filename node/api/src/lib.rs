@@ -9,7 +9,7 @@
 //! [`NodeStatus`] feeds the status page, its JSON and the metrics, so they never disagree. Both routers are plain
 //! values that can be called in memory. They hold nothing but permits: every answer is built from scratch.
 //!
-//! Everything has a bound: connections, requests at a time, the size of heads and bodies, the time for an answer (but for
+//! Everything has a bound: connections, TLS handshakes, requests at a time, the size of heads and bodies, the time for an answer (but for
 //! changes of the cluster, which take as long as their data). A request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a
 //! node; nor can it read keys or schemas under a name of its own. On a node with an authenticator, a [`Guard`] authorizes and audits every endpoint that is not declared unprotected.
 //!
@@ -26,6 +26,7 @@ mod probes;
 mod rest;
 mod serve;
 mod status;
+mod tls;
 
 pub use admin::{
     AdminApi, AdminError, ConfigApi, Endpoint, Group0Api, HintApi, Identity, IndexRebuild,
@@ -34,6 +35,7 @@ pub use admin::{
     RecallRequest, RingApi, RoleApi, SnapshotApi, StorageApi, Tablet, TabletMove, Target,
     UnknownLogger, ViewApi,
 };
+pub use axum::Router;
 pub use guard::{AuditEntry, AuthError, Guard};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
 pub use node_api_types::{
@@ -46,5 +48,6 @@ pub use node_api_types::{
     TopologyStatus, ViewBuildStatus, ViewCheckResult, reports,
 };
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
-pub use serve::serve;
+pub use serve::{serve, serve_tls};
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
+pub use tls::HttpTls;

@@ -1,6 +1,7 @@
 //! Listening: each connection is a task with an owner, and there is an end to everything.
 
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
+
+use crate::tls::{HttpTls, admit_plain};
 
 /// Connections at a time; further ones wait in the operating system's queue.
 const CONNECTIONS_MAX: usize = 256;
@@ -40,6 +43,30 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// # Cancel safety
 /// Dropping it drops all connections.
 pub async fn serve(name: &str, listener: TcpListener, router: Router, stop: CancellationToken) {
+    accept(name, listener, None, router, stop).await;
+}
+
+/// As [`serve`], with TLS.
+///
+/// # Cancel safety
+/// Dropping it drops all connections.
+pub async fn serve_tls(
+    name: &str,
+    listener: TcpListener,
+    tls: HttpTls,
+    router: Router,
+    stop: CancellationToken,
+) {
+    accept(name, listener, Some(Rc::new(tls)), router, stop).await;
+}
+
+async fn accept(
+    name: &str,
+    listener: TcpListener,
+    tls: Option<Rc<HttpTls>>,
+    router: Router,
+    stop: CancellationToken,
+) {
     let connections = TaskGroup::new(name);
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
@@ -60,9 +87,20 @@ pub async fn serve(name: &str, listener: TcpListener, router: Router, stop: Canc
                 continue;
             }
         };
-        let (router, stopping) = (router.clone(), connections.stop_token());
+        let (tls, router, stopping) = (tls.clone(), router.clone(), connections.stop_token());
         let task = async move {
-            connection(stream, peer, router, stopping).await;
+            let admitted = async move {
+                match tls {
+                    Some(tls) => tls.admit(stream, peer, router).await,
+                    None => {
+                        admit_plain(stream, peer, router, Deadline::after(HEADER_TIMEOUT)).await
+                    }
+                }
+            };
+            let admitted = stopping.run_until_cancelled(admitted).await;
+            if let Some((stream, router)) = admitted.flatten() {
+                connection(stream, peer, router, stopping).await;
+            }
             drop(permit);
         };
         if connections.spawn(format!("HTTP {peer}"), task).is_err() {

@@ -1,4 +1,5 @@
 //! `server_encryption_options` and `client_encryption_options`, as the files of Cassandra and of ScyllaDB write them.
+//! The options of the HTTP ports have the keys of the latter.
 
 use std::path::PathBuf;
 
@@ -150,6 +151,14 @@ pub struct ClientEncryption {
     pub require_client_auth: bool,
     /// With what, if they can be.
     pub tls: Option<TlsOptions>,
+}
+
+impl ClientEncryption {
+    /// Whether connections without encryption are refused.
+    #[must_use]
+    pub fn requires_tls(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| !tls.optional)
+    }
 }
 
 impl OptionValue for ClientEncryption {

@@ -285,17 +285,22 @@ options! {
         /// Frames larger than 64 KB share a budget of one tenth of `memory`.
         native_transport_max_frame_size: Bytes = Bytes(16 << 20), AtStart, in (1 << 16)..=(256 << 20);
         /// Address of the REST API; a host name is resolved at startup.
-        /// The API has no TLS, and without an `authenticator` anyone who can reach it can administer the node: use a loopback address or a firewall.
+        /// Without an `authenticator` or required client certificates, anyone who can reach the API can administer the node: use a loopback address or a firewall.
         api_address: Option<Host> = None, AtStart, default "`listen_address`";
         /// Further host names, such as a proxy's, under which a REST API on a loopback address shows keys, schemas, statements, clients and options.
         /// IP addresses, `localhost`, this machine's name and the names in the address options need no entry. On other addresses, the API accepts any name.
         api_host_names: HostNames = HostNames::default(), AtStart, default "none";
         /// Port of the REST API; 0 disables it.
         api_port: u16 = 10000, AtStart;
+        /// TLS for the REST API and the console: `enabled`, `optional`, `require_client_auth`, and the PEM files `certificate`, `keyfile` and `truststore`.
+        /// The files are reloaded when they change.
+        api_encryption_options: ClientEncryption = ClientEncryption::default(), AtStart, default "disabled";
         /// Address that serves `/metrics`, `/health` and `/ready`; a host name is resolved at startup.
         prometheus_address: Option<Host> = None, AtStart, default "`listen_address`";
         /// Port that serves `/metrics`, `/health` and `/ready`; 0 disables it.
         prometheus_port: u16 = 9180, AtStart;
+        /// TLS for `prometheus_port`, with the same keys as `api_encryption_options`.
+        prometheus_encryption_options: ClientEncryption = ClientEncryption::default(), AtStart, default "disabled";
         /// Maximum number of tables with metrics of their own; those with the most requests come first, then the largest.
         max_table_metrics: u32 = 100, Yes, in 0..=1_000;
     }

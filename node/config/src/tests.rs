@@ -208,6 +208,8 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::misspelled_switch("client_encryption_options: {enabled: true, keystore: k.pem, require_client_aut: true}", &[], "`require_client_aut` is not supported")]
 #[case::reset_to_nothing("auth_superuser_reset: true\nauth_superuser_salted_password: ''", &[], "requires auth_superuser_salted_password")]
 #[case::secret("client_encryption_options: {keystore_password: word}", &[], "client_encryption_options = ***")]
+#[case::api_encryption("api_encryption_options: {enabled: true, keystore: k.pem, require_client_auth: true}", &[], "`truststore` is missing")]
+#[case::metrics_encryption("prometheus_encryption_options: {keystore: k.pem}", &[], "`enabled` must be")]
 #[case::encryption("client_encryption_options:\n  enabled: true\n", &[], "`certificate` is missing")]
 #[case::half_an_address("rpc_address: 10.0.0", &[], "rpc_address = 10.0.0 (from m.yaml:1): expected an IP address such as 127.0.0.1, or a host name")]
 #[case::no_name("rpc_address: db 1", &[], "or a host name")]

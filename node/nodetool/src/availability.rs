@@ -11,7 +11,7 @@ use node_env::Deadline;
 use tokio::time::{sleep, timeout};
 
 use crate::arguments::{flag, list_of};
-use crate::client::Client;
+use crate::client::{Client, SendError};
 use crate::output::{Output, table};
 use crate::progress::Console;
 
@@ -77,10 +77,11 @@ struct Refusal {
 async fn ask(node: &Client<'_>, method: Method, path: &str) -> Result<StopVerdict, Refusal> {
     let refusal = |is_final| move |text| Refusal { text, is_final };
     let response = timeout(TIMEOUT, node.send(method, path, Bytes::new())).await;
+    let is_refused = matches!(response, Ok(Err(SendError::Refused(_))));
     let silence = |_| Err(format!("{}:{} does not respond", node.host, node.port));
     let response = response
         .map_or_else(silence, |sent| sent.map_err(String::from))
-        .map_err(refusal(false))?;
+        .map_err(refusal(is_refused))?;
     let status = response.status();
     let body = match status {
         StatusCode::CONFLICT => response.into_body(),

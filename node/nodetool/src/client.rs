@@ -1,6 +1,8 @@
 //! Questions to a node's REST interface.
 
+use std::error::Error;
 use std::fmt::Display;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,13 +10,16 @@ use http::header::AUTHORIZATION;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use node_api_types::Credentials;
+use node_tls::CqlClientTls;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::http_client::{BoxError, exchange};
 use crate::output::Output;
+use crate::tls::refusal;
 
 /// The node answers all other questions than [`Client::wait`] from its memory.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +31,13 @@ pub(crate) struct Client<'h> {
     pub(crate) host: &'h str,
     pub(crate) port: u16,
     pub(crate) credentials: Option<Credentials>,
+    pub(crate) tls: Option<CqlClientTls>,
 }
+
+/// A connection, encrypted or not.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// The body of an error, or of a probe.
 #[derive(Deserialize)]
@@ -43,6 +54,9 @@ pub(crate) enum SendError {
     /// The connection was lost after the node may have begun a change.
     #[error("{0}; the operation may go on, so repeat the command")]
     Interrupted(String),
+    /// One end has rejected the TLS handshake of the other, and would do so again.
+    #[error("{0}")]
+    Refused(String),
 }
 
 impl From<SendError> for String {
@@ -93,21 +107,50 @@ impl Client<'_> {
         path: &str,
         body: Bytes,
     ) -> Result<Response<Bytes>, SendError> {
-        let connected = timeout(TIMEOUT, TcpStream::connect((self.host, self.port))).await;
-        let stream = connected
+        let (stream, address) = timeout(TIMEOUT, self.connect())
+            .await
             .map_err(|elapsed| SendError::NoResponse(self.no_node(&elapsed)))?
-            .map_err(|error| SendError::NoResponse(self.no_node(&error)))?;
+            .map_err(|error| {
+                self.tls_refusal(&error)
+                    .unwrap_or_else(|| SendError::NoResponse(self.no_node(&error)))
+            })?;
         let is_change = method != Method::GET;
-        self.exchange(stream, method, path, body)
+        self.exchange(stream, address, method, path, body)
             .await
             .map_err(|error| {
-                if is_change {
+                if let Some(refused) = self.tls_refusal(&*error) {
+                    refused
+                } else if is_change {
                     let Self { host, port, .. } = self;
                     SendError::Interrupted(format!("lost the connection to {host}:{port}: {error}"))
                 } else {
                     SendError::NoResponse(self.no_node(&error))
                 }
             })
+    }
+
+    async fn connect(&self) -> std::io::Result<(Box<dyn Stream>, SocketAddr)> {
+        let socket = TcpStream::connect((self.host, self.port)).await?;
+        let address = socket.peer_addr()?;
+        let stream: Box<dyn Stream> = match &self.tls {
+            None => Box::new(socket),
+            Some(tls) => {
+                // The request would otherwise wait until the end of the handshake is acknowledged.
+                socket.set_nodelay(true)?;
+                Box::new(tls.connect(address.ip(), true, socket).await?)
+            }
+        };
+        Ok((stream, address))
+    }
+
+    fn tls_refusal(&self, error: &(dyn Error + 'static)) -> Option<SendError> {
+        let Self {
+            host, port, tls, ..
+        } = self;
+        let why = tls.as_ref().and_then(|_| refusal(error))?;
+        Some(SendError::Refused(format!(
+            "no TLS connection to {host}:{port}: {why}"
+        )))
     }
 
     pub(crate) fn body_of(&self, response: Response<Bytes>) -> Result<Bytes, String> {
@@ -126,14 +169,15 @@ impl Client<'_> {
 
     async fn exchange(
         &self,
-        stream: TcpStream,
+        stream: Box<dyn Stream>,
+        address: SocketAddr,
         method: Method,
         path: &str,
         body: Bytes,
     ) -> Result<Response<Bytes>, BoxError> {
         let mut request = Request::builder()
             .method(method)
-            .uri(format!("http://{}{path}", stream.peer_addr()?))
+            .uri(format!("http://{address}{path}"))
             .body(Full::new(body))?;
         if let Some(credentials) = &self.credentials {
             request

@@ -30,6 +30,7 @@ mod settings;
 mod snapshots;
 mod table_stats;
 mod table_stats_lines;
+mod tls;
 mod top_partitions;
 mod unsupported;
 mod views;
@@ -137,6 +138,7 @@ async fn run_command(
         host: text(&matches, "host"),
         port: *port,
         credentials: login::credentials(given, read_file)?,
+        tls: tls::connector(given, read_file)?,
     };
     let output = dispatch(&node, name, given, console).await?;
     Ok(output.render(given.get_flag("json")))

@@ -14,8 +14,9 @@ pub use crate::login::with_long_flags;
 use crate::login::{self, ReadFile};
 pub use crate::progress::size;
 use crate::progress::{Console, Meter, Sample};
+use crate::tls;
 
-/// Adds the flags that name a node and the credentials for it.
+/// Adds the flags that name a node, the credentials for it, and TLS.
 #[must_use]
 pub fn with_connection_arguments(command: Command) -> Command {
     command
@@ -46,6 +47,7 @@ pub fn with_connection_arguments(command: Command) -> Command {
                 .help("Port of the node's REST API"),
         )
         .args(login::arguments())
+        .args(tls::arguments())
 }
 
 /// Why a request has failed.
@@ -64,7 +66,7 @@ impl<'m> Remote<'m> {
     /// Reads the flags of [`with_connection_arguments`].
     ///
     /// # Errors
-    /// The credentials are incomplete or cannot be read.
+    /// The credentials or certificates are incomplete or cannot be read.
     pub fn new(given: &'m ArgMatches, read_file: ReadFile<'_>) -> Result<Self, String> {
         let Some(port) = given.get_one("port") else {
             unreachable!("the port has a default")
@@ -73,6 +75,7 @@ impl<'m> Remote<'m> {
             host: text(given, "host"),
             port: *port,
             credentials: login::credentials(given, read_file)?,
+            tls: tls::connector(given, read_file)?,
         }))
     }
 
@@ -85,14 +88,17 @@ impl<'m> Remote<'m> {
     /// The operation may go on.
     pub async fn post(&self, path: &str, body: Bytes) -> Result<Bytes, RemoteError> {
         // The caller retries by itself, so the operator is not told to repeat the command.
-        let unavailable = |(SendError::NoResponse(why) | SendError::Interrupted(why))| {
-            RemoteError::Unavailable(why)
+        let classify = |error: SendError| match error {
+            SendError::NoResponse(why) | SendError::Interrupted(why) => {
+                RemoteError::Unavailable(why)
+            }
+            SendError::Refused(why) => RemoteError::Refused(why),
         };
         let response = self
             .0
             .send(Method::POST, path, body)
             .await
-            .map_err(unavailable)?;
+            .map_err(classify)?;
         let kind = if response.status().is_server_error() {
             RemoteError::Unavailable
         } else {

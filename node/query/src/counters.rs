@@ -60,7 +60,7 @@ counters! {
         denied: Counter = "messina_requests_denied_total",
         /// Client connections rejected because of a connection limit.
         connections_shed: Counter = "messina_connections_shed_total",
-        /// Client connections that failed the TLS handshake, or did not use TLS where it is required.
+        /// CQL and HTTP connections that failed the TLS handshake, or did not use TLS where it is required.
         failed_handshakes: Counter = "messina_tls_handshake_failures_total",
     }
 }

@@ -28,6 +28,8 @@ ENV MESSINA_WORKDIR=/var/lib/messina CASSANDRA_LISTEN_ADDRESS=auto
 VOLUME /var/lib/messina
 # Internode, CQL, metrics, shard-aware CQL.
 EXPOSE 7000 9042 9180 19042
+# The options can come from anywhere, so the check learns from the node that it needs TLS. It sends no secret, and verifies nothing.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=60s \
-    CMD ["sh", "-c", "exec messina nodetool --host ${MESSINA_API_ADDRESS:-127.0.0.1} --port ${MESSINA_API_PORT:-10000} ready"]
+    CMD ["sh", "-c", "ready() { messina nodetool --host ${MESSINA_API_ADDRESS:-127.0.0.1} --port ${MESSINA_API_PORT:-10000} ready \"$@\" 2>&1; }; \
+    said=$(ready); code=$?; case $code:$said in 1:*TLS*) ready --ssl-verify none ;; *) echo \"$said\"; exit $code ;; esac"]
 ENTRYPOINT ["messina"]

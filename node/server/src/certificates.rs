@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_config::TlsOptions;
+use node_config::{ClientEncryption, TlsOptions};
 use node_env::files::{Access, read_all};
 use node_env::{Env, Files, Published, offload};
-use node_tls::{Credentials, TlsError};
+use node_tls::{ClientTls, Credentials, TlsError};
 
 /// How often the files are looked at. By content: tools that renew them swap links, and keep times.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -125,6 +125,20 @@ where
             }
         }
     }))
+}
+
+/// The TLS of a port for CQL or HTTP clients, if it has any, and the task that renews it.
+pub(crate) fn watch_client_tls(
+    env: &Env,
+    encryption: &ClientEncryption,
+) -> Result<Option<(Published<ClientTls>, impl Future<Output = ()> + use<>)>, TlsError> {
+    let requires_certificate = encryption.require_client_auth;
+    let watched = encryption.tls.as_ref().map(|tls| {
+        watch(env, tls, move |credentials| {
+            ClientTls::new(credentials, requires_certificate)
+        })
+    });
+    watched.transpose()
 }
 
 #[cfg(test)]

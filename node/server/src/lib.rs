@@ -16,6 +16,7 @@ mod config_reload;
 mod convert;
 mod error;
 mod hosts;
+mod http_ports;
 mod listener;
 mod local;
 mod log;

@@ -12,14 +12,13 @@ use std::time::Duration;
 
 use backend::Factory;
 use node_api::{Guard, Services};
-use node_config::{ClientEncryption, Config, Source};
-use node_env::{Deadline, Env, InjectionPoint, LoopHandle, Published, TaskGroup};
+use node_config::{Config, Source};
+use node_env::{Deadline, Env, InjectionPoint, LoopHandle, TaskGroup};
 use node_liveness::Phase;
 use node_membership::drain::{DrainContext, announce_stop, left};
 use node_roles::rest_guard::RestGuard;
 use node_rpc::{Listener, TcpNetwork};
 use node_storage::{ShardStore, StorageError};
-use node_tls::ClientTls;
 use node_views::UnsyncedFile;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -27,10 +26,11 @@ use tokio_util::sync::CancellationToken;
 use crate::admin::config::ConfigAdmin;
 use crate::admin_thread::start_admin_thread;
 use crate::boot::{AdminParts, Control, PROGRAM, Transport, boot_with, start_admin};
-use crate::certificates::watch;
+use crate::certificates::watch_client_tls;
 use crate::config_reload::{LiveOptions, ReadConfig, follow_log_level};
 use crate::error::{BootContext as _, BootError, spawn_until_stopped};
 use crate::hosts::resolve_hosts;
+use crate::http_ports::HttpPorts;
 use crate::listener::ClientListener;
 use crate::log::NodeLogLevels;
 use crate::native_transport::NativeTransport;
@@ -142,7 +142,8 @@ async fn start(
     let config = prepare(config, &env, file_limit).await?;
     let mut options = node_options(&config);
     options.storage.start_without = damaged_logs(&config)?;
-    let (tls, renewal) = client_tls(&env, &config)?.unzip();
+    let tls = watch_client_tls(&env, &config.options.client_encryption_options);
+    let (tls, renewal) = tls.context("use client_encryption_options")?.unzip();
     // The port is taken first: a node that cannot be reached need not touch its data.
     let address = SocketAddr::from(config.native());
     let listener = bind(address, "native_transport_port", "listen for CQL clients")?;
@@ -151,9 +152,7 @@ async fn start(
         awareness.port = None;
     }
     let internode = listen_for_peers(&config)?;
-    let api = listen("api_port", "listen for REST", config.api())?;
-    let prometheus = config.prometheus();
-    let metrics = listen("prometheus_port", "listen for Prometheus", prometheus)?;
+    let (http, http_counters) = HttpPorts::open(&env, &config)?;
     let transport = tcp_transport(&config, internode);
     let (closing, started) = (CancellationToken::new(), Arc::default());
     let (guard, mut audit) = RestGuard::new(&config, policy(&config.options)).unzip();
@@ -163,12 +162,13 @@ async fn start(
         injections: Some(env.injections.clone()),
         guard: guard.clone().map(|guard| guard as Arc<dyn Guard>),
         host_names: rest_host_names(&config),
-        metrics: prometheus.map(SocketAddr::from),
+        metrics: config.metrics_url(),
     };
     let (monitor, init) = oneshot::channel();
-    let admin_thread = start_admin_thread(&env, services, api, metrics, init, closing.clone())?;
+    let admin_thread = start_admin_thread(&env, services, http, init, closing.clone());
     let on_locked = || guard.iter().for_each(|guard| guard.ensure_token());
     let (control, inits) = boot_with(env, options, factory, transport, on_locked).await?;
+    http_counters.get_or_init(|| control.shared.listener_context().counters);
     let clients = Arc::new(ClientListener::new(control.shared.listener_context(), tls));
     let stops_cql = control.shared.closes_clients.child_token();
     // All at once: each waits for the disk to make its log.
@@ -244,23 +244,6 @@ async fn prepare(config: Config, env: &Env, file_limit: RaisedLimit) -> Result<C
     Ok(config)
 }
 
-/// TLS for clients, and the task that renews it.
-fn client_tls(
-    env: &Env,
-    config: &Config,
-) -> Result<Option<(Published<ClientTls>, impl Future<Output = ()> + use<>)>, BootError> {
-    let ClientEncryption {
-        require_client_auth,
-        ref tls,
-    } = config.options.client_encryption_options;
-    let watched = tls.as_ref().map(|tls| {
-        watch(env, tls, move |credentials| {
-            ClientTls::new(credentials, require_client_auth)
-        })
-    });
-    watched.transpose().context("use client_encryption_options")
-}
-
 /// The port where drivers choose their shard. They can do without, so a node goes on if the default one is taken.
 fn listen_for_shards(config: &Config) -> Result<Option<TcpListener>, BootError> {
     const OPTION: &str = "native_shard_aware_transport_port";
@@ -329,7 +312,7 @@ fn log_startup(config: &Config) {
         shards = config.shards(),
         memory = %config.memory(),
         backend = %config.options.backend,
-        console = config.api().map_or("off".to_owned(), |api| format!("http://{}/", SocketAddr::from(api))),
+        console = config.console_url().unwrap_or_else(|| "off".to_owned()),
         rest = socket(config.api()),
         metrics = socket(config.prometheus()),
         "Messina {}",

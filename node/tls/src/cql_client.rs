@@ -1,4 +1,4 @@
-//! TLS of the client commands, such as `messina cql`.
+//! TLS of the client commands, such as `messina cql` and `messina nodetool`.
 
 use std::io;
 use std::net::IpAddr;
@@ -20,6 +20,14 @@ use tokio_rustls::rustls::{
 };
 
 use crate::pem;
+
+/// Where Debian, Red Hat and SUSE, and Alpine and macOS keep the system's authorities.
+pub const SYSTEM_BUNDLES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
 
 /// A file in PEM, with its name for messages.
 pub type PemFile<'a> = (&'a str, &'a [u8]);

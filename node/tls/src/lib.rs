@@ -25,7 +25,7 @@ mod verifier;
 
 pub use client_failure::ClientFailure;
 pub use clients::{CertificateNames, ClientTls, TlsSession};
-pub use cql_client::{CqlClientTls, PemFile, Verification};
+pub use cql_client::{CqlClientTls, PemFile, SYSTEM_BUNDLES, Verification};
 pub use credentials::Credentials;
 pub use errors::{TlsError, explain_error};
 pub use handshake::{TLS_HANDSHAKE, TLS_HANDSHAKE_FAILURE};

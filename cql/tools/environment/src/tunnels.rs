@@ -8,20 +8,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_client::{Options, Tls, TunnelError, Tunnels, Verify};
-use node_tls::{ClientFailure, CqlClientTls, Verification};
+use node_tls::{ClientFailure, CqlClientTls, SYSTEM_BUNDLES, Verification};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 const BUFFER_BYTES: usize = 64 << 10;
-
-/// Where Debian, Red Hat and SUSE, and Alpine and macOS keep the system's authorities.
-const SYSTEM_BUNDLES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 /// The tunnels to the nodes of one cluster.
 pub(crate) struct TlsTunnels {

@@ -64,6 +64,6 @@ pub struct Identity {
     pub address: IpAddr,
     /// Where drivers connect.
     pub native: (IpAddr, u16),
-    /// Where Prometheus reads metrics; `None` if they are switched off.
-    pub metrics: Option<(IpAddr, u16)>,
+    /// The URL at which Prometheus reads metrics; `None` if they are switched off.
+    pub metrics: Option<String>,
 }

@@ -13,7 +13,7 @@ const INTRODUCTION: &str = "\
 
 Generated from the metric declarations in the code; do not edit.
 
-A node serves its metrics at `http://127.0.0.1:9180/metrics` (options `prometheus_address` and `prometheus_port`).
+A node serves its metrics at `http://127.0.0.1:9180/metrics` (options `prometheus_address` and `prometheus_port`), or [with TLS](../operations/security.md#tls-for-rest-the-console-and-metrics) if `prometheus_encryption_options` is enabled.
 The format is Prometheus text 0.0.4, or OpenMetrics 1.0.0 if the `Accept` header prefers it.
 `GET /messina/status` of the [REST API](rest-api.md) returns those of shards, node and service levels as JSON.
 For a scrape configuration and alert rules, see [monitoring](../operations/monitoring.md).

@@ -12,7 +12,7 @@ const INTRODUCTION: &str = "\
 
 Generated from the endpoint table in `node/api/src/rest/`; do not edit.
 
-A node serves the API at `http://127.0.0.1:10000` (options `api_address` and `api_port`).
+A node serves the API at `http://127.0.0.1:10000` (options `api_address` and `api_port`), or [with TLS](../operations/security.md#tls-for-rest-the-console-and-metrics) if `api_encryption_options` is enabled.
 `/` is the [web console](../operations/console.md), `/status` is a status page, `/messina/status` has the status as JSON, and `/api-doc/` lists the endpoints.
 `/openapi.json` describes them for client generators. [`messina nodetool`](nodetool.md) is a client of this API, and `scylla-api-client` works with the unprotected endpoints, or with all on a node without an authenticator. JMX tools, such as Apache Cassandra's `nodetool`, do not work.
 
@@ -36,7 +36,7 @@ An error has the body `{\"message\": \"...\", \"code\": 400}`, where `code` is t
 
 | status | cause |
 |---|---|
-| 400 | invalid request, such as an unknown keyspace or parameter |
+| 400 | invalid request, such as an unknown keyspace or parameter, or plain HTTP to a port that requires TLS |
 | 401 | missing or wrong credentials |
 | 403 | the role is not a superuser, the [host name](#host-names) is unknown, or the request comes from a web page that may not send it |
 | 404 | unknown path or option |

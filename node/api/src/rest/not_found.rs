@@ -1,7 +1,5 @@
 //! Requests for what is not there: what may have been meant.
 
-use std::net::SocketAddr;
-
 use cql_suggest::did_you_mean;
 
 use super::listing;
@@ -11,12 +9,10 @@ use crate::error::ApiError;
 const SUGGESTIONS_MAX: usize = 3;
 
 /// 404, with the paths that are close.
-pub(crate) fn path(path: &str, metrics: Option<SocketAddr>) -> ApiError {
+pub(crate) fn path(path: &str, metrics: Option<&str>) -> ApiError {
     if path.trim_end_matches('/') == "/metrics" {
         return ApiError::not_found(match metrics {
-            Some(address) => {
-                format!("metrics are served on prometheus_port: http://{address}/metrics")
-            }
+            Some(url) => format!("metrics are served on prometheus_port: {url}"),
             None => "metrics are served on a separate port, which is disabled; set prometheus_port"
                 .to_owned(),
         });

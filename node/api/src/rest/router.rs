@@ -67,7 +67,7 @@ struct RouterState {
 
 /// The REST interface of a node, to be served or called in memory.
 pub fn router(services: Services, limits: Limits) -> Router {
-    let metrics = services.metrics;
+    let metrics = services.metrics.clone();
     let state = Arc::new(RouterState {
         services,
         limits,
@@ -87,7 +87,9 @@ pub fn router(services: Services, limits: Limits) -> Router {
         }
     }
     router
-        .fallback(async move |request: Request| not_found::path(request.uri().path(), metrics))
+        .fallback(move |request: Request| {
+            std::future::ready(not_found::path(request.uri().path(), metrics.as_deref()))
+        })
         .method_not_allowed_fallback(async |request: Request| {
             not_found::method(request.method().as_str(), request.uri().path())
         })

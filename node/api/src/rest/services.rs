@@ -1,6 +1,5 @@
 //! The services available to endpoints.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use node_env::Injections;
@@ -24,8 +23,8 @@ pub struct Services {
     /// The names, besides addresses and `localhost`, under which keys, schemas, statements, clients and options are shown;
     /// `None` for any name.
     pub host_names: Option<Arc<[String]>>,
-    /// Where the metrics are served, if they are.
-    pub metrics: Option<SocketAddr>,
+    /// The URL of the metrics, if they are served.
+    pub metrics: Option<String>,
 }
 
 impl Services {

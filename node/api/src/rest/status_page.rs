@@ -1,7 +1,6 @@
 //! The status page: one page of HTML without scripts, and the same as JSON.
 
 use std::fmt::{Display, Write};
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::http::HeaderName;
@@ -132,9 +131,8 @@ impl Page {
                     "CQL address",
                     format_args!("{}, port {}", node.native.0, node.native.1),
                 );
-                if let Some((address, port)) = node.metrics {
-                    let address = SocketAddr::new(address, port);
-                    self.row("Metrics", format_args!("http://{address}/metrics"));
+                if let Some(url) = &node.metrics {
+                    self.row("Metrics", url);
                 }
                 self.row("Host ID", &node.host_id);
                 self.row("Schema version", &node.schema_version);

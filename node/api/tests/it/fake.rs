@@ -14,7 +14,6 @@ mod snapshots;
 mod storage;
 mod views;
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use cql_types::Uuid;
@@ -195,6 +194,6 @@ pub(crate) fn services(node: Arc<FakeNode>) -> Services {
         injections: Some(injections),
         guard: None,
         host_names: None,
-        metrics: Some((Ipv4Addr::LOCALHOST, 9_180).into()),
+        metrics: Some("http://127.0.0.1:9180/metrics".to_owned()),
     }
 }

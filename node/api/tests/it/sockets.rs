@@ -46,6 +46,13 @@ fn connections_are_answered_and_ended() {
             closed.read_to_string(&mut answer).await.unwrap();
             assert!(answer.starts_with("HTTP/1.1 404 Not Found\r\n"), "{answer}");
 
+            // A client that begins with TLS gets the alert `handshake_failure`.
+            let mut encrypted = TcpStream::connect(address).await.unwrap();
+            encrypted.write_all(&[0x16, 3, 1, 0, 0]).await.unwrap();
+            let mut alert = Vec::new();
+            encrypted.read_to_end(&mut alert).await.unwrap();
+            assert_eq!(alert, node_tls::TLS_HANDSHAKE_FAILURE);
+
             // An idle connection ends with the node, at once.
             stop.cancel();
             assert_eq!(hear(&mut kept).await, "");

@@ -1,11 +1,21 @@
 //! Addresses and ports: what listens where, what others are told, and whether that fits together.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::Config;
+use crate::encryption::ClientEncryption;
 use crate::host::{Host, Seed};
 use crate::problem::{ConfigError, Problem};
+
+fn url(socket: (IpAddr, u16), encryption: &ClientEncryption, path: &str) -> String {
+    let scheme = if encryption.tls.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    format!("{scheme}://{}/{path}", SocketAddr::from(socket))
+}
 
 impl Config {
     /// The hosts whose addresses a node needs before it can start. Look them up, and go on with [`Config::with_hosts`].
@@ -127,6 +137,19 @@ impl Config {
     pub fn prometheus(&self) -> Option<(IpAddr, u16)> {
         let host = self.options.prometheus_address.as_ref();
         self.admin_socket(host, self.options.prometheus_port)
+    }
+
+    /// The URL of the console, unless the REST API is disabled.
+    #[must_use]
+    pub fn console_url(&self) -> Option<String> {
+        Some(url(self.api()?, &self.options.api_encryption_options, ""))
+    }
+
+    /// The URL that Prometheus scrapes, unless its port is disabled.
+    #[must_use]
+    pub fn metrics_url(&self) -> Option<String> {
+        let encryption = &self.options.prometheus_encryption_options;
+        Some(url(self.prometheus()?, encryption, "metrics"))
     }
 
     /// Where the node listens for operators, if it does.

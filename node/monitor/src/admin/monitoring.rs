@@ -89,7 +89,7 @@ impl MonitoringApi for MonitoringAdmin {
             snitch: config.options.endpoint_snitch.to_string(),
             address: local.listen_address,
             native: (local.rpc_address, local.native_port),
-            metrics: config.prometheus(),
+            metrics: config.metrics_url(),
         })
     }
 

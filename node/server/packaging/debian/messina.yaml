@@ -13,8 +13,9 @@ workdir: /var/lib/messina
 # rpc_address: 10.0.0.1
 # seeds: 10.0.0.1,10.0.0.2,10.0.0.3
 
-# The REST API would otherwise follow listen_address, and it has no TLS.
+# The REST API would otherwise follow listen_address. Before you open it to other machines, turn on an authenticator and TLS.
 api_address: 127.0.0.1
+# api_encryption_options: {enabled: true, certificate: /etc/messina/node.pem, keyfile: /etc/messina/node.key}
 
 # Without these, anyone who reaches the node may read and change everything.
 # authenticator: PasswordAuthenticator

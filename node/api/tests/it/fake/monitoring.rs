@@ -45,7 +45,7 @@ impl MonitoringApi for FakeNode {
             snitch: "org.apache.cassandra.locator.SimpleSnitch".to_owned(),
             address,
             native: (address, 9_042),
-            metrics: Some((address, 9_180)),
+            metrics: Some("http://127.0.0.1:9180/metrics".to_owned()),
         })
     }
 

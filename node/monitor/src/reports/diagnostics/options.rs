@@ -17,7 +17,8 @@ const KINDS: [&str; 7] = [
 ];
 
 /// Options of other kinds that hold only names. The encryption options are printed from paths and flags, without passwords.
-const NAMES: [&str; 19] = [
+const NAMES: [&str; 21] = [
+    "api_encryption_options",
     "api_host_names",
     "audit",
     "audit_categories",
@@ -28,6 +29,7 @@ const NAMES: [&str; 19] = [
     "cluster_name",
     "dc",
     "partitioner",
+    "prometheus_encryption_options",
     "rack",
     "replace_address_first_boot",
     "replace_node_first_boot",

@@ -27,13 +27,27 @@ def installed_binary() -> Path:
 
 def environment() -> dict[str, str]:
     """Variables that the application under test uses must not configure the node."""
-    prefixes = ("MESSINA_", "CASSANDRA_", "NOTIFY_SOCKET")
+    prefixes = ("MESSINA_", "CASSANDRA_", "NODETOOL_", "NOTIFY_SOCKET")
     return {name: value for name, value in os.environ.items() if not name.startswith(prefixes)}
 
 
 def flag(name: str, value: object) -> str:
     text = os.fspath(value) if isinstance(value, str | os.PathLike) else json.dumps(value)
     return f"--{name.replace('_', '-')}={text}"
+
+
+def tls_flags(encryption: object) -> list[str]:
+    """The flags of nodetool for a node with these `api_encryption_options`.
+
+    The node is our own process on a loopback address that its certificate cannot name, so nothing is verified.
+    Where a client certificate is required, the node's own is shown.
+    """
+    flags = ["--ssl-verify=none"]
+    if isinstance(encryption, Mapping) and encryption.get("require_client_auth") in (True, "true", "required"):
+        keystore = encryption.get("keystore")
+        flags.append(flag("ssl_cert", encryption.get("certificate", keystore)))
+        flags.append(flag("ssl_key", encryption.get("keyfile", keystore)))
+    return flags
 
 
 class Node:
@@ -50,6 +64,7 @@ class Node:
         self._binary = binary
         self._log = directory / f"{address}.log"
         self._options = {**options, **ports, "workdir": self.workdir, "listen_address": address, "rpc_address": address}
+        self._tls_flags: list[str] = []
         self._process: subprocess.Popen[bytes] | None = None
 
     def spawn(self) -> None:
@@ -84,10 +99,15 @@ class Node:
 
     def nodetool(self, *arguments: str) -> str:
         """The output of `messina nodetool` for this node."""
-        command = [str(self._binary), "nodetool", "--host", self.address, "--port", str(self.api_port), *arguments]
+        command = [str(self._binary), "nodetool", "--host", self.address, "--port", str(self.api_port)]
+        command += [*self._tls_flags, *arguments]
         done = subprocess.run(
             command, capture_output=True, text=True, env=environment(), timeout=NODETOOL_TIMEOUT, check=False
         )
+        # The options can also come from a file, so only the node knows whether it requires TLS.
+        if not self._tls_flags and "takes only TLS connections" in done.stderr:
+            self._tls_flags = tls_flags(self._options.get("api_encryption_options"))
+            return self.nodetool(*arguments)
         if done.returncode != 0:
             raise NodeError(f"nodetool failed on node {self.address}: {done.stderr.strip()}")
         return done.stdout
