@@ -101,6 +101,7 @@ impl AutoSnapshots {
             ttl,
             content: Content::Kept,
             catalog,
+            is_encrypted: false,
         })
     }
 

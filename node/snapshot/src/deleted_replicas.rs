@@ -104,6 +104,7 @@ pub(crate) fn grown_manifests(
             ttl,
             content: Content::Kept,
             catalog,
+            is_encrypted: false,
         })
     });
     manifests.collect()

@@ -24,6 +24,9 @@ const RESTORES_MAX: usize = 64;
 const UNDONE_MAX: usize = 20_000;
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
+/// The purpose of the file's key, which is part of its format.
+const PURPOSE: &str = "restore journal";
+
 /// What a node remembers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Journal {
@@ -139,15 +142,37 @@ impl JournalFile {
 
     fn load(&self, path: &Path) -> Result<Option<Journal>, String> {
         let file = self.env.files.open(path, Access::Read);
-        match file.and_then(|file| read_all(&*file, FILE_BYTES_MAX)) {
+        let stored = file.and_then(|file| read_all(&*file, FILE_BYTES_MAX));
+        match stored.and_then(|stored| self.env.decrypt(PURPOSE, path, stored)) {
             Ok(bytes) => decode_document(&bytes).map_err(|error| error.to_string()),
             Err(error) if error.kind == FileErrorKind::NotFound => Ok(None),
             Err(error) => Err(error.to_string()),
         }
     }
 
-    /// Reads the file. If it is stale or damaged, no snapshot up to the time `newest_snapshot` can be undone. Blocks.
+    /// Whether a file has content that is not encrypted.
+    fn is_plain(&self, path: &Path) -> bool {
+        let mut head = [0; encryption::DOCUMENT_PREFIX_LEN];
+        let file = self.env.files.open(path, Access::Read);
+        let read = file.and_then(|file| file.read_at(0, &mut head));
+        read.is_ok_and(|bytes| bytes > 0) && !encryption::is_encrypted(&head)
+    }
+
+    /// Reads the file, and encrypts a plain one if the node has a keyring: its statements name tables and columns. Blocks.
     pub(crate) fn open(&self, newest_snapshot: i64) {
+        self.recover(newest_snapshot);
+        let paths = [
+            self.path.clone(),
+            self.stale_path(),
+            self.path.with_extension("new"),
+        ];
+        if self.env.keyring.is_some() && paths.iter().any(|path| self.is_plain(path)) {
+            self.save();
+        }
+    }
+
+    /// If the file is stale or damaged, no snapshot up to the time `newest_snapshot` can be undone.
+    fn recover(&self, newest_snapshot: i64) {
         let incomplete = match self.load(&self.path) {
             Ok(Some(journal)) => return *self.journal.lock() = journal,
             Ok(None) => self.load(&self.stale_path()),
@@ -245,6 +270,7 @@ impl JournalFile {
     fn try_save(&self) -> Result<(), FileError> {
         let (_alone, files) = (self.saving.lock(), &self.env.files);
         let bytes = encode_document(&self.journal.lock().clone());
+        let bytes = self.env.encrypt(PURPOSE, &bytes);
         let (new, directory) = (
             self.path.with_extension("new"),
             self.path.parent().unwrap_or(&self.path),

@@ -32,6 +32,9 @@ pub struct Manifest {
     pub content: Content,
     /// Its tables.
     pub catalog: Catalog,
+    /// Whether all files of its checkpoint or export are encrypted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_encrypted: bool,
 }
 
 impl Manifest {

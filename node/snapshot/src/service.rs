@@ -425,6 +425,7 @@ impl BackupService {
                     ttl,
                     content,
                     catalog,
+                    is_encrypted: false,
                 },
             )
         };

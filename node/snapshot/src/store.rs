@@ -29,6 +29,9 @@ pub const SYNC_SNAPSHOT: SyncPoint = SyncPoint("snapshot.files");
 /// Of automatic snapshots, and of the others: their manifests are in memory.
 pub(crate) const SNAPSHOTS_MAX: usize = 1_000;
 
+/// The purpose of the keys of manifests and chunk files, which is part of their format.
+const PURPOSE: &str = "snapshot";
+
 const FILE_BYTES_MAX: u64 = 288 << 20;
 const CHECKPOINT_CACHE_BYTES: u64 = 4 << 20;
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,6 +59,8 @@ pub struct Snapshots {
     pub(crate) held: Mutex<Option<(Duration, usize, u64)>>,
     directory: PathBuf,
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
+    /// The tags whose manifest was found in the clear, and has not been written since.
+    plain_manifests: Mutex<BTreeSet<String>>,
     kept: Published<BTreeSet<Space>>,
     open: Mutex<BTreeMap<String, OpenCheckpoint>>,
     /// Held while a manifest is written or removed: two writers of one tag would share its temporary file, and a save could bring
@@ -93,6 +98,7 @@ impl Snapshots {
                 .data_directory()
                 .join(node_storage::SNAPSHOTS_DIRECTORY),
             manifests: Mutex::default(),
+            plain_manifests: Mutex::default(),
             kept: Published::new(BTreeSet::new()),
             open: Mutex::default(),
             saving: Mutex::default(),
@@ -104,12 +110,19 @@ impl Snapshots {
             .filter_map(|entry| entry.name.strip_suffix(".manifest"))
         {
             let path = this.path(tag, "manifest");
-            let manifest = decode_document(&this.read_file(&path)?).map_err(|error| {
+            let unreadable = |why: String| {
                 StepError::Permanent(format!(
-                    "{}: {error}; to start without this snapshot, delete the file",
-                    path.display()
+                    "{why}; to start without this snapshot, delete the file"
                 ))
-            })?;
+            };
+            let stored = this.read_stored(&path)?;
+            if !encryption::is_encrypted(&stored) {
+                this.plain_manifests.lock().insert(tag.to_owned());
+            }
+            let bytes = env.decrypt(PURPOSE, &path, stored);
+            let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;
+            let manifest: Manifest = decode_document(&bytes)
+                .map_err(|error| unreadable(format!("{}: {error}", path.display())))?;
             manifests.insert(
                 tag.to_owned(),
                 Arc::new(Manifest {
@@ -130,7 +143,33 @@ impl Snapshots {
         let newest = manifests.values().map(|one| one.created_at).max();
         this.journal.open(newest.unwrap_or(0));
         this.change(|all| *all = manifests);
+        if env.keyring.is_some() {
+            this.encrypt_manifests();
+        }
         Ok(Arc::new(this))
+    }
+
+    /// Rewrites the plain manifests, which hold schemas. A full disk must not stop the start. Blocks.
+    fn encrypt_manifests(&self) {
+        let plain = self.plain_manifests.lock().clone();
+        let mut manifests = plain.iter().filter_map(|tag| self.get(tag));
+        if let Err(error) = manifests.try_for_each(|manifest| self.save(&manifest)) {
+            tracing::warn!(%error, "failed to encrypt the manifest of a snapshot; the next start retries");
+        }
+    }
+
+    /// The tags of the snapshots that have files in the clear, ascending. Only clearing such a snapshot removes them.
+    ///
+    /// The rows of automatic snapshots are in the engine, which counts and encrypts them with all others.
+    #[must_use]
+    pub fn plain_tags(&self) -> Vec<String> {
+        let (all, plain_manifests) = (self.all(), self.plain_manifests.lock());
+        let plain = all.iter().filter(|one| {
+            self.env.keyring.is_none()
+                || plain_manifests.contains(&one.tag)
+                || (one.content != Content::Kept && !one.is_encrypted)
+        });
+        plain.map(|one| one.tag.clone()).collect()
     }
 
     /// The spaces of automatic snapshots.
@@ -213,15 +252,20 @@ impl Snapshots {
         self.change(|all| drop(all.insert(manifest.tag.clone(), Arc::clone(manifest))));
     }
 
-    pub(crate) fn read_file(&self, path: &Path) -> Result<Vec<u8>, FileError> {
+    fn read_stored(&self, path: &Path) -> Result<Vec<u8>, FileError> {
         read_all(&*self.env.files.open(path, Access::Read)?, FILE_BYTES_MAX)
     }
 
+    pub(crate) fn read_file(&self, path: &Path) -> Result<Vec<u8>, FileError> {
+        self.env.decrypt(PURPOSE, path, self.read_stored(path)?)
+    }
+
     pub(crate) fn write_file(&self, path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+        let bytes = self.env.encrypt(PURPOSE, bytes);
         self.storage.disk().make_room(bytes.len() as u64);
         unless_missing(self.env.files.remove(path))?;
         let file = self.env.files.create(path, 0, SYNC_SNAPSHOT)?;
-        file.write_at(0, bytes)?;
+        file.write_at(0, &bytes)?;
         file.sync_data(SYNC_SNAPSHOT)
     }
 
@@ -239,6 +283,7 @@ impl Snapshots {
         files.create_dir_all(&self.directory, SYNC_SNAPSHOT)?;
         self.write_file(&new, &bytes)?;
         files.rename(&new, &self.path(&manifest.tag, "manifest"))?;
+        self.plain_manifests.lock().remove(&manifest.tag);
         files.sync_dir(&self.directory, SYNC_SNAPSHOT)
     }
 
@@ -317,8 +362,12 @@ impl Snapshots {
                     directory,
                     cache_bytes: CHECKPOINT_CACHE_BYTES,
                 };
+                // A checkpoint from before a conversion may be of an engine that takes no keyring.
+                let keyring = self.env.keyring.clone();
+                let keyring = keyring.filter(|_| factory.supports_encryption());
+                let hooks = node_storage::offline_hooks();
                 node_storage::with_decompression(
-                    factory.open(&options, node_storage::offline_hooks())?,
+                    factory.open_with_keyring(&options, hooks, keyring)?,
                 )?
             }
             (None, _) => {

@@ -49,7 +49,10 @@ fn write_data(
         .disk()
         .make_room(storage.engine().cached_stats().files * 64);
     files.create_dir_all(&directory, SYNC_SNAPSHOT)?;
+    manifest.is_encrypted = snapshots.env.keyring.is_some();
     if manifest.content == Content::Checkpoint {
+        // This comes first, because a compaction may replace the last plain file while the checkpoint keeps it.
+        manifest.is_encrypted &= storage.engine().unencrypted().files == 0;
         storage.engine().checkpoint(&directory)?;
         for table in &mut manifest.catalog.tables {
             table.disk_bytes = table

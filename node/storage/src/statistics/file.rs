@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cql_types::{Seconds, Space, Token, WriteTime, length_usize};
 use node_env::files::{Access, FileErrorKind, SyncPoint};
-use node_env::{FileError, Files};
+use node_env::{Env, FileError};
 
 use crate::commitlog::frame::u64_at;
 use crate::expiry::histogram::{Bucket, ExpiryHistogram};
@@ -15,6 +15,7 @@ use crate::layout::value::{put_bytes, take_bytes};
 const FILE: &str = "STATISTICS";
 const NEW_FILE: &str = "STATISTICS.new";
 const MAGIC: &[u8] = b"MSNASTA1";
+const PURPOSE: &str = "statistics";
 const SYNC: SyncPoint = SyncPoint("storage.statistics");
 const FILE_BYTES_MAX: u64 = 32 << 20;
 
@@ -33,33 +34,45 @@ pub(super) struct Saved {
 }
 
 impl Saved {
-    pub(super) fn load(files: &dyn Files, directory: &Path) -> Self {
-        let path = directory.join(FILE);
-        let read = files.open(&path, Access::Read).and_then(|file| {
+    /// A node with a keyring also replaces a plain file, which has the keys of large partitions and may never change again.
+    pub(super) fn load(env: &Env, directory: &Path) -> Self {
+        let (path, mut is_plain) = (directory.join(FILE), false);
+        let read = env.files.open(&path, Access::Read).and_then(|file| {
             let mut bytes = vec![0; length_usize(file.len()?.min(FILE_BYTES_MAX))];
             file.read_at(0, &mut bytes)?;
-            Ok(Self::from_file_bytes(&bytes))
+            is_plain = !encryption::is_encrypted(&bytes);
+            Ok(Self::from_file_bytes(&env.decrypt(PURPOSE, &path, bytes)?))
         });
-        let error = match read {
-            Ok(Some(saved)) => return saved,
-            Err(error) if error.kind == FileErrorKind::NotFound => return Self::default(),
-            Ok(None) => format!("{} is corrupt", path.display()),
-            Err(error) => error.to_string(),
+        let saved = match read {
+            Ok(Some(saved)) => Ok(saved),
+            Err(error) if error.kind == FileErrorKind::NotFound => Ok(Self::default()),
+            Ok(None) => Err(format!("{} is corrupt", path.display())),
+            Err(error) => Err(error.to_string()),
         };
-        tracing::warn!(
-            error,
-            "starting without statistics; only compactions will find existing large and expired data"
-        );
-        Self::default()
+        let saved = saved.unwrap_or_else(|error| {
+            tracing::warn!(
+                error,
+                "starting without statistics; only compactions will find existing large and expired data"
+            );
+            Self::default()
+        });
+        if env.keyring.is_some() {
+            // A crash may have left a plain one.
+            drop(env.files.remove(&directory.join(NEW_FILE)));
+            if is_plain && let Err(error) = saved.save(env, directory) {
+                tracing::warn!(%error, "failed to encrypt the statistics; the next start retries");
+            }
+        }
+        saved
     }
 
-    pub(super) fn save(&self, files: &dyn Files, directory: &Path) -> Result<(), FileError> {
-        let new = directory.join(NEW_FILE);
+    pub(super) fn save(&self, env: &Env, directory: &Path) -> Result<(), FileError> {
+        let (files, new) = (&env.files, directory.join(NEW_FILE));
         if files.entry(&new)?.is_some() {
             files.remove(&new)?;
         }
         let file = files.create(&new, 0, SYNC)?;
-        file.write_at(0, &self.to_file_bytes())?;
+        file.write_at(0, &env.encrypt(PURPOSE, &self.to_file_bytes()))?;
         file.sync_data(SYNC)?;
         files.rename(&new, &directory.join(FILE))?;
         files.sync_dir(directory, SYNC)

@@ -60,7 +60,7 @@ impl Statistics {
         let can = |capability| factory.capabilities().contains(&capability);
         let supports_merge = factory.supports_merge();
         let mut saved = if can(Capability::Persistent) {
-            Saved::load(&*env.files, &options.directory)
+            Saved::load(env, &options.directory)
         } else {
             Saved::default()
         };

@@ -290,7 +290,7 @@ impl StatisticsWorker {
             .map(|(partition, record)| (partition, record.clone()))
             .collect();
         let saved = Saved { expiry, records };
-        if let Err(error) = saved.save(&*self.env.files, &self.directory) {
+        if let Err(error) = saved.save(&self.env, &self.directory) {
             reclaimer.lock().is_unsaved = true;
             if self.save_error.record(&error) {
                 tracing::warn!(%error, "failed to save statistics, will retry");
