@@ -23,6 +23,7 @@ mod journal;
 mod migration;
 mod monitoring;
 mod nodetool;
+mod plaintext;
 mod recovery;
 mod released;
 mod repair;

@@ -128,6 +128,10 @@ pub(crate) fn run_scenario(config: ScenarioConfig) -> Result<ScenarioResult, Str
         }
         let of_seed = Engines::of_seed(config.seed).of_node(1);
         scenario.machine.engine = config.engine.unwrap_or(of_seed);
+        // The corruption of logs knows only the offsets of plain segments.
+        if !config.corrupts_logs {
+            scenario.machine.choose_keyring(config.seed);
+        }
         scenario.machine.bugs = config.bugs;
         scenario.machine.fast_paths = config.fast_paths;
         scenario.machine.clock_jump_timeout = config.clock_jump_timeout;

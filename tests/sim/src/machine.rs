@@ -29,8 +29,8 @@ use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{
-    Clock as _, Deadline, FastPaths, InjectedBugs, Injections, Pause, SeededRng, ShardScope,
-    SimMachine, TaskGroup,
+    Clock as _, Deadline, FastPaths, InjectedBugs, Injections, Keyring, Pause, SeededRng,
+    ShardScope, SimMachine, TaskGroup,
 };
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 use node_query::{QueryLimits, QueryOptions};
@@ -54,6 +54,8 @@ pub struct Machine {
     pub engine: EngineKind,
     /// What the engine has kept.
     pub disk: MemoryDisk,
+    /// With a keyring, its nodes encrypt their files.
+    pub keyring: Option<Arc<Keyring>>,
     /// What the engine makes of its calls, if it is a fault-injecting one.
     pub fault_plan: Option<Arc<FaultPlan>>,
     /// How long a wall clock that has jumped must keep to its new time until its nodes follow it.
@@ -185,6 +187,7 @@ impl Machine {
             sim: SimMachine::new(seed, delays),
             engine: EngineKind::from_env().unwrap_or(EngineKind::Sstable),
             disk: MemoryDisk::new(),
+            keyring: None,
             fault_plan: None,
             clock_jump_timeout: Duration::from_secs(600),
             finishes_batches: true,
@@ -249,6 +252,13 @@ impl Machine {
         self.engine = engines.of_node(number);
     }
 
+    /// In a third of the seeds, its nodes encrypt their files, if the chosen engine can.
+    pub fn choose_keyring(&mut self, seed: u64) {
+        if seed % 3 == 2 && self.engine == EngineKind::Sstable {
+            self.keyring = Some(Arc::new(Keyring::seeded(seed)));
+        }
+    }
+
     /// In a quarter of the seeds, a cluster of four or more nodes has relays, as a large one does.
     pub fn choose_relays(&mut self, seed: u64) {
         if seed % 4 == 3 {
@@ -309,6 +319,7 @@ impl Machine {
     pub async fn boot_on(&mut self, shards: u32, factory: &dyn Factory) -> Result<Node, BootError> {
         let mut env = self.sim.boot();
         env.bugs = self.bugs;
+        env.keyring.clone_from(&self.keyring);
         env.fast_paths = self.fast_paths;
         env.injections = std::mem::take(&mut self.injections);
         env.clock.set_jump_timeout(self.clock_jump_timeout);

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
-use backend_memory::{Fault, Operation};
+use backend_memory::{EngineKind, Fault, Operation};
 use cql_mutation::{Order, PageLimit};
 use node_env::simulation::run;
-use node_env::{InjectedBugs, Rng, SeededRng, SyncPoint};
+use node_env::{InjectedBugs, Keyring, Rng, SeededRng, SyncPoint};
 use node_storage::{LogPosition, PART_BYTES, StorageError, SyncMode};
 
 use crate::model::{Batch, Col, Write, partition};
@@ -83,6 +84,9 @@ pub(crate) fn run_scenario(config: ScenarioConfig) -> Result<(), String> {
         world.bugs = config.bugs;
         world.gc_grace_s = config.gc_grace_s;
         world.part_bytes = config.part_bytes;
+        if world.engine == EngineKind::Sstable && config.seed.is_multiple_of(3) {
+            world.keyring = Some(Arc::new(Keyring::seeded(config.seed)));
+        }
         if config.long_values {
             (world.memtable_bytes, world.segment_bytes) = (16 << 20, 8 << 20);
         }

@@ -18,6 +18,7 @@ mod compression;
 mod crash;
 mod damage;
 mod directories;
+mod encryption;
 mod estimates;
 mod expiry;
 mod export;

@@ -20,7 +20,8 @@ use cql_types::{
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{
-    Env, FailStop, InjectedBugs, ProcessMemory, Rng, SeededRng, ShardScope, SimMachine, TaskGroup,
+    Env, FailStop, InjectedBugs, Keyring, ProcessMemory, Rng, SeededRng, ShardScope, SimMachine,
+    TaskGroup,
 };
 use node_storage::{
     LiveRows, LogOptions, LogPosition, Owner, PART_BYTES, ReadOutput, ReplayReport, ShardStore,
@@ -40,6 +41,8 @@ pub(crate) struct World {
     pub(crate) rng: SeededRng,
     pub(crate) bugs: InjectedBugs,
     pub(crate) process_memory: Option<Arc<dyn ProcessMemory>>,
+    /// It needs the engine `sstable`.
+    pub(crate) keyring: Option<Arc<Keyring>>,
     pub(crate) sync: SyncMode,
     pub(crate) gc_grace_s: u32,
     pub(crate) memtable_bytes: u64,
@@ -92,6 +95,7 @@ impl World {
             rng: SeededRng::new(seed).fork("test"),
             bugs: InjectedBugs::NONE,
             process_memory: None,
+            keyring: None,
             sync: SyncMode::Batch,
             gc_grace_s: 864_000,
             memtable_bytes: 64 << 10,
@@ -137,6 +141,7 @@ impl World {
         let shards = options.shards;
         let mut env = self.machine.boot();
         env.bugs = self.bugs;
+        env.keyring.clone_from(&self.keyring);
         env.process_memory.clone_from(&self.process_memory);
         let storage = Storage::open(&env, options, factory)?;
         storage.set_indexes([(SPACE, Arc::clone(&self.table))]);

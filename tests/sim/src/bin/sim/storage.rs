@@ -64,6 +64,7 @@ impl Scenario {
         };
         let mut machine = Machine::with_delays(seed, delays);
         machine.engine = config.engines.of_node(1);
+        machine.choose_keyring(seed);
         (machine.bugs, machine.fast_paths) = (config.bugs, config.fast_paths);
         machine.set_num_tokens(2);
         machine.options.storage.part_bytes = [300, node_storage::PART_BYTES][rng.index(2)];
