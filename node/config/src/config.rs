@@ -284,6 +284,11 @@ impl Config {
             "native_transport_max_frame_size",
             &|| format!("must not exceed half of memory, which is {}", self.memory()),
         );
+        check(
+            options.encryption_key_file.is_none() || options.encryption_key_command.is_none(),
+            "encryption_key_command",
+            &|| "conflicts with encryption_key_file; set only one of them".to_owned(),
+        );
         for (fine, name, hint) in self.security_rules() {
             check(fine, name, &|| hint.to_owned());
         }

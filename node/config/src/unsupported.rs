@@ -38,19 +38,19 @@ fn ignored() -> impl Iterator<Item = &'static str> {
 const REJECTED: &[(&str, &str)] = &[
     (
         "transparent_data_encryption_options",
-        "encryption at rest is not supported; use an encrypted file system",
+        "set encryption_key_file or encryption_key_command instead, which encrypt all data",
     ),
     (
         "system_key_directory",
-        "encryption at rest is not supported; use an encrypted file system",
+        "set encryption_key_file or encryption_key_command instead, which encrypt all data",
     ),
     (
         "user_info_encryption",
-        "encryption at rest is not supported; use an encrypted file system",
+        "set encryption_key_file or encryption_key_command instead, which encrypt all data",
     ),
     (
         "system_info_encryption",
-        "encryption at rest is not supported; use an encrypted file system",
+        "set encryption_key_file or encryption_key_command instead, which encrypt all data",
     ),
     (
         "native_transport_port_ssl",

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use encryption::Keyring;
+use encryption::{Keyring, OsRandom, Random, SeededRandom};
 
 use crate::clock::{Clock, SimClock, SystemClock};
 use crate::deadline::Deadline;
@@ -32,6 +32,8 @@ pub struct Env {
     pub files: Arc<dyn Files>,
     /// The keys of the node's files, if it encrypts them. It must be set before the storage opens.
     pub keyring: Option<Arc<Keyring>>,
+    /// The source of keys and salts: the operating system's, except in a simulation.
+    pub key_random: Arc<dyn Random>,
     /// The hosts that the node can name.
     pub resolver: Arc<dyn Resolver>,
     /// Where the node's work goes.
@@ -80,6 +82,7 @@ impl Env {
             clock,
             files,
             keyring: None,
+            key_random: Arc::new(OsRandom),
             resolver,
             fail_stop: spawn.fail_stop().clone(),
             spawn,
@@ -213,13 +216,16 @@ impl SimMachine {
         self.epoch += 1;
         let rng = self.rng.fork(&format!("life {}", self.epoch));
         self.spawn = Arc::new(SimSpawn::new(rng.fork("spawn"), self.options.clone()));
-        Env::new(
+        let key_random = SeededRandom::new(rng.fork("keys").next_u64());
+        let mut env = Env::new(
             self.clock.clone(),
             Arc::new(self.files.clone()),
             Arc::new(self.resolver.clone()),
             self.spawn.clone(),
             rng,
-        )
+        );
+        env.key_random = Arc::new(key_random);
+        env
     }
 
     /// The node dies where it stands: loops, shards and jobs are dropped, open files are dead.

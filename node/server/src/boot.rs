@@ -16,6 +16,7 @@ mod contexts;
 mod group0;
 mod healing;
 mod identity;
+mod keys;
 mod offline;
 mod open;
 mod peers;
@@ -97,7 +98,7 @@ pub async fn boot(
 ///
 /// One thing: the wiring, with each component after those that it uses.
 pub(crate) async fn boot_with(
-    env: Env,
+    mut env: Env,
     options: NodeOptions,
     factory: &dyn Factory,
     transport: Transport,
@@ -107,6 +108,7 @@ pub(crate) async fn boot_with(
     let tasks = Rc::new(TaskGroup::vital("control", &env.fail_stop));
     let superuser = superuser::configured(&options.config.options)
         .context("use auth_superuser_salted_password")?;
+    let keyring_file = keys::open_keyring(&mut env, &options, factory).await?;
     let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     on_locked();
     let options = stored_names::keep(options, &opened.system_cache)?;
@@ -196,6 +198,7 @@ pub(crate) async fn boot_with(
         env,
         storage,
         snapshots,
+        keyring_file,
         backups: Arc::default(),
         published: raft.published,
         group0: raft.handle,

@@ -22,7 +22,7 @@ pub use self::copy::{ConversionProgress, ConversionStage, Converted};
 use self::files::ConversionFiles;
 use self::hooks::ConversionHooks;
 use crate::compression::engine::with_decompression;
-use crate::directories::{self, stored_engine};
+use crate::directories::{self, stored_engine, stored_keyring};
 use crate::error::StorageError;
 use crate::options::StorageOptions;
 use crate::panic_safe::{PanicSafeEngine, catch_panic};
@@ -44,6 +44,9 @@ pub enum ConversionError {
         /// The engines that would do.
         known: String,
     },
+    /// The copy would be in the clear.
+    #[error("{} is encrypted, and cannot be converted; replace the node instead", .0.display())]
+    Encrypted(PathBuf),
     /// The original has lost ranges, which the copy could not mark.
     #[error(
         "key ranges of the data were lost to damage ({0} in all); start the node and run `messina nodetool repair` first"
@@ -108,6 +111,9 @@ pub fn convert(
         &stored.ok_or(ConversionError::NoData(directory.clone()))?,
     )?;
     let _locks = directories::claim(files, options, source, &mut env.rng("directories"))?;
+    if source.name() != target.name() && stored_keyring(files, directory)?.is_some() {
+        return Err(ConversionError::Encrypted(directory.clone()));
+    }
     let conversion = ConversionFiles::new(files, options);
     if conversion.target()?.as_deref() != Some(target.name()) || source.name() == target.name() {
         conversion.settle(source.name())?;

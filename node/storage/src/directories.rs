@@ -12,7 +12,7 @@
 //! same, or acknowledged writes would be missing without a word.
 //!
 //! The first attached index or compression dictionary makes the version 4: an older program would flush rows without their
-//! postings, and misread compressed ones.
+//! postings, and misread compressed ones. Encryption makes it 5, with a line `keyring ID` before the engine.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -64,6 +64,8 @@ enum Format {
         id: DirectoryId,
         engine: String,
         is_version_4: bool,
+        /// The ID of the keyring of an encrypted directory, whose version includes version 4.
+        keyring: Option<String>,
     },
 }
 
@@ -74,7 +76,17 @@ impl fmt::Display for Format {
             Self::Named {
                 id,
                 engine,
+                keyring: Some(keyring),
+                ..
+            } => write!(
+                f,
+                "messina data 5\nidentity {id}\nkeyring {keyring}\nengine {engine}\n"
+            ),
+            Self::Named {
+                id,
+                engine,
                 is_version_4,
+                keyring: None,
             } => {
                 let version = if *is_version_4 { 4 } else { 3 };
                 write!(
@@ -94,17 +106,24 @@ impl Format {
         }
         let (version, rest) = text.strip_prefix("messina data ")?.split_once('\n')?;
         let (id, rest) = rest.strip_prefix("identity ")?.split_once('\n')?;
+        let (keyring, rest) = if version == "5" {
+            let (keyring, rest) = rest.strip_prefix("keyring ")?.split_once('\n')?;
+            (Some(keyring.to_owned()), rest)
+        } else {
+            (None, rest)
+        };
         let engine = rest.strip_prefix("engine ")?.strip_suffix('\n')?;
         let engine = match (version, engine) {
             ("2", LSM_WAS) => LSM,
-            ("2" | "3" | "4", engine) => engine,
+            ("2" | "3" | "4" | "5", engine) => engine,
             _ => return None,
         };
         let number = DirectoryId::parse(id)?;
         (number.to_string() == id && !engine.contains('\n')).then(|| Self::Named {
             id: number,
             engine: engine.to_owned(),
-            is_version_4: version == "4",
+            is_version_4: matches!(version, "4" | "5"),
+            keyring,
         })
     }
 }
@@ -175,6 +194,7 @@ pub(crate) fn claim(
         id,
         engine: factory.name().to_owned(),
         is_version_4: false,
+        keyring: None,
     };
     write_formats(files, directory, logs, &format)?;
     Ok(Directories { id, locks })
@@ -209,6 +229,40 @@ pub(crate) fn set_engine(
     format.map_or(Ok(()), write)
 }
 
+/// The ID of the keyring that the data in a directory needs, if it is encrypted.
+pub(crate) fn stored_keyring(
+    files: &dyn Files,
+    directory: &Path,
+) -> Result<Option<String>, StorageError> {
+    Ok(
+        read_format(files, directory)?.and_then(|format| match format {
+            Format::First => None,
+            Format::Named { keyring, .. } => keyring,
+        }),
+    )
+}
+
+/// Marks claimed directories as encrypted. Only the file of the data directory counts, and it is written last.
+pub(crate) fn set_keyring(
+    files: &dyn Files,
+    options: &StorageOptions,
+    keyring: String,
+) -> Result<(), StorageError> {
+    let Some(Format::Named { id, engine, .. }) = read_format(files, &options.directory)? else {
+        return Err(StorageError::Format {
+            file: options.directory.join(FORMAT_FILE),
+            found: "nothing of its identity".to_owned(),
+        });
+    };
+    let format = Format::Named {
+        id,
+        engine,
+        is_version_4: true,
+        keyring: Some(keyring),
+    };
+    write_formats(files, &options.directory, &options.log_directory, &format)
+}
+
 /// Raises the version of claimed directories when they need it.
 pub(crate) struct FormatUpgrade {
     files: Arc<dyn Files>,
@@ -235,7 +289,12 @@ impl FormatUpgrade {
             Some(Format::Named {
                 is_version_4: true, ..
             }) => files.sync_dir(directory, SYNC_FORMAT_NAME)?,
-            Some(Format::Named { id, engine, .. }) => {
+            Some(Format::Named {
+                id,
+                engine,
+                keyring,
+                ..
+            }) => {
                 write_formats(
                     files,
                     directory,
@@ -244,6 +303,7 @@ impl FormatUpgrade {
                         id,
                         engine,
                         is_version_4: true,
+                        keyring,
                     },
                 )?;
             }
@@ -414,6 +474,7 @@ mod tests {
             id: DirectoryId::parse("f1e").unwrap(),
             engine: engine.to_owned(),
             is_version_4: false,
+            keyring: None,
         };
         let text = named("lsm").to_string();
         assert_eq!(
@@ -432,6 +493,10 @@ mod tests {
                 .replace("lsm", engine);
             assert_eq!(Format::parse(&text), Some(named(is)), "{text}");
         }
+        let encrypted = text
+            .replace("data 3", "data 5")
+            .replace("engine", "keyring 0a\nengine");
+        assert_eq!(Format::parse(&encrypted).unwrap().to_string(), encrypted);
         assert_eq!(Format::parse("messina data 1\n"), Some(Format::First));
         for bad in [
             "",

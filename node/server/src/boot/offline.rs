@@ -8,7 +8,7 @@ use node_env::{Env, TaskGroup};
 use node_group0::recovery::OfflineEdit;
 
 use super::open::{Opened, open};
-use super::{identity, stored_names};
+use super::{identity, keys, stored_names};
 use crate::error::{BootContext as _, BootError};
 use crate::options::NodeOptions;
 
@@ -26,6 +26,8 @@ impl OfflineTables {
         factory: &dyn Factory,
     ) -> Result<Self, BootError> {
         let tasks = TaskGroup::vital("control", &env.fail_stop);
+        let env = &mut env.clone();
+        keys::open_keyring(env, &options, factory).await?;
         let opened = open(env, &options.storage, factory, &tasks).await?;
         let options = stored_names::keep(options, &opened.system_cache)?;
         let local = identity::identify(env, &options, &opened.system_cache)?;

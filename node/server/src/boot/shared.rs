@@ -25,7 +25,7 @@ use node_repair::Repairs;
 use node_replica::ShardHandle;
 use node_rpc::Endpoint;
 use node_snapshot::{BackupService, Snapshots};
-use node_storage::Storage;
+use node_storage::{KeyringFile, Storage};
 use node_streaming::Streams;
 use node_strong::StrongHandle;
 use node_views::{UnsyncedFile, ViewBuilds, ViewChecks};
@@ -42,6 +42,8 @@ pub struct NodeShared {
     pub storage: Storage,
     /// Its snapshots.
     pub snapshots: Arc<Snapshots>,
+    /// Its keyring, if it encrypts its data at rest.
+    pub keyring_file: Option<Arc<KeyringFile>>,
     pub(super) backups: Arc<OnceLock<Arc<BackupService>>>,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,

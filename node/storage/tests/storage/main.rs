@@ -31,6 +31,7 @@ mod indexed_table;
 mod indexes;
 mod injected_bugs;
 mod key_value_scans;
+mod keyring;
 mod large_data;
 mod large_rows;
 mod long_keys;
