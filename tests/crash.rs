@@ -12,6 +12,7 @@
 )]
 
 mod configuration;
+mod encryption;
 mod fail_stop;
 mod indexes;
 mod model;

@@ -5,6 +5,7 @@
 
 mod availability;
 mod credentials;
+mod encryption;
 mod gossip;
 mod healing;
 mod maintenance;
@@ -20,6 +21,7 @@ mod views;
 
 pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict, TabletsLacking};
 pub use credentials::{Credentials, TOKEN_DIGITS};
+pub use encryption::{EncryptionStatus, UnencryptedData};
 pub use gossip::{APPLICATION_STATES, ApplicationState, EndpointState, Pair};
 pub use healing::{HealingNode, SelfHealing};
 pub use maintenance::{ANY_TABLE, Compaction, CompactionRecord, CompactionStatus, Maintenance};

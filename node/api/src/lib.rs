@@ -41,11 +41,12 @@ pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text}
 pub use node_api_types::{
     ANY_TABLE, Availability, ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots,
     Compaction, CompactionRecord, CompactionStatus, Credentials, DataAtRisk, DataProblem, DeadNode,
-    DryRun, EmptiedRange, HealingNode, ImportedRoles, Lack, LostTablet, Maintenance, Operation,
-    Progress, RecoveryNode, RecoveryStatus, Removal, RepairId, RepairRequest, RepairTablets,
-    RoleImport, SelfHealing, SnapshotRequest, SnapshotTable, Stakes, StopRequest, StopVerdict,
-    Stream, StreamTotals, TOKEN_DIGITS, TableAtRisk, TabletsLacking, Task, TaskModule, TaskState,
-    TopologyStatus, ViewBuildStatus, ViewCheckResult, reports,
+    DryRun, EmptiedRange, EncryptionStatus, HealingNode, ImportedRoles, Lack, LostTablet,
+    Maintenance, Operation, Progress, RecoveryNode, RecoveryStatus, Removal, RepairId,
+    RepairRequest, RepairTablets, RoleImport, SelfHealing, SnapshotRequest, SnapshotTable, Stakes,
+    StopRequest, StopVerdict, Stream, StreamTotals, TOKEN_DIGITS, TableAtRisk, TabletsLacking,
+    Task, TaskModule, TaskState, TopologyStatus, UnencryptedData, ViewBuildStatus, ViewCheckResult,
+    reports,
 };
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use serve::{serve, serve_tls};

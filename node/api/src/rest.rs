@@ -18,6 +18,7 @@ mod config;
 mod console;
 pub(crate) mod cross_site;
 mod docs;
+mod encryption;
 mod endpoint;
 mod gossip;
 mod healing;

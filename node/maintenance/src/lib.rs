@@ -2,7 +2,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `storage`, `verify`, `indexes` | flush, compact, verify files, rebuild indexes: [`StorageAdmin`] |
+//! | `storage`, `verify`, `indexes`, `master_key` | flush, compact, verify files, rebuild indexes, rotate the master key: [`StorageAdmin`] |
 //! | `snapshots`, `local_snapshots`, `cluster_snapshots` | take, list and clear: [`SnapshotAdmin`] |
 //! | `settlements` | applies decided writes before a backup: [`serve_settlements`] |
 //! | `tasks`, `repair` | begin and abort repairs, view checks and topology operations: [`TaskAdmin`] |
@@ -16,6 +16,7 @@ mod cluster_snapshots;
 mod hints;
 mod indexes;
 mod local_snapshots;
+mod master_key;
 mod repair;
 mod settlements;
 mod snapshots;

@@ -5,22 +5,22 @@ use std::sync::atomic::AtomicU64;
 
 use futures_util::future::BoxFuture;
 use node_api::{
-    AdminError, CompactionRecord, CompactionStatus, IndexRebuild, IndexRecall, RecallRequest,
-    StorageApi, Target,
+    AdminError, CompactionRecord, CompactionStatus, EncryptionStatus, IndexRebuild, IndexRecall,
+    RecallRequest, StorageApi, Target,
 };
 use node_cluster::ClusterState;
 use node_config::Config;
-use node_env::{Env, Published};
+use node_env::{Env, KeySource, Published};
 use node_membership::operations;
-use node_monitor::compactions;
 use node_monitor::index_recall::RecallQueue;
 use node_monitor::tasks::{CompactionJob, TaskLog};
+use node_monitor::{EncryptionMonitor, compactions};
 use node_replica::ShardHandle;
 use node_storage::Storage;
 use tokio::sync::Mutex;
 
-use crate::indexes;
 use crate::verify::verify;
+use crate::{indexes, master_key};
 
 /// The handles that flushes, compactions, verifications and index requests use.
 #[derive(Clone)]
@@ -43,6 +43,10 @@ pub struct StorageAdmin {
     pub task_log: TaskLog,
     /// The lock that lets one verification run at a time.
     pub verifying: Arc<Mutex<()>>,
+    /// The keyring, and what is still in the clear.
+    pub encryption: EncryptionMonitor,
+    /// Where the master keys come from, if the node encrypts.
+    pub key_source: Option<KeySource>,
 }
 
 impl StorageApi for StorageAdmin {
@@ -103,6 +107,17 @@ impl StorageApi for StorageAdmin {
             node.storage.pause_compactions(!is_enabled);
             Ok(())
         })
+    }
+
+    fn encryption_status(&self) -> BoxFuture<'static, Result<EncryptionStatus, AdminError>> {
+        let monitor = self.encryption.clone();
+        Box::pin(async move { monitor.scan().await })
+    }
+
+    fn rotate_master_key(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        let (env, source) = (self.env.clone(), self.key_source.clone());
+        let file = self.encryption.keyring_file.clone();
+        Box::pin(async move { master_key::rotate(&env, source.as_ref(), file).await })
     }
 
     fn verify(&self) -> BoxFuture<'static, Result<(), AdminError>> {

@@ -8,6 +8,7 @@
 //! | [`reports`] | takes samples, and builds the reports of the console and of `nodetool` |
 //! | [`tasks`], [`compactions`] | list the long jobs |
 //! | [`index_recall`] | measures the recall of vector indexes |
+//! | `unencrypted` | finds what is still in the clear: [`EncryptionMonitor`] |
 //! | `virtual_tables` | generates the rows of virtual tables: [`NodeVirtualTables`] |
 //! | `warnings`, `redaction` | keep the latest warnings of the log: [`RecentWarnings`] |
 //!
@@ -27,12 +28,14 @@ mod report_errors;
 pub mod reports;
 mod table_storage;
 pub mod tasks;
+mod unencrypted;
 mod virtual_tables;
 mod warnings;
 
 pub use names::{names, table_name};
 pub use program::Program;
 pub use table_storage::{TableStorage, disk_bytes_of};
+pub use unencrypted::EncryptionMonitor;
 pub use virtual_tables::NodeVirtualTables;
 pub use virtual_tables::context::{SetOptions, VirtualTableContext, WriteStored};
 pub use warnings::RecentWarnings;

@@ -220,7 +220,8 @@ fn health_metrics(node: &StatusContext, problems: &[String]) -> Vec<Metric> {
         /// 1 while `/health` says that a disk is almost full.
         Gauge "messina_disk_almost_full" = node.storage.disk().state() == DiskState::Low,
     };
-    [own, healing::metrics(node)].concat()
+    let encryption = node.encryption.encryption_metrics();
+    [own, healing::metrics(node), encryption].concat()
 }
 
 /// The metrics of the clock; adds what is wrong with it to the problems.

@@ -143,7 +143,7 @@ impl TaskLog {
 
     /// Follows the states of the cluster, the attached indexes and the backups; never ends.
     pub async fn watch(self) {
-        tokio::join!(self.watch_states(), self.poll());
+        tokio::join!(self.watch_states(), self.poll(), self.follow_encryption());
     }
 
     /// Runs an operator's command as a task of the module `compaction`.
@@ -169,6 +169,22 @@ impl TaskLog {
 
     fn backups(&self) -> &BackupTasks {
         &self.health.context().backups.tasks
+    }
+
+    /// Lists the rewrite of the files from before encryption. No such file appears after the start.
+    async fn follow_encryption(&self) {
+        let has_work = || self.node.storage.engine().unencrypted().files > 0;
+        if self.node.env.keyring.is_none() || !has_work() {
+            return;
+        }
+        let job = CompactionJob::Encryption;
+        let abortable = job.abortable();
+        let task = self.compactions.start(job, abortable);
+        while has_work() {
+            compactions::update_progress(&self.node, &task);
+            tokio::time::sleep(POLL_PERIOD).await;
+        }
+        self.compactions.end(&task, Ok(()));
     }
 
     async fn poll(&self) {

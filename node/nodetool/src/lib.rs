@@ -8,6 +8,7 @@ mod client;
 mod cluster_snapshots;
 mod compaction;
 mod data_at_risk;
+mod encryption;
 mod healing;
 mod histograms;
 pub mod http_client;
@@ -83,6 +84,7 @@ pub fn command() -> Command {
         .subcommands(operations::commands())
         .subcommands(removal::commands())
         .subcommands(healing::commands())
+        .subcommands(encryption::commands())
         .subcommand(repair::command())
         .mut_subcommand("cluster", |cluster| {
             cluster
@@ -167,6 +169,8 @@ async fn dispatch(
         "ok-to-stop" => availability::ok_to_stop(node, given, console).await,
         "selfhealing" => healing::status(node).await,
         "maintenance" => healing::maintenance(node, given).await,
+        "encryptionstatus" => encryption::status(node).await,
+        "rotatemasterkey" => encryption::rotate(node).await,
         "tablestats" => table_stats::run(node, given).await,
         "tablehistograms" => histograms::of_tables(node, given).await,
         "proxyhistograms" => histograms::of_coordinator(node).await,

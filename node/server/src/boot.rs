@@ -199,6 +199,7 @@ pub(crate) async fn boot_with(
         storage,
         snapshots,
         keyring_file,
+        unencrypted: Published::new(node_api::UnencryptedData::default()),
         backups: Arc::default(),
         published: raft.published,
         group0: raft.handle,

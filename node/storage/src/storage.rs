@@ -381,6 +381,20 @@ impl Storage {
         Ok(count_plain_segments(&*env.files, &options.log_directory)?)
     }
 
+    /// The damaged files that the engine has kept for inspection. Blocks.
+    ///
+    /// # Errors
+    /// The engine's directory cannot be read.
+    pub fn damaged_files(&self) -> Result<Vec<std::path::PathBuf>, StorageError> {
+        let directory = self.node.options.engine_directory();
+        let entries = match self.node.env.files.list(&directory) {
+            Err(error) if error.kind == node_env::FileErrorKind::NotFound => Vec::new(),
+            listed => listed?,
+        };
+        let damaged = entries.iter().filter(|one| one.name.ends_with(".damaged"));
+        Ok(damaged.map(|one| directory.join(&one.name)).collect())
+    }
+
     /// The free space of the node's disks, and its reserve.
     #[must_use]
     pub fn disk(&self) -> &DiskSpace {

@@ -1,6 +1,7 @@
 //! Any bytes that a client or another node may send: none may panic. `tests/fuzz/run` looks for new ones, and the test plays the corpus.
 
 mod clients;
+mod keys;
 mod logins;
 mod options;
 
@@ -39,6 +40,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "sasl" => logins::sasl(bytes),
         "certificates" => logins::certificates(bytes),
         "options" => options::options(bytes),
+        "keys" => keys::keys(bytes),
         "statistics" => node_storage::fuzz_statistics(bytes),
         "properties" => node_storage::fuzz_properties(bytes),
         "compression" => node_storage::fuzz_compression(bytes),
@@ -72,6 +74,7 @@ mod tests {
             "copy",
             "json",
             "options",
+            "keys",
             "dsl",
             "lsp",
             "statistics",

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use futures_util::future::BoxFuture;
-use node_api_types::{CompactionRecord, CompactionStatus};
+use node_api_types::{CompactionRecord, CompactionStatus, EncryptionStatus};
 use serde::Serialize;
 
 use super::error::AdminError;
@@ -60,6 +60,20 @@ pub trait StorageApi {
     /// # Errors
     /// [`AdminError::Rejected`]: another one is running. [`AdminError::Failed`] names the damage.
     fn verify(&self) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// The status of encryption at rest, from a new scan of the directories.
+    ///
+    /// # Errors
+    /// [`AdminError::Failed`]: a directory cannot be read.
+    fn encryption_status(&self) -> BoxFuture<'static, Result<EncryptionStatus, AdminError>>;
+
+    /// Loads the master keys again, and rotates to the first one if it is new.
+    ///
+    /// The work may continue if the future is dropped.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: the node does not encrypt, or the keys are unfit. [`AdminError::Failed`]: a write has failed.
+    fn rotate_master_key(&self) -> BoxFuture<'static, Result<(), AdminError>>;
 }
 
 /// The target of a flush or compaction. The names exist, or existed a moment ago.

@@ -4,8 +4,8 @@ use serde::Serialize;
 
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
-    access, availability, config, console, docs, gossip, healing, health, hints, injection,
-    maintenance, monitoring, openapi, raft, repair, ring, roles, snapshots, status_page,
+    access, availability, config, console, docs, encryption, gossip, healing, health, hints,
+    injection, maintenance, monitoring, openapi, raft, repair, ring, roles, snapshots, status_page,
     storage_service, swagger, system, tasks, topology, traces, views,
 };
 use crate::error::ApiError;
@@ -60,6 +60,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         snapshots::ENDPOINTS,
         topology::ENDPOINTS,
         healing::ENDPOINTS,
+        encryption::ENDPOINTS,
         views::ENDPOINTS,
         repair::ENDPOINTS,
         tasks::ENDPOINTS,

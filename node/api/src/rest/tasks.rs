@@ -282,7 +282,7 @@ fn abort(services: &Services, arguments: &Arguments) -> Result<Operation, ApiErr
             "a build ends when it is complete, or when its view or index is dropped"
         }
         TaskModule::Compaction => {
-            "a verification can while it runs, but a major compaction or a cleanup always runs to its end"
+            "a verification can while it runs, but a major compaction, a cleanup or an encryption always runs to its end"
         }
         TaskModule::Hints => "a replay ends when the other node has the writes that it has missed",
         TaskModule::Backup => "a backup can only while it runs",

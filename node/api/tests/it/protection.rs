@@ -36,7 +36,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 19] = [
+const PROTECTED_READS: [&str; 20] = [
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
@@ -48,6 +48,7 @@ const PROTECTED_READS: [&str; 19] = [
     "/messina/diagnostics/{host_id}",
     "/messina/dry_run/alter_keyspace",
     "/messina/dry_run/remove_node",
+    "/messina/encryption",
     "/messina/events",
     "/messina/keyspaces",
     "/messina/schema/{keyspace}/{table}",

@@ -18,6 +18,8 @@ use node_strong::StrongHandle;
 use node_views::ViewChecks;
 use tokio_util::sync::CancellationToken;
 
+use crate::unencrypted::EncryptionMonitor;
+
 /// The handles that the status of a node reads.
 pub struct StatusContext {
     /// The environment interfaces.
@@ -28,6 +30,8 @@ pub struct StatusContext {
     pub storage: Storage,
     /// The snapshots of this node.
     pub snapshots: Arc<Snapshots>,
+    /// What is still in the clear.
+    pub encryption: EncryptionMonitor,
     /// The request queues of the shards, by shard number.
     pub requests: Vec<ShardHandle>,
     /// The request metrics of each shard.

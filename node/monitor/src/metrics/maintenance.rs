@@ -25,6 +25,7 @@ pub(super) fn notices(node: &StatusContext) -> impl Iterator<Item = String> {
         .map(|(_, text)| text.to_owned())
         .chain(damage_notice(&node.published, &node.storage))
         .chain(medusa_notice(node))
+        .chain(node.encryption.clear_data_notice())
 }
 
 /// Medusa takes a snapshot, finds no SSTables in it, and reports a good backup.

@@ -15,13 +15,15 @@ pub(super) const LIMITS: TaskLimits = TaskLimits {
     ended_max: 100,
 };
 
-/// A command that works on the data files of this node.
+/// A long job on the data files of this node.
 #[derive(Clone, Debug)]
 pub enum CompactionJob {
     /// Merges all files.
     Major,
     /// Waits until the space of the tablets that have left is free.
     Cleanup,
+    /// Waits until compaction has rewritten the files from before encryption.
+    Encryption,
     /// Checks all files for damage.
     Verify {
         /// The bytes that the engine has read so far.
@@ -35,7 +37,7 @@ impl CompactionJob {
     /// The engine finishes a compaction or a cleanup whether or not its command waits.
     pub(super) const fn abortable(&self) -> Abortable {
         match self {
-            Self::Major | Self::Cleanup => Abortable::No,
+            Self::Major | Self::Cleanup | Self::Encryption => Abortable::No,
             Self::Verify { .. } => Abortable::Yes,
         }
     }
@@ -45,6 +47,7 @@ pub(super) fn describe(node: &TaskContext, task: &task_manager::Task<CompactionJ
     let (kind, description) = match task.job {
         CompactionJob::Major => ("major compaction", "all data files are merged"),
         CompactionJob::Cleanup => ("cleanup", "the space of departed tablets is freed"),
+        CompactionJob::Encryption => ("encryption", "the data files in the clear are rewritten"),
         CompactionJob::Verify { .. } => ("verify", "all data files are checked for damage"),
     };
     update_progress(node, task);
@@ -78,6 +81,10 @@ fn measure(node: &TaskContext, task: &task_manager::Task<CompactionJob>) -> Opti
         CompactionJob::Cleanup => {
             let left = ranges_to_clean(node.group0.reports(), &node.storage);
             Some(count_down("ranges", left, last))
+        }
+        CompactionJob::Encryption => {
+            let left = node.storage.engine().unencrypted().bytes;
+            Some(count_down("bytes", left, last))
         }
         CompactionJob::Verify {
             read_bytes,

@@ -21,6 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::identity::VERSIONS;
+use super::keys::key_source;
 use super::shared::NodeShared;
 use crate::admin::NodeAdmin;
 use crate::admin::config::ConfigAdmin;
@@ -53,6 +54,8 @@ pub(crate) fn start_admin(
     spawn_until_stopped(tasks, "cluster health", health.clone().watch())?;
     let task_log = TaskLog::new(node.task_context(), health.clone());
     spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
+    let scanning = node.encryption_monitor().keep_scanning();
+    spawn_until_stopped(tasks, "encryption status", scanning)?;
     let (drainer, draining) =
         Drainer::new(node.drain_context(), parts.stops_cql, parts.clients_closed);
     spawn_until_stopped(tasks, "drain", draining)?;
@@ -125,6 +128,8 @@ fn storage_admin(node: &NodeShared, engine: &dyn Factory, task_log: TaskLog) -> 
         has_compaction_steps: engine.capabilities().contains(&Capability::CompactionSteps),
         task_log,
         verifying: Arc::default(),
+        encryption: node.encryption_monitor(),
+        key_source: key_source(&node.config.load()),
     }
 }
 

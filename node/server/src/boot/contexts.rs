@@ -13,11 +13,11 @@ use node_membership::drain::DrainContext;
 use node_membership::operations::OperationContext;
 use node_membership::strong_replicas::StrongReplicaContext;
 use node_membership::tablet_moves::TabletMoveContext;
-use node_monitor::VirtualTableContext;
 use node_monitor::health::HealthContext;
 use node_monitor::metrics::StatusContext;
 use node_monitor::reports::ReportContext;
 use node_monitor::tasks::TaskContext;
+use node_monitor::{EncryptionMonitor, VirtualTableContext};
 use node_repair::local_damage::DamageContext;
 use node_roles::rest_guard::LoginContext;
 use node_roles::superuser::SuperuserContext;
@@ -196,8 +196,19 @@ impl NodeShared {
         }
     }
 
+    pub(crate) fn encryption_monitor(&self) -> EncryptionMonitor {
+        EncryptionMonitor {
+            env: self.env.clone(),
+            storage: self.storage.clone(),
+            snapshots: Arc::clone(&self.snapshots),
+            keyring_file: self.keyring_file.clone(),
+            unencrypted: self.unencrypted.clone(),
+        }
+    }
+
     pub(crate) fn status_context(&self) -> StatusContext {
         StatusContext {
+            encryption: self.encryption_monitor(),
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             storage: self.storage.clone(),

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_types::HostId;
+use node_api::UnencryptedData;
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{
@@ -44,6 +45,7 @@ pub struct NodeShared {
     pub snapshots: Arc<Snapshots>,
     /// Its keyring, if it encrypts its data at rest.
     pub keyring_file: Option<Arc<KeyringFile>>,
+    pub(super) unencrypted: Published<UnencryptedData>,
     pub(super) backups: Arc<OnceLock<Arc<BackupService>>>,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,

@@ -4,8 +4,8 @@ use cql_types::Uuid;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use node_api::{
-    AdminError, CompactionRecord, CompactionStatus, IndexRebuild, IndexRecall, Maintenance,
-    RecallRequest, StorageApi, Target,
+    AdminError, CompactionRecord, CompactionStatus, EncryptionStatus, IndexRebuild, IndexRecall,
+    Maintenance, RecallRequest, StorageApi, Target,
 };
 
 use super::node::FakeNode;
@@ -71,6 +71,14 @@ impl StorageApi for FakeNode {
 
     fn set_auto_compaction(&self, is_enabled: bool) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("{:?}", Maintenance::SetAutoCompaction(is_enabled)))
+    }
+
+    fn encryption_status(&self) -> BoxFuture<'static, Result<EncryptionStatus, AdminError>> {
+        async { Ok(EncryptionStatus::default()) }.boxed()
+    }
+
+    fn rotate_master_key(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work("rotate the master key".to_owned())
     }
 
     fn verify(&self) -> BoxFuture<'static, Result<(), AdminError>> {

@@ -1,0 +1,32 @@
+//! Rotates the master key of encryption at rest.
+
+use std::sync::Arc;
+
+use node_api::AdminError;
+use node_env::{Env, KeySource, offload};
+use node_storage::{KeyringError, KeyringFile};
+
+/// Loads the master keys again, and wraps the keyring with the first one.
+pub(crate) async fn rotate(
+    env: &Env,
+    source: Option<&KeySource>,
+    file: Option<Arc<KeyringFile>>,
+) -> Result<(), AdminError> {
+    let rejected = |why: String| AdminError::Rejected { why };
+    let failed = |why: String| AdminError::Failed { why };
+    let (Some(source), Some(file)) = (source, file) else {
+        let why = "the node does not encrypt its data; restart it with encryption_key_file or encryption_key_command";
+        return Err(rejected(why.to_owned()));
+    };
+    let masters = source.fetch(env).await;
+    let masters = masters.map_err(|error| rejected(error.to_string()))?;
+    let job = move || file.rotate(&masters);
+    match offload(&env.spawn, "rotate the master key", job).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(KeyringError::File(error))) => Err(failed(format!(
+            "{error}; keep both master keys, and run the command again"
+        ))),
+        Ok(Err(error)) => Err(rejected(error.to_string())),
+        Err(error) => Err(failed(error.to_string())),
+    }
+}

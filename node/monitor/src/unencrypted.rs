@@ -1,0 +1,112 @@
+//! Finds what an encrypting node still has in the clear, for its status, health, metrics and task list.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node_api::{AdminError, EncryptionStatus, UnencryptedData};
+use node_env::{Env, Metric, Published, metrics, offload};
+use node_snapshot::Snapshots;
+use node_storage::{KeyringFile, Storage, StorageError};
+
+/// The time between two scans while something is in the clear. Each scan opens all commit log segments.
+const BUSY_PERIOD: Duration = Duration::from_secs(5);
+const IDLE_PERIOD: Duration = Duration::from_secs(300);
+
+/// The handles from which the status of encryption is read.
+#[derive(Clone)]
+pub struct EncryptionMonitor {
+    /// The environment interfaces.
+    pub env: Env,
+    /// The storage of all shards.
+    pub storage: Storage,
+    /// The snapshots of this node.
+    pub snapshots: Arc<Snapshots>,
+    /// The keyring, if the node encrypts.
+    pub keyring_file: Option<Arc<KeyringFile>>,
+    /// The result of the last scan.
+    pub unencrypted: Published<UnencryptedData>,
+}
+
+impl EncryptionMonitor {
+    /// Scans the directories now, which also renews the health and the metrics.
+    ///
+    /// # Errors
+    /// A directory cannot be read, or the offload pool is full.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn scan(&self) -> Result<EncryptionStatus, AdminError> {
+        let Some(file) = &self.keyring_file else {
+            return Ok(EncryptionStatus::default());
+        };
+        let (storage, snapshots) = (self.storage.clone(), Arc::clone(&self.snapshots));
+        let job = move || find(&storage, &snapshots);
+        let failed = |why: String| AdminError::Failed { why };
+        let unencrypted = offload(&self.env.spawn, "find unencrypted files", job)
+            .await
+            .map_err(|error| failed(error.to_string()))?
+            .map_err(|error| failed(error.to_string()))?;
+        self.unencrypted.publish(unencrypted.clone());
+        Ok(EncryptionStatus {
+            enabled: true,
+            master_key: Some(file.master_key().to_string()),
+            data_keys: file.keyring().key_count(),
+            unencrypted,
+        })
+    }
+
+    /// Keeps the health and the metrics up to date; never ends.
+    pub async fn keep_scanning(self) {
+        loop {
+            let status = self.scan().await;
+            let is_done = status.is_ok_and(|status| status.unencrypted.is_empty());
+            tokio::time::sleep(if is_done { IDLE_PERIOD } else { BUSY_PERIOD }).await;
+        }
+    }
+
+    /// What `/health` says while something is in the clear.
+    pub(crate) fn clear_data_notice(&self) -> Option<String> {
+        let found = self.unencrypted.load();
+        (!found.is_empty()).then(|| {
+            format!(
+                "Some data is not encrypted yet (SSTables: {}, commit log segments: {}, damaged files: {}, snapshots: {}); \
+                 run `messina nodetool encryptionstatus`",
+                found.sstables,
+                found.commitlog_segments,
+                found.damaged_files.len(),
+                found.snapshots.len()
+            )
+        })
+    }
+
+    pub(crate) fn encryption_metrics(&self) -> Vec<Metric> {
+        let found = self.unencrypted.load();
+        let files = found.sstables + (found.commitlog_segments + found.damaged_files.len()) as u64;
+        metrics! {
+            /// 1 if the node encrypts its data at rest.
+            Gauge "messina_encryption_enabled" = self.keyring_file.is_some(),
+            /// Size of the SSTables that an encrypting node has yet to rewrite, in bytes.
+            Gauge "messina_unencrypted_sstable_bytes" = found.sstable_bytes,
+            /// SSTables, commit log segments and damaged files that an encrypting node may have in the clear.
+            Gauge "messina_unencrypted_files" = files,
+            /// Snapshots of an encrypting node that have files in the clear.
+            Gauge "messina_unencrypted_snapshots" = found.snapshots.len(),
+        }
+    }
+}
+
+/// Blocks.
+fn find(storage: &Storage, snapshots: &Snapshots) -> Result<UnencryptedData, StorageError> {
+    let sstables = storage.engine().unencrypted();
+    let damaged = storage.damaged_files()?;
+    Ok(UnencryptedData {
+        sstables: sstables.files,
+        sstable_bytes: sstables.bytes,
+        commitlog_segments: storage.plain_log_segments()?,
+        damaged_files: damaged
+            .iter()
+            .map(|path| path.display().to_string())
+            .collect(),
+        snapshots: snapshots.plain_tags(),
+    })
+}
