@@ -38,6 +38,8 @@ cluster_features! {
     AgreedTablesByDifference = "agreed_tables_by_difference",
     /// Nodes take the steps of a backup or restore from each other.
     Backup = "backup",
+    /// Group 0 has a schedule of backups, and the nodes take its backups themselves.
+    BackupSchedule = "backup_schedule",
     /// Running nodes look for the batchlog entries of other nodes.
     BatchLogCopies = "batch_log_copies",
     /// Other replicas are told of `BYPASS CACHE`.

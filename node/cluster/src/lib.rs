@@ -8,6 +8,7 @@
 //!
 //! A request loads the state once and uses it to its end; nothing here waits, locks or asks a clock.
 
+pub mod backups;
 mod dependent_rows;
 mod drain;
 mod feature;

@@ -8,6 +8,7 @@
 //!
 //! A sole voter skips the barrier, and commits by its own frame.
 
+mod backups;
 mod budget;
 mod migration;
 mod prepare;
@@ -19,6 +20,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use cql_types::Uuid;
+use node_cluster::backups::BackupChange;
 use node_env::{SeededRng, injected_bug};
 use node_raft::RequestId;
 use node_topology::{JoinStatus, check_join};
@@ -226,6 +228,13 @@ impl PendingChanges {
             && let Err(rejection) = check_replicas_up(table, cx)
         {
             return change.respond(Err(rejection.into()), cx.out);
+        }
+        // A former leader has learned of its successor in the read barrier.
+        if let ChangeKind::Backups(backups, _) = &change.request.kind
+            && **backups == BackupChange::Claim
+            && cx.raft.leader_status().is_none()
+        {
+            return change.respond(Err(Rejection::NotLeader.into()), cx.out);
         }
         if let ChangeKind::Join(host, join, down) = &change.request.kind
             && let JoinStatus::Rejected(rejection) =

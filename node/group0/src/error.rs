@@ -96,6 +96,9 @@ pub enum Rejection {
     /// The node has no group 0 tables.
     #[error("this node has not joined its cluster yet")]
     NotJoined,
+    /// Only the leader may make the change.
+    #[error("this node is not the Raft leader")]
+    NotLeader,
     /// A truncation needs this node.
     #[error("host {0} is down and has replicas of the table")]
     ReplicaDown(HostId),

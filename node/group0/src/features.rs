@@ -47,7 +47,13 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
     let version_1 = AccessVersion::One
         .tables()
         .map(|id| (id, ClusterFeature::RolesVersion1));
-    let mut tables = tables.into_iter().chain(version_1);
+    let backups = [
+        system::messina_backup_schedule::TABLE.id(),
+        system::messina_backup_outcomes::TABLE.id(),
+        system::messina_backup_imports::TABLE.id(),
+    ];
+    let backups = backups.map(|id| (id, ClusterFeature::BackupSchedule));
+    let mut tables = tables.into_iter().chain(version_1).chain(backups);
     tables.find_map(|(id, feature)| (id == table).then_some(feature))
 }
 

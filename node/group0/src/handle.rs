@@ -6,6 +6,7 @@ use std::time::Duration;
 use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, AccessVersion, Login};
+use node_cluster::backups::BackupChange;
 use node_cluster::{ClusterState, Drain, ProfileChange, RepairRecord, TokenRanges};
 use node_env::{Deadline, Published};
 use node_topology::{
@@ -418,6 +419,26 @@ impl Group0Handle {
         self.request(ChangeKind::Healing(change), &description, timeout)
             .await
             .map(drop)
+    }
+
+    /// Changes the state of scheduled backups. `now` is the time of the clock by which the caller
+    /// asks what is due. Returns the ID of the command, unless nothing has changed: it is the token
+    /// of a claim, and the ID of a job that begins.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`]. [`Group0Error::Schema`] has the text of a
+    /// [`BackupError`](node_cluster::backups::BackupError).
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn change_backups(
+        &self,
+        change: BackupChange,
+        now: WriteTime,
+    ) -> Result<Option<Uuid>, Group0Error> {
+        let (description, timeout) = (change.to_string(), self.timeouts.load().change);
+        let kind = ChangeKind::Backups(Box::new(change), now);
+        Ok(self.request(kind, &description, timeout).await?.pending)
     }
 
     /// Records the request of an operator; [`ChangeOutcome::pending`] names it, if there is something to wait for.

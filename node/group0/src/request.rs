@@ -8,6 +8,7 @@ use cql_mutation::Mutation;
 use cql_schema::{Change, SchemaChange};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
+use node_cluster::backups::BackupChange;
 use node_cluster::{ProfileChange, RepairRecord, TokenRanges};
 use node_topology::{
     Action, HealingChange, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep,
@@ -77,6 +78,8 @@ pub(crate) enum ChangeKind {
     EndMerges(Vec<node_topology::MergeEnd>),
     /// Changes the state of self-healing.
     Healing(HealingChange),
+    /// Changes the state of scheduled backups, at this time of the requester's clock.
+    Backups(Box<BackupChange>, WriteTime),
     /// Records the request of an operator.
     Operation(NodeOperation),
     /// Stores the next upgrade state of this node, after the changes that were requested before.

@@ -1,5 +1,6 @@
 //! Group 0 without I/O: scripts for one node, scenarios for several, and random faults from seeds.
 
+mod backups;
 mod cost;
 mod messages;
 mod random_faults;

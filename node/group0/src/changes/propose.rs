@@ -9,6 +9,7 @@ use node_auth::{
     AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
     permission_rows_for_schema_change,
 };
+use node_cluster::backups::{BackupChange, table_rows};
 use node_cluster::{
     ClusterFeature, ClusterState, TokenRanges, ViewBuild, rows_of_delta, truncation_id,
 };
@@ -19,6 +20,7 @@ use node_topology::{
 };
 use system_tables::{Change, Group0, system};
 
+use super::backups::backup_rows;
 use super::budget::{Budget, left_for_tablets};
 use super::migration::{self, check_not_copying};
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
@@ -174,6 +176,7 @@ pub(super) fn propose(
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::Repair(record) => only(repair_rows(state, record, at)),
         ChangeKind::Healing(change) => only(healing_rows(state, change, at)),
+        ChangeKind::Backups(change, now) => backup_draft(change, *now, state, state_id)?,
         ChangeKind::RaiseBallotFloor(table, floor) => {
             only(ballot_floor_rows(state, *table, *floor, at))
         }
@@ -221,6 +224,23 @@ pub(super) fn propose(
     } else {
         Ok(Proposal::Change(draft))
     }
+}
+
+/// The outcome names the command, which is the token of a claim and the ID of a run.
+fn backup_draft(
+    change: &BackupChange,
+    now: WriteTime,
+    state: &ClusterState,
+    state_id: Uuid,
+) -> Result<Draft, Group0Error> {
+    Ok(Draft {
+        rows: backup_rows(change, now, state, state_id)?,
+        outcome: ChangeOutcome {
+            pending: Some(state_id),
+            ..ChangeOutcome::default()
+        },
+        ..Draft::default()
+    })
 }
 
 fn loss_draft(
@@ -497,7 +517,10 @@ fn schema_change(
                     dead: Vec::new(),
                 });
             }
-            Diff::Dropped(table) => draft.spaces.push(discard_spaces(state, table.id)),
+            Diff::Dropped(table) => {
+                draft.rows.add(table_rows(state, table, None, at));
+                draft.spaces.push(discard_spaces(state, table.id));
+            }
             Diff::Updated { before, after } => {
                 let (rows, is_partial) =
                     mode_change_rows(state, (&**before, &**after), FORGOTTEN_REPAIRS_MAX, at);
@@ -505,6 +528,9 @@ fn schema_change(
                     return Ok(Proposal::Change(partial_draft(rows)));
                 }
                 draft.rows.add(rows);
+                draft
+                    .rows
+                    .add(table_rows(state, before, Some(&**after), at));
                 if before.options.tablets != after.options.tablets {
                     let warning = tablet_count_warning(&state.topology, after);
                     draft.outcome.warnings.extend(warning);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cql_types::{HostId, Uuid, WriteTime};
 use node_auth::AccessVersion;
 use node_cluster::ClusterState;
+use node_cluster::backups::recovery_rows;
 use node_env::injected_bug;
 use node_local::LocalFrame;
 use node_raft::{GroupId, GroupState, MemberId, Members};
@@ -283,7 +284,8 @@ impl Group0 {
             Ok::<_, ApplyError>(())
         };
         commit(format!("recover as group {}", new.group), &|state, id| {
-            Ok(exclusion_rows(&state.topology, &dead, None, write_time(id)))
+            let rows = exclusion_rows(&state.topology, &dead, None, write_time(id));
+            Ok(rows.and(recovery_rows(state, id)))
         })?;
         for host in joining {
             let step = TopologyStep::Reject(host, JoinRejection::Abandoned);
