@@ -49,6 +49,26 @@ tests:
           - { labels: '{alertname="MessinaSelfHealingBlocked", job="stuck"}', value: 1 }
           - { labels: '{alertname="MessinaRetainedRowsTooOld", job="late"}', value: 1 }
 
+  - name: backups alert when they are overdue or keep failing, and not for a retry
+    interval: 1m
+    input_series:
+      - { series: 'messina_backup_overdue{job="late", instance="a"}', values: 1x20 }
+      - { series: 'messina_backup_overdue{job="timely", instance="a"}', values: 0x20 }
+      - { series: 'messina_backup_failures{job="damaged", instance="a"}', values: 0x20 }
+      - { series: 'messina_backup_verification_failures{job="damaged", instance="a"}', values: 1x20 }
+      - { series: 'messina_backup_prune_failures{job="damaged", instance="a"}', values: 0x20 }
+      - { series: 'messina_backup_suspended{job="damaged", instance="a"}', values: 0x20 }
+      - { series: 'messina_backup_failures{job="retried", instance="a"}', values: 0x20 }
+      - { series: 'messina_backup_verification_failures{job="retried", instance="a"}', values: 1x5 0x14 }
+      - { series: 'messina_backup_prune_failures{job="retried", instance="a"}', values: 0x20 }
+      - { series: 'messina_backup_suspended{job="retried", instance="a"}', values: 0x20 }
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="MessinaBackupOverdue", job="late"}', value: 1 }
+          - { labels: '{alertname="MessinaBackupFailing", job="damaged"}', value: 1 }
+
   - name: each state of the data has its alert, and a restart raises none
     interval: 1m
     input_series:

@@ -4,6 +4,7 @@
 //! neither needs the other.
 
 mod availability;
+mod backups;
 mod credentials;
 mod encryption;
 mod gossip;
@@ -20,6 +21,9 @@ mod tasks;
 mod views;
 
 pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict, TabletsLacking};
+pub use backups::{
+    BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest, BackupSettings, SavedBackup,
+};
 pub use credentials::{Credentials, TOKEN_DIGITS};
 pub use encryption::{EncryptionStatus, UnencryptedData};
 pub use gossip::{APPLICATION_STATES, ApplicationState, EndpointState, Pair};

@@ -86,6 +86,11 @@ const CAUSES = [
     remedy: "Do not rely on any backup that Medusa has made of this cluster.",
   },
   {
+    pattern: /^Scheduled backups/,
+    label: "Backups",
+    remedy: "Check that all nodes can write to the location, and that no other cluster uses it.",
+  },
+  {
     pattern: /restarted/,
     label: "Storage failure",
     remedy: "Check the disk and restart the node. Acknowledged writes are replayed.",

@@ -77,13 +77,20 @@ function totals(nodes) {
   };
 }
 
+/** A node that lags knows only an older backup. @param {Member<Overview>[]} nodes @returns {Record<string, string>} */
+function lastBackup(nodes) {
+  if (!nodes.some(({ report }) => report?.backup_scheduled)) return {};
+  const ages = nodes.flatMap(({ report }) => report?.backup_age_seconds ?? []);
+  return { "Last good backup": ages.length > 0 ? `${format.seconds(Math.min(...ages))} ago` : "None yet" };
+}
+
 /** @param {Cluster<Overview>} cluster */
 function health(cluster) {
   const { tone, text } = verdict(cluster);
   const up = cluster.nodes.filter((node) => node.up).length;
   return [
     headline(tone, text, `${up} of ${format.plural(cluster.nodes.length, "node")} up`),
-    figures(totals(cluster.nodes)),
+    figures({ ...totals(cluster.nodes), ...lastBackup(cluster.nodes) }),
     problemList(problems(cluster)),
   ];
 }

@@ -55,7 +55,7 @@ pub trait AdminApi: Send + Sync + 'static {
     /// The maintenance of this node's data files and attached indexes.
     fn storage(&self) -> &dyn StorageApi;
 
-    /// The snapshots of this node and of the cluster, and the steps of backups.
+    /// The snapshots of this node and of the cluster, and the steps and the schedule of backups.
     fn snapshots(&self) -> &dyn SnapshotApi;
 
     /// The delivery of the hints that this node has stored.

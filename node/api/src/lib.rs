@@ -39,11 +39,12 @@ pub use axum::Router;
 pub use guard::{AuditEntry, AuthError, Guard};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
 pub use node_api_types::{
-    ANY_TABLE, Availability, ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots,
-    Compaction, CompactionRecord, CompactionStatus, Credentials, DataAtRisk, DataProblem, DeadNode,
-    DryRun, EmptiedRange, EncryptionStatus, HealingNode, ImportedRoles, Lack, LostTablet,
-    Maintenance, Operation, Progress, RecoveryNode, RecoveryStatus, Removal, RepairId,
-    RepairRequest, RepairTablets, RoleImport, SelfHealing, SnapshotRequest, SnapshotTable, Stakes,
+    ANY_TABLE, Availability, BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest,
+    BackupSettings, ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots, Compaction,
+    CompactionRecord, CompactionStatus, Credentials, DataAtRisk, DataProblem, DeadNode, DryRun,
+    EmptiedRange, EncryptionStatus, HealingNode, ImportedRoles, Lack, LostTablet, Maintenance,
+    Operation, Progress, RecoveryNode, RecoveryStatus, Removal, RepairId, RepairRequest,
+    RepairTablets, RoleImport, SavedBackup, SelfHealing, SnapshotRequest, SnapshotTable, Stakes,
     StopRequest, StopVerdict, Stream, StreamTotals, TOKEN_DIGITS, TableAtRisk, TabletsLacking,
     Task, TaskModule, TaskState, TopologyStatus, UnencryptedData, ViewBuildStatus, ViewCheckResult,
     reports,

@@ -13,6 +13,7 @@ mod access;
 mod arguments;
 mod auth;
 mod availability;
+mod backup_schedule;
 mod body;
 mod config;
 mod console;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `storage`, `verify`, `indexes`, `master_key` | flush, compact, verify files, rebuild indexes, rotate the master key: [`StorageAdmin`] |
 //! | `snapshots`, `local_snapshots`, `cluster_snapshots` | take, list and clear: [`SnapshotAdmin`] |
+//! | `backup_schedule` | shows and changes the schedule of backups, for [`SnapshotAdmin`] |
 //! | `settlements` | applies decided writes before a backup: [`serve_settlements`] |
 //! | `tasks`, `repair` | begin and abort repairs, view checks and topology operations: [`TaskAdmin`] |
 //! | `hints` | waits until hints are delivered: [`HintAdmin`] |
@@ -12,6 +13,7 @@
 //! The work itself is in `node_storage`, `node_snapshot` and `node_coordinator`. Their requests are
 //! here so that those crates, and the backup commands, do not depend on the REST server.
 
+mod backup_schedule;
 mod cluster_snapshots;
 mod hints;
 mod indexes;

@@ -3,14 +3,15 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use node_api::{
-    AdminError, ClusterSnapshotChange, ClusterSnapshots, SnapshotApi, SnapshotRequest,
-    SnapshotTable,
+    AdminError, BackupSchedule, BackupScheduleRequest, ClusterSnapshotChange, ClusterSnapshots,
+    SnapshotApi, SnapshotRequest, SnapshotTable,
 };
+use node_group0::Group0Handle;
 use node_snapshot::QueuedStep;
 use tokio::sync::mpsc;
 
-use crate::cluster_snapshots;
 use crate::local_snapshots::{self, SnapshotContext};
+use crate::{backup_schedule, cluster_snapshots};
 
 /// The handles that snapshot and backup requests use.
 pub struct SnapshotAdmin {
@@ -18,6 +19,8 @@ pub struct SnapshotAdmin {
     pub context: SnapshotContext,
     /// The queue of the router that sends each step to its nodes.
     pub backup_steps: mpsc::Sender<QueuedStep>,
+    /// The handle that changes the schedule of backups.
+    pub group0: Group0Handle,
 }
 
 impl SnapshotApi for SnapshotAdmin {
@@ -43,6 +46,19 @@ impl SnapshotApi for SnapshotAdmin {
     ) -> BoxFuture<'static, Result<ClusterSnapshotChange, AdminError>> {
         let (node, steps) = (self.context.clone(), self.backup_steps.clone());
         Box::pin(cluster_snapshots::change(node, steps, request))
+    }
+
+    fn backup_schedule(&self) -> Result<Option<BackupSchedule>, AdminError> {
+        let node = &self.context;
+        backup_schedule::show(&node.published.load(), node.env.clock.request_time())
+    }
+
+    fn change_backup_schedule(
+        &self,
+        request: BackupScheduleRequest,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        let now = self.context.env.clock.request_time();
+        Box::pin(backup_schedule::change(self.group0.clone(), request, now))
     }
 
     fn backup_step(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, AdminError>> {

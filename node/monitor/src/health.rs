@@ -11,7 +11,7 @@ mod stalls;
 mod stop;
 mod stop_check;
 mod tablets;
-mod words;
+pub(crate) mod words;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,6 @@
 //! The status of the node: the metrics of all its parts, and the problems that `/health` lists.
 
+mod backups;
 mod context;
 mod disk;
 mod healing;
@@ -197,6 +198,7 @@ fn notices(
     problems.extend(healing::notices(node));
     problems.extend(strong::problems(node, state, data.strong_without_quorum()));
     problems.extend(maintenance::notices(node));
+    problems.extend(backups::notices(node));
     problems
 }
 
@@ -221,7 +223,13 @@ fn health_metrics(node: &StatusContext, problems: &[String]) -> Vec<Metric> {
         Gauge "messina_disk_almost_full" = node.storage.disk().state() == DiskState::Low,
     };
     let encryption = node.encryption.encryption_metrics();
-    [own, healing::metrics(node), encryption].concat()
+    [
+        own,
+        healing::metrics(node),
+        encryption,
+        backups::metrics(node),
+    ]
+    .concat()
 }
 
 /// The metrics of the clock; adds what is wrong with it to the problems.

@@ -6,6 +6,9 @@ use bytes::Bytes;
 use clap::{Arg, ArgMatches, Command, value_parser};
 use http::Method;
 use node_api_types::ViewCheckResult;
+pub use node_api_types::{
+    BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest, BackupSettings, SavedBackup,
+};
 use node_env::Stopwatch;
 
 use crate::arguments::text;
@@ -15,6 +18,8 @@ use crate::login::{self, ReadFile};
 pub use crate::progress::size;
 use crate::progress::{Console, Meter, Sample};
 use crate::tls;
+
+const SCHEDULE_PATH: &str = "/messina/backup/schedule";
 
 /// Adds the flags that name a node, the credentials for it, and TLS.
 #[must_use]
@@ -87,6 +92,46 @@ impl<'m> Remote<'m> {
     /// # Cancel safety
     /// The operation may go on.
     pub async fn post(&self, path: &str, body: Bytes) -> Result<Bytes, RemoteError> {
+        self.call(Method::POST, path, body).await
+    }
+
+    /// The schedule of backups, if the cluster has one.
+    ///
+    /// # Errors
+    /// As [`Remote::post`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn backup_schedule(&self) -> Result<Option<BackupSchedule>, RemoteError> {
+        let body = self.call(Method::GET, SCHEDULE_PATH, Bytes::new()).await?;
+        Client::parse(&body).map_err(RemoteError::Refused)
+    }
+
+    /// Changes the schedule of backups.
+    ///
+    /// # Errors
+    /// As [`Remote::post`].
+    ///
+    /// # Cancel safety
+    /// The change may be made.
+    pub async fn change_backup_schedule(
+        &self,
+        request: &BackupScheduleRequest,
+    ) -> Result<(), RemoteError> {
+        let (method, rest) = match request {
+            BackupScheduleRequest::Set(settings) => (Method::POST, settings_query(settings)),
+            BackupScheduleRequest::Clear => (Method::DELETE, String::new()),
+            BackupScheduleRequest::Pause => (Method::POST, "/pause".to_owned()),
+            BackupScheduleRequest::Resume { take_over } => {
+                (Method::POST, format!("/resume?take_over={take_over}"))
+            }
+            BackupScheduleRequest::Run => (Method::POST, "/run".to_owned()),
+        };
+        let path = format!("{SCHEDULE_PATH}{rest}");
+        self.call(method, &path, Bytes::new()).await.map(drop)
+    }
+
+    async fn call(&self, method: Method, path: &str, body: Bytes) -> Result<Bytes, RemoteError> {
         // The caller retries by itself, so the operator is not told to repeat the command.
         let classify = |error: SendError| match error {
             SendError::NoResponse(why) | SendError::Interrupted(why) => {
@@ -94,11 +139,7 @@ impl<'m> Remote<'m> {
             }
             SendError::Refused(why) => RemoteError::Refused(why),
         };
-        let response = self
-            .0
-            .send(Method::POST, path, body)
-            .await
-            .map_err(classify)?;
+        let response = self.0.send(method, path, body).await.map_err(classify)?;
         let kind = if response.status().is_server_error() {
             RemoteError::Unavailable
         } else {
@@ -126,6 +167,24 @@ impl<'m> Remote<'m> {
         );
         Client::parse(&self.post(&path, Bytes::new()).await?).map_err(RemoteError::Refused)
     }
+}
+
+fn settings_query(settings: &BackupSettings) -> String {
+    let parameters = [
+        ("location", Some(settings.location.clone())),
+        ("endpoint", settings.endpoint.clone()),
+        ("virtual_hosted", Some(settings.virtual_hosted.to_string())),
+        ("region", settings.region.clone()),
+        ("interval", settings.interval.clone()),
+        ("keep", settings.keep.map(|count| count.to_string())),
+        ("keep_for", settings.keep_for.clone()),
+        ("verify_interval", settings.verify_interval.clone()),
+        ("archive_writes", Some(settings.archive_writes.to_string())),
+    ];
+    let given = parameters
+        .into_iter()
+        .filter_map(|(name, value)| Some(format!("{name}={}", escaped(&value?))));
+    format!("?{}", Vec::from_iter(given).join("&"))
 }
 
 /// The progress of concurrent work, in phases.

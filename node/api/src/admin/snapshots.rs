@@ -1,8 +1,11 @@
-//! The snapshots of this node and of the cluster, and the steps of backups.
+//! The snapshots of this node and of the cluster, and the steps and the schedule of backups.
 
 use axum::body::Bytes;
 use futures_util::future::BoxFuture;
-use node_api_types::{ClusterSnapshotChange, ClusterSnapshots, SnapshotRequest, SnapshotTable};
+use node_api_types::{
+    BackupSchedule, BackupScheduleRequest, ClusterSnapshotChange, ClusterSnapshots,
+    SnapshotRequest, SnapshotTable,
+};
 
 use super::error::AdminError;
 
@@ -37,6 +40,21 @@ pub trait SnapshotApi {
         &self,
         request: SnapshotRequest,
     ) -> BoxFuture<'static, Result<ClusterSnapshotChange, AdminError>>;
+
+    /// The schedule of backups, if the cluster has one.
+    ///
+    /// # Errors
+    /// Its rows are damaged.
+    fn backup_schedule(&self) -> Result<Option<BackupSchedule>, AdminError>;
+
+    /// Changes the schedule of backups. This node has applied the change when it returns.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: a setting is invalid, there is no schedule, or some node is not upgraded.
+    fn change_backup_schedule(
+        &self,
+        request: BackupScheduleRequest,
+    ) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// Carries out an encoded step of a backup or restore. The response says whether it has failed.
     ///

@@ -109,7 +109,11 @@ pub(super) fn operation(endpoint: &Endpoint, uri: &Uri) -> String {
     // In the order of the declaration, and each cut short, so that padding pushes nothing out of the record.
     for parameter in endpoint.parameters {
         if let Some((name, value)) = given.iter().find(|(name, _)| name == parameter.name) {
-            let value = if names_secret { "***" } else { value.trim() };
+            // A URL with credentials is refused, but only after it is recorded.
+            let may_have_credentials = matches!(parameter.name, "location" | "endpoint")
+                && value.contains(['@', '?', '#']);
+            let is_masked = names_secret || may_have_credentials;
+            let value = if is_masked { "***" } else { value.trim() };
             query.append_pair(name, &redacted(value, VALUE_BYTES_MAX));
         }
     }

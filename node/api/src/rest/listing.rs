@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
-    access, availability, config, console, docs, encryption, gossip, healing, health, hints,
-    injection, maintenance, monitoring, openapi, raft, repair, ring, roles, snapshots, status_page,
-    storage_service, swagger, system, tasks, topology, traces, views,
+    access, availability, backup_schedule, config, console, docs, encryption, gossip, healing,
+    health, hints, injection, maintenance, monitoring, openapi, raft, repair, ring, roles,
+    snapshots, status_page, storage_service, swagger, system, tasks, topology, traces, views,
 };
 use crate::error::ApiError;
 
@@ -58,6 +58,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         storage_service::ENDPOINTS,
         maintenance::ENDPOINTS,
         snapshots::ENDPOINTS,
+        backup_schedule::ENDPOINTS,
         topology::ENDPOINTS,
         healing::ENDPOINTS,
         encryption::ENDPOINTS,

@@ -36,7 +36,8 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 20] = [
+const PROTECTED_READS: [&str; 21] = [
+    "/messina/backup/schedule",
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
@@ -182,6 +183,19 @@ fn every_endpoint_is_protected_or_known_to_be_harmless() {
             // No handler that is served early may need the node.
             send(&starting, with_token(&method, &path)).await;
         }
+    });
+}
+
+#[test]
+fn credentials_in_a_backup_location_are_not_recorded() {
+    run(async {
+        let (router, guard) = guarded(true);
+        let path = "/messina/backup/schedule?location=s3://key:secret@bucket";
+        send(&router, with_token("POST", path)).await;
+        assert_eq!(
+            guard.take()[0],
+            "<token> POST /messina/backup/schedule?location=*** false"
+        );
     });
 }
 

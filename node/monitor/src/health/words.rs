@@ -27,7 +27,7 @@ pub(super) fn tables(all: impl ExactSizeIterator<Item = String>) -> String {
     }
 }
 
-pub(super) fn duration(duration: Duration) -> String {
+pub(crate) fn duration(duration: Duration) -> String {
     match duration.as_secs() {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ ..7_200 => format!("{} min", seconds / 60),

@@ -286,6 +286,8 @@ impl Monitor {
                     });
             values.sum::<Option<u64>>()
         };
+        let has_backup = gauge("messina_backup_last_success_timestamp_seconds") > Some(0);
+        let backup_age = gauge("messina_backup_age_seconds").filter(|_| has_backup);
         json!({
             "health": status.health().as_str(),
             "mode": status.mode,
@@ -305,6 +307,8 @@ impl Monitor {
             "connections": gauge("messina_connections"),
             "tablets": gauge("messina_tablets"),
             "hint_queues": gauge("messina_hint_queues"),
+            "backup_scheduled": gauge("messina_backup_scheduled"),
+            "backup_age_seconds": backup_age,
         })
     }
 }

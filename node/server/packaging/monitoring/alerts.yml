@@ -82,6 +82,24 @@ groups:
           summary: "The replicas of a dead node cannot be rebuilt"
           description: "`messina nodetool selfhealing` says why."
 
+      - alert: MessinaBackupOverdue
+        expr: max by (job) (messina_backup_overdue) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The last good backup is older than the schedule allows"
+          description: "GET /messina/backup/schedule shows the last error, and whether the schedule is paused."
+
+      - alert: MessinaBackupFailing
+        expr: >-
+          max by (job) (messina_backup_failures + messina_backup_verification_failures
+          + messina_backup_prune_failures + messina_backup_suspended) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Scheduled backups, verifications or prunes fail, or the schedule is suspended"
+          description: "GET /messina/backup/schedule says why."
+
       - alert: MessinaRetainedRowsTooOld
         expr: messina_retained_rows_too_old_total > 0
         labels: { severity: warning }

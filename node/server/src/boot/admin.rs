@@ -143,6 +143,7 @@ fn snapshot_admin(node: &NodeShared, backup_steps: mpsc::Sender<QueuedStep>) -> 
             backups: Arc::clone(node.backup_service()),
         },
         backup_steps,
+        group0: node.group0.clone(),
     }
 }
 

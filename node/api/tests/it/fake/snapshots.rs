@@ -2,8 +2,8 @@
 
 use futures_util::future::BoxFuture;
 use node_api::{
-    AdminError, ClusterSnapshotChange, ClusterSnapshots, SnapshotApi, SnapshotRequest,
-    SnapshotTable,
+    AdminError, BackupSchedule, BackupScheduleRequest, ClusterSnapshotChange, ClusterSnapshots,
+    SnapshotApi, SnapshotRequest, SnapshotTable,
 };
 
 use super::node::FakeNode;
@@ -58,6 +58,17 @@ impl SnapshotApi for FakeNode {
                 warning: None,
             })
         })
+    }
+
+    fn backup_schedule(&self) -> Result<Option<BackupSchedule>, AdminError> {
+        Ok(None)
+    }
+
+    fn change_backup_schedule(
+        &self,
+        request: BackupScheduleRequest,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("{request:?}"))
     }
 
     fn backup_step(

@@ -1,0 +1,128 @@
+//! The schedule of backups, and what has become of it. Times are in milliseconds since 1970.
+
+use serde::{Deserialize, Serialize};
+
+/// An operator's change of the schedule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BackupScheduleRequest {
+    /// Sets or replaces the schedule.
+    Set(Box<BackupSettings>),
+    /// Removes the schedule. The backups stay.
+    Clear,
+    /// Lets only requested backups begin.
+    Pause,
+    /// Ends a pause.
+    Resume {
+        /// Whether it also takes the location from another cluster, which ends a suspension.
+        take_over: bool,
+    },
+    /// Asks for a backup now.
+    Run,
+}
+
+/// A schedule as an operator gives it. A duration is a number of seconds, or such as `12h`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BackupSettings {
+    /// An S3 URL, or a directory that all nodes share.
+    pub location: String,
+    /// The S3 server; by default Amazon S3.
+    pub endpoint: Option<String>,
+    /// Whether requests go to `BUCKET.HOST`.
+    pub virtual_hosted: bool,
+    /// The S3 region.
+    pub region: Option<String>,
+    /// The time between backups; by default a day.
+    pub interval: Option<String>,
+    /// How many backups are kept.
+    pub keep: Option<u32>,
+    /// For how long backups are kept.
+    pub keep_for: Option<String>,
+    /// The time between verifications; by default a week, and 0 means never.
+    pub verify_interval: Option<String>,
+    /// Whether writes are archived for a point-in-time restore.
+    pub archive_writes: bool,
+}
+
+/// A schedule as one node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupSchedule {
+    /// An S3 URL, or a directory that all nodes share.
+    pub location: String,
+    /// The S3 server.
+    pub endpoint: Option<String>,
+    /// Whether requests go to `BUCKET.HOST`.
+    pub virtual_hosted: bool,
+    /// The S3 region.
+    pub region: Option<String>,
+    /// The time between backups.
+    pub interval_seconds: u32,
+    /// How many backups are kept.
+    pub keep: Option<u32>,
+    /// For how long backups are kept.
+    pub keep_for_seconds: Option<u32>,
+    /// The time between verifications, if there are any.
+    pub verify_interval_seconds: Option<u32>,
+    /// The ID under which writes are archived, if they are.
+    pub timeline: Option<String>,
+    /// Since when some table needs a new base backup for a point-in-time restore.
+    pub base_needed_since: Option<i64>,
+    /// Whether only requested backups begin.
+    pub paused: bool,
+    /// Why the cluster leaves the location alone until an operator takes it over.
+    pub suspension: Option<String>,
+    /// Whether the last good backup is older than the interval allows.
+    pub overdue: bool,
+    /// When an operator asked for a backup that has not begun.
+    pub requested_at: Option<i64>,
+    /// The job that has begun and not ended.
+    pub running: Option<BackupRun>,
+    /// The last backup that succeeded.
+    pub last_good: Option<SavedBackup>,
+    /// How the last backup has ended.
+    pub last_backup: Option<BackupOutcome>,
+    /// How the last verification has ended.
+    pub last_verification: Option<BackupOutcome>,
+    /// How the last prune has ended.
+    pub last_prune: Option<BackupOutcome>,
+}
+
+/// A job of the schedule that has begun.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupRun {
+    /// `backup`, `verification` or `prune`.
+    pub job: String,
+    /// The backup that it takes or verifies.
+    pub backup_id: Option<String>,
+    /// How far it is, if it is a backup.
+    pub phase: Option<String>,
+    /// When it began.
+    pub started_at: i64,
+}
+
+/// A backup that has succeeded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedBackup {
+    /// Its ID in the location.
+    pub id: String,
+    /// When its snapshots were taken.
+    pub snapshot_time: i64,
+    /// Its size.
+    pub bytes: u64,
+    /// What it lacks.
+    pub warning: Option<String>,
+}
+
+/// How a job of the schedule has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupOutcome {
+    /// The backup that it took or verified.
+    pub backup_id: Option<String>,
+    /// When it began.
+    pub started_at: i64,
+    /// When it ended.
+    pub ended_at: i64,
+    /// Why it failed.
+    pub error: Option<String>,
+    /// How many such jobs have failed in a row.
+    pub failures: u32,
+}

@@ -1,0 +1,124 @@
+//! Shows and changes the schedule of backups.
+
+use cql_types::WriteTime;
+use node_api::{
+    AdminError, BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest, BackupSettings,
+    SavedBackup,
+};
+use node_cluster::ClusterState;
+use node_cluster::backups::{
+    BackupChange, BackupError, BackupJob, BackupState, Location, Schedule,
+};
+use node_config::Ttl;
+use node_group0::Group0Handle;
+use node_membership::from_group0_error;
+
+const DEFAULT_INTERVAL_SECONDS: u32 = 86_400;
+const DEFAULT_VERIFY_SECONDS: u32 = 7 * 86_400;
+
+pub(crate) fn show(
+    state: &ClusterState,
+    now: WriteTime,
+) -> Result<Option<BackupSchedule>, AdminError> {
+    match BackupState::from_tables(&state.system_cache) {
+        Ok(backups) => Ok(backups.map(|backups| response(&backups, now))),
+        Err(error) => Err(AdminError::Failed {
+            why: BackupError::Table(Box::new(error)).to_string(),
+        }),
+    }
+}
+
+fn response(backups: &BackupState, now: WriteTime) -> BackupSchedule {
+    let (schedule, location) = (&backups.schedule, &backups.schedule.location);
+    let outcome = |job: BackupJob| {
+        backups.outcomes.get(&job).map(|last| BackupOutcome {
+            backup_id: last.backup_id.clone(),
+            started_at: last.started_at.0,
+            ended_at: last.ended_at.0,
+            error: last.error.clone(),
+            failures: last.failures,
+        })
+    };
+    let needs = backups.imports.values().chain(&backups.base_needed_since);
+    BackupSchedule {
+        location: location.url.clone(),
+        endpoint: location.endpoint.clone(),
+        virtual_hosted: location.is_virtual_hosted,
+        region: location.region.clone(),
+        interval_seconds: schedule.interval_seconds,
+        keep: schedule.keep_count,
+        keep_for_seconds: schedule.keep_seconds,
+        verify_interval_seconds: schedule.verify_seconds,
+        timeline: backups.timeline.map(|id| id.to_string()),
+        base_needed_since: needs.map(|since| since.0).min(),
+        paused: backups.is_paused,
+        suspension: backups.suspension.clone(),
+        overdue: backups.is_backup_overdue(now.into()),
+        requested_at: backups.requested_at.map(|time| time.0),
+        running: backups.run.as_ref().map(|run| BackupRun {
+            job: run.job.stored().to_owned(),
+            backup_id: run.backup_id.clone(),
+            phase: run.phase.map(|phase| phase.stored().to_owned()),
+            started_at: run.started_at.0,
+        }),
+        last_good: backups.last_good.as_ref().map(|good| SavedBackup {
+            id: good.id.clone(),
+            snapshot_time: good.snapshot_time.0,
+            bytes: good.bytes,
+            warning: good.warning.clone(),
+        }),
+        last_backup: outcome(BackupJob::Backup),
+        last_verification: outcome(BackupJob::Verification),
+        last_prune: outcome(BackupJob::Prune),
+    }
+}
+
+pub(crate) async fn change(
+    group0: Group0Handle,
+    request: BackupScheduleRequest,
+    now: WriteTime,
+) -> Result<(), AdminError> {
+    let change = match request {
+        BackupScheduleRequest::Set(settings) => BackupChange::Set(schedule(*settings)?),
+        BackupScheduleRequest::Clear => BackupChange::Clear,
+        BackupScheduleRequest::Pause => BackupChange::Pause,
+        BackupScheduleRequest::Resume { take_over } => BackupChange::Resume {
+            takes_over: take_over,
+        },
+        BackupScheduleRequest::Run => BackupChange::Request,
+    };
+    let changed = group0.change_backups(change, now).await;
+    changed.map(drop).map_err(from_group0_error)
+}
+
+fn schedule(settings: BackupSettings) -> Result<Schedule, AdminError> {
+    let interval = seconds("interval", settings.interval.as_deref())?;
+    let verify = seconds("verify_interval", settings.verify_interval.as_deref())?;
+    Ok(Schedule {
+        interval_seconds: interval.unwrap_or(DEFAULT_INTERVAL_SECONDS),
+        keep_count: settings.keep,
+        keep_seconds: seconds("keep_for", settings.keep_for.as_deref())?,
+        verify_seconds: match verify {
+            None => Some(DEFAULT_VERIFY_SECONDS),
+            Some(0) => None,
+            Some(seconds) => Some(seconds),
+        },
+        archives_writes: settings.archive_writes,
+        location: Location {
+            url: settings.location,
+            endpoint: settings.endpoint,
+            is_virtual_hosted: settings.virtual_hosted,
+            region: settings.region,
+        },
+    })
+}
+
+fn seconds(name: &str, text: Option<&str>) -> Result<Option<u32>, AdminError> {
+    match text.map(str::parse::<Ttl>) {
+        None => Ok(None),
+        Some(Ok(Ttl(seconds))) => Ok(Some(seconds)),
+        Some(Err(why)) => Err(AdminError::Rejected {
+            why: format!("invalid {name}: {why}"),
+        }),
+    }
+}
