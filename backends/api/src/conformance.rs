@@ -14,21 +14,25 @@ mod changes;
 mod compaction;
 mod concurrency;
 mod durability;
+mod encrypted;
 mod engine_under_test;
 mod errors;
 mod files;
 mod fixtures;
 mod ingest;
+mod keyring;
 mod lifecycle;
 mod operands;
 mod optional;
 mod order;
 mod parallel;
+mod pieces;
 mod range_options;
 mod report;
 mod snapshots;
 mod token_hooks;
 
+pub use encrypted::Encrypted;
 pub use engine_under_test::{EngineUnderTest, FaultKind, Faults, WriteFault};
 pub use optional::{Feature, OptionalCheck};
 pub use report::{Check, Failure, Missing, Outcome, Report, Verdict};
@@ -122,6 +126,12 @@ macro_rules! for_each_optional_check {
             imported_keys_are_changes "C42 C43" Files files,
             bad_chunks_are_refused "C42" Files files,
             an_unfinished_import_leaves_nothing "C42" Files files,
+            a_keyring_encrypts_what_was_in_the_clear "C45" Encryption keyring,
+            only_its_keyring_opens_a_database "C46" Encryption keyring,
+            pieces_keep_their_ids "C47" Pieces pieces,
+            other_content_has_other_ids "C47" Pieces pieces,
+            imported_pieces_read_as_their_range "C47 C48" Pieces pieces,
+            pieces_out_of_order_are_refused "C48" Pieces pieces,
         }
     };
 }

@@ -1,5 +1,6 @@
 //! The blocks of an SSTable as bytes. Nothing here touches a file.
 
+pub(crate) mod cipher;
 pub(crate) mod copied;
 pub(crate) mod data;
 pub(crate) mod dictionary;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use backend::directory::cached_files;
-use backend::{CacheLookups, FilterMemory, PrefixExtractor};
+use backend::{CacheLookups, FilterMemory, Keyring, PrefixExtractor};
 use parking_lot::Mutex;
 
 use crate::block::training::SharedDictionaries;
@@ -21,7 +21,7 @@ use crate::cache::lookups::LookupCounters;
 use crate::cache::open_files::OpenFiles;
 use crate::file_system::FileSystem;
 
-/// The block cache, the filters' memory, open files, trained dictionaries and reports of damage.
+/// The block cache, the filters' memory, open files, trained dictionaries, the keyring and reports of damage.
 pub(crate) struct TableCache {
     pub(crate) blocks: Arc<BlockCache>,
     pub(crate) filters: FilterBudget,
@@ -30,6 +30,8 @@ pub(crate) struct TableCache {
     pub(crate) dictionaries: Arc<SharedDictionaries>,
     /// The file number and offset of each damaged SSTable, by its ID.
     pub(crate) damaged: Mutex<BTreeMap<u64, (u64, u64)>>,
+    /// With it, all new files are encrypted.
+    pub(crate) keyring: Option<Arc<Keyring>>,
     extractor: Option<PrefixExtractor>,
     next_id: AtomicU64,
 }
@@ -39,6 +41,7 @@ impl TableCache {
         file_system: Arc<dyn FileSystem>,
         cache_bytes: u64,
         extractor: Option<PrefixExtractor>,
+        keyring: Option<Arc<Keyring>>,
     ) -> Arc<Self> {
         let blocks = Arc::new(BlockCache::new(cache_bytes));
         Arc::new(Self {
@@ -48,6 +51,7 @@ impl TableCache {
             files: OpenFiles::new(file_system, cached_files()),
             dictionaries: Arc::default(),
             damaged: Mutex::default(),
+            keyring,
             extractor,
             next_id: AtomicU64::new(0),
         })

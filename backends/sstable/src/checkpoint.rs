@@ -39,5 +39,5 @@ pub(crate) fn checkpoint(state: &State, directory: &Path) -> Result<(), Error> {
     }
     // The manifest comes last, so that a part of a checkpoint never opens.
     file_system.sync_directory(&target).map_err(linking)?;
-    Manifest::absent(file_system, &target).write_checkpoint(&view.version)
+    Manifest::absent(&state.files, &target).write_checkpoint(&view.version)
 }

@@ -15,6 +15,7 @@ mod inputs;
 mod jobs;
 mod others;
 mod piece;
+mod plain_files;
 mod planner;
 mod room;
 mod scheduled;
@@ -222,8 +223,8 @@ impl Compactor {
         let progress = outcome.map(|outcome| match outcome {
             Outcome::Done { progress, rest } => {
                 let area = rest.map(|keys| area.with_keys(keys));
-                // The rest of a file with dead bytes is found again.
-                let area = area.filter(|_| reason != Reason::DeadBytes);
+                // The rest of a file is found again.
+                let area = area.filter(|_| !reason.frees_files());
                 planner
                     .jobs
                     .open

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use backend::{
     Backlog, CacheLookups, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, Export,
-    FileRange, FilterMemory, Health, Import, Ingest, Progress, ReadOptions, Reclaimed, Snapshot,
-    Stats, VerifyReport,
+    FileRange, FilterMemory, Health, Import, Ingest, Piece, Progress, ReadOptions, Reclaimed,
+    Snapshot, Stats, Unencrypted, VerifyReport,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -18,7 +18,7 @@ use crate::ingest::{IngestCounts, SstableIngest};
 use crate::newer_sstables::NewerSstables;
 use crate::sizes::{INGEST_REMOVALS, RUNS_LIMIT};
 use crate::state::{State, estimate};
-use crate::transfer::{SstableExport, SstableImport};
+use crate::transfer::{SstableExport, SstableImport, list_pieces};
 use crate::version::{Loss, Version, VirtualSstable};
 use crate::view::OnLoss;
 use crate::{checkpoint, verify};
@@ -171,6 +171,15 @@ impl Engine for SstableEngine {
         Ok(Box::new(import))
     }
 
+    fn pieces(&self, range: &FileRange) -> Result<Vec<Arc<dyn Piece>>, Error> {
+        list_pieces(&*self.state.version()?, range)
+    }
+
+    fn import_pieces(&self, range: &FileRange, ids: &[u128]) -> Result<Box<dyn Import>, Error> {
+        let import = SstableImport::begin(&self.state, &self.ingests, &self.compactor, range)?;
+        Ok(Box::new(import.expecting_pieces(ids)))
+    }
+
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
         let _context = self.state.context()?;
         let reclaimed = self.compactor.discard_range(&self.state, start, end);
@@ -229,6 +238,15 @@ impl Engine for SstableEngine {
             ingests,
             compactions: self.compactions.load(Ordering::Relaxed),
             compaction_written_bytes: self.compaction_written_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    fn unencrypted(&self) -> Unencrypted {
+        let totals = self.state.version().map(|version| version.totals());
+        let totals = totals.unwrap_or_default();
+        Unencrypted {
+            files: totals.plain_files,
+            bytes: totals.plain_bytes,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+use backend::{Capability, Engine, Error, Factory, GcHooks, Keyring, OpenOptions};
 
 use crate::engine::SstableEngine;
 use crate::file_system::FileSystem;
@@ -66,12 +66,30 @@ impl Factory for SstableFactory {
         Some(FILE_FORMAT)
     }
 
+    fn supports_pieces(&self) -> bool {
+        true
+    }
+
+    fn supports_encryption(&self) -> bool {
+        true
+    }
+
     fn open(
         &self,
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
-        let state = open(&self.file_system, self.sizes, options, Hooks::new(hooks))?;
+        self.open_with_keyring(options, hooks, None)
+    }
+
+    fn open_with_keyring(
+        &self,
+        options: &OpenOptions,
+        hooks: Arc<dyn GcHooks>,
+        keyring: Option<Arc<Keyring>>,
+    ) -> Result<Arc<dyn Engine>, Error> {
+        let hooks = Hooks::new(hooks);
+        let state = open(&self.file_system, self.sizes, options, hooks, keyring)?;
         Ok(Arc::new(SstableEngine::new(state)))
     }
 }

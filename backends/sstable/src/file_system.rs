@@ -1,4 +1,4 @@
-//! All that the engine asks of a disk. Simulations implement it, and so can encryption and object storage.
+//! All that the engine asks of a disk. Simulations implement it, and so can object storage.
 //!
 //! Nothing written is durable before [`WriteFile::sync`], and no change of a directory before
 //! [`FileSystem::sync_directory`]. After a failed sync, what was written since the last good one may be lost whatever a later

@@ -3,7 +3,7 @@
 //! ```text
 //!   ingest, compaction ──► output ──► table        new files of SSTables
 //!                      ──► state::install ──► change ──► version, manifest
-//!   transfer ──► output, replacement               ranges that move as stored blocks
+//!   transfer ──► output, replacement               ranges that move or are saved as stored blocks
 //!   snapshot ──► point_read, scan ──► version ──► table, cache
 //! ```
 //!

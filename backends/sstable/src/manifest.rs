@@ -4,21 +4,27 @@
 //! it is made, so that a discard works on a full disk. A log that has outgrown its snapshot is
 //! replaced by a new file.
 
+mod cipher;
 mod edits;
 mod log;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use backend::Error;
+use backend::{Error, Keyring};
+use encryption::DOCUMENT_OVERHEAD;
 
+use self::cipher::Tag;
 pub(crate) use self::edits::encode_edit;
 use self::edits::{Replay, encode_snapshot};
-use self::log::{FORMAT_VERSION, FRAME_BYTES, HEADER_BYTES, Header, PAGE_BYTES, Repair};
+use self::log::{
+    ENCRYPTED_FORMAT_VERSION, FORMAT_VERSION, FRAME_BYTES, HEADER_BYTES, Header, PAGE_BYTES, Repair,
+};
 use crate::data_files::DataFiles;
 use crate::file_names::{MANIFEST, NEW_MANIFEST};
 use crate::file_system::{FileSystem, ReadFile, WriteFile};
@@ -40,7 +46,9 @@ const READ_BYTES: usize = 128 << 10;
 pub(crate) struct Manifest {
     file_system: Arc<dyn FileSystem>,
     directory: PathBuf,
-    /// `None` if there is no manifest, or if it is not known which file has that name.
+    keyring: Option<Arc<Keyring>>,
+    /// `None` if there is no manifest, if it is not known which file has that name, or if that file
+    /// is in the clear although there is a keyring.
     current: Option<Current>,
     /// Whether this process has made the names of the manifest and of its directory durable.
     is_name_durable: bool,
@@ -56,15 +64,18 @@ struct Current {
     end: usize,
     /// A new file is made when the log would grow beyond this.
     rollover_at: usize,
+    /// That of the last record, if the records are encrypted.
+    last_tag: Tag,
     repairs: VecDeque<Repair>,
 }
 
 impl Manifest {
     /// The writer for a directory that has no manifest. It makes one when it is first needed.
-    pub(crate) fn absent(file_system: &Arc<dyn FileSystem>, directory: &Path) -> Self {
+    pub(crate) fn absent(files: &DataFiles, directory: &Path) -> Self {
         Self {
-            file_system: Arc::clone(file_system),
+            file_system: Arc::clone(&files.file_system),
             directory: directory.to_owned(),
+            keyring: files.cache.keyring.clone(),
             current: None,
             is_name_durable: false,
             is_directory_durable: false,
@@ -74,21 +85,36 @@ impl Manifest {
 
     /// Reads the manifest of a directory, and repairs what a crash or damage did to one of its copies.
     pub(crate) fn open(files: &DataFiles) -> Result<(Self, Version), Error> {
-        let mut manifest = Self::absent(&files.file_system, &files.directory);
+        let mut manifest = Self::absent(files, &files.directory);
         let path = manifest.path();
         let (bytes, header) = manifest.read()?;
         let log = log::parse(&bytes, header).map_err(|offset| damaged_twice(&path, offset))?;
         let mut replay = Replay::new(files);
-        for (offset, record) in &log.records {
-            replay.apply(record).map_err(|misfit| Error::Corrupt {
+        let mut apply = |offset: usize, edits: &[u8]| {
+            replay.apply(edits).map_err(|misfit| Error::Corrupt {
                 what: format!("{}, record at offset {offset}: {misfit}", path.display()),
-            })?;
+            })
+        };
+        if header.format_version == FORMAT_VERSION {
+            for &(offset, edits) in &log.records {
+                apply(offset, edits)?;
+            }
+        } else if let Some(keyring) = &manifest.keyring {
+            cipher::decrypt_each(keyring, &path, &log.records, apply)?;
+        } else {
+            return Err(Error::wrong_key(format!(
+                "{} is encrypted, but no key was given; give the key that it was written with",
+                path.display()
+            )));
         }
         let findings = log
             .damaged
             .iter()
             .map(|offset| damaged_once(&path, *offset));
         manifest.findings = findings.collect();
+        if header.format_version != manifest.format_version() {
+            return Ok((manifest, replay.version));
+        }
         let needs_repair = !log.repairs.is_empty();
         let snapshot_bytes = log.records.first().map_or(0, |(_, record)| record.len());
         manifest.current = Some(Current {
@@ -96,6 +122,7 @@ impl Manifest {
             half_bytes: bytes.len() / 2,
             end: log.end,
             rollover_at: (2 * snapshot_bytes + ROOM_BYTES).min(bytes.len() / 2),
+            last_tag: cipher::tag_of(log.records.last().map(|it| it.1).unwrap_or_default()),
             repairs: log.repairs.into(),
         });
         // Nobody may read what a loss of power could still take back. Other repairs can wait.
@@ -106,6 +133,14 @@ impl Manifest {
             return Err(error);
         }
         Ok((manifest, replay.version))
+    }
+
+    /// Replaces the file that [`Self::open`] has read, if it is in the clear although there is a keyring.
+    pub(crate) fn encrypt(&mut self, version: &Version) -> Result<(), Error> {
+        if self.keyring.is_some() && self.current.is_none() {
+            self.settle(version)?;
+        }
+        Ok(())
     }
 
     /// Makes the next write or removal of a file begin by zeroing the room behind the log. The page
@@ -144,7 +179,8 @@ impl Manifest {
     /// [`Error::Io`]. The record may be on the disk until the manifest [is settled](Self::is_settled).
     pub(crate) fn append(&mut self, version: &Version, edits: &[u8]) -> Result<(), Error> {
         self.settle(version)?;
-        let bytes = FRAME_BYTES + edits.len();
+        let overhead = self.keyring.as_ref().map_or(0, |_| DOCUMENT_OVERHEAD);
+        let bytes = FRAME_BYTES + edits.len() + overhead;
         if self
             .current
             .as_ref()
@@ -163,7 +199,21 @@ impl Manifest {
         let Some(current) = &mut self.current else {
             unreachable!("a settled manifest has a file");
         };
-        let framed = log::frame(current.end, edits);
+        let record: Cow<'_, [u8]> = match &self.keyring {
+            Some(keyring) => Cow::Owned(cipher::encrypt(
+                keyring,
+                current.end,
+                &current.last_tag,
+                edits,
+            )),
+            None => Cow::Borrowed(edits),
+        };
+        let framed = log::frame(current.end, &record);
+        assert_eq!(
+            framed.len(),
+            bytes,
+            "a record has another length than planned"
+        );
         for offset in [current.end, current.half_bytes + current.end] {
             if let Err(error) = current.write(&*self.file_system, &path, offset, &framed) {
                 // The second copy goes first, or a crash would leave what looks like damage.
@@ -179,6 +229,7 @@ impl Manifest {
             }
         }
         current.end += bytes;
+        current.last_tag = cipher::tag_of(&record);
         Ok(())
     }
 
@@ -199,6 +250,13 @@ impl Manifest {
             let log = log::parse(&bytes, header).map_err(|offset| damaged_twice(&path, offset))?;
             if log.end != end {
                 return Err(damaged_twice(&path, log.end));
+            }
+            if let Some(keyring) = &self.keyring
+                && (header.format_version != ENCRYPTED_FORMAT_VERSION
+                    || cipher::decrypt_each(keyring, &path, &log.records, |_, _| Ok(())).is_err())
+            {
+                let what = format!("{} fails authentication", path.display());
+                return Err(Error::Corrupt { what });
             }
             // No write is under way, so an incomplete copy of the last record is damage too.
             let last = log.records.last().filter(|_| log.is_tail_unsynced);
@@ -238,6 +296,14 @@ impl Manifest {
         self.directory.join(MANIFEST)
     }
 
+    /// The version of the files that it writes.
+    fn format_version(&self) -> u64 {
+        match self.keyring {
+            Some(_) => ENCRYPTED_FORMAT_VERSION,
+            None => FORMAT_VERSION,
+        }
+    }
+
     /// Reads the file, once a header has vouched for its size.
     fn read(&self) -> Result<(Vec<u8>, Header), Error> {
         let path = self.path();
@@ -260,10 +326,10 @@ impl Manifest {
             Ok(None) | Err(_) => header_at(size / 2)?,
         };
         let header = header.ok_or_else(|| corrupt("has no valid header"))?;
-        if header.format_version != FORMAT_VERSION {
+        if !(FORMAT_VERSION..=ENCRYPTED_FORMAT_VERSION).contains(&header.format_version) {
             let what = format!(
-                "{} has format version {}, and this release reads version {FORMAT_VERSION}; \
-                 use the release that wrote it",
+                "{} has format version {}, and this release reads versions up to \
+                 {ENCRYPTED_FORMAT_VERSION}; use the release that wrote it",
                 path.display(),
                 header.format_version
             );
@@ -310,12 +376,16 @@ impl Manifest {
     /// Replaces the file by one that has a snapshot of `version`. With `next_bytes`, it has room for
     /// a record of that size and a log behind it.
     fn roll_over(&mut self, version: &Version, next_bytes: Option<usize>) -> io::Result<()> {
-        let snapshot = encode_snapshot(version);
+        let mut snapshot = encode_snapshot(version);
+        if let Some(keyring) = &self.keyring {
+            snapshot = cipher::encrypt(keyring, HEADER_BYTES, &Tag::default(), &snapshot);
+        }
+        let last_tag = cipher::tag_of(&snapshot);
         let end = HEADER_BYTES + FRAME_BYTES + snapshot.len();
         let room = next_bytes.map_or(0, |next| snapshot.len() + next + ROOM_BYTES);
         let half_bytes = (end + 2 * room).next_multiple_of(PAGE_BYTES);
         let header = Header {
-            format_version: FORMAT_VERSION,
+            format_version: self.format_version(),
             half_bytes: half_bytes as u64,
         };
         let mut half = log::frame(HEADER_BYTES, &snapshot);
@@ -340,6 +410,7 @@ impl Manifest {
             half_bytes,
             end,
             rollover_at: end + room,
+            last_tag,
             repairs: VecDeque::new(),
         });
         self.sync_names()
@@ -421,7 +492,7 @@ fn damaged_once(path: &Path, offset: usize) -> String {
 pub fn fuzz(bytes: &[u8]) {
     // A replay opens no file.
     let file_system: Arc<dyn FileSystem> = Arc::new(RealFileSystem);
-    let cache = TableCache::new(Arc::clone(&file_system), 0, None);
+    let cache = TableCache::new(Arc::clone(&file_system), 0, None, None);
     let files = &DataFiles::new(file_system, Path::new(""), cache);
     let header = Header {
         format_version: FORMAT_VERSION,

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use backend::{Error, OpenOptions};
+use backend::{Error, Keyring, OpenOptions};
 
 use crate::data_files::DataFiles;
 use crate::file_names::{self, MANIFEST, NEW_MANIFEST};
@@ -22,6 +22,7 @@ pub(crate) fn open(
     sizes: Sizes,
     options: &OpenOptions,
     hooks: Hooks,
+    keyring: Option<Arc<Keyring>>,
 ) -> Result<State, Error> {
     let directory = absolute(&options.directory)?;
     let lock = file_system.lock_directory(&directory)?;
@@ -31,22 +32,24 @@ pub(crate) fn open(
         Arc::clone(file_system),
         options.cache_bytes,
         hooks.extractor,
+        keyring,
     );
     let files = DataFiles::new(Arc::clone(file_system), &directory, cache);
-    let (mut manifest, version) = if names.iter().any(|name| name == MANIFEST) {
+    let has_manifest = names.iter().any(|name| name == MANIFEST);
+    let (mut manifest, version) = if has_manifest {
         Manifest::open(&files)?
     } else {
         refuse_files_without_manifest(&directory, &names)?;
-        (
-            Manifest::absent(file_system, &directory),
-            Version::default(),
-        )
+        (Manifest::absent(&files, &directory), Version::default())
     };
 
     let numbers = names.iter().filter_map(|name| file_names::parse_data(name));
     let orphans = find_orphans(&version, numbers.collect())?;
     if !orphans.is_empty() {
         manifest.erase_room();
+    }
+    if has_manifest {
+        manifest.encrypt(&version)?;
     }
     for orphan in orphans {
         files.retire(files.handle(orphan));

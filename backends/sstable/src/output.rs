@@ -5,6 +5,7 @@ use std::sync::Arc;
 use backend::{Compression, Error, MAX_PROPERTIES_BYTES, PropertyCollector, RangeOptions};
 use bytes::Bytes;
 
+use crate::block::cipher;
 use crate::block::copied::CopiedBlock;
 use crate::sizes::INGEST_REMOVALS;
 use crate::state::State;
@@ -236,6 +237,9 @@ impl Output {
         let file = file.map_err(|error| Error::io("create a data file", error))?;
         let extractor = self.state.hooks.extractor;
         let mut writer = TableWriter::new(file, handle.number(), 0, extractor, self.purpose);
+        if let Some(keyring) = &files.cache.keyring {
+            writer.encrypt_with(keyring.file_key(cipher::PURPOSE));
+        }
         writer.set_last_run(self.is_last_run);
         if self.purpose == Purpose::Ingest {
             writer.share_dictionaries(Arc::clone(&files.cache.dictionaries));

@@ -1,4 +1,4 @@
-//! Ranges that move between engines as their stored data blocks (C41, C42).
+//! Ranges that move between engines (C41, C42) or into a backup (C47, C48) as their stored data blocks.
 //!
 //! A range is seldom a whole SSTable, so only the blocks that have its keys are sent. They keep their
 //! compression, and the checksums that they have on the sender's disk. The receiver checks each, and
@@ -8,10 +8,13 @@
 mod chunk;
 mod export;
 mod import;
+mod pieces;
 
 pub use self::chunk::fuzz_chunk;
 pub(crate) use self::export::SstableExport;
 pub(crate) use self::import::SstableImport;
+pub(crate) use self::pieces::list_pieces;
 
 /// It stands for the encodings of chunks and of data blocks, with their compressions.
+/// Backups keep such chunks, so every later release must import them.
 pub(crate) const FILE_FORMAT: &str = "sstable-1";

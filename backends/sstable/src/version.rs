@@ -47,6 +47,8 @@ pub(crate) struct FileUse {
     /// None of them lies outside of `start..end`.
     pub(crate) start: Bytes,
     pub(crate) end: Bytes,
+    /// Either all SSTables of a file are encrypted, or none is.
+    pub(crate) is_plain: bool,
 }
 
 impl FileUse {
@@ -64,6 +66,9 @@ pub(crate) struct Totals {
     pub(crate) live_bytes: u64,
     pub(crate) entries: u64,
     pub(crate) backlog_bytes: u64,
+    /// The files that are not encrypted, and their bytes.
+    pub(crate) plain_files: u64,
+    pub(crate) plain_bytes: u64,
 }
 
 /// The groups, files and losses of a database.
@@ -361,7 +366,13 @@ impl Version {
             return Ok(());
         }
         self.totals.disk_bytes = sum(self.totals.disk_bytes, file.bytes)?;
+        let is_plain = sstable.physical.table.descriptor().key.is_none();
+        if is_plain {
+            self.totals.plain_files += 1;
+            self.totals.plain_bytes += file.bytes;
+        }
         let used = FileUse {
+            is_plain,
             file: Arc::clone(file),
             sstables: 1,
             live_bytes: sstable.bytes,
@@ -383,6 +394,10 @@ impl Version {
         used.live_bytes -= sstable.bytes;
         if used.sstables == 0 {
             self.totals.disk_bytes -= used.file.bytes;
+            if used.is_plain {
+                self.totals.plain_files -= 1;
+                self.totals.plain_bytes -= used.file.bytes;
+            }
             self.files.remove_mut(&number);
         }
     }

@@ -15,20 +15,20 @@ use crate::error::Error;
 use crate::gc::KeepAll;
 use crate::open::OpenOptions;
 
-const SOURCE: [u8; 4] = [0, 0, 0, 7];
-const TARGET: [u8; 4] = [0, 0, 1, 0];
+pub(super) const SOURCE: [u8; 4] = [0, 0, 0, 7];
+pub(super) const TARGET: [u8; 4] = [0, 0, 1, 0];
 
 /// The numbers of the keys that move, among `0..KEYS`.
 const MOVED: Range<u32> = 110..290;
 const KEYS: u32 = 400;
 
-const CHUNK_BYTES: usize = 8 << 10;
+pub(super) const CHUNK_BYTES: usize = 8 << 10;
 
 fn key(prefix: [u8; 4], number: u32) -> Vec<u8> {
     [prefix, number.to_be_bytes()].concat()
 }
 
-fn moved(prefix: [u8; 4]) -> FileRange {
+pub(super) fn moved(prefix: [u8; 4]) -> FileRange {
     FileRange {
         id: 1,
         prefix,
@@ -38,7 +38,7 @@ fn moved(prefix: [u8; 4]) -> FileRange {
 }
 
 /// Puts keys, or without a generation deletes them.
-fn write(
+pub(super) fn write(
     (engine, model): (&dyn Engine, &mut Model),
     prefix: [u8; 4],
     numbers: impl Iterator<Item = u32>,
@@ -60,7 +60,7 @@ fn write(
 }
 
 /// A second database with several runs, and what an import of its moved keys must read.
-fn source(under_test: &dyn EngineUnderTest) -> Checked<(Arc<dyn Engine>, Model)> {
+pub(super) fn source(under_test: &dyn EngineUnderTest) -> Checked<(Arc<dyn Engine>, Model)> {
     let options = OpenOptions::new(under_test.directory(1));
     let engine = under_test.factory().open(&options, Arc::new(KeepAll))?;
     let mut model = Model::new();
@@ -80,7 +80,7 @@ fn source(under_test: &dyn EngineUnderTest) -> Checked<(Arc<dyn Engine>, Model)>
     Ok((engine, renamed))
 }
 
-fn add(import: &mut dyn Import, chunk: &[u8]) -> Result<(), Error> {
+pub(super) fn add(import: &mut dyn Import, chunk: &[u8]) -> Result<(), Error> {
     import.add(chunk, &mut |_, _| ControlFlow::Continue(()))
 }
 

@@ -17,6 +17,10 @@ pub enum Feature {
     RangeOptions,
     /// [`Factory::file_format`].
     Files,
+    /// [`Factory::supports_encryption`].
+    Encryption,
+    /// [`Factory::supports_pieces`].
+    Pieces,
 }
 
 impl Feature {
@@ -29,6 +33,8 @@ impl Feature {
             Self::Merge => factory.supports_merge(),
             Self::RangeOptions => factory.supports_range_options(),
             Self::Files => factory.file_format().is_some(),
+            Self::Encryption => factory.supports_encryption(),
+            Self::Pieces => factory.supports_pieces(),
         }
     }
 
@@ -41,6 +47,8 @@ impl Feature {
             Self::Merge => "merge operands",
             Self::RangeOptions => "range options",
             Self::Files => "the export and import of files",
+            Self::Encryption => "encryption",
+            Self::Pieces => "the pieces of backups",
         }
     }
 }

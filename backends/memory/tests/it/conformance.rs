@@ -96,6 +96,22 @@ mod sstable {
     backend::backend_conformance!(MemoryUnderTest::sstable(Sizes::divided_by(1 << 13)));
 }
 
+/// An encrypted database keeps every clause too, also when the power fails.
+mod encrypted_sstable {
+    use backend::conformance::Encrypted;
+
+    use super::{MemoryUnderTest, SimulatedSstableFactory, Sizes};
+
+    fn under_test() -> MemoryUnderTest {
+        MemoryUnderTest::new(|disk| {
+            let factory = SimulatedSstableFactory::with_sizes(disk, Sizes::divided_by(1 << 13));
+            Box::new(Encrypted::new(factory))
+        })
+    }
+
+    backend::backend_conformance!(under_test());
+}
+
 #[test]
 fn the_report_reads_well() {
     let report = backend::conformance::run(&|| Box::new(MemoryUnderTest::memory()));

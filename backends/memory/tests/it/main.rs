@@ -2,5 +2,6 @@
 
 mod conformance;
 mod disk;
+mod encryption;
 mod files;
 mod suite_can_fail;

@@ -38,7 +38,7 @@ impl<'a> CopiedBlock<'a> {
         dictionary: Option<&'a LoadedDictionary>,
         space: Option<[u8; 4]>,
     ) -> Result<Self, Fault> {
-        let seed = Seed::new(seed, 0);
+        let seed = Some(Seed::new(seed, 0));
         let mut plain = frame::decode_borrowed(frame, Part::Data, seed, dictionary)?;
         if let Some(space) = space {
             replace_space_in_place(plain.to_mut(), space)?;

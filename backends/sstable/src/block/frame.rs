@@ -127,26 +127,36 @@ impl<'a> Payload<'a> {
 
     /// Appends it with its header.
     pub(crate) fn put(self, out: &mut Vec<u8>, part: Part, seed: Seed) {
+        let start = out.len();
+        self.put_unsealed(out, part);
+        seal(out.split_at_mut(start).1, seed);
+    }
+
+    /// Appends it with a header that lacks its checksums.
+    pub(crate) fn put_unsealed(self, out: &mut Vec<u8>, part: Part) {
         assert!(
             self.uncompressed_bytes <= BLOCK_BYTES_MAX,
             "a {part} is too long"
         );
-        let start = out.len();
         out.extend_from_slice(&[0; 10]);
         out.extend_from_slice(&narrow(self.bytes.len()).to_le_bytes());
         out.extend_from_slice(&narrow(self.uncompressed_bytes).to_le_bytes());
         out.extend_from_slice(&[part as u8, self.encoding as u8, self.codec as u8, 0]);
         out.extend_from_slice(self.bytes);
-        seal(out.split_at_mut(start).1, seed);
     }
 }
 
 /// Sets both checksums of a frame, which has at least a header.
 pub(crate) fn seal(frame: &mut [u8], seed: Seed) {
+    seal_header(frame, seed);
     let (checksum, checked) = frame.split_at_mut(8);
-    let (check, rest) = checked.split_at_mut(2);
-    check.copy_from_slice(&seed.header_check(rest.split_at(HEADER_BYTES - 10).0));
     checksum.copy_from_slice(&xxh3_64_with_seed(checked, seed.0).to_le_bytes());
+}
+
+/// Sets only the check of the header.
+pub(crate) fn seal_header(frame: &mut [u8], seed: Seed) {
+    let (check, rest) = frame.split_at_mut(8).1.split_at_mut(2);
+    check.copy_from_slice(&seed.header_check(rest.split_at(HEADER_BYTES - 10).0));
 }
 
 /// The length of a frame and whether it has data, if these bytes are likely its header. It finds blocks without an index.
@@ -177,10 +187,12 @@ pub(crate) fn needs_dictionary(frame: &[u8]) -> bool {
 }
 
 /// Checks a frame, and returns its block in the plain encoding. An owned frame that needs no decoding is not copied.
+///
+/// Only a frame that was just decrypted has no seed, since its tag has vouched for it.
 pub(crate) fn decode(
     frame: Cow<'_, [u8]>,
     part: Part,
-    seed: Seed,
+    seed: Option<Seed>,
     dictionary: Option<&LoadedDictionary>,
 ) -> Result<Bytes, Fault> {
     if let Cow::Owned(block) = decode_borrowed(&frame, part, seed, dictionary)? {
@@ -196,10 +208,10 @@ pub(crate) fn decode(
 pub(crate) fn decode_borrowed<'a>(
     frame: &'a [u8],
     part: Part,
-    seed: Seed,
+    seed: Option<Seed>,
     dictionary: Option<&LoadedDictionary>,
 ) -> Result<Cow<'a, [u8]>, Fault> {
-    if !is_intact(frame, seed) {
+    if seed.is_some_and(|seed| !is_intact(frame, seed)) {
         return Err(Fault::Damaged("has a wrong checksum"));
     }
     let (header, stored) = frame.split_first_chunk::<HEADER_BYTES>().ok_or(Malformed)?;

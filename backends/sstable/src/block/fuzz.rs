@@ -46,7 +46,13 @@ pub(crate) fn blocks(bytes: &[u8]) {
         let _ = frame::peek(header, seed);
         // A frame begins with its checksums, which sealing replaces, so they may spell a trained dictionary.
         let dictionary = LoadedDictionary::new(bytes.to_vec().into());
-        if let Ok(block) = frame::decode(Cow::Owned(sealed), Part::Data, seed, Some(&dictionary)) {
+        let decoded = frame::decode(
+            Cow::Owned(sealed),
+            Part::Data,
+            Some(seed),
+            Some(&dictionary),
+        );
+        if let Ok(block) = decoded {
             let _ = data(&block, key);
         }
     }

@@ -1,5 +1,5 @@
-//! Rewrites what lives of an SSTable with discarded keys by copying its blocks, which takes a fraction
-//! of the CPU time of a merge. The hooks see none of its entries.
+//! Rewrites what lives of an SSTable that has discarded keys or is to be encrypted. Copying its blocks
+//! takes a fraction of the CPU time of a merge. The hooks see none of its entries.
 
 use std::sync::Arc;
 

@@ -71,6 +71,15 @@ pub(super) enum Reason {
     DeadBytes,
     /// A rewrite was scheduled.
     Scheduled,
+    /// Its files are in the clear although there is a keyring.
+    Plain,
+}
+
+impl Reason {
+    /// Whether it is a reason to rewrite all that lives in a file.
+    pub(super) fn frees_files(self) -> bool {
+        matches!(self, Self::DeadBytes | Self::Plain)
+    }
 }
 
 /// The part of a merge that no step has taken yet.
@@ -192,7 +201,7 @@ impl Jobs {
             let runs = scene.version.group_of(&job.area.keys.start).rating.runs;
             let request = Request {
                 may_borrow: !is_refused,
-                frees_files: job.reason == Reason::DeadBytes,
+                frees_files: job.reason.frees_files(),
                 is_urgent: job.reason == Reason::Runs && runs >= URGENT_RUNS,
             };
             scene.room.fit(scene.state, scene.version, piece, request)?

@@ -12,6 +12,7 @@ use super::discards::Discards;
 use super::expiry;
 use super::groups::{self, Join};
 use super::jobs::{Job, Jobs, Reason, Scene, Step};
+use super::plain_files::PlainFiles;
 use super::scheduled::Scheduled;
 use crate::key_range::KeyRange;
 use crate::salvage;
@@ -47,6 +48,7 @@ pub(super) enum Stage {
     Scheduled,
     DeadFiles,
     Sweep,
+    PlainFiles,
 }
 
 /// The groups that have a merge due come first, and among them those with the most runs.
@@ -62,6 +64,7 @@ pub(super) struct Planner {
     /// The groups whose ratings are outdated, because their options or their surroundings changed.
     pub(super) misrated: Vec<Bytes>,
     dead_files: DeadFiles,
+    plain_files: PlainFiles,
     /// The groups to look at, by the keys that they began with.
     queue: BTreeSet<(Priority, Bytes)>,
     queued: BTreeMap<Bytes, Priority>,
@@ -108,13 +111,18 @@ impl Planner {
             Stage::Scheduled,
             Stage::DeadFiles,
             Stage::Sweep,
+            Stage::PlainFiles,
         ];
         stages.sort_by_key(|stage| self.failing.iter().position(|it| it == stage));
         let are_urgent = DeadFiles::are_urgent(scene);
         let is_ready = scene.state.hooks.are_ranges_ready();
         let chosen = stages.into_iter().find_map(|stage| {
             let work = match stage {
-                Stage::ChangedGroups | Stage::Scheduled | Stage::Sweep if !is_ready => None,
+                Stage::ChangedGroups | Stage::Scheduled | Stage::Sweep | Stage::PlainFiles
+                    if !is_ready =>
+                {
+                    None
+                }
                 Stage::Damage => claim_damaged(scene),
                 Stage::Discards => match discards.unremoved(scene.version) {
                     ranges if !ranges.is_empty() => Some(Work::Discard(ranges)),
@@ -134,6 +142,10 @@ impl Planner {
                     .next_step(scene, &mut self.jobs)
                     .map(Work::Step),
                 Stage::Sweep => self.sweep(scene),
+                Stage::PlainFiles => self
+                    .plain_files
+                    .next_step(scene, &self.jobs)
+                    .map(Work::Step),
             };
             Some((stage, work?))
         });

@@ -28,7 +28,7 @@ pub(super) enum Limit {
     Move,
     /// It ends at the first key after this many bytes.
     CutAt(u64),
-    /// The same for one run that only has to lose discarded keys, so its blocks may stay as they are.
+    /// The same for one run that only has to lose discarded keys or to be encrypted, so its blocks may stay as they are.
     CopyUpTo(u64),
     /// It is given up beyond this many bytes, since only the whole step frees its inputs.
     Whole(u64),

@@ -11,6 +11,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const MAGIC: [u8; 8] = *b"MSSTMANI";
 pub(super) const FORMAT_VERSION: u64 = 1;
 
+/// The same layout, with encrypted records.
+pub(super) const ENCRYPTED_FORMAT_VERSION: u64 = 2;
+
 /// The magic, the format version, the length of a half, and a checksum.
 pub(super) const HEADER_BYTES: usize = 32;
 

@@ -16,7 +16,7 @@ use crate::table::{Descriptor, Table, TableCache};
 use crate::version::{DataFile, Loss, PhysicalSstable, Rating, Version, VirtualSstable};
 
 fn data_files() -> DataFiles {
-    let cache = TableCache::new(Arc::new(RealFileSystem), 0, None);
+    let cache = TableCache::new(Arc::new(RealFileSystem), 0, None, None);
     DataFiles::new(Arc::new(RealFileSystem), Path::new(""), cache)
 }
 
@@ -102,6 +102,11 @@ fn check_sums(version: &Version) {
         sstables().map(VirtualSstable::entries).sum()
     );
     assert_eq!(totals.disk_bytes, 1_000 * version.files().len() as u64);
+    let files = version.files().len() as u64;
+    assert_eq!(
+        (totals.plain_files, totals.plain_bytes),
+        (files, totals.disk_bytes)
+    );
     let found = version
         .files()
         .flat_map(|used| version.sstables_of_file(used.file.number));

@@ -8,7 +8,7 @@ use crate::block::copied::{CopiedBlock, StoredBlock};
 use crate::block::data::{DataBlock, DataBuilder, Kind};
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::encoder::Encoder;
-use crate::block::frame::{Fault, Handle, Part, Seed};
+use crate::block::frame::{self, Fault, Handle, Part, Seed};
 use crate::block::input::common_prefix;
 use crate::table::indexes::Access;
 use crate::table::position::Position;
@@ -35,13 +35,14 @@ impl BlockReader<'_> {
         self.table.source.dictionary(false)
     }
 
-    /// Appends the frames of about `bytes`, and of one block at least, without checking them.
+    /// Appends the frames of about `bytes`, and of one block at least. Plain ones are not checked,
+    /// and encrypted ones become plain.
     ///
     /// A block that may have keys outside of the range is encoded again without them.
     pub(crate) fn read(&self, bytes: usize, frames: &mut Vec<u8>) -> Result<Blocks, Error> {
         let (table, mut blocks) = (self.table, Blocks::default());
         // Neighbouring blocks are read with one system call.
-        let (mut unread, mut taken) = (Handle::default(), 0);
+        let (mut unread, mut unread_blocks, mut taken) = (Handle::default(), Vec::new(), 0);
         let mut next = Some(Position::find(
             table,
             None,
@@ -60,7 +61,8 @@ impl BlockReader<'_> {
             let length = table.source.checked_length(Part::Data, handle)?;
             let is_inside = self.start <= keys.start.as_slice() && keys.end.as_slice() <= self.end;
             if !is_inside || handle.offset != unread.end() {
-                self.append(unread, frames)?;
+                self.append(unread, &mut unread_blocks, frames)?;
+                blocks.stored.append(&mut unread_blocks);
                 unread = Handle {
                     length: 0,
                     ..handle
@@ -69,15 +71,37 @@ impl BlockReader<'_> {
             if is_inside {
                 unread.length += handle.length;
                 let seed = table.descriptor().salt.wrapping_add(handle.offset);
-                blocks.stored.push(StoredBlock { seed, length });
+                unread_blocks.push(StoredBlock { seed, length });
             } else {
                 blocks.stored.extend(self.append_trimmed(handle, frames)?);
             }
             taken += length;
             next = position.neighbour(table, Direction::Forward, Access::ONCE)?;
         }
-        self.append(unread, frames)?;
+        self.append(unread, &mut unread_blocks, frames)?;
+        blocks.stored.append(&mut unread_blocks);
         Ok(blocks)
+    }
+
+    /// Checks what [`Self::read`] has appended without decoding it, and that the dictionary is there.
+    pub(crate) fn verify(&self, mut frames: &[u8], stored: &[StoredBlock]) -> Result<(), Error> {
+        let (source, written) = (&self.table.source, self.table.descriptor());
+        if let Some([first, _]) = written.dictionaries
+            && self.dictionary()?.is_none()
+        {
+            let fault = Fault::Damaged("has no intact copy");
+            return Err(source.fault(Part::Dictionary, first.offset, fault));
+        }
+        for block in stored {
+            let (frame, later) = frames.split_at(block.length);
+            frames = later;
+            if !frame::is_intact(frame, Seed::new(block.seed, 0)) {
+                let offset = block.seed.wrapping_sub(written.salt);
+                let fault = Fault::Damaged("has a wrong checksum");
+                return Err(source.fault(Part::Data, offset, fault));
+            }
+        }
+        Ok(())
     }
 
     /// Checks a block that [`Self::read`] has appended. Damage marks the SSTable.
@@ -91,7 +115,13 @@ impl BlockReader<'_> {
             .map_err(|fault| source.fault(Part::Data, seed.wrapping_sub(written.salt), fault))
     }
 
-    fn append(&self, blocks: Handle, frames: &mut Vec<u8>) -> Result<(), Error> {
+    /// Appends neighbouring blocks, which `stored` describes. Decryption shortens them.
+    fn append(
+        &self,
+        blocks: Handle,
+        stored: &mut [StoredBlock],
+        frames: &mut Vec<u8>,
+    ) -> Result<(), Error> {
         let (source, start) = (&self.table.source, frames.len());
         let Ok(length) = usize::try_from(blocks.length) else {
             let fault = Fault::Damaged("has an impossible length");
@@ -102,7 +132,21 @@ impl BlockReader<'_> {
         }
         frames.resize(start + length, 0);
         let out = frames.split_at_mut(start).1;
-        source.read_bytes(Part::Data, blocks.offset, out, false)
+        source.read_bytes(Part::Data, blocks.offset, out, false)?;
+        let (mut from, mut to) = (0, 0);
+        for block in stored {
+            let frame = out.split_at_mut(from).1.split_at_mut(block.length).0;
+            let offset = blocks.offset + from as u64;
+            let Some(length) = source.decrypt(Part::Data, offset, frame)? else {
+                return Ok(());
+            };
+            frame::seal(frame.split_at_mut(length).0, source.seed(offset));
+            out.copy_within(from..from + length, to);
+            (from, to) = (from + block.length, to + length);
+            block.length = length;
+        }
+        frames.truncate(start + to);
+        Ok(())
     }
 
     /// Appends a block with those entries of another that lie in the range, if there are any.

@@ -3,14 +3,17 @@
 use std::ops::Range;
 
 use backend::{Bytes, MAX_KEY_BYTES};
+use encryption::KeyHeader;
 
 use crate::block::data::Kind;
-use crate::block::frame::{Handle, Part, Payload, Seed};
+use crate::block::frame::Handle;
 use crate::block::input::{
     Malformed, narrow, put_length, put_varint, take, take_byte, take_length, take_varint,
 };
 
 const VERSION: u8 = 1;
+/// The version of a trailer that begins with a key header.
+const ENCRYPTED_TRAILER_VERSION: u8 = 2;
 const MAGIC: &[u8; 8] = b"MSNASSTB";
 
 const LAST_RUN: u8 = 1;
@@ -18,6 +21,8 @@ const HAS_EXTRACTOR: u8 = 2;
 const HAS_DICTIONARY: u8 = 4;
 const KNOWS_HEADERS: u8 = 8;
 const RENAMED: u8 = 16;
+const ENCRYPTED: u8 = 32;
+const HAS_DIGEST: u8 = 64;
 
 /// What the manifest keeps of an SSTable, so that startup opens no file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,6 +55,11 @@ pub(crate) struct Descriptor {
     /// Whether the SSTable's data blocks were written for another space, which a reader replaces by
     /// that of the first key.
     pub(crate) is_renamed: bool,
+    /// The header of its file's key, if it is encrypted. Only this says so, and no block does.
+    pub(crate) key: Option<KeyHeader>,
+    /// A hash of the checksums or tags of all its blocks, which identifies its content in backups.
+    /// The footer lacks it.
+    pub(crate) digest: Option<[u8; 16]>,
 }
 
 impl Descriptor {
@@ -76,7 +86,9 @@ impl Descriptor {
             + u8::from(self.extractor.is_some()) * HAS_EXTRACTOR
             + u8::from(self.dictionaries.is_some()) * HAS_DICTIONARY
             + u8::from(self.headers.is_some()) * KNOWS_HEADERS
-            + u8::from(self.is_renamed) * RENAMED;
+            + u8::from(self.is_renamed) * RENAMED
+            + u8::from(self.key.is_some()) * ENCRYPTED
+            + u8::from(self.digest.is_some()) * HAS_DIGEST;
         out.extend_from_slice(&[VERSION, flags, self.extractor.unwrap_or(0)]);
         out.extend_from_slice(&self.salt.to_le_bytes());
         let places = [
@@ -101,6 +113,12 @@ impl Descriptor {
             put_varint(out, headers.start);
             put_varint(out, headers.end);
         }
+        if let Some(key) = &self.key {
+            out.extend_from_slice(&key.to_bytes());
+        }
+        if let Some(digest) = &self.digest {
+            out.extend_from_slice(digest);
+        }
     }
 
     /// Takes one from the front of `input`; `None` if it is malformed.
@@ -114,7 +132,13 @@ impl Descriptor {
 
     fn take(input: &mut &[u8]) -> Result<Self, Malformed> {
         let [version, flags, extractor] = [take_byte(input)?, take_byte(input)?, take_byte(input)?];
-        let known = LAST_RUN | HAS_EXTRACTOR | HAS_DICTIONARY | KNOWS_HEADERS | RENAMED;
+        let known = LAST_RUN
+            | HAS_EXTRACTOR
+            | HAS_DICTIONARY
+            | KNOWS_HEADERS
+            | RENAMED
+            | ENCRYPTED
+            | HAS_DIGEST;
         if version != VERSION || flags & !known != 0 {
             return Err(Malformed);
         }
@@ -126,7 +150,7 @@ impl Descriptor {
             is_last_run: flags & LAST_RUN != 0,
             is_renamed: flags & RENAMED != 0,
             extractor: (flags & HAS_EXTRACTOR != 0).then_some(extractor),
-            salt: u64::from_le_bytes(take(input, 8)?.try_into().map_err(|_| Malformed)?),
+            salt: u64::from_le_bytes(take_array(input)?),
             offset: take_varint(input)?,
             length: take_varint(input)?,
             top_index: take_handle(input)?,
@@ -150,25 +174,45 @@ impl Descriptor {
                 0 => None,
                 _ => Some(take_varint(input)?..take_varint(input)?),
             },
+            key: match flags & ENCRYPTED {
+                0 => None,
+                _ => Some(KeyHeader::from_bytes(&take_array(input)?)),
+            },
+            digest: match flags & HAS_DIGEST {
+                0 => None,
+                _ => Some(take_array(input)?),
+            },
         })
     }
 
-    /// The bytes behind the top index. They do not depend on the SSTable's place, so it can be copied into another file.
+    /// The block behind the top index. It does not depend on the SSTable's place in its file.
     pub(crate) fn footer(&self) -> Vec<u8> {
-        let (mut block, mut footer) = (Vec::new(), Vec::new());
-        let length = self.top_index.end();
+        let mut block = Vec::new();
         Self {
             offset: 0,
-            length,
+            length: self.top_index.end(),
+            digest: None,
             ..self.clone()
         }
         .encode(&mut block);
-        Payload::plain(&block).put(&mut footer, Part::Footer, Seed::new(self.salt, length));
-        footer.extend_from_slice(&narrow(footer.len()).to_le_bytes());
-        footer.push(VERSION);
-        footer.extend_from_slice(MAGIC);
-        footer
+        block
     }
+
+    /// The bytes behind the footer, whose frame has `footer_bytes`.
+    pub(crate) fn trailer(&self, footer_bytes: usize) -> Vec<u8> {
+        let (mut trailer, version) = match &self.key {
+            Some(key) => (key.to_bytes().to_vec(), ENCRYPTED_TRAILER_VERSION),
+            None => (Vec::new(), VERSION),
+        };
+        trailer.extend_from_slice(&narrow(footer_bytes).to_le_bytes());
+        trailer.push(version);
+        trailer.extend_from_slice(MAGIC);
+        trailer
+    }
+}
+
+fn take_array<const N: usize>(input: &mut &[u8]) -> Result<[u8; N], Malformed> {
+    take(input, N)?.try_into().map_err(|_| Malformed)
 }
 
 fn take_handle(input: &mut &[u8]) -> Result<Handle, Malformed> {

@@ -2,8 +2,12 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use backend::Error;
+use encryption::{KeyHeader, ReadKey};
+
+use crate::block::cipher::PURPOSE;
 use crate::cache::TableCache;
 use crate::cache::open_files::PinnedFile;
 
@@ -17,6 +21,8 @@ pub(crate) struct TableFile {
     number: u64,
     path: PathBuf,
     pinned: PinnedFile,
+    /// The first read of an encrypted file derives it. All its SSTables share it, since it takes 600 bytes.
+    key: OnceLock<Box<ReadKey>>,
 }
 
 impl TableFile {
@@ -27,6 +33,7 @@ impl TableFile {
             number,
             path,
             pinned: PinnedFile::new(),
+            key: OnceLock::new(),
         })
     }
 
@@ -36,6 +43,27 @@ impl TableFile {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The key of the file, whose SSTables all have this header.
+    #[inline]
+    pub(super) fn key(&self, header: &KeyHeader) -> Result<&ReadKey, Error> {
+        match self.key.get() {
+            Some(key) => Ok(&**key),
+            None => self.derive_key(header),
+        }
+    }
+
+    #[cold]
+    fn derive_key(&self, header: &KeyHeader) -> Result<&ReadKey, Error> {
+        let path = self.path.display();
+        let Some(keyring) = &self.cache.keyring else {
+            let why = format!("{path} is encrypted, but no key was given");
+            return Err(Error::wrong_key(why));
+        };
+        let key = keyring.read_key(PURPOSE, header);
+        let key = key.map_err(|error| Error::wrong_key(format!("{path}: {error}")))?;
+        Ok(&**self.key.get_or_init(|| Box::new(key)))
     }
 
     pub(super) fn read_at(&self, offset: u64, out: &mut [u8], nonblocking: bool) -> io::Result<()> {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use backend::ghost_cache::Miss;
 use backend::{Bytes, Error, ReadOptions};
+use xxhash_rust::xxh3::Xxh3;
 
 use crate::block::data::{DataBlock, Kind};
 use crate::block::frame::{HEADER_BYTES, Handle, Part};
@@ -69,6 +70,24 @@ impl Table {
     #[inline]
     pub(crate) fn descriptor(&self) -> &Descriptor {
         &self.source.descriptor
+    }
+
+    /// A hash that identifies its content. If the manifest has none, it reads all its bytes for one.
+    pub(crate) fn digest(&self) -> Result<[u8; 16], Error> {
+        const READ_BYTES: usize = 256 << 10;
+        let table = self.descriptor();
+        if let Some(digest) = table.digest {
+            return Ok(digest);
+        }
+        let (mut hasher, mut buffer) = (Xxh3::new(), Vec::new());
+        for offset in (0..table.length).step_by(READ_BYTES) {
+            let rest = usize::try_from(table.length - offset).unwrap_or(READ_BYTES);
+            buffer.resize(rest.min(READ_BYTES), 0);
+            self.source
+                .read_bytes(Part::Data, offset, &mut buffer, false)?;
+            hasher.update(&buffer);
+        }
+        Ok(hasher.digest128().to_le_bytes())
     }
 
     /// The first damage that any read has met, also if it got past it. The SSTable should then be rewritten.

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use backend::{Bytes, Error};
 
+use crate::block::cipher;
 use crate::block::data::{replace_space, replace_space_in_place};
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::filter::Filter;
@@ -54,6 +55,34 @@ impl Source {
 
     pub(super) fn seed(&self, offset: u64) -> Seed {
         Seed::new(self.descriptor.salt, offset)
+    }
+
+    /// Decrypts a frame in place, and returns the length of the plain frame; `None` if the SSTable
+    /// is not encrypted, so that its checksum has to vouch for it.
+    #[inline]
+    pub(super) fn decrypt(
+        &self,
+        part: Part,
+        offset: u64,
+        frame: &mut [u8],
+    ) -> Result<Option<usize>, Error> {
+        let Some(header) = &self.descriptor.key else {
+            return Ok(None);
+        };
+        let nonce = self.descriptor.offset + offset;
+        let length = cipher::decrypt(frame, self.file.key(header)?, nonce);
+        length
+            .map(Some)
+            .map_err(|fault| self.fault(part, offset, fault))
+    }
+
+    /// Whether a frame is what was written at its offset.
+    pub(super) fn is_intact(&self, offset: u64, frame: &[u8]) -> Result<bool, Error> {
+        if self.descriptor.key.is_none() {
+            return Ok(frame::is_intact(frame, self.seed(offset)));
+        }
+        let mut copy = frame.to_vec();
+        Ok(unless_damaged(self.decrypt(Part::Data, offset, &mut copy))?.is_some())
     }
 
     fn name(&self, part: Part, offset: u64) -> String {
@@ -195,12 +224,16 @@ impl Source {
         nonblocking: bool,
     ) -> Result<Cow<'a, [u8]>, Error> {
         self.read_bytes(Part::Data, offset, frame, nonblocking)?;
+        let (length, seed) = match self.decrypt(Part::Data, offset, frame)? {
+            Some(length) => (length, None),
+            None => (frame.len(), Some(self.seed(offset))),
+        };
+        let frame: &'a [u8] = frame.split_at_mut(length).0;
         let dictionary = if frame::needs_dictionary(frame) {
             self.dictionary(nonblocking)?
         } else {
             None
         };
-        let seed = self.seed(offset);
         let block = frame::decode_borrowed(frame, Part::Data, seed, dictionary.as_deref());
         let mut block = block.map_err(|fault| self.fault(Part::Data, offset, fault))?;
         if let Some(space) = self.descriptor.renamed_to() {
@@ -214,15 +247,22 @@ impl Source {
         &self,
         part: Part,
         offset: u64,
-        frame: Cow<'_, [u8]>,
+        mut frame: Cow<'_, [u8]>,
         nonblocking: bool,
     ) -> Result<Bytes, Error> {
+        let mut seed = Some(self.seed(offset));
+        if self.descriptor.key.is_some()
+            && let Some(length) = self.decrypt(part, offset, frame.to_mut())?
+        {
+            frame.to_mut().truncate(length);
+            seed = None;
+        }
         let dictionary = if part == Part::Data && frame::needs_dictionary(&frame) {
             self.dictionary(nonblocking)?
         } else {
             None
         };
-        let block = frame::decode(frame, part, self.seed(offset), dictionary.as_deref());
+        let block = frame::decode(frame, part, seed, dictionary.as_deref());
         let block = block.map_err(|fault| self.fault(part, offset, fault))?;
         let parsed: Result<(), Malformed> = match part {
             Part::Index => Index::parse(&block).map(drop),

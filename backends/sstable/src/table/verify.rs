@@ -1,14 +1,16 @@
 //! Checks every byte of an SSTable in its file, and that its parts agree.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{Bytes, Direction, Error, VerifyReport};
+use encryption::TAG_LEN;
 
 use crate::block::data::{DataBlock, Kind};
 use crate::block::filter::Filter;
-use crate::block::frame::{Fault, Handle, Part};
+use crate::block::frame::{Fault, HEADER_BYTES, Handle, Part};
 use crate::block::index::Index;
 use crate::table::indexes::{Access, parse_top};
 use crate::table::lookup::Lookup;
@@ -106,15 +108,19 @@ impl Verifier<'_> {
     }
 
     fn check_footer(&mut self) -> Result<(), Error> {
-        let table = &self.source.descriptor;
-        let (offset, expected) = (table.top_index.end(), table.footer());
-        let mut footer = vec![0; expected.len()];
-        self.count_bytes(expected.len() as u64);
-        let read = self.note(
-            self.source
-                .read_bytes(Part::Footer, offset, &mut footer, false),
-        )?;
-        if read.is_some() && footer != expected {
+        let source = self.source;
+        let table = &source.descriptor;
+        let (offset, footer) = (table.top_index.end(), table.footer());
+        let frame_bytes = HEADER_BYTES + footer.len() + table.key.map_or(0, |_| TAG_LEN);
+        let trailer = table.trailer(frame_bytes);
+        let mut stored = vec![0; frame_bytes + trailer.len()];
+        self.count_bytes(stored.len() as u64);
+        let read = source.read_bytes(Part::Footer, offset, &mut stored, false);
+        let (frame, rest) = stored.split_at(frame_bytes);
+        let found =
+            read.and_then(|()| source.decode(Part::Footer, offset, Cow::Borrowed(frame), false));
+        let found = self.note(found)?;
+        if found.is_some_and(|found| found != footer || rest != trailer.as_slice()) {
             self.note_damage(Part::Footer, offset, "differs from the manifest")?;
         }
         Ok(())

@@ -35,9 +35,11 @@ pub(super) fn rebuild_index(source: &Source, range: Range<u64>) -> Result<Bytes,
         }
         let mut bytes = vec![0; source.checked_length(Part::Data, handle)?];
         let read = unless_damaged(source.read_bytes(Part::Data, handle.offset, &mut bytes, false))?;
-        let is_intact = read.is_some() && frame::is_intact(&bytes, source.seed(handle.offset));
+        let is_intact = read.is_some() && source.is_intact(handle.offset, &bytes)?;
         // A header in the midst of damage may be a coincidence, so it is trusted only with its block.
-        if !is_intact && (is_data || damaged_from.is_some()) {
+        // That of an encrypted block may be forged, to hide a data block.
+        let may_be_data = is_data || damaged_from.is_some() || source.descriptor.key.is_some();
+        if !is_intact && may_be_data {
             damaged_from.get_or_insert(handle.offset);
             offset = handle.offset + 1;
             continue;

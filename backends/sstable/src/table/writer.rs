@@ -5,6 +5,7 @@ use std::sync::Arc;
 use backend::{
     Bytes, Compression, Error, MAX_KEY_BYTES, MAX_VALUE_BYTES, PrefixExtractor, RangeOptions,
 };
+use encryption::FileKey;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::block::copied::CopiedBlock;
@@ -144,6 +145,15 @@ impl TableWriter {
             filter_partitions: IndexBuilder::default(),
             scratch: Vec::new(),
         }
+    }
+
+    /// Encrypts the whole file with a key that is its own. Call it before the first entry.
+    pub(crate) fn encrypt_with(&mut self, key: FileKey) {
+        assert!(
+            self.last_key.is_empty(),
+            "an SSTable has begun in the clear"
+        );
+        self.output.key = Some(key);
     }
 
     /// Whether the SSTables that begin from now on are the last run of their keys; at first they are not.
@@ -307,8 +317,7 @@ impl TableWriter {
             .put_block(Part::TopIndex, Payload::plain(&top))?;
         table.index_bytes += table.top_index.length;
         table.last_key = Bytes::copy_from_slice(&self.last_key);
-        self.output.put_footer(&table.footer());
-        table.length = self.output.table_end();
+        self.output.end_table(&mut table);
         self.last_key.clear();
         Ok(Some(table))
     }
@@ -322,13 +331,17 @@ impl TableWriter {
     fn begin_table(&mut self, key: &[u8]) {
         let offset = self.output.end();
         let place = (u128::from(self.file_number) << 64 | u128::from(offset)).to_le_bytes();
+        let header = self.output.key.as_ref().map(FileKey::header);
+        // The checks of headers are readable, so with encryption they must not reveal the first key.
+        let seed = header.map_or_else(|| hash_key(key), |header| hash_key(&header.to_bytes()));
         self.table = Descriptor {
             offset,
             first_key: Bytes::copy_from_slice(key),
             is_last_run: self.is_last_run,
             headers: self.extractor.map(|_| 0..0),
             extractor: self.extractor.map(|extractor| extractor.id),
-            salt: xxh3_64_with_seed(&place, hash_key(key)),
+            salt: xxh3_64_with_seed(&place, seed),
+            key: header,
             ..Descriptor::default()
         };
         self.output.begin_table(self.table.salt);

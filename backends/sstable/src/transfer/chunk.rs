@@ -46,6 +46,12 @@ pub(super) fn label(range: &FileRange) -> u64 {
     xxh3_64(&bytes)
 }
 
+/// The label and the hash of the export in the chunks of a piece, which are the halves of its ID.
+#[expect(clippy::cast_possible_truncation, reason = "it takes the low bits")]
+pub(super) fn halves(id: u128) -> (u64, u64) {
+    (id as u64, (id >> 64) as u64)
+}
+
 pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_length(out, bytes.len());
     out.extend_from_slice(bytes);

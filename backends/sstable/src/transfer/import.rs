@@ -2,12 +2,13 @@
 //!
 //! No manifest lists its files before the install, so a start removes them after a crash.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use backend::{EntryCheck, Error, FileRange, Import, Ingest, Snapshot};
 use parking_lot::Mutex;
 
-use super::chunk::{Footer, Section, label};
+use super::chunk::{Footer, Section, halves, label};
 use crate::block::copied::CopiedBlock;
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::frame::Fault;
@@ -40,6 +41,15 @@ pub(crate) struct SstableImport {
     complete: Option<Arc<Version>>,
     /// It is `None` once the import has failed.
     replacement: Option<Replacement>,
+    pieces: Option<Pieces>,
+}
+
+/// The progress of an import of pieces (C48), each of which is an export of its own.
+struct Pieces {
+    /// Those after the one that is being added.
+    ids: VecDeque<u128>,
+    /// The last key that was added. A piece that begins above it joins the run of the one before.
+    last_key: Vec<u8>,
 }
 
 /// The SSTable of the last section.
@@ -88,7 +98,31 @@ impl SstableImport {
                 files: Output::of_import(state),
                 runs: Vec::new(),
             }),
+            pieces: None,
         })
+    }
+
+    /// Makes a new import take the chunks of these pieces instead of those of an export.
+    pub(crate) fn expecting_pieces(mut self, ids: &[u128]) -> Self {
+        self.pieces = Some(Pieces {
+            ids: ids.iter().copied().collect(),
+            last_key: Vec::new(),
+        });
+        if !self.begin_next_piece() {
+            self.complete = Some(Arc::default());
+        }
+        self
+    }
+
+    /// Returns whether another piece is to come.
+    fn begin_next_piece(&mut self) -> bool {
+        let Some(id) = self.pieces.as_mut().and_then(|it| it.ids.pop_front()) else {
+            return false;
+        };
+        let (label, export) = halves(id);
+        (self.label, self.export, self.open) = (label, Some(export), None);
+        self.cursor.clear();
+        true
     }
 
     fn add_chunk(
@@ -112,9 +146,10 @@ impl SstableImport {
         for section in &footer.sections {
             self.add_section(section, &mut frames, check, replacement)?;
         }
-        match footer.next {
-            Some(next) => self.cursor = next,
-            None => self.complete = Some(Arc::new(finish_files(replacement)?)),
+        if let Some(next) = footer.next {
+            self.cursor = next;
+        } else if !self.begin_next_piece() {
+            self.complete = Some(Arc::new(finish_files(replacement)?));
         }
         Ok(())
     }
@@ -175,11 +210,20 @@ impl SstableImport {
                 return Err(refused("has keys outside of its range"));
             }
             match files.last_key() {
-                None => replacement.runs.push(open.run),
+                None => {
+                    let run = self.pieces.as_ref().map_or(open.run, |pieces| {
+                        let before = replacement.runs.last().copied().unwrap_or(0);
+                        before + usize::from(block.first_key <= pieces.last_key)
+                    });
+                    replacement.runs.push(run);
+                }
                 Some(last) if last < block.first_key.as_slice() => {}
                 Some(_) => return Err(refused("has keys that do not ascend")),
             }
             files.add_block(&block, &mut check_entry)?;
+            if let Some(pieces) = &mut self.pieces {
+                pieces.last_key = block.last_key;
+            }
         }
         Ok(())
     }

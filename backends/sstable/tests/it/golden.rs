@@ -23,10 +23,10 @@ fn value(number: u32) -> Vec<u8> {
 }
 
 /// Writes a database whose manifest has each kind of edit, and whose SSTables each kind of entry.
-fn write() -> Result<Database, Box<dyn std::error::Error>> {
+fn write(keyring: Option<u64>) -> Result<Database, Box<dyn std::error::Error>> {
     let mut sizes = Sizes::default();
     sizes.group_bytes = 2_000;
-    let mut database = Database::with_sizes(sizes);
+    let mut database = Database::with_sizes(sizes).with_keyring(keyring);
     let engine = database.open();
     merge(&*engine, 1_000..1_010, b"lost")?;
     drop(engine);
@@ -56,8 +56,8 @@ fn write() -> Result<Database, Box<dyn std::error::Error>> {
     Ok(database)
 }
 
-fn check(directory: &Path) -> Result<(), Error> {
-    let database = Database::new();
+fn check(directory: &Path, keyring: Option<u64>) -> Result<(), Error> {
+    let database = Database::new().with_keyring(keyring);
     copy_directory(directory, &database.path());
     let engine = database.open();
     let numbers = (0..50).chain(60..100).chain(400..KEYS);
@@ -91,14 +91,26 @@ fn check(directory: &Path) -> Result<(), Error> {
 
 #[test]
 fn a_database_of_format_version_1_opens() {
-    check(&golden(1)).unwrap();
+    check(&golden(1), None).unwrap();
+    check(&golden(1), Some(1)).unwrap();
+}
+
+/// `UPDATE_GOLDENFILES=1` has written it.
+#[test]
+fn an_encrypted_database_of_format_version_2_opens() {
+    let database = write(Some(1)).unwrap();
+    check(&database.path(), Some(1)).unwrap();
+    if std::env::var_os("UPDATE_GOLDENFILES").is_some() && !golden(2).exists() {
+        copy_directory(&database.path(), &golden(2));
+    }
+    check(&golden(2), Some(1)).unwrap();
 }
 
 /// A new format version gets its directory from here, with `UPDATE_GOLDENFILES=1`.
 #[test]
 fn this_release_writes_a_database_with_the_same_content() {
-    let database = write().unwrap();
-    check(&database.path()).unwrap();
+    let database = write(None).unwrap();
+    check(&database.path(), None).unwrap();
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() && !golden(1).exists() {
         copy_directory(&database.path(), &golden(1));
     }

@@ -8,6 +8,7 @@ mod compaction;
 mod conformance;
 mod costs;
 mod damaged_files;
+mod encrypted;
 mod failed_writes;
 mod faulty_files;
 mod golden;

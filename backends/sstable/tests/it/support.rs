@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use backend::{
-    CompactionGoal, Direction, Engine, Error, Factory, GcHooks, GcRun, KeepAll, MergeOperator,
-    Merged, OpenOptions, PrefixExtractor, Progress, PropertyCollector, PropertyHooks, Snapshot,
+    CompactionGoal, Direction, Engine, Error, Factory, GcHooks, GcRun, KeepAll, Keyring,
+    MergeOperator, Merged, OpenOptions, PrefixExtractor, Progress, PropertyCollector,
+    PropertyHooks, Snapshot,
 };
 use backend_sstable::{Sizes, SstableFactory};
 use tempfile::TempDir;
@@ -90,6 +91,8 @@ pub(crate) struct Database {
     pub(crate) files: FaultyFiles,
     pub(crate) factory: SstableFactory,
     pub(crate) root: TempDir,
+    /// The keyring of the next open.
+    pub(crate) keyring: Option<Arc<Keyring>>,
 }
 
 impl Database {
@@ -103,7 +106,14 @@ impl Database {
             factory: SstableFactory::new(Arc::new(files.clone()), sizes),
             files,
             root: TempDir::new().expect("a temporary directory"),
+            keyring: None,
         }
+    }
+
+    /// With a seed, it is opened with the keyring of that.
+    pub(crate) fn with_keyring(mut self, seed: Option<u64>) -> Self {
+        self.keyring = seed.map(|seed| Arc::new(Keyring::seeded(seed)));
+        self
     }
 
     pub(crate) fn path(&self) -> PathBuf {
@@ -111,8 +121,9 @@ impl Database {
     }
 
     pub(crate) fn try_open(&self, path: &Path) -> Result<Arc<dyn Engine>, Error> {
+        let (options, keyring) = (OpenOptions::new(path), self.keyring.clone());
         self.factory
-            .open(&OpenOptions::new(path), Arc::new(Appending))
+            .open_with_keyring(&options, Arc::new(Appending), keyring)
     }
 
     pub(crate) fn open(&self) -> Arc<dyn Engine> {

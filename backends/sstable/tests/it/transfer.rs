@@ -2,6 +2,8 @@
 //!
 //! A key is a space and a row number, of four bytes each.
 
+mod pieces;
+
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::ops::{ControlFlow, Range};
@@ -100,7 +102,11 @@ impl Node {
             visits: Arc::default(),
         };
         let options = OpenOptions::new(database.path());
-        let engine = database.factory.open(&options, Arc::new(hooks.clone()));
+        let engine = database.factory.open_with_keyring(
+            &options,
+            Arc::new(hooks.clone()),
+            database.keyring.clone(),
+        );
         Self {
             engine: engine.expect("it opens"),
             database,
@@ -214,6 +220,25 @@ fn blocks_of_every_encoding_pass_through_two_imports(
     third.check(&within(&all, 555..1_333));
     third.engine.compact(CompactionGoal::Everything).unwrap();
     third.check(&within(&all, 555..1_333));
+}
+
+#[rstest]
+fn ranges_move_between_plain_and_encrypted_databases(
+    #[values(None, Some(1))] from: Option<u64>,
+    #[values(None, Some(2))] to: Option<u64>,
+) {
+    let [source, target] = [(7, from), (9, to)].map(|(space, keyring)| {
+        Node::open(
+            Database::new().with_keyring(keyring),
+            space,
+            Compression::Lz4,
+        )
+    });
+    let all = rows(0..ROWS / 4, 1_500, 20);
+    source.load(&all);
+    target.copy(&source, &(111..777)).unwrap();
+    target.check(&within(&all, 111..777));
+    assert_eq!(target.engine.unencrypted().files == 0, to.is_some());
 }
 
 /// They land in the oldest run, and an incremental repair must still compare them (C43).

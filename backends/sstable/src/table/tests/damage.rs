@@ -3,13 +3,14 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use backend::{Error, ReadOptions};
+use backend::{Error, Keyring, ReadOptions};
+use rstest::rstest;
 
 use super::support::{
     BLOCKING, Disk, EXTRACTOR, Row, documents, frames, get, index, open, options, random_rows,
     scan, series, verify,
 };
-use crate::block::frame::{Part, Seed, seal};
+use crate::block::frame::{Part, Seed, seal, seal_header};
 use crate::table::{Descriptor, Lookup, Salvaged, Table};
 
 /// Checks that each row is either salvaged or reported as lost, and returns the lost ones.
@@ -53,7 +54,10 @@ fn check_reads(disk: &Disk, descriptor: &Descriptor, rows: &[Row]) -> usize {
 
 /// An SSTable with a block for each row, behind another one.
 fn small_blocks(rows: &[Row]) -> (Disk, Descriptor) {
-    let disk = Disk::default();
+    small_blocks_on(Disk::default(), rows)
+}
+
+fn small_blocks_on(disk: Disk, rows: &[Row]) -> (Disk, Descriptor) {
     disk.write(&rows[..1], &options(|_| ()), false);
     let descriptor = disk.write(
         rows,
@@ -72,10 +76,12 @@ fn places(disk: &Disk, descriptor: &Descriptor, part: Part) -> Vec<Range<usize>>
         .collect()
 }
 
-#[test]
-fn each_flipped_byte_is_detected_and_costs_at_most_its_data_block() {
+#[rstest]
+fn each_flipped_byte_is_detected_and_costs_at_most_its_data_block(
+    #[values(Disk::default(), Disk::encrypted())] disk: Disk,
+) {
     let rows = series(2, 2);
-    let (disk, descriptor) = small_blocks(&rows);
+    let (disk, descriptor) = small_blocks_on(disk, &rows);
     let data = places(&disk, &descriptor, Part::Data);
     for at in index(descriptor.offset)..index(descriptor.offset + descriptor.length) {
         disk.0.lock().bytes[at] ^= 1 << (at % 8);
@@ -127,10 +133,12 @@ fn zeroed_stretches_cost_only_the_data_blocks_in_them() {
     }
 }
 
-#[test]
-fn a_truncated_file_keeps_the_blocks_before_its_end() {
+#[rstest]
+fn a_truncated_file_keeps_the_blocks_before_its_end(
+    #[values(Disk::default(), Disk::encrypted())] disk: Disk,
+) {
     let rows = random_rows(30);
-    let (disk, descriptor) = small_blocks(&rows);
+    let (disk, descriptor) = small_blocks_on(disk, &rows);
     let data = places(&disk, &descriptor, Part::Data);
     for (end, lost) in [
         (data[29].end, 0),
@@ -365,5 +373,60 @@ fn malformed_blocks_with_right_checksums_cause_no_panic() {
                 assert!(scanned.is_sorted_by(|a, b| a.0 < b.0) && scanned.len() == rows.len());
             }
         }
+    }
+}
+
+#[test]
+fn no_other_block_takes_the_place_of_an_encrypted_one() {
+    let rows = random_rows(3);
+    let (disk, descriptor) = small_blocks_on(Disk::encrypted(), &rows);
+    let (data, original) = (
+        places(&disk, &descriptor, Part::Data),
+        disk.0.lock().bytes.clone(),
+    );
+    // The longer values give a plain block that fills the place of the tag too.
+    let mut forged = rows.clone();
+    forged.iter_mut().for_each(|row| row.2.extend(1..=16_u8));
+    let (plain_disk, plain) = small_blocks(&forged);
+    let place = places(&plain_disk, &plain, Part::Data)[0].clone();
+    let mut downgraded = plain_disk.0.lock().bytes[place].to_vec();
+    seal(&mut downgraded, Seed::new(descriptor.salt, 0));
+    // The first SSTable of the file begins with the same row.
+    let [foreign, swapped] = [0, data[2].start].map(|at| original[at..][..data[0].len()].to_vec());
+    for mut frame in [downgraded, foreign, swapped] {
+        seal_header(&mut frame, Seed::new(descriptor.salt, 0));
+        disk.0.lock().bytes[data[0].clone()].copy_from_slice(&frame);
+        let error = get(&disk.table(&descriptor), &rows[0].0).unwrap_err();
+        assert!(
+            error.to_string().contains("fails authentication"),
+            "{error}"
+        );
+        assert_eq!(check_reads(&disk, &descriptor, &rows), 1);
+    }
+}
+
+#[test]
+fn a_forged_header_hides_no_encrypted_block_from_a_search() {
+    let rows = random_rows(3);
+    let (disk, descriptor) = small_blocks_on(Disk::encrypted(), &rows);
+    let block = places(&disk, &descriptor, Part::Data)[1].clone();
+    let top = places(&disk, &descriptor, Part::TopIndex)[0].clone();
+    let seed = Seed::new(descriptor.salt, block.start as u64 - descriptor.offset);
+    disk.0.lock().bytes[top].fill(0);
+    disk.0.lock().bytes[block.start + 18] = Part::Filter as u8;
+    seal_header(&mut disk.0.lock().bytes[block], seed);
+    assert_eq!(check_reads(&disk, &descriptor, &rows), 1);
+}
+
+#[test]
+fn a_missing_or_wrong_key_is_not_taken_for_damage() {
+    let rows = random_rows(3);
+    let (disk, descriptor) = small_blocks_on(Disk::encrypted(), &rows);
+    for keyring in [None, Some(Arc::new(Keyring::seeded(2)))] {
+        disk.0.lock().keyring = keyring;
+        let table = disk.table(&descriptor);
+        assert!(get(&table, &rows[0].0).unwrap_err().is_wrong_key());
+        assert!(table.salvage(&[]).next().unwrap_err().is_wrong_key());
+        assert_eq!(table.damage(), None);
     }
 }

@@ -170,7 +170,7 @@ fn samples() -> Vec<Vec<u8>> {
     descriptor.encode(&mut samples[0]);
     for (offset, length, _) in frames(&disk, &descriptor) {
         let frame = disk.0.lock().bytes[offset..offset + length].to_vec();
-        let seed = Seed::new(descriptor.salt, offset as u64);
+        let seed = Some(Seed::new(descriptor.salt, offset as u64));
         if let Ok(plain) = frame::decode(Cow::Borrowed(&frame), Part::Data, seed, None) {
             let mut split = Vec::new();
             if crate::block::split::Splitter::default().encode(&plain, &mut split) {

@@ -6,10 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use backend::{Error, PrefixExtractor, RangeOptions, ReadOptions, VerifyReport};
+use backend::{Error, Keyring, PrefixExtractor, RangeOptions, ReadOptions, VerifyReport};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::block::cipher::PURPOSE;
 use crate::file_system::{FileSystem, ReadFile, WriteFile};
 use crate::table::{Descriptor, Kind, Lookup, Purpose, Table, TableCache, TableFile, TableWriter};
 
@@ -40,6 +41,8 @@ pub(super) struct DiskState {
     pub(super) bad_reads: usize,
     /// Each read of one of these bytes fails in the same way.
     pub(super) bad_sectors: std::ops::Range<usize>,
+    /// The keyring of the writers and caches that are made from now on.
+    pub(super) keyring: Option<Arc<Keyring>>,
 }
 
 /// One file under every name.
@@ -47,13 +50,23 @@ pub(super) struct DiskState {
 pub(super) struct Disk(pub(super) Arc<Mutex<DiskState>>);
 
 impl Disk {
+    pub(super) fn encrypted() -> Self {
+        let disk = Self::default();
+        disk.0.lock().keyring = Some(Arc::new(Keyring::seeded(1)));
+        disk
+    }
+
     pub(super) fn writer(
         &self,
         extractor: Option<PrefixExtractor>,
         purpose: Purpose,
     ) -> TableWriter {
         let offset = self.0.lock().bytes.len() as u64;
-        TableWriter::new(Box::new(self.clone()), 7, offset, extractor, purpose)
+        let mut writer = TableWriter::new(Box::new(self.clone()), 7, offset, extractor, purpose);
+        if let Some(keyring) = &self.0.lock().keyring {
+            writer.encrypt_with(keyring.file_key(PURPOSE));
+        }
+        writer
     }
 
     /// Appends an SSTable.
@@ -70,7 +83,8 @@ impl Disk {
     }
 
     pub(super) fn cache(&self, bytes: u64) -> Arc<TableCache> {
-        TableCache::new(Arc::new(self.clone()), bytes, EXTRACTOR)
+        let keyring = self.0.lock().keyring.clone();
+        TableCache::new(Arc::new(self.clone()), bytes, EXTRACTOR, keyring)
     }
 
     /// Reads an SSTable with a cache of its own.
