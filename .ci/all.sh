@@ -83,7 +83,7 @@ slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*
   node/api-types/src/{credentials,reports}.rs node/cluster/src/restore_marker.rs 'node/*/src/'{compression,format,fuzz,message}'*'
 slow_check console tests/console node/{api,api-types} node/server/packaging/{monitoring,python} \
   node/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
-slow_check s3 tests/s3 Cargo.lock node/backup node/snapshot node/cluster/src/{hex_id,restore_marker}.rs \
+slow_check s3 tests/s3 Cargo.lock node/backup node/repository node/snapshot node/cluster/src/{hex_id,restore_marker}.rs \
   node/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
   cannot_run s3 'neither micromamba nor SeaweedFS is installed'

@@ -6,6 +6,7 @@ mod content;
 mod deleted_replicas;
 mod faults;
 mod formats;
+mod keys;
 mod locations;
 mod mock_s3;
 mod plans;

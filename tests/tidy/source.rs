@@ -41,7 +41,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
         &[
             "node/server/",
             "node/api/",
-            "node/backup/",
+            "node/repository/",
             "node/nodetool/",
             "node/rpc/src/tcp.rs",
             "cql/tools/environment/",
@@ -53,7 +53,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/env/",
             "node/server/",
             "node/config/",
-            "node/backup/",
+            "node/repository/",
             "node/monitor/src/metrics/process.rs",
             "node/roles/src/rest_token.rs",
             "node/snapshot/src/engine_files.rs",

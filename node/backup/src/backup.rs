@@ -7,12 +7,14 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_env::Deadline;
 use node_nodetool::remote::size;
-use node_snapshot::{Catalog, Chunk, ChunkInfo, Description, SavedRange, SavedTable, Step};
+use node_repository::Fault;
+use node_snapshot::{
+    Catalog, Chunk, ChunkInfo, Description, NEEDS_ENCRYPTION, SavedRange, SavedTable, Step,
+};
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError, down, is_passing};
 use crate::coverage::Gaps;
-use crate::file_error::Fault;
-use crate::repository::{Backup, Repository, chunk_path, contents, omissions};
+use crate::repository::{Backup, Repository, contents, omissions};
 use crate::reuse::Reuse;
 use crate::schema;
 use crate::selection::Selection;
@@ -36,8 +38,11 @@ pub(crate) async fn run(
     options: &BackupOptions,
     task: &BackupTask<'_>,
 ) -> Result<String, String> {
-    let stored = Reuse::new(repository.stored_chunks().await?);
+    let stored = Reuse::new(repository, repository.stored_chunks().await?);
     let first = cluster.describe(&options.selection.only).await?;
+    if first.needs_encryption && !repository.objects.is_encrypted() {
+        return Err(NEEDS_ENCRYPTION.to_owned());
+    }
     if options.skips_down_nodes {
         cluster.give_up_down(&first.members);
     }
@@ -235,7 +240,7 @@ struct Upload<'u> {
     repository: &'u Repository,
     task: &'u BackupTask<'u>,
     tag: String,
-    stored: Reuse,
+    stored: Reuse<'u>,
     new_bytes: Cell<u64>,
     skips_down_nodes: bool,
     gaps: Gaps,
@@ -255,10 +260,10 @@ impl Upload<'_> {
     async fn run(&self, backup: &mut Backup) -> Result<String, String> {
         let mut warnings = String::new();
         self.save_all(backup).await?;
-        if let Err(error) = self.stored.check(self.repository, &backup.catalog).await {
+        if let Err(error) = self.stored.check(&backup.catalog).await {
             match error.fault {
                 // Uploads may be all that these credentials allow.
-                Fault::Unreadable => {
+                Fault::Refused | Fault::Unreachable | Fault::WrongKey | Fault::NotEncrypted => {
                     self.cluster.warn(&format!("cannot read {error}"));
                     warnings += "\nWarning: it shares files with earlier backups that could not be read; run `messina backup verify`.";
                 }
@@ -393,6 +398,10 @@ impl Upload<'_> {
                 Err(ReadError::Replica(error)) if is_passing(&error) && !self.skips_down_nodes => {
                     return Err(error.into());
                 }
+                // The other replicas would put the same rows there in the clear.
+                Err(ReadError::Replica(error)) if error.to_string().contains(NEEDS_ENCRYPTION) => {
+                    return Err(error.into());
+                }
                 Err(error) => self.gaps.add_unread(self.cluster, table, range, error)?,
             }
             self.task.advance();
@@ -404,7 +413,7 @@ impl Upload<'_> {
         let ChunkInfo { id, bytes, .. } = chunk.info;
         if !self.stored.has(&chunk.info) {
             self.repository
-                .write(&chunk_path(id), chunk.as_bytes().clone())
+                .write(&self.repository.path_of(id), chunk.as_bytes().clone())
                 .await?;
             if self.stored.add(id) {
                 self.new_bytes.update(|sum| sum + u64::from(bytes));

@@ -44,6 +44,8 @@ pub(crate) struct Cluster<'c> {
     contact: &'c str,
     retry_timeout: Duration,
     stall_seconds: u32,
+    /// See [`Limits::stores_no_plaintext`].
+    stores_no_plaintext: bool,
     /// Before that, silence more likely means a wrong address than a restart.
     has_responded: Cell<bool>,
     last_obstacle: RefCell<String>,
@@ -101,6 +103,7 @@ impl<'c> Cluster<'c> {
         contact: &'c str,
         progress: ProgressBar,
         retry_seconds: u32,
+        stores_no_plaintext: bool,
     ) -> Self {
         Self {
             progress,
@@ -108,6 +111,7 @@ impl<'c> Cluster<'c> {
             contact,
             retry_timeout: Duration::from_secs(retry_seconds.into()),
             stall_seconds: retry_seconds.max(STALL_SECONDS_MIN),
+            stores_no_plaintext,
             has_responded: Cell::new(false),
             last_obstacle: RefCell::default(),
             addresses: RefCell::default(),
@@ -208,6 +212,7 @@ impl<'c> Cluster<'c> {
     fn limits(&self) -> Limits {
         Limits {
             stall_seconds: Some(self.stall_seconds),
+            stores_no_plaintext: self.stores_no_plaintext,
             without: self.absent().into_iter().collect(),
             full: Some(self.full.borrow().iter().copied().collect()),
         }

@@ -1,21 +1,24 @@
 //! The command lines.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
+use encryption::MasterKeys;
+use node_env::{KeySource, RealFiles};
 use node_nodetool::remote::{ProgressBar, Remote, with_connection_arguments, with_long_flags};
 use node_nodetool::{Console, ReadFile};
+use node_repository::{Access, Location};
 use node_snapshot::Names;
 
 use crate::backup::{self, BackupOptions};
-use crate::bucket::BucketOptions;
 use crate::cluster::Cluster;
 use crate::heartbeat::{self, IfUnwritable};
-use crate::repository::Repository;
+use crate::location::Target;
 use crate::restore::{self, RestoreOptions};
 use crate::selection::Selection;
 use crate::source::Source;
@@ -56,6 +59,8 @@ fn with_common_arguments(command: Command) -> Command {
             option("endpoint", "URL", "The S3 server; default: AWS_ENDPOINT_URL, or Amazon S3").global(true),
             flag("virtual-hosted", "Put the bucket before the host name of the S3 server, as Alibaba OSS and Tencent COS require").global(true),
             flag("instance-credentials", "Get S3 credentials from the cloud's instance, container or web identity service").global(true),
+            option("key-file", "FILE", "The master keys of an encrypted location, one on each line; the first encrypts").global(true),
+            option("key-command", "COMMAND", "A shell command that prints such keys").global(true),
             option("retry-timeout", "SECONDS", "How long to wait for a node that is down or makes no progress").value_parser(value_parser!(u32)).default_value("120"),
         ])
 }
@@ -107,6 +112,15 @@ pub fn commands() -> [Command; 2] {
             on_location("list", "Print the backups in a location"),
             on_location("verify", "Read a backup through, and check every row").arg(id()),
             prune_command(),
+            on_location(
+                "rekey",
+                "Let the first master key alone open an encrypted location",
+            )
+            .arg(option(
+                "retire",
+                "ID",
+                "A master key that no longer opens it afterwards",
+            )),
         ]);
     let restore = Command::new("restore")
         .about("Loads a backup or a snapshot into a running cluster, or undoes a DROP or TRUNCATE")
@@ -180,13 +194,27 @@ fn number(given: &ArgMatches, name: &str) -> u32 {
     *number
 }
 
-fn repository(given: &ArgMatches, creates: bool) -> Result<Repository, String> {
-    let s3 = BucketOptions {
-        endpoint: text(given, "endpoint"),
+fn keys(given: &ArgMatches) -> Result<Option<MasterKeys>, String> {
+    let (file, command) = (text(given, "key-file"), text(given, "key-command"));
+    if file.is_some() && command.is_some() {
+        return Err("give either --key-file or --key-command".to_owned());
+    }
+    let source = KeySource::of(file.map(PathBuf::from), command.map(str::to_owned));
+    let keys = source.map(|source| source.read_keys(&RealFiles));
+    keys.transpose().map_err(|error| error.to_string())
+}
+
+fn target(given: &ArgMatches) -> Result<Target, String> {
+    Ok(Target {
+        location: Location {
+            url: text(given, "location").unwrap_or_default().to_owned(),
+            endpoint: text(given, "endpoint").map(str::to_owned),
+            is_virtual_hosted: given.get_flag("virtual-hosted"),
+            region: None,
+        },
         uses_instance_credentials: given.get_flag("instance-credentials"),
-        is_virtual_hosted: given.get_flag("virtual-hosted"),
-    };
-    location::open(text(given, "location").unwrap_or_default(), &s3, creates)
+        keys: keys(given)?,
+    })
 }
 
 /// Carries out a command line, the program first, and returns the text to print. Progress goes to `console`, and the
@@ -227,7 +255,19 @@ async fn run_command(
     };
     let progress = ProgressBar::new(console);
     if let Some((command, given)) = given.subcommand() {
-        let repository = repository(given, false)?;
+        let target = target(given)?;
+        if command == "rekey" {
+            let keys = target.keys.as_ref();
+            let keys = keys.ok_or("rekey needs --key-file or --key-command")?;
+            let repository = location::open(&target, Access::Write).await?;
+            return maintenance::rekey(&repository, keys, text(given, "retire")).await;
+        }
+        let access = if command == "prune" {
+            Access::Write
+        } else {
+            Access::Read
+        };
+        let repository = location::open(&target, access).await?;
         return match command {
             "list" => maintenance::list(&repository, print).await,
             "verify" => maintenance::verify(&repository, text(given, "id"), &progress).await,
@@ -245,7 +285,9 @@ async fn run_command(
         text(given, "host").unwrap_or_default(),
         number(given, "retry-timeout"),
     );
-    let cluster = Cluster::new(Remote::new(given, read_file)?, contact, progress, seconds);
+    let (node, target) = (Remote::new(given, read_file)?, target(given)?);
+    let stores_no_plaintext = command == "restore" || target.keys.is_some();
+    let cluster = Cluster::new(node, contact, progress, seconds, stores_no_plaintext);
     let list = |name| {
         given
             .get_many::<String>(name)
@@ -259,14 +301,14 @@ async fn run_command(
         except: list("except"),
     };
     if command == "restore" {
-        return run_restore(&cluster, given, selection).await;
+        return run_restore(&cluster, given, &target, selection).await;
     }
     let options = BackupOptions {
         selection,
         resumes: given.get_flag("resume"),
         skips_down_nodes: given.get_flag("skip-down-nodes"),
     };
-    let repository = repository(given, true)?;
+    let repository = location::open(&target, Access::Create).await?;
     let task = BackupTask::new(&cluster);
     let backup = Box::pin(backup::run(&cluster, &repository, &options, &task));
     let backup = task.run(backup);
@@ -276,13 +318,18 @@ async fn run_command(
 async fn run_restore(
     cluster: &Cluster<'_>,
     given: &ArgMatches,
+    target: &Target,
     mut selection: Selection,
 ) -> Result<String, String> {
     let (undo, rename) = (text(given, "undo"), text(given, "as"));
     selection.only.0.extend(undo.map(str::to_owned));
     let backup = match text(given, "location") {
         Some(_) => {
-            Some(Source::backup(repository(given, false)?, text(given, "id"), &selection).await?)
+            let repository = location::open(target, Access::Read).await?;
+            Some(Source::backup(repository, text(given, "id"), &selection).await?)
+        }
+        None if target.keys.is_some() => {
+            return Err("--key-file and --key-command need a location; the nodes decrypt their own snapshots".to_owned());
         }
         None => None,
     };

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use node_env::Deadline;
 use node_nodetool::remote::ProgressBar;
-use object_store::path::Path;
+use node_repository::Fault;
 use tokio::time::sleep;
 
-use crate::file_error::Fault;
 use crate::repository::Repository;
+
+const PATH: &str = "pending/heartbeat";
 
 const BEAT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,7 +34,6 @@ pub(crate) enum IfUnwritable {
 
 struct Heartbeat<'h> {
     repository: &'h Repository,
-    path: Path,
     /// How the file of this command begins.
     owner: String,
 }
@@ -41,13 +41,13 @@ struct Heartbeat<'h> {
 impl Heartbeat<'_> {
     async fn write(&self, count: u64) -> Result<(), String> {
         self.repository
-            .write(&self.path, format!("{}{count}\n", self.owner).into())
+            .write(PATH, format!("{}{count}\n", self.owner).into())
             .await
     }
 
     /// A missing file counts too: the command that took over has ended.
     async fn is_taken_over(&self) -> Result<bool, String> {
-        let content = self.repository.read(&self.path).await?;
+        let content = self.repository.read(PATH).await?;
         Ok(content.is_none_or(|content| !content.starts_with(self.owner.as_bytes())))
     }
 
@@ -59,9 +59,9 @@ impl Heartbeat<'_> {
     }
 
     async fn await_silence(&self, progress: &ProgressBar) -> Result<(), String> {
-        let first = match self.repository.read(&self.path).await {
-            // A killed command has left it long ago.
-            Err(error) if error.fault == Fault::Archived => None,
+        let first = match self.repository.read(PATH).await {
+            // A running command would have replaced it.
+            Err(error) if matches!(error.fault, Fault::Archived | Fault::Damaged) => None,
             read => read?,
         };
         if let Some(first) = first {
@@ -70,7 +70,7 @@ impl Heartbeat<'_> {
             let silence = Deadline::after(SILENCE);
             while !silence.has_passed() {
                 sleep(BEAT_INTERVAL / 2).await;
-                match self.repository.read(&self.path).await? {
+                match self.repository.read(PATH).await? {
                     Some(content) if content != first => return Err(self.refusal()),
                     Some(_) => {}
                     None => break,
@@ -100,13 +100,11 @@ pub(crate) async fn alone(
     let process = std::process::id();
     let heartbeat = Heartbeat {
         repository,
-        path: "pending/heartbeat".into(),
         owner: format!(
             "process {process} {:016x} ",
             RandomState::new().hash_one(process)
         ),
     };
-    repository.check_exists().await?;
     heartbeat.await_silence(progress).await?;
     match heartbeat.write(0).await {
         Err(why) if if_unwritable == IfUnwritable::GoOn => {
@@ -143,7 +141,7 @@ pub(crate) async fn alone(
     };
     if heartbeat.is_taken_over().await == Ok(false) {
         // If it stays, the next command only waits a moment.
-        let _is_deleted = repository.delete(&heartbeat.path).await;
+        let _is_deleted = repository.delete(PATH).await;
     }
     result
 }

@@ -5,19 +5,15 @@
 //! restore: manifest ─► plan ─► read all chunks ─► snapshot ─► schema, roles ─► import chunks ─► indexes, views
 //! ```
 //!
-//! Only this process touches the storage and its credentials. It reaches all nodes through the REST API of one.
+//! Only this process touches the location, through `node_repository`. It reaches all nodes through the REST API of one.
 //! Errors are texts for the operator.
 
 mod backup;
-mod bucket;
 mod cluster;
 mod command;
 mod coverage;
-mod credentials;
 mod dependents;
-mod file_error;
 mod heartbeat;
-mod http;
 mod load;
 mod location;
 mod maintenance;
@@ -25,13 +21,11 @@ mod preflight;
 mod repository;
 mod restore;
 mod reuse;
-mod s3_error;
 mod schema;
 mod selection;
 mod session;
 mod snapshots;
 mod source;
-mod storage_class;
 mod take;
 mod task;
 mod undo;

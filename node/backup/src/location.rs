@@ -1,25 +1,18 @@
-//! Opens a directory or a bucket.
+//! Opens the directory or the bucket that a command line names.
 
-use std::fs::{DirBuilder, File};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
+use std::sync::Arc;
 
-use object_store::local::LocalFileSystem;
+use encryption::{MasterKeys, OsRandom};
+use node_repository::{Access, Credentials, FORMAT_1_FOLDERS, Location, open_store};
 
-use crate::bucket::{self, BucketOptions};
-use crate::repository::{FOLDERS, Repository};
+use crate::repository::Repository;
 
-/// The library's files are readable by all, and have all data and password hashes. It syncs only the directories that it creates.
-fn create_private(directory: &Path) -> std::io::Result<()> {
-    let Some(parent) = directory.parent().filter(|_| !directory.exists()) else {
-        return Ok(());
-    };
-    create_private(parent)?;
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(directory)?;
-    File::open(parent)?.sync_all()
+/// What the flags say of a location.
+pub(crate) struct Target {
+    pub(crate) location: Location,
+    pub(crate) uses_instance_credentials: bool,
+    pub(crate) keys: Option<MasterKeys>,
 }
 
 /// Whether the first colon of a name is that of a time of day, as in `backup-10:15`.
@@ -57,34 +50,33 @@ fn check_local(name: &str, creates: bool) -> Result<(), String> {
     }
 }
 
-fn open_directory(name: &str, creates: bool) -> Result<Repository, String> {
-    let failed =
-        |error: &dyn std::error::Error| format!("cannot open the directory {name}: {error}");
-    let root = std::path::absolute(name).map_err(|error| failed(&error))?;
-    if creates {
-        for folder in FOLDERS {
-            create_private(&root.join(folder)).map_err(|error| failed(&error))?;
+/// Fails before any write if the bucket is missing, because opening lists it. Some S3 servers create a bucket with the first write,
+/// which would hide a mistyped name.
+pub(crate) async fn open(target: &Target, access: Access) -> Result<Repository, String> {
+    let (location, creates) = (&target.location, access == Access::Create);
+    let mut resolved = None;
+    if location.is_directory() {
+        if location.endpoint.is_some()
+            || location.is_virtual_hosted
+            || target.uses_instance_credentials
+        {
+            return Err("--endpoint, --instance-credentials and --virtual-hosted need a location of the form s3://BUCKET/PREFIX".to_owned());
+        }
+        check_local(&location.url, creates)?;
+        if Path::new(&location.url).is_relative() {
+            resolved = std::path::absolute(&location.url).ok();
         }
     }
-    std::fs::read_dir(&root).map_err(|error| failed(&error))?;
-    let store = LocalFileSystem::new_with_prefix(&root).map_err(|error| failed(&error))?;
-    let mut repository = Repository::new(Box::new(store.with_fsync(true)), name);
-    repository.resolved = Path::new(name).is_relative().then_some(root);
-    Ok(repository)
-}
-
-/// Opens the location that a command line names. If it `creates`, a directory need not exist.
-pub(crate) fn open(
-    name: &str,
-    s3: &BucketOptions<'_>,
-    creates: bool,
-) -> Result<Repository, String> {
-    match name.split_once("://") {
-        Some(("s3", path)) => bucket::open(path, s3),
-        Some(_) => Err("a location is a directory or s3://BUCKET/PREFIX; name the S3 server with --endpoint".to_owned()),
-        None if s3.endpoint.is_some() || s3.uses_instance_credentials || s3.is_virtual_hosted => Err(
-            "--endpoint, --instance-credentials and --virtual-hosted need a location of the form s3://BUCKET/PREFIX".to_owned(),
-        ),
-        None => check_local(name, creates).and_then(|()| open_directory(name, creates)),
-    }
+    let create: &[&str] = if !creates {
+        &[]
+    } else if target.keys.is_some() {
+        &[""]
+    } else {
+        &FORMAT_1_FOLDERS
+    };
+    let credentials = Credentials::from_environment(target.uses_instance_credentials);
+    let store = open_store(location, &credentials, create)?;
+    let (keys, random) = (target.keys.as_ref(), Arc::new(OsRandom));
+    let objects = node_repository::Repository::open(store, location, keys, access, random).await?;
+    Ok(Repository::new(objects, resolved))
 }

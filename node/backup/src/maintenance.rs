@@ -1,12 +1,13 @@
-//! `messina backup list`, `verify` and `prune`, which need no cluster.
+//! `messina backup list`, `verify`, `prune` and `rekey`, which need no cluster.
 
 use std::time::Duration;
 
+use encryption::MasterKeys;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_env::Deadline;
 use node_nodetool::remote::{ProgressBar, size};
+use node_repository::Fault;
 
-use crate::file_error::Fault;
 use crate::repository::{Backup, Repository, backup_path, chunk_path, contents, omissions};
 use crate::verify::{bad_chunks, report};
 
@@ -33,7 +34,8 @@ pub(crate) async fn list(repository: &Repository, print: fn(&str)) -> Result<Str
             Ok(backup) => lines.push(format!("{id}  {}", summary(&backup))),
             Err(error) => {
                 lines.push(format!("{id}  {error}"));
-                let stops = error.fault == Fault::Unreadable && deadline.has_passed();
+                let stops = matches!(error.fault, Fault::Refused | Fault::Unreachable)
+                    && deadline.has_passed();
                 problems.push(error.message);
                 if stops {
                     problems
@@ -80,6 +82,21 @@ pub(crate) async fn verify(
     ))
 }
 
+/// Opening the location for writes has already let the first of the keys open it.
+pub(crate) async fn rekey(
+    repository: &Repository,
+    keys: &MasterKeys,
+    retired: Option<&str>,
+) -> Result<String, String> {
+    let ids = repository.objects.rekey(keys, retired).await?;
+    Ok(format!(
+        "The first key, {}, opens all backups in {}. Master keys that open them: {}.",
+        keys.current_id(),
+        repository.name,
+        ids.join(", ")
+    ))
+}
+
 pub(crate) async fn prune(
     repository: &Repository,
     keep: usize,
@@ -96,7 +113,7 @@ pub(crate) async fn prune(
         }
         // Resuming it writes again what it has not listed yet.
         for chunk in pending.catalog.chunks() {
-            unused.remove(&chunk.id);
+            unused.remove(&repository.stored_id(chunk.id));
         }
     }
     let ids = repository.ids().await?;
@@ -106,7 +123,7 @@ pub(crate) async fn prune(
     let (old, kept) = ids.split_at(ids.len().saturating_sub(keep));
     for id in kept {
         for chunk in repository.backup(Some(id)).await?.catalog.chunks() {
-            unused.remove(&chunk.id);
+            unused.remove(&repository.stored_id(chunk.id));
         }
     }
     for id in old {

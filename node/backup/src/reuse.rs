@@ -5,25 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_repository::{Error, StorageClass};
 use node_snapshot::{Catalog, ChunkInfo, Id};
 
-use crate::file_error::FileError;
 use crate::repository::{READS_AT_ONCE, Repository, StoredChunk};
-use crate::storage_class::StorageClass;
 
 /// A backup reads so many of the files that are most at risk, and as many others.
 const SAMPLE: usize = 16;
 
-pub(crate) struct Reuse {
+pub(crate) struct Reuse<'r> {
+    repository: &'r Repository,
+    /// By the names of the files.
     earlier: RefCell<BTreeMap<Id, StoredChunk>>,
     written: RefCell<BTreeSet<Id>>,
     /// How many of the written files had been archived.
     unarchived: Cell<usize>,
 }
 
-impl Reuse {
-    pub(crate) fn new(earlier: BTreeMap<Id, StoredChunk>) -> Self {
+impl<'r> Reuse<'r> {
+    pub(crate) fn new(repository: &'r Repository, earlier: BTreeMap<Id, StoredChunk>) -> Self {
         Self {
+            repository,
             earlier: RefCell::new(earlier),
             written: RefCell::default(),
             unarchived: Cell::new(0),
@@ -32,7 +34,8 @@ impl Reuse {
 
     /// The earlier file of a chunk, if this run relies on it.
     fn reused(&self, chunk: &ChunkInfo) -> Option<StoredChunk> {
-        let file = *self.earlier.borrow().get(&chunk.id)?;
+        let stored = self.repository.stored_id(chunk.id);
+        let file = *self.earlier.borrow().get(&stored)?;
         (file.bytes == u64::from(chunk.bytes) && file.class != StorageClass::Archive)
             .then_some(file)
     }
@@ -44,7 +47,8 @@ impl Reuse {
 
     /// Records an upload, and returns whether it is the first of that chunk.
     pub(crate) fn add(&self, id: Id) -> bool {
-        let earlier = self.earlier.borrow_mut().remove(&id);
+        let stored = self.repository.stored_id(id);
+        let earlier = self.earlier.borrow_mut().remove(&stored);
         if earlier.is_some_and(|file| file.class == StorageClass::Archive) {
             self.unarchived.update(|count| count + 1);
         }
@@ -61,11 +65,7 @@ impl Reuse {
     }
 
     /// Reads some of the earlier files that a catalog needs.
-    pub(crate) async fn check(
-        &self,
-        repository: &Repository,
-        catalog: &Catalog,
-    ) -> Result<(), FileError> {
+    pub(crate) async fn check(&self, catalog: &Catalog) -> Result<(), Error> {
         let reused = catalog.chunks().into_iter().filter_map(|chunk| {
             let file = self.reused(&chunk)?;
             Some((file.class, file.modified, chunk))
@@ -80,7 +80,7 @@ impl Reuse {
             .iter()
             .chain(others.iter().skip(start).step_by(step));
         stream::iter(sample)
-            .map(async |(_, _, chunk)| repository.chunk(*chunk).await.map(drop))
+            .map(async |(_, _, chunk)| self.repository.chunk(*chunk).await.map(drop))
             .buffer_unordered(READS_AT_ONCE)
             .try_collect()
             .await

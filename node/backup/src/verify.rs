@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, stream};
 use node_nodetool::remote::ProgressBar;
+use node_repository::{Error, Fault};
 use node_snapshot::{Catalog, ChunkInfo, FormatError};
 
-use crate::file_error::{Fault, FileError};
-use crate::repository::{READS_AT_ONCE, Repository, chunk_path};
+use crate::repository::{READS_AT_ONCE, Repository};
 
 /// A verification stops after so many bad files.
 pub(crate) const PROBLEMS_MAX: usize = 20;
 
-pub(crate) type BadChunks = BTreeMap<ChunkInfo, FileError>;
+pub(crate) type BadChunks = BTreeMap<ChunkInfo, Error>;
 
 /// Checks the checksums of all chunks of a catalog; if it `decodes`, also their rows. Returns the first that cannot be used.
 ///
@@ -26,7 +26,7 @@ pub(crate) async fn bad_chunks(
 ) -> Result<BadChunks, String> {
     let chunks = catalog.chunks();
     progress.begin("files to verify", chunks.len());
-    let check = async |info: ChunkInfo| -> Result<(), FileError> {
+    let check = async |info: ChunkInfo| -> Result<(), Error> {
         let chunk = repository.chunk(info).await?;
         if decodes && let Err(error) = chunk.decode() {
             let why = match error {
@@ -35,7 +35,7 @@ pub(crate) async fn bad_chunks(
                 }
                 FormatError::Newer(_) => error.to_string(),
             };
-            return Err(repository.error(Fault::Unusable, &chunk_path(info.id), why));
+            return Err(repository.error(Fault::Unusable, &repository.path_of(info.id), why));
         }
         progress.advance(1, chunk.as_bytes().len());
         Ok(())
@@ -49,7 +49,9 @@ pub(crate) async fn bad_chunks(
     {
         let Err(mut error) = result else { continue };
         let remedy = match error.fault {
-            Fault::Unreadable => "Fix the cause",
+            Fault::Refused | Fault::Unreachable | Fault::WrongKey | Fault::NotEncrypted => {
+                "Fix the cause"
+            }
             Fault::Archived => {
                 "Have the storage service restore the archived files of this location"
             }

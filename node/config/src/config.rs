@@ -289,6 +289,12 @@ impl Config {
             "encryption_key_command",
             &|| "conflicts with encryption_key_file; set only one of them".to_owned(),
         );
+        check(
+            options.backup_encryption_key_file.is_none()
+                || options.backup_encryption_key_command.is_none(),
+            "backup_encryption_key_command",
+            &|| "conflicts with backup_encryption_key_file; set only one of them".to_owned(),
+        );
         for (fine, name, hint) in self.security_rules() {
             check(fine, name, &|| hint.to_owned());
         }

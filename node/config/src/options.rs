@@ -329,6 +329,21 @@ options! {
         /// The error message gives the code to set; it overrides no other check.
         force_start: Option<String> = None, AtStart;
     }
+    "Backups" {
+        /// Comma-separated directories below which this node may read and write backups, and URLs of further S3 servers to which it may send its credentials.
+        /// Backups that pass through the command `messina backup` do not need it.
+        /// See `docs/operations/backup.md`.
+        backup_allowed_locations: Option<String> = None, AtStart, default "no directory, and only the S3 server of the node's credentials";
+        /// File with this node's S3 credentials, in lines such as `AWS_ACCESS_KEY_ID=...`. The node reads it each time it opens a location.
+        backup_credentials_file: Option<PathBuf> = None, AtStart, default "the `AWS_` variables of the node's environment";
+        /// Whether this node gets its S3 credentials from the cloud's instance, container or web identity service, instead of from keys.
+        backup_instance_credentials: bool = false, AtStart;
+        /// Encrypts this node's backups with the master key on the first line of this file. Keys on further lines only decrypt.
+        /// A node with a key refuses a `messina backup` that has none.
+        backup_encryption_key_file: Option<PathBuf> = None, AtStart, default "the keys of `encryption_key_file` or `encryption_key_command`, or else no encryption";
+        /// As `backup_encryption_key_file`, with a shell command that prints the keys within 30 s.
+        backup_encryption_key_command: Option<Secret> = None, AtStart;
+    }
     "Clock" {
         /// How long a wall clock jump of more than 10 seconds must persist before the node accepts the new time.
         /// Until then, TTL expiry, tombstone purging and write timestamps continue from the old time.

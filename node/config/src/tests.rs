@@ -206,6 +206,7 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::no_login("authorizer: CassandraAuthorizer", &[], "authorization requires authentication")]
 #[case::no_certificates("authenticator: MutualTlsAuthenticator", &[], "requires client_encryption_options")]
 #[case::misspelled_switch("client_encryption_options: {enabled: true, keystore: k.pem, require_client_aut: true}", &[], "`require_client_aut` is not supported")]
+#[case::two_backup_key_sources("backup_encryption_key_file: keys\nbackup_encryption_key_command: cat keys", &[], "conflicts with backup_encryption_key_file")]
 #[case::two_key_sources("encryption_key_file: keys\nencryption_key_command: cat keys", &[], "conflicts with encryption_key_file")]
 #[case::reset_to_nothing("auth_superuser_reset: true\nauth_superuser_salted_password: ''", &[], "requires auth_superuser_salted_password")]
 #[case::secret("client_encryption_options: {keystore_password: word}", &[], "client_encryption_options = ***")]

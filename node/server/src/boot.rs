@@ -22,6 +22,7 @@ mod open;
 mod peers;
 mod recovery;
 mod repair;
+mod repositories;
 pub(crate) mod requests;
 mod shards;
 mod shared;
@@ -108,6 +109,7 @@ pub(crate) async fn boot_with(
     let tasks = Rc::new(TaskGroup::vital("control", &env.fail_stop));
     let superuser = superuser::configured(&options.config.options)
         .context("use auth_superuser_salted_password")?;
+    let repositories = repositories::prepare(&env, &options).await?;
     let keyring_file = keys::open_keyring(&mut env, &options, factory).await?;
     let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     on_locked();
@@ -200,6 +202,7 @@ pub(crate) async fn boot_with(
         snapshots,
         keyring_file,
         unencrypted: Published::new(node_api::UnencryptedData::default()),
+        repositories,
         backups: Arc::default(),
         published: raft.published,
         group0: raft.handle,

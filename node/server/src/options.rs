@@ -33,6 +33,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
     let millis = Duration::from_millis;
     NodeOptions {
         config: config.clone(),
+        backup_stores: None,
         identity: Identity {
             cluster_name: options.cluster_name.clone(),
             data_center: options.dc.clone(),

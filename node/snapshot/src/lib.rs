@@ -68,7 +68,7 @@ pub use settle::{Settlement, TabletRun};
 pub use snapshot_step::SnapshotStep;
 pub use step::{
     Cursor, Description, Exported, FullReplicas, KeptTable, LimitedRequest, Limits, Member,
-    Message, Request, Step, Take,
+    Message, NEEDS_ENCRYPTION, Request, Step, Take,
 };
 pub use step_queue::{QueuedStep, StepRouter};
 pub use store::{SYNC_SNAPSHOT, Snapshots};

@@ -98,6 +98,7 @@ impl Router<'_> {
             ));
         }
         if let Step::Export { host, .. } = step {
+            self.service.check_export(&step, &self.limits)?;
             return self.call(HostId(host.uuid()), step, &[]).await;
         }
         if let Step::Import {

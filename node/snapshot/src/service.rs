@@ -71,6 +71,8 @@ pub struct BackupService {
     pub group0: Group0Handle,
     /// Whether REST admits only superusers.
     pub has_authenticator: bool,
+    /// Whether the node has a key for backups.
+    pub needs_encryption: bool,
     /// All shards, to flush.
     pub shards: Vec<ShardHandle>,
     /// All shards, for Paxos.
@@ -119,12 +121,27 @@ impl BackupService {
             Ok(request) if matches!(request.value.step, Step::Execute { .. }) => fail(
                 StepError::Permanent("statements are not taken from other nodes".to_owned()),
             ),
-            Ok(request) => self
-                .take_step(request.value.step, &request.chunks, &request.value.limits)
-                .await
-                .unwrap_or_else(fail),
+            Ok(Message { value, chunks }) => match self.check_export(&value.step, &value.limits) {
+                Ok(()) => self
+                    .take_step(value.step, &chunks, &value.limits)
+                    .await
+                    .unwrap_or_else(fail),
+                Err(error) => fail(error),
+            },
             Err(error) => fail(StepError::from(error).context("the request")),
         }
+    }
+
+    /// Refuses the rows of a backup to a command that would store them in the clear. Release 0.4 says nothing of itself, but
+    /// names its snapshots alike.
+    pub(crate) fn check_export(&self, step: &Step, limits: &Limits) -> Result<(), StepError> {
+        let is_backup = matches!(step, Step::Export { tag, .. } if tag.starts_with("backup-"));
+        if self.needs_encryption && is_backup && !limits.stores_no_plaintext {
+            return Err(StepError::Permanent(
+                crate::step::NEEDS_ENCRYPTION.to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     pub(crate) async fn take_step(
@@ -146,7 +163,8 @@ impl BackupService {
         Ok(match step {
             Step::Describe(names) => {
                 let ((state, down), now) = (view(), env.clock.newest_time().0);
-                let run = move || respond(describe(&state, &names, &down, now));
+                let needs_encryption = self.needs_encryption;
+                let run = move || respond(describe(&state, &names, &down, now, needs_encryption));
                 offload(&env.spawn, "describe the cluster", run).await?
             }
             Step::Settle(tables) => {
@@ -497,7 +515,13 @@ impl BackupService {
     }
 }
 
-fn describe(state: &ClusterState, names: &Names, down: &BTreeSet<HostId>, now: i64) -> Description {
+fn describe(
+    state: &ClusterState,
+    names: &Names,
+    down: &BTreeSet<HostId>,
+    now: i64,
+    needs_encryption: bool,
+) -> Description {
     let topology = &state.topology;
     let replicas = state
         .user_tablets()
@@ -545,5 +569,6 @@ fn describe(state: &ClusterState, names: &Names, down: &BTreeSet<HostId>, now: i
             .collect(),
         can_plan: true,
         has_journals: state.feature_enabled(ClusterFeature::RestoreJournal),
+        needs_encryption,
     }
 }

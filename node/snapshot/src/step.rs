@@ -84,7 +84,13 @@ pub struct Limits {
     /// Those of them that lack disk space. If it is set, an import reports such replicas in its result instead of failing.
     #[serde(default)]
     pub full: Option<Vec<Id>>,
+    /// Whether the command encrypts the rows that it stores, or stores none. Otherwise a node with a key exports no backup.
+    #[serde(default)]
+    pub stores_no_plaintext: bool,
 }
+
+/// Why a node with a key hands out no backup. The command recognizes this text.
+pub const NEEDS_ENCRYPTION: &str = "the node has an encryption key, so its backups must be encrypted; pass --key-file or --key-command, which need a command of release 0.5 or later";
 
 /// The replicas that lack the disk space for an import, each with the reason; `None` if all have the rows.
 pub type FullReplicas = Option<Vec<(Id, String)>>;
@@ -244,6 +250,9 @@ pub struct Description {
     /// Whether all nodes have a journal.
     #[serde(default)]
     pub has_journals: bool,
+    /// Whether the node that is asked hands out only backups that are encrypted.
+    #[serde(default)]
+    pub needs_encryption: bool,
 }
 
 /// A node of a cluster.

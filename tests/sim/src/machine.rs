@@ -97,6 +97,7 @@ fn options(seed: u64) -> NodeOptions {
         memory: node_config::Bytes(1 << 30),
     };
     NodeOptions {
+        backup_stores: None,
         config: Config::with(machine, |options| options.auto_snapshot = false).unwrap(),
         identity: Identity {
             cluster_name: "simulated".to_owned(),

@@ -278,6 +278,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
         memory: Bytes(1 << 30),
     };
     Ok(NodeOptions {
+        backup_stores: None,
         config: Config::with(machine, |options| {
             options.listen_address = Host::Address(address);
             options.seeds = Seeds(vec![Seed {

@@ -65,6 +65,7 @@ pub(super) fn start_service(node: &NodeShared) -> Vec<ShardBackups> {
         shards: node.requests.clone(),
         settlers,
         has_authenticator: node.config.load().options.authenticator != Authenticator::AllowAll,
+        needs_encryption: node.repositories.encrypts(),
         strong: node.strong.clone(),
         down: node.down.clone(),
         throttle: Box::new(move |bytes| {

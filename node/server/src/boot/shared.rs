@@ -24,6 +24,7 @@ use node_monitor::reports::MonitorQueue;
 use node_query::{Clients, RequestCounters};
 use node_repair::Repairs;
 use node_replica::ShardHandle;
+use node_repository::Repositories;
 use node_rpc::Endpoint;
 use node_snapshot::{BackupService, Snapshots};
 use node_storage::{KeyringFile, Storage};
@@ -46,6 +47,8 @@ pub struct NodeShared {
     /// Its keyring, if it encrypts its data at rest.
     pub keyring_file: Option<Arc<KeyringFile>>,
     pub(super) unencrypted: Published<UnencryptedData>,
+    /// Opens backup locations with its credentials and keys.
+    pub repositories: Repositories,
     pub(super) backups: Arc<OnceLock<Arc<BackupService>>>,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,

@@ -1,10 +1,13 @@
 //! A node's startup options.
 
+use std::sync::Arc;
+
 use node_config::Config;
 use node_coordinator::{CoordinatorOptions, LargeResponses};
 use node_group0::Group0Options;
 use node_membership::balancer::BalancerOptions;
 use node_query::QueryOptions;
+use node_repository::Stores;
 use node_storage::StorageOptions;
 
 /// A node's startup options: who it is, and the options of its parts.
@@ -26,6 +29,8 @@ pub struct NodeOptions {
     pub balancing: BalancerOptions,
     /// The options for serving clients.
     pub query: QueryOptions,
+    /// What a simulation puts in the place of directories and S3.
+    pub backup_stores: Option<Arc<dyn Stores>>,
 }
 
 /// Who the node is, before it knows its id.

@@ -28,6 +28,7 @@ async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::By
     // As the command does, it goes on without the nodes that are down.
     let limits = Limits {
         full: None,
+        stores_no_plaintext: true,
         stall_seconds: None,
         without: (member.node.shared.down.load().iter())
             .map(|host| host.0.into())
@@ -301,6 +302,7 @@ fn a_node_that_was_full_loses_its_replica_only_if_it_still_is(
         let full = vec![Id::from(node.host().0)];
         let limits = Limits {
             full: Some(full.clone()),
+            stores_no_plaintext: true,
             stall_seconds: None,
             without: full,
         };

@@ -135,6 +135,16 @@ impl S3Error {
         self.code == "NoSuchBucket"
     }
 
+    /// Whether a conditional write has found an object.
+    pub(crate) fn is_failed_condition(&self) -> bool {
+        self.status == StatusCode::PRECONDITION_FAILED
+    }
+
+    /// Whether the server may not know a header of the request.
+    pub(crate) fn may_be_unsupported(&self) -> bool {
+        self.status == StatusCode::NOT_IMPLEMENTED || self.may_want_checksum()
+    }
+
     /// Whether an upload may have been refused for want of a checksum, as with Object Lock. Servers have no common code for that.
     pub(crate) fn may_want_checksum(&self) -> bool {
         self.status == StatusCode::BAD_REQUEST && !self.is_transient()

@@ -8,24 +8,33 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use http::Response;
-use http::header::AUTHORIZATION;
-use node_nodetool::http_client::exchange;
+use http::header::{AUTHORIZATION, CONNECTION, HOST};
+use http::{HeaderValue, Response};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Body as _;
+use hyper::client::conn::http1::handshake;
+use hyper_util::rt::TokioIo;
 use node_tls::{ClientFailure, HttpsTls};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{ClientConfigKey, ClientOptions};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::credentials::{ContainerService, variable};
-use crate::repository::FILE_BYTES_MAX;
+use crate::credentials::{ContainerService, Credentials};
 use crate::s3_error::S3Error;
 use crate::storage_class::ListedClasses;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(150);
+
+/// The limit of a response that is not an object. A page of a listing has about 300 kB.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+
+/// An error document may be longer than the object that was asked for.
+const ERROR_BYTES_MAX: usize = 64 << 10;
 
 /// Of Debian, Red Hat, SUSE and Alpine.
 const CA_BUNDLES: [&str; 4] = [
@@ -35,8 +44,20 @@ const CA_BUNDLES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
+type BoxError = Box<dyn Error + Send + Sync>;
+
+/// An extension of a request that limits its response.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BytesMax(pub(crate) usize);
+
+#[derive(Debug, thiserror::Error)]
+#[error("the response is too long")]
+pub(crate) struct TooLong;
+
 #[derive(Debug, Default)]
 pub(crate) struct Http {
+    /// The CA bundle that a variable names.
+    bundle: Option<String>,
     /// With the name of the CA bundle.
     tls: Arc<OnceLock<Result<(HttpsTls, String), String>>>,
     classes: ListedClasses,
@@ -47,16 +68,44 @@ pub(crate) struct Http {
     has_connected: AtomicBool,
 }
 
-fn failed<E: Into<Box<dyn Error + Send + Sync>>>(kind: HttpErrorKind) -> impl Fn(E) -> HttpError {
+fn failed<E: Into<BoxError>>(kind: HttpErrorKind) -> impl Fn(E) -> HttpError {
     move |error| HttpError::new_boxed(kind, error.into())
 }
 
-fn load_authorities() -> Result<(HttpsTls, String), String> {
-    let named = ["AWS_CA_BUNDLE", "SSL_CERT_FILE"]
-        .into_iter()
-        .find_map(variable);
+/// Sends a request over a connection of its own. It does not read an object that is longer than the caller allows.
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    mut request: HttpRequest,
+) -> Result<Response<Bytes>, BoxError> {
+    let limit = request.extensions().get::<BytesMax>().copied();
+    let bytes_max = limit.map_or(RESPONSE_BYTES_MAX, |limit| limit.0.max(ERROR_BYTES_MAX));
+    let uri = request.uri().clone();
+    let host = uri.authority().ok_or("the URI has no host")?;
+    let headers = request.headers_mut();
+    headers
+        .entry(HOST)
+        .or_insert(HeaderValue::from_str(host.as_str())?);
+    headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    let path = uri.path_and_query().ok_or("the URI has no path")?;
+    *request.uri_mut() = path.clone().into();
+    let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
+    let response = async move {
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        if limit.is_some()
+            && head.status.is_success()
+            && body.size_hint().lower() > bytes_max as u64
+        {
+            return Err(BoxError::from(TooLong));
+        }
+        let body = Limited::new(body, bytes_max).collect().await?;
+        Ok::<_, BoxError>(Response::from_parts(head, body.to_bytes()))
+    };
+    // A connection that fails makes the response fail.
+    tokio::join!(response, connection).0
+}
+
+fn load_authorities(named: Option<&str>) -> Result<(HttpsTls, String), String> {
     let path = named
-        .as_deref()
         .or_else(|| CA_BUNDLES.into_iter().find(|path| Path::new(path).exists()))
         .ok_or("this machine has no CA certificates; install the package ca-certificates, or set AWS_CA_BUNDLE")?;
     let load = || HttpsTls::new(&std::fs::read(path)?);
@@ -84,8 +133,16 @@ fn refused_handshake(error: &std::io::Error, bundle: &str) -> String {
 }
 
 impl Http {
-    pub(crate) fn new(classes: ListedClasses, container: Option<ContainerService>) -> Self {
+    pub(crate) fn new(
+        classes: ListedClasses,
+        container: Option<ContainerService>,
+        credentials: &Credentials,
+    ) -> Self {
+        let bundle = ["AWS_CA_BUNDLE", "SSL_CERT_FILE"]
+            .into_iter()
+            .find_map(|name| credentials.variable(name));
         Self {
+            bundle: bundle.map(str::to_owned),
             classes,
             container,
             ..Self::default()
@@ -124,11 +181,11 @@ impl Http {
             .map_err(failed(kind))?;
         self.has_connected.store(true, Ordering::Relaxed);
         let response = if is_plain {
-            exchange(socket, request, FILE_BYTES_MAX).await
+            exchange(socket, request).await
         } else {
             let (tls, bundle) = self
                 .tls
-                .get_or_init(load_authorities)
+                .get_or_init(|| load_authorities(self.bundle.as_deref()))
                 .clone()
                 .map_err(failed(HttpErrorKind::Unknown))?;
             let stream = tls
@@ -140,10 +197,16 @@ impl Http {
                     }
                     _ => HttpError::new(HttpErrorKind::Connect, error),
                 })?;
-            exchange(stream, request, FILE_BYTES_MAX).await
+            exchange(stream, request).await
         };
-        // This kind is always retried, and every request of a backup is idempotent.
-        response.map_err(failed(HttpErrorKind::Request))
+        response.map_err(|error| {
+            if error.is::<TooLong>() {
+                HttpError::new(HttpErrorKind::Unknown, TooLong)
+            } else {
+                // This kind is always retried, and every request of a backup is idempotent.
+                HttpError::new_boxed(HttpErrorKind::Request, error)
+            }
+        })
     }
 }
 
@@ -183,6 +246,7 @@ impl HttpConnector for Http {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let allows_http = options.get_config_value(&ClientConfigKey::AllowHttp);
         Ok(HttpClient::new(Self {
+            bundle: self.bundle.clone(),
             tls: Arc::clone(&self.tls),
             classes: self.classes.clone(),
             container: self.container.clone(),

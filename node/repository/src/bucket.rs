@@ -1,0 +1,228 @@
+//! A prefix of an S3 bucket as a store.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::{StreamExt as _, future, stream};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
+use object_store::path::Path;
+use object_store::prefix::PrefixStore;
+use object_store::{BackoffConfig, ObjectMeta, ObjectStore, PutMode, RetryConfig};
+
+use crate::credentials::{self, Credentials};
+use crate::error::Error;
+use crate::http::Http;
+use crate::library::{self, cause, failure};
+use crate::location::{Location, check_endpoint};
+use crate::s3_error::S3Error;
+use crate::storage_class::ListedClasses;
+use crate::store::{Conditional, Listing, Object, Store};
+
+/// Together about a minute. With its defaults, the library gives up within seconds.
+const RETRIES_MAX: usize = 20;
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+
+pub(crate) struct Bucket {
+    plain: Box<dyn ObjectStore>,
+    /// The same bucket, with a checksum header on each upload. Object Lock requires that, and some servers refuse it.
+    with_checksums: Box<dyn ObjectStore>,
+    needs_checksums: AtomicBool,
+    prefix: Path,
+    classes: ListedClasses,
+    credentials: Credentials,
+}
+
+/// The library's own output would show the key ID.
+impl fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Bucket({})", self.prefix)
+    }
+}
+
+fn redacted(credentials: &Credentials, error: Error) -> Error {
+    Error::new(error.fault, credentials.redact(error.message))
+}
+
+/// Puts the bucket into the host name, if that is asked for. The library would leave it out of an endpoint's URLs altogether.
+fn with_style(
+    builder: AmazonS3Builder,
+    endpoint: Option<&str>,
+    bucket: &str,
+    has_flag: bool,
+) -> Result<AmazonS3Builder, String> {
+    let by_variable = builder.get_config_value(&Key::VirtualHostedStyleRequest);
+    let by_variable = by_variable.is_some_and(|value| {
+        ["1", "true", "on", "yes", "y"].contains(&&*value.to_ascii_lowercase())
+    });
+    if !has_flag && !by_variable {
+        return Ok(builder);
+    }
+    let builder = builder.with_virtual_hosted_style_request(true);
+    let Some(endpoint) = endpoint else {
+        return Ok(builder);
+    };
+    let unfit = || {
+        format!(
+            "virtual-hosted requests go to {bucket}.HOST, so the endpoint needs a host name, not an IP address"
+        )
+    };
+    let mut url = url::Url::parse(endpoint).map_err(|_| unfit())?;
+    let host = url.domain().ok_or_else(unfit)?.to_owned();
+    // Users of the library's variable have written the bucket into the endpoint.
+    let has_bucket = format!("{host}.").starts_with(&format!("{bucket}."));
+    if has_flag || !has_bucket {
+        url.set_host(Some(&format!("{bucket}.{host}")))
+            .map_err(|_| unfit())?;
+    }
+    Ok(builder.with_config(Key::S3Endpoint, url.as_str().trim_end_matches('/')))
+}
+
+impl Bucket {
+    /// `bucket` and `prefix` are the checked parts of `location`.
+    pub(crate) fn open(
+        bucket: &str,
+        prefix: &str,
+        location: &Location,
+        credentials: &Credentials,
+    ) -> Result<Self, String> {
+        let mut builder = credentials.builder();
+        if let Some(endpoint) = &location.endpoint {
+            builder = builder.with_config(Key::S3Endpoint, endpoint.as_str());
+        }
+        if let Some(region) = &location.region {
+            builder = builder.with_config(Key::Region, region.as_str());
+        }
+        let value = |key| builder.get_config_value(&key);
+        let endpoint = value(Key::S3Endpoint).or_else(|| value(Key::Endpoint));
+        let endpoint = endpoint.as_deref();
+        if let Some(endpoint) = endpoint {
+            check_endpoint(endpoint)?;
+        }
+        let (builder, container) = credentials::choose(builder, credentials)?;
+        let (prefix, classes) = (library::path(prefix)?, ListedClasses::default());
+        let builder = with_style(builder, endpoint, bucket, location.is_virtual_hosted)?
+            .with_bucket_name(bucket)
+            .with_allow_http(true)
+            // Not every server has it, and files are deleted one by one anyway.
+            .with_disable_bulk_delete(true)
+            .with_retry(RetryConfig {
+                max_retries: RETRIES_MAX,
+                backoff: BackoffConfig {
+                    init_backoff: BACKOFF_MIN,
+                    ..BackoffConfig::default()
+                },
+                ..RetryConfig::default()
+            })
+            .with_http_connector(Http::new(classes.clone(), container, credentials));
+        let failed = |error: object_store::Error| credentials.redact(error.to_string());
+        let plain = builder.clone().build().map_err(failed)?;
+        let with_checksums = builder
+            .with_credentials(Arc::clone(plain.credentials()))
+            .with_checksum_algorithm(Checksum::SHA256)
+            .build()
+            .map_err(failed)?;
+        Ok(Self {
+            plain: Box::new(PrefixStore::new(plain, prefix.clone())),
+            with_checksums: Box::new(PrefixStore::new(with_checksums, prefix.clone())),
+            needs_checksums: AtomicBool::new(false),
+            prefix,
+            classes,
+            credentials: credentials.clone(),
+        })
+    }
+
+    async fn upload(&self, path: &Path, bytes: Bytes, mode: PutMode) -> object_store::Result<()> {
+        let mut first_error = None;
+        if !self.needs_checksums.load(Ordering::Relaxed) {
+            let (payload, options) = (bytes.clone().into(), mode.clone().into());
+            match self.plain.put_opts(path, payload, options).await {
+                Err(error) if cause(&error).is_some_and(S3Error::may_want_checksum) => {
+                    first_error = Some(error);
+                }
+                written => return written.map(drop),
+            }
+        }
+        let (payload, options) = (bytes.into(), mode.into());
+        match self.with_checksums.put_opts(path, payload, options).await {
+            Ok(_) => {
+                self.needs_checksums.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+            Err(error) if finds_object(&error) => Err(error),
+            // If a checksum does not help, the first error has the cause.
+            Err(error) => Err(first_error.unwrap_or(error)),
+        }
+    }
+}
+
+fn finds_object(error: &object_store::Error) -> bool {
+    matches!(error, object_store::Error::AlreadyExists { .. })
+        || cause(error).is_some_and(S3Error::is_failed_condition)
+}
+
+#[async_trait]
+impl Store for Bucket {
+    async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
+        let path = library::path(name)?;
+        let written = self.upload(&path, bytes, PutMode::Overwrite).await;
+        written.map_err(|error| redacted(&self.credentials, failure(&error)))
+    }
+
+    async fn put_if_absent(&self, name: &str, bytes: Bytes) -> Result<Conditional, Error> {
+        let path = library::path(name)?;
+        match self.upload(&path, bytes, PutMode::Create).await {
+            Ok(()) => Ok(Conditional::Written),
+            Err(error) if finds_object(&error) => Ok(Conditional::Exists),
+            Err(object_store::Error::NotImplemented { .. }) => Ok(Conditional::Unsupported),
+            Err(error) if cause(&error).is_some_and(S3Error::may_be_unsupported) => {
+                Ok(Conditional::Unsupported)
+            }
+            Err(error) => Err(redacted(&self.credentials, failure(&error))),
+        }
+    }
+
+    async fn get(&self, name: &str, bytes_max: usize) -> Result<Option<Bytes>, Error> {
+        let read = library::get(&*self.plain, name, bytes_max).await;
+        read.map_err(|error| redacted(&self.credentials, error))
+    }
+
+    async fn head(&self, name: &str) -> Result<Option<Object>, Error> {
+        let found = library::head(&*self.plain, name).await;
+        found.map_err(|error| redacted(&self.credentials, error))
+    }
+
+    async fn delete(&self, name: &str) -> Result<(), Error> {
+        let deleted = library::delete(&*self.plain, name).await;
+        deleted.map_err(|error| redacted(&self.credentials, error))
+    }
+
+    fn list(&self, folder: &str, after: Option<&str>) -> Listing {
+        let files = match (library::path(folder), after.map(library::path).transpose()) {
+            (Ok(folder), Ok(None)) => self.plain.list(Some(&folder)),
+            (Ok(folder), Ok(Some(after))) => self.plain.list_with_offset(Some(&folder), &after),
+            (Err(error), _) | (_, Err(error)) => return stream::iter([Err(error)]).boxed(),
+        };
+        let (classes, credentials) = (self.classes.clone(), self.credentials.clone());
+        let (prefix, after) = (
+            self.prefix.to_string(),
+            after.unwrap_or_default().to_owned(),
+        );
+        let convert = move |file: object_store::Result<ObjectMeta>| {
+            future::ready(match file {
+                Ok(file) => {
+                    let mut object = library::object(&file);
+                    let key = format!("{prefix}/{}", object.name);
+                    object.class = classes.get(key.trim_start_matches('/'));
+                    // Not every server knows the offset.
+                    (object.name > after).then_some(Ok(object))
+                }
+                Err(error) => Some(Err(redacted(&credentials, failure(&error)))),
+            })
+        };
+        files.filter_map(convert).boxed()
+    }
+}

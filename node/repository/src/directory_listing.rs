@@ -1,0 +1,134 @@
+//! Lists a directory in the order of S3, and in bounded memory. The library's listing has no order, so it could not be resumed.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+
+use crate::storage_class::StorageClass;
+use crate::store::Object;
+
+/// A folder on the way to the next object.
+struct Folder {
+    /// It is empty, or ends with `/`.
+    prefix: String,
+    /// The next whole names. Those of folders end with `/`, and so sort as the names below them do.
+    names: BTreeSet<String>,
+    /// The greatest name that an earlier read has found.
+    last: Option<String>,
+    has_more: bool,
+}
+
+impl Folder {
+    fn new(prefix: String) -> Self {
+        Self {
+            prefix,
+            names: BTreeSet::new(),
+            last: None,
+            has_more: true,
+        }
+    }
+}
+
+pub(crate) struct Walk {
+    root: PathBuf,
+    after: String,
+    /// A folder with more entries is read several times.
+    names_max: usize,
+    folders: Vec<Folder>,
+}
+
+/// The library writes `NAME#1` first, and then renames it.
+fn is_unfinished(name: &str) -> bool {
+    name.split_once('#').is_some_and(|(_, number)| {
+        !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
+    })
+}
+
+fn is_gone(error: &io::Error) -> bool {
+    [io::ErrorKind::NotFound, io::ErrorKind::NotADirectory].contains(&error.kind())
+}
+
+impl Walk {
+    pub(crate) fn new(root: PathBuf, folder: &str, after: Option<&str>, names_max: usize) -> Self {
+        let prefix = if folder.is_empty() {
+            String::new()
+        } else {
+            format!("{folder}/")
+        };
+        Self {
+            root,
+            after: after.unwrap_or_default().to_owned(),
+            names_max,
+            folders: vec![Folder::new(prefix)],
+        }
+    }
+
+    /// Finds the next names of a folder.
+    fn read(&self, folder: &mut Folder) -> io::Result<()> {
+        folder.has_more = false;
+        let entries = match std::fs::read_dir(self.root.join(&folder.prefix)) {
+            Ok(entries) => entries,
+            // A location that has vanished must not look empty.
+            Err(error) if is_gone(&error) => return std::fs::metadata(&self.root).map(drop),
+            Err(error) => return Err(error),
+        };
+        for entry in entries {
+            let entry = entry?;
+            let Ok(own) = entry.file_name().into_string() else {
+                continue;
+            };
+            let is_folder = match entry.file_type() {
+                Ok(kind) => kind.is_dir() || kind.is_symlink() && entry.path().is_dir(),
+                Err(error) if is_gone(&error) => continue,
+                Err(error) => return Err(error),
+            };
+            let name = format!("{}{own}{}", folder.prefix, if is_folder { "/" } else { "" });
+            let is_wanted = if is_folder {
+                name > self.after || self.after.starts_with(&name)
+            } else {
+                name > self.after && !is_unfinished(&own)
+            };
+            if is_wanted && folder.last.as_ref().is_none_or(|last| name > *last) {
+                folder.names.insert(name);
+                if folder.names.len() > self.names_max {
+                    folder.names.pop_last();
+                    folder.has_more = true;
+                }
+            }
+        }
+        folder.last = folder.names.last().cloned();
+        Ok(())
+    }
+
+    /// Up to `count` objects, and none at the end. It blocks.
+    pub(crate) fn next_page(&mut self, count: usize) -> io::Result<Vec<Object>> {
+        let mut page = Vec::new();
+        while page.len() < count
+            && let Some(mut folder) = self.folders.pop()
+        {
+            if folder.names.is_empty() && folder.has_more {
+                self.read(&mut folder)?;
+            }
+            let Some(name) = folder.names.pop_first() else {
+                continue;
+            };
+            self.folders.push(folder);
+            if name.ends_with('/') {
+                self.folders.push(Folder::new(name));
+                continue;
+            }
+            match std::fs::metadata(self.root.join(&name)) {
+                Ok(file) if file.is_file() => page.push(Object {
+                    name,
+                    bytes: file.len(),
+                    modified: file.mtime(),
+                    class: StorageClass::Standard,
+                }),
+                Err(error) if !is_gone(&error) => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(page)
+    }
+}

@@ -1,0 +1,307 @@
+//! Decides whether a location is encrypted, and keeps its keyring.
+//!
+//! ```text
+//! unencrypted                      nodes without a key use the location
+//! encrypted/keyring                the ID of the keyring
+//! encrypted/keys/KEYRING-MASTER    the keyring, wrapped by one master key
+//! encrypted/votes/                 the election of the keyring
+//! encrypted/objects/               all other objects
+//! ```
+//!
+//! The keyring never changes, so no process can hold an outdated one, and a rotation only adds a file. A new data key would
+//! protect little, because a new backup shares most of its objects with older ones.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use encryption::{KeyId, Keyring, MasterKeys, Random};
+use futures_util::TryStreamExt as _;
+
+use crate::election::elect;
+use crate::error::{Error, Fault};
+use crate::store::{Conditional, Store};
+
+pub(crate) const UNENCRYPTED: &str = "unencrypted";
+pub(crate) const ENCRYPTED: &str = "encrypted";
+pub(crate) const OBJECTS: &str = "encrypted/objects";
+const KEYRING: &str = "encrypted/keyring";
+const KEYS: &str = "encrypted/keys";
+const VOTES: &str = "encrypted/votes";
+
+/// The folders of the backups that a command takes. Without a key it leaves no other sign that the location is in use.
+pub const FORMAT_1_FOLDERS: [&str; 3] = ["backups", "chunks", "pending"];
+
+const ID_BYTES_MAX: usize = 256;
+
+/// A message names at most so many master keys.
+const NAMED_KEYS_MAX: usize = 32;
+
+/// What a location is opened for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Nothing is written. With keys, the location must be encrypted, or whoever can write to it could pass off other data.
+    Read,
+    /// As [`Self::Read`], but without the keys. It is for an operator who has said that the location is not encrypted.
+    ReadUnencrypted,
+    /// Objects are also written and deleted. The location must have been created, so a node notices a directory that is not shared
+    /// or not mounted.
+    Write,
+    /// As [`Self::Write`], but a new location is created, and is encrypted if there are keys. Any number of processes may race.
+    Create,
+}
+
+impl Access {
+    pub(crate) const fn writes(self) -> bool {
+        matches!(self, Self::Write | Self::Create)
+    }
+}
+
+async fn has_objects(store: &dyn Store, folder: &str) -> Result<bool, Error> {
+    Ok(store.list(folder, None).try_next().await?.is_some())
+}
+
+async fn is_marked_unencrypted(store: &dyn Store) -> Result<bool, Error> {
+    Ok(store.head(UNENCRYPTED).await?.is_some())
+}
+
+async fn has_unencrypted_objects(store: &dyn Store) -> Result<bool, Error> {
+    for folder in FORMAT_1_FOLDERS {
+        if has_objects(store, folder).await? {
+            return Ok(true);
+        }
+    }
+    is_marked_unencrypted(store).await
+}
+
+fn wrapped_name(keyring: &str, master: &str) -> String {
+    format!("{KEYS}/{keyring}-{master}")
+}
+
+fn is_id(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
+}
+
+async fn keyring_id(store: &dyn Store) -> Result<Option<String>, Error> {
+    let Some(bytes) = store.get(KEYRING, ID_BYTES_MAX).await? else {
+        return Ok(None);
+    };
+    match std::str::from_utf8(&bytes).map(str::trim) {
+        Ok(id) if is_id(id) => Ok(Some(id.to_owned())),
+        Ok(_) | Err(_) => Err(Error::new(
+            Fault::Damaged,
+            format!("{KEYRING} is damaged; restore it from a copy"),
+        )),
+    }
+}
+
+/// The IDs of the master keys that open a keyring.
+pub(crate) async fn master_ids(store: &dyn Store, keyring: &str) -> Result<Vec<String>, Error> {
+    let (mut objects, mut ids) = (store.list(KEYS, None), Vec::new());
+    let prefix = wrapped_name(keyring, "");
+    while ids.len() < NAMED_KEYS_MAX
+        && let Some(object) = objects.try_next().await?
+    {
+        let id = object.name.strip_prefix(&prefix).filter(|id| is_id(id));
+        ids.extend(id.map(str::to_owned));
+    }
+    Ok(ids)
+}
+
+fn not_encrypted(access: Access) -> Error {
+    let remedy = if access.writes() {
+        "encrypted backups need a location of their own"
+    } else {
+        "if that is as expected, repeat the command without a key"
+    };
+    let why = format!("a key is set, but the location is not encrypted; {remedy}");
+    Error::new(Fault::NotEncrypted, why)
+}
+
+fn not_created() -> Error {
+    Error::new(
+        Fault::Missing,
+        "no backup has been begun there; check the name, and that a directory is mounted and shared by all nodes",
+    )
+}
+
+fn lost_keyring() -> Error {
+    let why = format!(
+        "it is encrypted, but {KEYRING} or the files in {KEYS} are missing; restore them from a copy"
+    );
+    Error::new(Fault::Missing, why)
+}
+
+/// Fails if a process without keys must not use the location.
+async fn check_unencrypted(store: &dyn Store, access: Access) -> Result<(), Error> {
+    // Release 0.4 does not know about encryption, and what it has put beside encrypted objects stays readable.
+    if !has_objects(store, ENCRYPTED).await?
+        || !access.writes() && has_unencrypted_objects(store).await?
+    {
+        return Ok(());
+    }
+    let needed = match keyring_id(store).await? {
+        Some(id) => format!(
+            " with the master key {}",
+            master_ids(store, &id).await?.join(" or ")
+        ),
+        None => String::new(),
+    };
+    let why = format!(
+        "it is encrypted{needed}, but no key is set; commands take --key-file, and nodes backup_encryption_key_file"
+    );
+    Err(Error::new(Fault::WrongKey, why))
+}
+
+/// Lets a node without keys write. Each side writes its own mark before it looks for the other's, so of a node with keys and one
+/// without that race for a new location, at most one goes on.
+pub(crate) async fn claim_unencrypted(store: &dyn Store, access: Access) -> Result<(), Error> {
+    if is_marked_unencrypted(store).await? {
+        return check_unencrypted(store, access).await;
+    }
+    if access != Access::Create {
+        return Err(not_created());
+    }
+    store.put(UNENCRYPTED, Bytes::new()).await?;
+    check_unencrypted(store, access).await
+}
+
+pub(crate) async fn store_wrapped(
+    store: &dyn Store,
+    keyring: &Keyring,
+    keys: &MasterKeys,
+) -> Result<(), Error> {
+    let name = wrapped_name(&keyring.id().to_string(), &keys.current_id().to_string());
+    store.put(&name, keyring.wrap(keys).into()).await
+}
+
+/// Removes the copy of the keyring that the master key `retired` opens.
+pub(crate) async fn retire(
+    store: &dyn Store,
+    keyring: &Keyring,
+    keys: &MasterKeys,
+    retired: &str,
+) -> Result<(), Error> {
+    if retired == keys.current_id().to_string() {
+        return Err(Error::refused(format!(
+            "{retired} is the first of the given keys; put the key that stays on the first line"
+        )));
+    }
+    let name = wrapped_name(&keyring.id().to_string(), retired);
+    if !is_id(retired) || store.head(&name).await?.is_none() {
+        // The text is not quoted, because it may be a key that was mistaken for its ID.
+        let why =
+            "the key to retire does not open it; give an ID as `messina backup rekey` prints it";
+        return Err(Error::new(Fault::Missing, why));
+    }
+    store.delete(&name).await?;
+    // If two commands retire each other's keys at once, the last request is still a write.
+    store_wrapped(store, keyring, keys).await
+}
+
+/// Returns the ID of the keyring that all processes use.
+async fn create(
+    store: &dyn Store,
+    keys: &MasterKeys,
+    random: &Arc<dyn Random>,
+) -> Result<String, Error> {
+    let keyring = Keyring::generate(Arc::clone(random));
+    let own = keyring.id().to_string();
+    store_wrapped(store, &keyring, keys).await?;
+    let elected = elect(store, VOTES, &own).await?;
+    if elected != own {
+        // If it stays, nobody reads it.
+        let name = wrapped_name(&own, &keys.current_id().to_string());
+        let _is_deleted = store.delete(&name).await;
+    }
+    // The condition also covers a network file system whose listings lag.
+    let id = Bytes::from(format!("{elected}\n"));
+    if store.put_if_absent(KEYRING, id.clone()).await? == Conditional::Unsupported {
+        store.put(KEYRING, id).await?;
+    }
+    keyring_id(store).await?.ok_or_else(lost_keyring)
+}
+
+async fn find_or_create(
+    store: &dyn Store,
+    keys: &MasterKeys,
+    access: Access,
+    random: &Arc<dyn Random>,
+) -> Result<String, Error> {
+    if let Some(id) = keyring_id(store).await? {
+        return Ok(id);
+    }
+    if has_objects(store, OBJECTS).await? {
+        // Another process may have created the keyring just now.
+        return keyring_id(store).await?.ok_or_else(lost_keyring);
+    }
+    if has_unencrypted_objects(store).await? {
+        return Err(not_encrypted(access));
+    }
+    if access != Access::Create {
+        return Err(not_created());
+    }
+    create(store, keys, random).await
+}
+
+/// Returns the keyring, and the master key that has opened it.
+async fn unwrap_keyring(
+    store: &dyn Store,
+    id: &str,
+    keys: &MasterKeys,
+    random: &Arc<dyn Random>,
+) -> Result<(Keyring, KeyId), Error> {
+    let mut damage = None;
+    for master in keys.ids() {
+        let name = wrapped_name(id, &master.to_string());
+        let Some(file) = store.get(&name, Keyring::FILE_MAX).await? else {
+            continue;
+        };
+        let error = match Keyring::open(&file, keys, Arc::clone(random)) {
+            Ok(keyring) if keyring.id().to_string() == id => return Ok((keyring, master)),
+            Ok(_) => Error::new(Fault::Damaged, "it is the keyring of another location"),
+            Err(error @ encryption::Error::NewerKeyring(_)) => {
+                return Err(Error::new(Fault::Unusable, error.to_string()).about(&name));
+            }
+            Err(error) => Error::new(Fault::Damaged, error.to_string()),
+        };
+        damage = Some(error.about(&name));
+    }
+    if let Some(error) = damage {
+        return Err(error);
+    }
+    let needed = master_ids(store, id).await?;
+    if needed.is_empty() {
+        return Err(lost_keyring());
+    }
+    let given = Vec::from_iter(keys.ids().iter().map(KeyId::to_string));
+    let why = format!(
+        "it is encrypted with the master key {}, but the given keys are {}; add that key as a further line",
+        needed.join(" or "),
+        given.join(", ")
+    );
+    Err(Error::new(Fault::WrongKey, why))
+}
+
+/// Returns the keyring of an encrypted location. If `access` writes, the first of the keys opens the location from now on.
+pub(crate) async fn unlock(
+    store: &dyn Store,
+    keys: Option<&MasterKeys>,
+    access: Access,
+    random: &Arc<dyn Random>,
+) -> Result<Option<Keyring>, Error> {
+    let (Some(keys), false) = (keys, access == Access::ReadUnencrypted) else {
+        check_unencrypted(store, access).await?;
+        return Ok(None);
+    };
+    let id = find_or_create(store, keys, access, random).await?;
+    let (keyring, master) = unwrap_keyring(store, &id, keys, random).await?;
+    if access.writes() {
+        if is_marked_unencrypted(store).await? {
+            return Err(not_encrypted(access));
+        }
+        if master != keys.current_id() {
+            store_wrapped(store, &keyring, keys).await?;
+        }
+    }
+    Ok(Some(keyring))
+}

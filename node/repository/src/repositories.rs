@@ -1,0 +1,139 @@
+//! The handle with which a node opens locations.
+
+use std::sync::Arc;
+
+use encryption::MasterKeys;
+use node_env::{Env, KeySource, KeySourceError};
+use parking_lot::Mutex;
+
+use crate::error::{Error, Fault};
+use crate::keyring::{Access, claim_unencrypted};
+use crate::location::Location;
+use crate::repository::Repository;
+use crate::store::Stores;
+use crate::workers::{Queue, Workers};
+
+/// What the requests of a node may take.
+#[derive(Clone, Copy, Debug)]
+pub struct Resources {
+    /// The most threads. They start with the first requests.
+    pub threads: usize,
+    /// The most bytes in the requests to one location, which encryption holds twice. A longer request runs alone.
+    pub bytes_in_flight: usize,
+}
+
+#[derive(Debug)]
+struct Keys {
+    env: Env,
+    source: KeySource,
+    latest: Mutex<Arc<MasterKeys>>,
+}
+
+impl Keys {
+    /// An outage of the key service does not stop backups, which go on with the keys that the node has.
+    async fn reload(&self) {
+        match self.source.fetch(&self.env).await {
+            Ok(keys) => *self.latest.lock() = Arc::new(keys),
+            Err(error) => tracing::warn!(%error, "failed to reload the master keys of backups"),
+        }
+    }
+}
+
+/// Opens locations with the credentials and keys of a node. Clones share the threads.
+#[derive(Clone, Debug)]
+pub struct Repositories {
+    stores: Arc<dyn Stores>,
+    keys: Option<Arc<Keys>>,
+    workers: Arc<Workers>,
+}
+
+impl Repositories {
+    /// A handle that encrypts if there is a source of keys. It starts no thread yet.
+    ///
+    /// # Errors
+    /// The keys cannot be loaded.
+    pub async fn new(
+        env: &Env,
+        stores: Arc<dyn Stores>,
+        source: Option<KeySource>,
+        resources: Resources,
+    ) -> Result<Self, KeySourceError> {
+        let mut keys = None;
+        if let Some(source) = source {
+            let latest = Mutex::new(Arc::new(source.fetch(env).await?));
+            let env = env.clone();
+            keys = Some(Arc::new(Keys {
+                env,
+                source,
+                latest,
+            }));
+        }
+        let spawn = Arc::clone(&env.spawn);
+        let workers = Arc::new(Workers::new(
+            spawn,
+            resources.threads,
+            resources.bytes_in_flight,
+        ));
+        Ok(Self {
+            stores,
+            keys,
+            workers,
+        })
+    }
+
+    /// Whether the node has keys for backups. Such a node writes no backup in the clear.
+    #[must_use]
+    pub fn encrypts(&self) -> bool {
+        self.keys.is_some()
+    }
+
+    /// Opens a location, which takes a few requests. Open it again for each job and after an error, because this reads the
+    /// credentials. It also reloads the keys for [`Access::Create`], and if those that it has do not fit.
+    ///
+    /// # Errors
+    /// The node may not use the location, the store fails, or the node's keys do not fit.
+    ///
+    /// # Cancel safety
+    /// Safe; the location may still be created.
+    pub async fn open(&self, location: &Location, access: Access) -> Result<Repository, Error> {
+        location.check()?;
+        if let Some(keys) = &self.keys {
+            if access != Access::Create {
+                match self.open_once(location, access).await {
+                    Err(error) if error.fault == Fault::WrongKey => {}
+                    opened => return opened,
+                }
+            }
+            keys.reload().await;
+        }
+        self.open_once(location, access).await
+    }
+
+    async fn open_once(&self, location: &Location, access: Access) -> Result<Repository, Error> {
+        let queue = Queue::new(&self.workers, location);
+        let keys = self
+            .keys
+            .as_ref()
+            .map(|keys| Arc::clone(&keys.latest.lock()));
+        let opening = open_here(Arc::clone(&self.stores), keys, location.clone(), access);
+        let repository = queue.run(0, Box::pin(opening)).await?;
+        Ok(repository.with_queue(queue))
+    }
+}
+
+async fn open_here(
+    stores: Arc<dyn Stores>,
+    keys: Option<Arc<MasterKeys>>,
+    location: Location,
+    access: Access,
+) -> Result<Repository, Error> {
+    let store = stores.open(&location, access == Access::Create).await?;
+    let (keys, random) = (keys.as_deref(), stores.random());
+    let opening = Repository::open(Arc::clone(&store), &location, keys, access, random);
+    let repository = opening.await?;
+    if access.writes() && !repository.is_encrypted() {
+        let claimed = claim_unencrypted(&*store, access).await;
+        claimed.map_err(|error| error.about(location.name()))?;
+    }
+    Ok(repository)
+}

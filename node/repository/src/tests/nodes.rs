@@ -1,0 +1,97 @@
+//! The handle of a node: outages, the bytes in flight, and nodes with and without keys.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use node_env::simulation::run;
+use node_env::spawn::SimSpawnOptions;
+use node_env::{Deadline, KeySource, SimMachine};
+
+use super::{key_text, location, names, server};
+use crate::workers::{Queue, Workers};
+use crate::{Access, Error, Fault, Location, Repositories, Resources, SimFaults, SimStores};
+
+async fn node(server: &SimStores, key: Option<u8>) -> Repositories {
+    let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+    let source = key.map(|number| KeySource::Command(format!("echo {}", key_text(number))));
+    let resources = Resources {
+        threads: 2,
+        bytes_in_flight: 4 << 20,
+    };
+    let node = Repositories::new(&env, Arc::new(server.clone()), source, resources);
+    node.await.unwrap()
+}
+
+#[test]
+fn a_node_writes_only_to_a_location_that_was_created() {
+    for key in [None, Some(1)] {
+        run(async {
+            let (server, location) = (server(1), location());
+            let node = node(&server, key).await;
+            let error = node.open(&location, Access::Write).await.unwrap_err();
+            assert_eq!(error.fault, Fault::Missing);
+            node.open(&location, Access::Create).await.unwrap();
+            let repository = node.open(&location, Access::Write).await.unwrap();
+            assert_eq!(repository.is_encrypted(), key.is_some());
+            let all = Vec::from_iter((0..1_100).map(|number| format!("a/{number:04}")));
+            let puts = all.iter().map(|name| repository.put(name, Bytes::new()));
+            assert!(join_all(puts).await.iter().all(Result::is_ok));
+            assert_eq!(names(repository.list("", None)).await, all);
+            for name in ["", "a//b", "../b", "unencrypted", "encrypted/keyring"] {
+                repository.put(name, Bytes::new()).await.unwrap_err();
+            }
+            server.set_cut_off(true);
+            let error = repository.get("a/0000", 1).await.unwrap_err();
+            assert_eq!(error.fault, Fault::Unreachable);
+        });
+    }
+}
+
+#[test]
+fn a_node_with_a_key_and_one_without_never_both_get_a_location() {
+    for seed in 0..30 {
+        run(async {
+            let (server, location) = (server(seed), location());
+            server.set_faults(SimFaults {
+                latency_max: Duration::from_millis(50),
+                ..SimFaults::default()
+            });
+            let (with, without) = (node(&server, Some(1)).await, node(&server, None).await);
+            let later = async {
+                tokio::time::sleep(Duration::from_millis(seed * 20)).await;
+                without.open(&location, Access::Create).await
+            };
+            let (one, other) = tokio::join!(with.open(&location, Access::Create), later);
+            assert!(one.is_err() || other.is_err(), "{seed}");
+        });
+    }
+}
+
+#[test]
+fn requests_that_hang_keep_their_room_and_block_no_other_location() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let workers = Arc::new(Workers::new(env.spawn, 1, 4 << 20));
+        let send = async |url: &str, bytes: usize, hangs: bool| {
+            let queue = Queue::new(&workers, &Location::new(url));
+            let request = async move {
+                if hangs {
+                    std::future::pending::<()>().await;
+                }
+                Ok::<(), Error>(())
+            };
+            let sending = queue.run::<()>(bytes, Box::pin(request));
+            Deadline::after(Duration::from_secs(1))
+                .run(sending)
+                .await
+                .is_ok()
+        };
+        assert!(send("/a", 1 << 30, false).await);
+        assert!(!send("/a", 3 << 20, true).await);
+        assert!(send("/a", 1 << 20, false).await);
+        assert!(!send("/a", 2 << 20, false).await);
+        assert!(send("/b", 2 << 20, false).await);
+    });
+}

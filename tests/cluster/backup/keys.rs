@@ -1,0 +1,89 @@
+//! Encrypted backups through the command.
+
+use std::fs::File;
+use std::io::Write as _;
+
+use tempfile::TempDir;
+
+use super::mock_s3::MockS3;
+use super::{count, files, location, messina, refused, with_rows};
+
+/// Returns the path of a file with these keys.
+fn key_file(folder: &TempDir, numbers: &[u8]) -> String {
+    let name = String::from_iter(numbers.iter().map(u8::to_string));
+    let path = folder.path().join(name);
+    let mut file = File::create(&path).unwrap();
+    for number in numbers {
+        writeln!(file, "{number:064x}").unwrap();
+    }
+    path.to_str().unwrap().to_owned()
+}
+
+fn has_schema(location: &str) -> bool {
+    files(location).into_iter().any(|path| {
+        let bytes = std::fs::read(path).unwrap();
+        String::from_utf8_lossy(&bytes).contains("CREATE TABLE")
+    })
+}
+
+#[tokio::test]
+async fn an_encrypted_location_needs_its_key_and_outlasts_a_rotation() {
+    let (node, folder) = (with_rows(&[]).await, tempfile::tempdir().unwrap());
+    let [old, both, new] = [&[1_u8][..], &[2, 1][..], &[2][..]].map(|keys| key_file(&folder, keys));
+    let (plain, secret) = (format!("{}-plain", location(&node)), location(&node));
+    let run = async |line: String| messina(&node, &line).await.unwrap();
+    run(format!("backup {plain}")).await;
+    run(format!("backup {secret} --key-file {old}")).await;
+    assert!(has_schema(&plain) && !has_schema(&secret));
+    let stored = files(&secret);
+    for chunk in files(format!("{plain}/chunks")) {
+        assert!(
+            stored
+                .iter()
+                .all(|one| one.file_name() != chunk.file_name())
+        );
+    }
+    for command in [
+        "backup",
+        "backup list",
+        "backup verify",
+        "backup prune --keep 1",
+        "restore",
+    ] {
+        for (arguments, why) in [
+            (secret.clone(), "no key is set"),
+            (format!("{secret} --key-file {new}"), "the given keys are"),
+            (format!("{plain} --key-file {old}"), "is not encrypted"),
+        ] {
+            refused(&node, &format!("{command} {arguments}"), why).await;
+        }
+    }
+    assert_eq!(files(&secret), stored);
+
+    run(format!("backup rekey {secret} --key-file {both}")).await;
+    run(format!("backup {secret} --key-file {new}")).await;
+    // The location has gained a wrapped keyring and a manifest, and no chunk.
+    assert_eq!(files(&secret).len(), stored.len() + 2);
+    run(format!("backup prune {secret} --keep 1 --key-file {new}")).await;
+    run(format!("backup verify {secret} --key-file {new}")).await;
+    run(format!(
+        "restore {secret} --only k --as copy --key-file {new}"
+    ))
+    .await;
+    assert_eq!(count(&node, "copy.t").await, 40);
+}
+
+#[tokio::test]
+async fn a_node_with_a_key_hands_out_no_backup_in_the_clear() {
+    let (folder, s3) = (tempfile::tempdir().unwrap(), MockS3::start().await);
+    let key = key_file(&folder, &[1]);
+    let node = with_rows(&["--backup-encryption-key-file", &key]).await;
+    let why = s3.run(&node, "backup", |_| None).await.unwrap_err();
+    assert!(why.contains("must be encrypted"), "{why}");
+    assert!(s3.objects.borrow().is_empty());
+    for command in ["backup", "backup verify", "restore --only k --as copy"] {
+        let line = format!("{command} --key-file {key}");
+        s3.run(&node, &line, |_| None).await.unwrap();
+    }
+    assert_eq!(count(&node, "copy.t").await, 40);
+}
