@@ -5,6 +5,7 @@
 //! | `storage`, `verify`, `indexes`, `master_key` | flush, compact, verify files, rebuild indexes, rotate the master key: [`StorageAdmin`] |
 //! | `snapshots`, `local_snapshots`, `cluster_snapshots` | take, list and clear: [`SnapshotAdmin`] |
 //! | `backup_schedule` | shows and changes the schedule of backups, for [`SnapshotAdmin`] |
+//! | `backup_keys` | gives the location of scheduled backups a new master key: [`BackupKeys`] |
 //! | `settlements` | applies decided writes before a backup: [`serve_settlements`] |
 //! | `tasks`, `repair` | begin and abort repairs, view checks and topology operations: [`TaskAdmin`] |
 //! | `hints` | waits until hints are delivered: [`HintAdmin`] |
@@ -13,6 +14,7 @@
 //! The work itself is in `node_storage`, `node_snapshot` and `node_coordinator`. Their requests are
 //! here so that those crates, and the backup commands, do not depend on the REST server.
 
+mod backup_keys;
 mod backup_schedule;
 mod cluster_snapshots;
 mod hints;
@@ -27,6 +29,7 @@ pub mod system_writes;
 mod tasks;
 mod verify;
 
+pub use backup_keys::BackupKeys;
 pub use hints::HintAdmin;
 pub use local_snapshots::SnapshotContext;
 pub use repair::request_repair;

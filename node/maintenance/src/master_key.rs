@@ -6,11 +6,14 @@ use node_api::AdminError;
 use node_env::{Env, KeySource, offload};
 use node_storage::{KeyringError, KeyringFile};
 
-/// Loads the master keys again, and wraps the keyring with the first one.
+use crate::backup_keys::BackupKeys;
+
+/// Loads the master keys again, and wraps the keyrings of the node and of the scheduled backups with the first one.
 pub(crate) async fn rotate(
     env: &Env,
     source: Option<&KeySource>,
     file: Option<Arc<KeyringFile>>,
+    backups: &BackupKeys,
 ) -> Result<(), AdminError> {
     let rejected = |why: String| AdminError::Rejected { why };
     let failed = |why: String| AdminError::Failed { why };
@@ -22,11 +25,20 @@ pub(crate) async fn rotate(
     let masters = masters.map_err(|error| rejected(error.to_string()))?;
     let job = move || file.rotate(&masters);
     match offload(&env.spawn, "rotate the master key", job).await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(KeyringError::File(error))) => Err(failed(format!(
-            "{error}; keep both master keys, and run the command again"
-        ))),
-        Ok(Err(error)) => Err(rejected(error.to_string())),
-        Err(error) => Err(failed(error.to_string())),
+        Ok(Ok(())) => {}
+        Ok(Err(KeyringError::File(error))) => {
+            return Err(failed(format!(
+                "{error}; keep both master keys, and run the command again"
+            )));
+        }
+        Ok(Err(error)) => return Err(rejected(error.to_string())),
+        Err(error) => return Err(failed(error.to_string())),
     }
+    // This comes second, so that a location which is down does not keep the node on a key that has leaked.
+    backups.rekey().await.map_err(|why| {
+        failed(format!(
+            "the node has the new master key, but the scheduled backups may still need the old one: {why}; keep both keys, \
+             and run the command again, or `messina backup rekey`"
+        ))
+    })
 }

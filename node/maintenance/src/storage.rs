@@ -19,6 +19,7 @@ use node_replica::ShardHandle;
 use node_storage::Storage;
 use tokio::sync::Mutex;
 
+use crate::backup_keys::BackupKeys;
 use crate::verify::verify;
 use crate::{indexes, master_key};
 
@@ -47,6 +48,8 @@ pub struct StorageAdmin {
     pub encryption: EncryptionMonitor,
     /// Where the master keys come from, if the node encrypts.
     pub key_source: Option<KeySource>,
+    /// Gives the location of scheduled backups the new key of a rotation.
+    pub backup_keys: BackupKeys,
 }
 
 impl StorageApi for StorageAdmin {
@@ -117,7 +120,8 @@ impl StorageApi for StorageAdmin {
     fn rotate_master_key(&self) -> BoxFuture<'static, Result<(), AdminError>> {
         let (env, source) = (self.env.clone(), self.key_source.clone());
         let file = self.encryption.keyring_file.clone();
-        Box::pin(async move { master_key::rotate(&env, source.as_ref(), file).await })
+        let backups = self.backup_keys.clone();
+        Box::pin(async move { master_key::rotate(&env, source.as_ref(), file, &backups).await })
     }
 
     fn verify(&self) -> BoxFuture<'static, Result<(), AdminError>> {

@@ -34,7 +34,7 @@ pub(crate) async fn rotate(node: &Client<'_>) -> Result<Output, String> {
         format!("The master key is still {new}. To rotate it, put a new key on the first line.")
     } else {
         format!(
-            "Rotated the master key from {old} to {new}. Keep the old key for as long as a backup or a copy of the data directory needs it."
+            "Rotated the master key from {old} to {new}. Keep the old key for copies of the data directory, and for backups outside of the scheduled location until you run `messina backup rekey` on them."
         )
     };
     Ok(Output::new([line], after))

@@ -30,12 +30,18 @@ struct Keys {
 }
 
 impl Keys {
-    /// An outage of the key service does not stop backups, which go on with the keys that the node has.
-    async fn reload(&self) {
-        match self.source.fetch(&self.env).await {
-            Ok(keys) => *self.latest.lock() = Arc::new(keys),
-            Err(error) => tracing::warn!(%error, "failed to reload the master keys of backups"),
+    /// A list that has only lost older keys changes nothing. So a location that was down during a rotation can still get the
+    /// new key after the operator has removed the old one.
+    async fn reload(&self) -> Result<(), KeySourceError> {
+        let keys = self.source.fetch(&self.env).await?;
+        let mut latest = self.latest.lock();
+        let known = latest.ids();
+        if keys.current_id() != latest.current_id()
+            || keys.ids().iter().any(|id| !known.contains(id))
+        {
+            *latest = Arc::new(keys);
         }
+        Ok(())
     }
 }
 
@@ -87,6 +93,34 @@ impl Repositories {
         self.keys.is_some()
     }
 
+    /// Whether the node has more than one key for backups, as it does during a rotation.
+    #[must_use]
+    pub fn has_older_keys(&self) -> bool {
+        let keys = self.keys.as_ref();
+        keys.is_some_and(|keys| keys.latest.lock().ids().len() > 1)
+    }
+
+    /// Loads the keys again, and lets the first one open a location. A location in the clear needs nothing.
+    ///
+    /// # Errors
+    /// The keys cannot be loaded, or as [`Self::open`].
+    ///
+    /// # Cancel safety
+    /// Safe; it may still take effect.
+    pub async fn rekey(&self, location: &Location) -> Result<(), Error> {
+        let Some(keys) = &self.keys else {
+            return Ok(());
+        };
+        location.check()?;
+        if let Err(error) = keys.reload().await {
+            return Err(Error::refused(error.to_string()));
+        }
+        match self.open_once(location, Access::Write).await {
+            Err(error) if error.fault == Fault::NotEncrypted => Ok(()),
+            opened => opened.map(drop),
+        }
+    }
+
     /// Opens a location, which takes a few requests. Open it again for each job and after an error, because this reads the
     /// credentials. It also reloads the keys for [`Access::Create`], and if those that it has do not fit.
     ///
@@ -104,7 +138,10 @@ impl Repositories {
                     opened => return opened,
                 }
             }
-            keys.reload().await;
+            // An outage of the key service does not stop backups, which go on with the keys that the node has.
+            if let Err(error) = keys.reload().await {
+                tracing::warn!(%error, "failed to reload the master keys of backups");
+            }
         }
         self.open_once(location, access).await
     }

@@ -87,3 +87,29 @@ async fn a_node_with_a_key_hands_out_no_backup_in_the_clear() {
     }
     assert_eq!(count(&node, "copy.t").await, 40);
 }
+
+#[tokio::test]
+async fn a_rotation_of_the_node_keeps_the_scheduled_location_readable() {
+    let folder = tempfile::tempdir().unwrap();
+    let [own, both, new] = [&[1_u8][..], &[2, 1][..], &[2][..]].map(|keys| key_file(&folder, keys));
+    let root = folder.path().to_str().unwrap();
+    let options = [
+        "--backend=sstable",
+        "--encryption-key-file",
+        own.as_str(),
+        "--backup-allowed-locations",
+        root,
+    ];
+    let (node, location) = (with_rows(&options).await, format!("{root}/backups"));
+    let run = async |line: String| messina(&node, &line).await.unwrap();
+    run(format!("backup {location} --key-file {own}")).await;
+    let path = format!("/messina/backup/schedule?location={location}");
+    for path in [path.as_str(), "/messina/backup/schedule/pause"] {
+        let (status, body) = node.api("POST", path).await.unwrap();
+        assert_eq!(status, 200, "{body}");
+    }
+
+    std::fs::copy(&both, &own).unwrap();
+    node.nodetool(&["rotatemasterkey"]).await.unwrap();
+    run(format!("backup verify {location} --key-file {new}")).await;
+}

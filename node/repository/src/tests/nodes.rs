@@ -1,5 +1,6 @@
 //! The handle of a node: outages, the bytes in flight, and nodes with and without keys.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,20 +8,24 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Deadline, KeySource, SimMachine};
+use node_env::{Deadline, Env, KeySource, SimMachine, SyncPoint};
 
-use super::{key_text, location, names, server};
+use super::{key_text, location, names, open, server};
 use crate::workers::{Queue, Workers};
 use crate::{Access, Error, Fault, Location, Repositories, Resources, SimFaults, SimStores};
 
 async fn node(server: &SimStores, key: Option<u8>) -> Repositories {
     let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
     let source = key.map(|number| KeySource::Command(format!("echo {}", key_text(number))));
+    node_with(&env, server, source).await
+}
+
+async fn node_with(env: &Env, server: &SimStores, source: Option<KeySource>) -> Repositories {
     let resources = Resources {
         threads: 2,
         bytes_in_flight: 4 << 20,
     };
-    let node = Repositories::new(&env, Arc::new(server.clone()), source, resources);
+    let node = Repositories::new(env, Arc::new(server.clone()), source, resources);
     node.await.unwrap()
 }
 
@@ -93,5 +98,42 @@ fn requests_that_hang_keep_their_room_and_block_no_other_location() {
         assert!(send("/a", 1 << 20, false).await);
         assert!(!send("/a", 2 << 20, false).await);
         assert!(send("/b", 2 << 20, false).await);
+    });
+}
+
+#[test]
+fn a_location_that_was_down_during_a_rotation_still_gets_the_new_key() {
+    run(async {
+        let (server, location) = (server(1), location());
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let (path, sync) = (Path::new("/etc/keys"), SyncPoint("test"));
+        env.files.create_dir_all(Path::new("/etc"), sync).unwrap();
+        let write_keys = |numbers: &[u8]| {
+            drop(env.files.remove(path));
+            let text = String::from_iter(numbers.iter().copied().map(key_text));
+            let file = env.files.create(path, 0, sync).unwrap();
+            file.write_at(0, text.as_bytes()).unwrap();
+        };
+        write_keys(&[1]);
+        let node = node_with(&env, &server, Some(KeySource::File(path.to_owned()))).await;
+        let repository = node.open(&location, Access::Create).await.unwrap();
+        repository.put("a/b", Bytes::from("row")).await.unwrap();
+        assert!(!node.has_older_keys());
+
+        // A key that has never stood beside the old one is a wrong key.
+        write_keys(&[3]);
+        let error = node.rekey(&location).await.unwrap_err();
+        assert_eq!(error.fault, Fault::WrongKey);
+
+        write_keys(&[2, 1]);
+        server.set_cut_off(true);
+        node.rekey(&location).await.unwrap_err();
+        server.set_cut_off(false);
+        open(&server, &[2], Access::Read).await.unwrap_err();
+        write_keys(&[2]);
+        node.rekey(&location).await.unwrap();
+        assert!(node.has_older_keys());
+        let reader = open(&server, &[2], Access::Read).await.unwrap();
+        assert_eq!(reader.get("a/b", 3).await, Ok(Some(Bytes::from("row"))));
     });
 }

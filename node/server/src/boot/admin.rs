@@ -5,7 +5,9 @@ use std::sync::Arc;
 use backend::{Capability, Factory};
 use node_api::AdminApi;
 use node_env::{Published, TaskGroup};
-use node_maintenance::{HintAdmin, SnapshotAdmin, SnapshotContext, StorageAdmin, TaskAdmin};
+use node_maintenance::{
+    BackupKeys, HintAdmin, SnapshotAdmin, SnapshotContext, StorageAdmin, TaskAdmin,
+};
 use node_membership::admin::{Group0Admin, MembershipAdmin};
 use node_membership::drain::Drainer;
 use node_monitor::admin::{MonitoringAdmin, ProgressAdmin, RingAdmin};
@@ -56,6 +58,8 @@ pub(crate) fn start_admin(
     spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
     let scanning = node.encryption_monitor().keep_scanning();
     spawn_until_stopped(tasks, "encryption status", scanning)?;
+    let rekeying = backup_keys(node).rekey_after_start();
+    spawn_until_stopped(tasks, "backup keys", rekeying)?;
     let (drainer, draining) =
         Drainer::new(node.drain_context(), parts.stops_cql, parts.clients_closed);
     spawn_until_stopped(tasks, "drain", draining)?;
@@ -130,6 +134,14 @@ fn storage_admin(node: &NodeShared, engine: &dyn Factory, task_log: TaskLog) -> 
         verifying: Arc::default(),
         encryption: node.encryption_monitor(),
         key_source: key_source(&node.config.load()),
+        backup_keys: backup_keys(node),
+    }
+}
+
+fn backup_keys(node: &NodeShared) -> BackupKeys {
+    BackupKeys {
+        published: Arc::clone(&node.published),
+        repositories: node.repositories.clone(),
     }
 }
 
