@@ -116,6 +116,9 @@ pub(crate) async fn prune(
             unused.remove(&repository.stored_id(chunk.id));
         }
     }
+    // A listing removes the temporary files of crashed writes, and nothing else lists this folder.
+    let mut pending_files = repository.objects.list("pending", None);
+    while pending_files.try_next().await?.is_some() {}
     let ids = repository.ids().await?;
     if ids.is_empty() {
         return Err(format!("{} has no complete backup", repository.name));

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_env::{Clock as _, SystemClock};
 use object_store::local::LocalFileSystem;
 use object_store::{ObjectStore as _, PutMode};
 
@@ -21,6 +22,9 @@ const PAGE_OBJECTS: usize = 1_000;
 
 /// So many names take about 10 MB.
 const FOLDER_NAMES_MAX: usize = 1 << 16;
+
+/// No write takes so long, and the clock of no file server is so far behind.
+const ABANDONED_SECONDS: i64 = 86_400;
 
 /// `EPERM`, `ENOSYS` and `EOPNOTSUPP`, with which a file system says that it has no hard links.
 const NO_LINKS: [i32; 3] = [1, 38, 95];
@@ -105,6 +109,13 @@ async fn next_page(mut walk: Walk) -> Result<Option<(Vec<Object>, Walk)>, Error>
     .await
 }
 
+fn listing(walk: Walk) -> Listing {
+    stream::try_unfold(walk, next_page)
+        .map_ok(|page| stream::iter(page).map(Ok::<Object, Error>))
+        .try_flatten()
+        .boxed()
+}
+
 #[async_trait]
 impl Store for Directory {
     async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
@@ -138,10 +149,18 @@ impl Store for Directory {
     }
 
     fn list(&self, folder: &str, after: Option<&str>) -> Listing {
-        let walk = Walk::new(self.root.clone(), folder, after, FOLDER_NAMES_MAX);
-        stream::try_unfold(walk, next_page)
-            .map_ok(|page| stream::iter(page).map(Ok::<Object, Error>))
-            .try_flatten()
-            .boxed()
+        listing(Walk::new(
+            self.root.clone(),
+            folder,
+            after,
+            FOLDER_NAMES_MAX,
+        ))
+    }
+
+    fn list_and_clean(&self, folder: &str, after: Option<&str>) -> Listing {
+        let mut walk = Walk::new(self.root.clone(), folder, after, FOLDER_NAMES_MAX);
+        let now = SystemClock::new().wall_micros() / 1_000_000;
+        walk.abandoned_before = Some(now - ABANDONED_SECONDS);
+        listing(walk)
     }
 }

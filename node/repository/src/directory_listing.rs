@@ -36,6 +36,8 @@ pub(crate) struct Walk {
     /// A folder with more entries is read several times.
     names_max: usize,
     folders: Vec<Folder>,
+    /// Unfinished files that were last written before this second are removed.
+    pub(crate) abandoned_before: Option<i64>,
 }
 
 /// The library writes `NAME#1` first, and then renames it.
@@ -43,6 +45,18 @@ fn is_unfinished(name: &str) -> bool {
     name.split_once('#').is_some_and(|(_, number)| {
         !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
     })
+}
+
+/// A file that stays is tried again by the next listing, so errors are not reported.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the library refuses to delete such a name"
+)]
+fn remove_if_older(entry: &std::fs::DirEntry, second: i64) {
+    let metadata = entry.metadata();
+    if metadata.is_ok_and(|file| file.is_file() && file.mtime() < second) {
+        drop(std::fs::remove_file(entry.path()));
+    }
 }
 
 fn is_gone(error: &io::Error) -> bool {
@@ -61,6 +75,7 @@ impl Walk {
             after: after.unwrap_or_default().to_owned(),
             names_max,
             folders: vec![Folder::new(prefix)],
+            abandoned_before: None,
         }
     }
 
@@ -83,6 +98,11 @@ impl Walk {
                 Err(error) if is_gone(&error) => continue,
                 Err(error) => return Err(error),
             };
+            if let Some(second) = self.abandoned_before
+                && is_unfinished(&own)
+            {
+                remove_if_older(&entry, second);
+            }
             let name = format!("{}{own}{}", folder.prefix, if is_folder { "/" } else { "" });
             let is_wanted = if is_folder {
                 name > self.after || self.after.starts_with(&name)

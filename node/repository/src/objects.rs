@@ -172,7 +172,13 @@ impl Objects {
         }
         let after = after.map(|after| self.prefixed(after));
         let is_encrypted = self.keyring.is_some();
-        let objects = self.store.list(&self.prefixed(folder), after.as_deref());
+        let folder = self.prefixed(folder);
+        // The top of a directory may also have files of others.
+        let objects = if self.is_writable && !folder.is_empty() {
+            self.store.list_and_clean(&folder, after.as_deref())
+        } else {
+            self.store.list(&folder, after.as_deref())
+        };
         objects
             .filter_map(move |listed: Result<Object, Error>| {
                 future::ready(listed.map(|one| visible(one, is_encrypted)).transpose())

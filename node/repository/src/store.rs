@@ -62,6 +62,11 @@ pub trait Store: Debug + Send + Sync {
 
     /// The objects at any depth below `folder` whose names are greater than `after`. Nothing happens before the first poll.
     fn list(&self, folder: &str, after: Option<&str>) -> Listing;
+
+    /// As [`Self::list`], and also removes what writes that were interrupted long ago have left on its way.
+    fn list_and_clean(&self, folder: &str, after: Option<&str>) -> Listing {
+        self.list(folder, after)
+    }
 }
 
 /// The stores that one node can reach.

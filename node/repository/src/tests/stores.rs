@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
+use std::time::SystemTime;
 
 use bytes::Bytes;
+use encryption::OsRandom;
 use futures_util::future::join_all;
 use node_env::spawn::local_runtime;
 use node_env::{Rng as _, SeededRng};
@@ -12,7 +15,8 @@ use node_env::{Rng as _, SeededRng};
 use super::names;
 use crate::directory_listing::Walk;
 use crate::{
-    AllowedLocations, Conditional, Credentials, Fault, Location, fuzz_credentials, open_store,
+    Access, AllowedLocations, Conditional, Credentials, Fault, Location, Repository,
+    fuzz_credentials, open_store,
 };
 
 #[test]
@@ -51,6 +55,37 @@ fn a_directory_stores_objects() {
         std::fs::remove_dir_all(&root).unwrap();
         store.put("a/b/c", Bytes::new()).await.unwrap_err();
     });
+}
+
+#[test]
+fn a_writer_removes_the_old_files_of_interrupted_writes() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    std::fs::create_dir_all(root.join("a/b")).unwrap();
+    for name in ["a/b/c", "a/b/old#1", "foreign#1"] {
+        let file = File::create(root.join(name)).unwrap();
+        file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    }
+    File::create(root.join("a/b/running#1")).unwrap();
+    let location = Location::new(root.to_str().unwrap());
+    let store = open_store(&location, &Credentials::default(), &[]).unwrap();
+    local_runtime().unwrap().block_on(async {
+        for (access, stays) in [(Access::Read, true), (Access::Write, false)] {
+            let opening = Repository::open(
+                Arc::clone(&store),
+                &location,
+                None,
+                access,
+                Arc::new(OsRandom),
+            );
+            let repository = opening.await.unwrap();
+            for listed in ["", "a"] {
+                assert_eq!(names(repository.list(listed, None)).await, ["a/b/c"]);
+            }
+            assert_eq!(root.join("a/b/old#1").exists(), stays);
+        }
+    });
+    assert!(root.join("foreign#1").exists() && root.join("a/b/running#1").exists());
 }
 
 #[test]
