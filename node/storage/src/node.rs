@@ -137,7 +137,7 @@ impl Node {
         }
         let disk = DiskSpace::open(env, &options);
         let hooks = Arc::new(CompactionFilter::default());
-        let engine = open_engine(env, factory, &options, &hooks)?;
+        let engine = open_engine(env, factory, &options, &hooks, &disk)?;
         let compression = Arc::clone(&hooks.compression);
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = found.find_logs(env, &options)?;
@@ -486,14 +486,26 @@ fn open_engine(
     factory: &dyn Factory,
     options: &StorageOptions,
     hooks: &Arc<CompactionFilter>,
+    disk: &DiskSpace,
 ) -> Result<Arc<dyn Engine>, StorageError> {
+    /// The size of the data is not known yet, so this is enough for the manifest of the largest node.
+    const MANIFEST_BYTES: u64 = 256 << 20;
     let options = OpenOptions {
         directory: options.engine_directory(),
         cache_bytes: options.cache_bytes,
     };
-    let keyring = env.keyring.clone();
-    let engine =
-        catch_panic(|| factory.open_with_keyring(&options, Arc::clone(hooks) as Arc<_>, keyring))?;
+    let open = || {
+        let keyring = env.keyring.clone();
+        catch_panic(|| factory.open_with_keyring(&options, Arc::clone(hooks) as Arc<_>, keyring))
+    };
+    let engine = match open() {
+        // The first start with a keyring writes the manifest anew, and by then the node cannot start without the key either.
+        Err(error) if env.keyring.is_some() && error.is_no_space() => {
+            disk.make_room(MANIFEST_BYTES);
+            open()?
+        }
+        opened => opened?,
+    };
     CompressingEngine::open(
         Arc::new(PanicSafeEngine::new(engine)),
         Arc::clone(&hooks.compression),
