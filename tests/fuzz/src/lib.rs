@@ -1,6 +1,7 @@
 //! Any bytes that a client or another node may send: none may panic. `tests/fuzz/run` looks for new ones, and the test plays the corpus.
 
 mod clients;
+mod commitlog;
 mod keys;
 mod logins;
 mod options;
@@ -42,6 +43,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "certificates" => logins::certificates(bytes),
         "options" => options::options(bytes),
         "keys" => keys::keys(bytes),
+        "commitlog" => commitlog::segment(bytes),
         "statistics" => node_storage::fuzz_statistics(bytes),
         "properties" => node_storage::fuzz_properties(bytes),
         "compression" => node_storage::fuzz_compression(bytes),
@@ -76,6 +78,7 @@ mod tests {
             "json",
             "options",
             "keys",
+            "commitlog",
             "dsl",
             "lsp",
             "statistics",
