@@ -147,3 +147,48 @@ async fn existing_data_is_encrypted_and_then_needs_its_key() {
     assert_refused(&mut node, "is encrypted; set encryption_key_file").await;
     assert!(!node.log().contains(OLD) && !node.log().contains(NEW));
 }
+
+/// Whether the restore journal and each manifest of a snapshot are encrypted.
+fn documents(node: &Node) -> Vec<bool> {
+    let mut all = files(&node.workdir());
+    all.retain(|path, _| {
+        let name = path.to_string_lossy();
+        name.ends_with("restore.journal") || name.ends_with(".manifest")
+    });
+    Vec::from_iter(all.values().map(|bytes| bytes.starts_with(b"\x89MESENC")))
+}
+
+#[tokio::test]
+async fn the_first_start_with_a_key_encrypts_the_journal_and_manifests() {
+    let folder = tempfile::tempdir().unwrap();
+    let keys = folder.path().join("keys");
+    let options = [
+        "--backend=sstable",
+        "--commitlog-segment-size-in-mb=1",
+        "--batch-size-fail-threshold-in-kb=256",
+    ];
+    let mut node = Node::start(program(), 1, &options).await;
+    for statement in [
+        "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+        "CREATE TABLE k.t (id int PRIMARY KEY, v text)",
+    ] {
+        node.connect().await.query(statement).await.unwrap();
+    }
+    insert(&node, 1).await;
+    node.connect().await.query("DROP TABLE k.t").await.unwrap();
+    node.terminate().await;
+    assert_eq!(documents(&node), [false; 2]);
+
+    write_keys(&keys, &[OLD]);
+    node.begin_start(1, &["--encryption-key-file", keys.to_str().unwrap()]);
+    until_status_has(&node, "All data is encrypted").await;
+    node.terminate().await;
+    assert_eq!(documents(&node), [true; 2]);
+    assert_eq!(files_with_marker(&node), Vec::<PathBuf>::new());
+
+    node.start_again(1).await;
+    node.tool("restore", &["--undo", "k.t"], &[]).await.unwrap();
+    let mut connection = node.connect().await;
+    let rows = connection.query("SELECT v FROM k.t").await.unwrap();
+    assert_eq!(rows.cells(), vec![vec![Some(MARKER.as_bytes().to_vec())]]);
+}

@@ -207,11 +207,48 @@ pub fn fuzz_statistics(bytes: &[u8]) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use node_env::files::read_all;
+    use node_env::simulation::run;
+    use node_env::spawn::SimSpawnOptions;
+    use node_env::{Keyring, SimMachine};
     use proptest::prelude::*;
     use proptest::sample::{Index, select};
     use proptest::test_runner::RngSeed;
 
     use super::*;
+
+    #[test]
+    fn a_start_with_a_keyring_replaces_plain_files() {
+        run(async {
+            let mut machine = SimMachine::new(1, SimSpawnOptions::default());
+            let (mut env, directory) = (machine.boot(), Path::new("/node"));
+            env.files.create_dir_all(directory, SYNC).unwrap();
+            let bucket = Bucket {
+                expires_at: Seconds(3),
+                written_at: Seconds(2),
+                timestamp: WriteTime(1),
+                value_bytes: 4,
+                tombstone_bytes: 5,
+            };
+            let mut saved = Saved::default();
+            saved.expiry.add_bucket(Space(7), bucket);
+            saved.save(&env, directory).unwrap();
+            env.files
+                .create(&directory.join(NEW_FILE), 1, SYNC)
+                .unwrap();
+
+            env.keyring = Some(Arc::new(Keyring::seeded(1)));
+            for _ in 0..2 {
+                assert_eq!(Saved::load(&env, directory), saved);
+                let file = env.files.open(&directory.join(FILE), Access::Read).unwrap();
+                let stored = read_all(&*file, FILE_BYTES_MAX).unwrap();
+                assert!(encryption::is_encrypted(&stored));
+                assert_eq!(env.files.list(directory).unwrap().len(), 1);
+            }
+        });
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]

@@ -10,7 +10,7 @@ use node_env::files::Crash;
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Files, SimMachine};
-use node_storage::{KeyringError, KeyringFile, StorageOptions};
+use node_storage::{ConversionError, KeyringError, KeyringFile, StorageOptions, convert};
 
 const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 const NEW: &str = "0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f20";
@@ -60,6 +60,27 @@ fn a_start_without_the_key_is_refused_and_changes_nothing() {
         assert!(refusal(&mut machine, &[NEW]).contains(&needed));
         let error = KeyringFile::check_absent(&machine.boot(), directory).err();
         assert!(matches!(error, Some(KeyringError::NoMasterKey(_))));
+    });
+}
+
+#[test]
+fn an_encrypted_directory_is_not_converted() {
+    run(async {
+        let mut machine = machine(4);
+        let id = open(&mut machine, &[OLD]).unwrap().keyring().id();
+        let (env, options) = (machine.boot(), StorageOptions::new("/node", 1));
+        let names = || {
+            let entries = env.files.list(Path::new("/node")).unwrap();
+            Vec::from_iter(entries.into_iter().map(|entry| entry.name))
+        };
+        let (before, engines) = (names(), backend_engines::engines());
+        let error = convert(&env, &options, &engines, "lsm", &mut |_| {}).err();
+        assert!(
+            matches!(error, Some(ConversionError::Encrypted(_))),
+            "{error:?}"
+        );
+        assert_eq!(names(), before);
+        assert_eq!(open(&mut machine, &[OLD]).unwrap().keyring().id(), id);
     });
 }
 
