@@ -274,6 +274,12 @@ impl Catalog {
         catalog
     }
 
+    /// The schema of all user keyspaces, without ranges.
+    #[must_use]
+    pub fn of_schema(state: &ClusterState) -> Self {
+        Self::of(state, &Names::default(), |_, _, _| Vec::new())
+    }
+
     /// The table of that name.
     #[must_use]
     pub fn table(&self, keyspace: &str, name: &str) -> Option<&SavedTable> {

@@ -65,6 +65,15 @@ impl Chunk {
         Some(Self::compress(&raw, tokens(rows)?))
     }
 
+    /// A chunk of mutations in any order, such as archived writes; `None` if there are none.
+    #[must_use]
+    pub fn of_mutations(mutations: Vec<Mutation>) -> Option<Self> {
+        Self::encode(&ExportChunk {
+            mutations,
+            ..ExportChunk::default()
+        })
+    }
+
     pub(crate) fn compress(raw: &[u8], (first, last): (Token, Token)) -> Self {
         let raw_bytes = length_u32(raw.len());
         let mut out = [

@@ -1,0 +1,158 @@
+//! What a location has of one timeline.
+
+use std::collections::BTreeMap;
+
+use futures_util::TryStreamExt as _;
+use node_cluster::HexId;
+use node_repository::{Error, Fault, Repository};
+
+use crate::chain::{Chain, Gap};
+use crate::format::Blocks;
+use crate::members::Members;
+use crate::names::{self, Document, FOLDER, Item, Kind};
+
+/// The summary of a timeline. It grows with the nodes, the gaps and the changes of the schema, and not with the writes.
+#[derive(Clone, Debug)]
+pub struct Index {
+    pub(crate) timeline: HexId,
+    chains: BTreeMap<HexId, Chain>,
+    /// By their change of group 0: since when each is in effect, and its length if the listing has it.
+    documents: BTreeMap<(Document, i64), (i64, Option<u64>)>,
+    /// Since when each is in effect, ascending.
+    pub(crate) members: Vec<(i64, Members)>,
+}
+
+/// Reads a shared document whose length the listing has given.
+pub(crate) async fn read_document(
+    repository: &Repository,
+    name: &str,
+    bytes: Option<u64>,
+) -> Result<Vec<u8>, Error> {
+    // A listing may pass the documents before a node writes one, and the chains after it.
+    let bytes = match bytes {
+        Some(bytes) => bytes,
+        None => repository.head(name).await?.map_or(0, |one| one.bytes),
+    };
+    let document = Blocks::get(repository, name, bytes).await?.into_document();
+    document.map_err(|error| repository.error(error.fault, name, &error))
+}
+
+pub(crate) async fn read_members(
+    repository: &Repository,
+    name: &str,
+    bytes: Option<u64>,
+) -> Result<Members, Error> {
+    let json = read_document(repository, name, bytes).await?;
+    serde_json::from_slice(&json)
+        .map_err(|error| repository.error(Fault::Damaged, name, format!("it is damaged: {error}")))
+}
+
+impl Index {
+    pub(crate) const fn new(timeline: HexId) -> Self {
+        Self {
+            timeline,
+            chains: BTreeMap::new(),
+            documents: BTreeMap::new(),
+            members: Vec::new(),
+        }
+    }
+
+    /// Lists a timeline, and reads one small object for each change of its members.
+    ///
+    /// # Errors
+    /// The location fails, or such an object is missing or damaged.
+    pub async fn load(repository: &Repository, timeline: HexId) -> Result<Self, Error> {
+        let mut index = Self::new(timeline);
+        let mut objects = repository.list(&format!("{FOLDER}/{timeline}"), None);
+        while let Some(object) = objects.try_next().await? {
+            if let Some((_, item)) = names::parse(&object.name) {
+                index.add(item, object.bytes);
+            }
+        }
+        let listed = index.documents.iter();
+        let listed = listed.filter(|(key, _)| key.0 == Document::Members);
+        let listed = Vec::from_iter(listed.map(|(key, value)| (key.1, value.0, value.1)));
+        for (change, at, bytes) in listed {
+            let name = Document::Members.name(timeline, change);
+            let members = read_members(repository, &name, bytes).await?;
+            // A later state replaces all before it, also if a clock has dated them later.
+            index.members.retain(|earlier| earlier.0 < at);
+            index.members.push((at, members));
+        }
+        Ok(index)
+    }
+
+    pub(crate) fn add(&mut self, item: Item, bytes: u64) {
+        match item {
+            Item::Shared(document, change) => {
+                let known = self.documents.entry((document, change));
+                known.or_insert((change, None)).1 = Some(bytes);
+            }
+            Item::Entry(host, entry) => {
+                self.chains.entry(host).or_default().add(entry);
+                if let Kind::Refers {
+                    document,
+                    change,
+                    at,
+                } = entry.kind
+                {
+                    let known = self.documents.entry((document, change));
+                    let known = known.or_insert((change, None));
+                    known.0 = known.0.min(at);
+                }
+            }
+        }
+    }
+
+    /// The catalog that was in effect at a time, as `node_snapshot::decode_document` reads it. It has no ranges.
+    ///
+    /// # Errors
+    /// The location fails, or the catalog is missing or damaged.
+    pub async fn schema_at(&self, repository: &Repository, time: i64) -> Result<Vec<u8>, Error> {
+        let mut documents = self.documents.iter().rev();
+        let found = documents.find(|(key, value)| key.0 == Document::Schema && value.0 <= time);
+        let Some((&(document, change), &(_, bytes))) = found else {
+            let folder = format!("{FOLDER}/{}", self.timeline);
+            return Err(repository.error(Fault::Missing, &folder, "it has no schema of that time"));
+        };
+        read_document(repository, &document.name(self.timeline, change), bytes).await
+    }
+
+    /// No chain goes beyond this time.
+    pub(crate) fn end(&self) -> i64 {
+        let ends = self.chains.values().map(Chain::end);
+        ends.max().unwrap_or(i64::MIN)
+    }
+
+    /// The gaps of all nodes, for as long as each was a member, by their first times.
+    pub(crate) fn gaps(&self) -> Vec<Gap> {
+        let mut terms = BTreeMap::<HexId, Vec<(i64, i64, &str)>>::new();
+        for (position, (at, members)) in self.members.iter().enumerate() {
+            let from = if position == 0 { i64::MIN } else { *at };
+            let next = self.members.get(position + 1);
+            let until = next.map_or(i64::MAX, |next| next.0);
+            for (host, address) in &members.nodes {
+                let terms = terms.entry(*host).or_default();
+                match terms.last_mut() {
+                    Some(term) if term.1 == from => *term = (term.0, until, address.as_str()),
+                    Some(_) | None => terms.push((from, until, address.as_str())),
+                }
+            }
+        }
+        let (mut gaps, empty) = (Vec::new(), Chain::default());
+        for (host, terms) in terms {
+            for (from, until, cause) in self.chains.get(&host).unwrap_or(&empty).gaps() {
+                let within = terms.iter().filter(|term| from < term.1 && term.0 <= until);
+                gaps.extend(within.map(|term| Gap {
+                    host,
+                    address: term.2.to_owned(),
+                    from: from.max(term.0),
+                    until: until.min(term.1),
+                    cause,
+                }));
+            }
+        }
+        gaps.sort_by_key(|gap| gap.from);
+        gaps
+    }
+}

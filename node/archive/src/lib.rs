@@ -1,0 +1,29 @@
+//! The continuous archive of writes, for point-in-time restore.
+//!
+//! ```text
+//! commit logs ─► blocks ─► spool ─► LOCATION/archive/ ─► Index ─► Span: which times can be restored
+//!                                          └───────────► units ─► UnitReader: the mutations up to a time
+//! ```
+//!
+//! Each node writes one *chain* of numbered objects, whose names say which times they cover. All times are microseconds since 1970
+//! by the clock of a node. `docs/internals/point-in-time.md` has the formats, and the argument for each write path.
+
+mod chain;
+mod format;
+#[doc(hidden)]
+pub mod fuzz;
+mod index;
+mod members;
+mod names;
+mod prune;
+mod reader;
+mod span;
+#[cfg(test)]
+mod tests;
+
+pub use chain::Gap;
+pub use index::Index;
+pub use names::{Cause, SKEW_MICROS};
+pub use prune::{Pruned, prune};
+pub use reader::{Selection, Unit, UnitReader, units};
+pub use span::{Base, Interval, Scope, Span};

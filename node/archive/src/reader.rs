@@ -1,0 +1,135 @@
+//! Reads the archived writes between a base backup and a time.
+
+use std::collections::BTreeMap;
+
+use cql_mutation::Mutation;
+use cql_types::TableId;
+use futures_util::TryStreamExt as _;
+use node_cluster::HexId;
+use node_repository::{Error, Fault, Repository};
+use serde::{Deserialize, Serialize};
+
+use crate::format::{Blocks, Record, table_of};
+use crate::names::{self, Entry, FOLDER, Item, Kind};
+use crate::span::Base;
+
+/// One object, and the times in it that count. Any node can load it, in any order and any number of times.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unit {
+    /// The name of the object.
+    pub name: String,
+    /// Its length: about 8 MiB at most, or that of its largest write.
+    pub bytes: u64,
+    /// The first time.
+    pub from: i64,
+    /// The last time.
+    pub until: i64,
+}
+
+/// The tables to read, each with its last truncation in the schema of the restored time.
+pub type Selection = BTreeMap<TableId, i64>;
+
+/// Lists the work of a restore of `time` from `base`, in the order of the names.
+///
+/// It cannot tell whether the archive has all objects. Load the [`crate::Index`] afterwards, and check the [`crate::Span`] with it
+/// too: it must allow the time both before and after this call.
+///
+/// # Errors
+/// The location fails.
+pub async fn units(repository: &Repository, base: &Base, time: i64) -> Result<Vec<Unit>, Error> {
+    let mut objects = repository.list(&format!("{FOLDER}/{}/nodes", base.timeline), None);
+    let (mut units, from) = (Vec::<Unit>::new(), base.replays_from());
+    let (mut last, mut chain_start) = (None::<(HexId, Entry)>, 0);
+    while let Some(object) = objects.try_next().await? {
+        let Some((_, Item::Entry(host, entry))) = names::parse(&object.name) else {
+            continue;
+        };
+        match last.replace((host, entry)) {
+            Some((same, before)) if same == host => {
+                if entry.goes_back_from(&before) {
+                    let until = entry.from.saturating_sub(1);
+                    let earlier = units.iter_mut().skip(chain_start);
+                    earlier.for_each(|unit| unit.until = unit.until.min(until));
+                }
+            }
+            Some(_) | None => chain_start = units.len(),
+        }
+        if entry.kind == Kind::Writes && entry.newest >= from && entry.from <= time {
+            units.push(Unit {
+                name: object.name,
+                bytes: object.bytes,
+                from,
+                until: time,
+            });
+        }
+    }
+    units.retain(|unit| unit.from <= unit.until);
+    Ok(units)
+}
+
+/// The mutations of a block that count, by table and in the order of their tokens.
+pub(crate) fn select(
+    mut block: &[u8],
+    unit: &Unit,
+    tables: &Selection,
+) -> Result<BTreeMap<TableId, Vec<Mutation>>, Error> {
+    let damaged = |why: &str| Error::new(Fault::Damaged, format!("it is damaged: {why}"));
+    let mut found = BTreeMap::<TableId, Vec<Mutation>>::new();
+    while !block.is_empty() {
+        let record = Record::take(&mut block).ok_or_else(|| damaged("a record is truncated"))?;
+        let table = table_of(record.mutation).ok_or_else(|| damaged("a record has no table"))?;
+        if (unit.from..=unit.until).contains(&record.time)
+            && tables.get(&table) == Some(&record.truncation)
+        {
+            let mutation = Mutation::decode(record.mutation);
+            let mutation = mutation.map_err(|error| damaged(&error.to_string()))?;
+            found.entry(table).or_default().push(mutation);
+        }
+    }
+    for mutations in found.values_mut() {
+        mutations.sort_by_key(|mutation| mutation.token);
+    }
+    Ok(found)
+}
+
+/// Yields the mutations of a unit. It holds the object, and one block of about 2 MiB at a time.
+#[derive(Debug)]
+pub struct UnitReader {
+    repository: Repository,
+    unit: Unit,
+    blocks: Blocks,
+}
+
+impl UnitReader {
+    /// Reads the object, and verifies all of it.
+    ///
+    /// # Errors
+    /// The location fails, or the object is missing or damaged.
+    pub async fn open(repository: &Repository, unit: &Unit) -> Result<Self, Error> {
+        Ok(Self {
+            blocks: Blocks::get(repository, &unit.name, unit.bytes).await?,
+            repository: repository.clone(),
+            unit: unit.clone(),
+        })
+    }
+
+    /// The mutations of the next block that has any, by table and in the order of their tokens; `None` at the end.
+    /// They have the column numbers of their table. It decompresses and decodes, so call it on an offload thread.
+    ///
+    /// # Errors
+    /// The object is damaged.
+    pub fn next_batch(
+        &mut self,
+        tables: &Selection,
+    ) -> Result<Option<BTreeMap<TableId, Vec<Mutation>>>, Error> {
+        let (repository, unit) = (&self.repository, &self.unit);
+        let named = |error: Error| repository.error(error.fault, &unit.name, &error);
+        while let Some(block) = self.blocks.next_block().map_err(named)? {
+            let found = select(&block, unit, tables).map_err(named)?;
+            if !found.is_empty() {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+}

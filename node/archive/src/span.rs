@@ -1,0 +1,178 @@
+//! Which times can be restored, and from which base backup. Pure.
+
+use std::collections::BTreeSet;
+
+use node_cluster::HexId;
+
+use crate::chain::Gap;
+use crate::index::Index;
+use crate::members::Members;
+use crate::names::SKEW_MICROS;
+
+/// A backup whose snapshots can be the start of a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Base {
+    /// The timeline in which it began.
+    pub timeline: HexId,
+    /// No snapshot was begun earlier.
+    pub begin: i64,
+    /// All snapshots were taken by then.
+    pub end: i64,
+}
+
+impl Base {
+    /// The time from which on archived writes are needed. The clock of a node may be behind the one that dated the backup.
+    #[must_use]
+    pub const fn replays_from(&self) -> i64 {
+        self.begin.saturating_sub(SKEW_MICROS)
+    }
+}
+
+/// What is to be restored. An empty set stands for all.
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    /// Their replication decides how many nodes may be missing.
+    pub keyspaces: BTreeSet<String>,
+    /// The IDs of the tables. An import into one of them needs a new base backup.
+    pub tables: BTreeSet<HexId>,
+}
+
+/// Times that can be restored from one base backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Interval {
+    /// The position of that backup among those given.
+    pub base: usize,
+    /// The first time.
+    pub from: i64,
+    /// The time after the last one.
+    pub until: i64,
+    /// If false, writes of some nodes are missing, and only those at QUORUM or above are certain to be restored.
+    pub is_complete: bool,
+}
+
+/// The restorable times of a location.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Span {
+    /// By their first times. Those of different base backups overlap.
+    pub intervals: Vec<Interval>,
+    /// The gaps that a base backup meets, each with its timeline. The end of each chain is one.
+    pub gaps: Vec<(HexId, Gap)>,
+}
+
+fn spare_nodes(members: &Members, scope: &Scope) -> usize {
+    let keyspaces = members.spare.iter();
+    let wanted =
+        keyspaces.filter(|(name, _)| scope.keyspaces.is_empty() || scope.keyspaces.contains(*name));
+    // Changes of the schema must be known too, and a majority has those.
+    wanted.fold(members.nodes.len() / 2, |least, (_, spare)| {
+        least.min(*spare)
+    })
+}
+
+/// The first time at which a QUORUM write since `start` may be on no node that has archived it.
+fn quorum_end(index: &Index, gaps: &[&Gap], start: i64, scope: &Scope) -> i64 {
+    let changes = index.members.iter().map(|(at, _)| *at);
+    let times = gaps.iter().map(|gap| gap.from).chain(changes);
+    let lacks_quorum = |time: &i64| {
+        // The replicas of one write date it a little apart.
+        let open = gaps
+            .iter()
+            .filter(|gap| gap.from <= *time && *time <= gap.until.saturating_add(SKEW_MICROS));
+        let missing = BTreeSet::from_iter(open.map(|gap| gap.host)).len();
+        let position = index.members.partition_point(|(at, _)| at <= time);
+        let members = index.members.get(position.saturating_sub(1));
+        members.is_none_or(|(_, members)| missing > spare_nodes(members, scope))
+    };
+    let times = BTreeSet::from_iter(times.map(|time| time.max(start)));
+    times.into_iter().find(lacks_quorum).unwrap_or(i64::MAX)
+}
+
+/// The end of the first import that the backup may lack.
+fn import_end(index: &Index, base: &Base, scope: &Scope) -> i64 {
+    let imports = index
+        .members
+        .iter()
+        .flat_map(|(_, members)| &members.imports);
+    let wanted =
+        imports.filter(|(table, _)| scope.tables.is_empty() || scope.tables.contains(*table));
+    let later = wanted
+        .map(|(_, since)| *since)
+        .filter(|since| *since >= base.begin);
+    later.min().unwrap_or(i64::MAX)
+}
+
+impl Span {
+    /// `indexes` has the timelines of the base backups. A backup without one restores no time.
+    #[must_use]
+    pub fn of(indexes: &[Index], bases: &[Base], scope: &Scope) -> Self {
+        let mut span = Self::default();
+        for index in indexes.iter().filter(|index| !index.members.is_empty()) {
+            let (gaps, mut earliest) = (index.gaps(), None::<i64>);
+            let numbered = bases.iter().enumerate();
+            for (position, base) in numbered.filter(|(_, base)| base.timeline == index.timeline) {
+                let start = base.replays_from();
+                earliest = Some(earliest.map_or(start, |earliest| earliest.min(start)));
+                let met = Vec::from_iter(gaps.iter().filter(|gap| gap.until >= start));
+                let end = quorum_end(index, &met, start, scope)
+                    .min(import_end(index, base, scope))
+                    .min(index.end());
+                let complete_end = met.first().map_or(end, |gap| gap.from.min(end));
+                let parts = [
+                    (base.end, complete_end, true),
+                    (base.end.max(complete_end), end, false),
+                ];
+                let parts = parts.into_iter().filter(|part| part.0 < part.1);
+                span.intervals
+                    .extend(parts.map(|(from, until, is_complete)| Interval {
+                        base: position,
+                        from,
+                        until,
+                        is_complete,
+                    }));
+            }
+            let met = gaps
+                .into_iter()
+                .filter(|gap| earliest.is_some_and(|earliest| gap.until >= earliest));
+            span.gaps.extend(met.map(|gap| (index.timeline, gap)));
+        }
+        span.intervals.sort_by_key(|interval| interval.from);
+        span
+    }
+
+    /// The best way to restore a time: a complete one if there is one, and then that with the least to replay.
+    #[must_use]
+    pub fn choose(&self, time: i64, bases: &[Base]) -> Option<Interval> {
+        let all = self.intervals.iter().copied();
+        all.filter(|one| (one.from..one.until).contains(&time))
+            .max_by_key(|one| (one.is_complete, bases.get(one.base).map(|base| base.end)))
+    }
+
+    /// The restorable times without overlaps, for display: the first time, the one after the last, and whether it is complete.
+    #[must_use]
+    pub fn merged(&self) -> Vec<(i64, i64, bool)> {
+        let bounds = self.intervals.iter().flat_map(|one| [one.from, one.until]);
+        let bounds = BTreeSet::from_iter(bounds);
+        let mut merged = Vec::<(i64, i64, bool)>::new();
+        for (&from, &until) in bounds.iter().zip(bounds.iter().skip(1)) {
+            let all = self.intervals.iter();
+            let covering = all.filter(|one| (one.from..one.until).contains(&from));
+            let Some(is_complete) = covering.map(|one| one.is_complete).max() else {
+                continue;
+            };
+            match merged.last_mut() {
+                Some(last) if last.1 == from && last.2 == is_complete => last.1 = until,
+                Some(_) | None => merged.push((from, until, is_complete)),
+            }
+        }
+        merged
+    }
+
+    /// The gaps that a restore of `time` from `base` meets, for its warning.
+    #[must_use]
+    pub fn gaps_of(&self, base: &Base, time: i64) -> Vec<&Gap> {
+        let own = self.gaps.iter().filter(|one| one.0 == base.timeline);
+        own.map(|one| &one.1)
+            .filter(|gap| gap.from <= time && gap.until >= base.replays_from())
+            .collect()
+    }
+}

@@ -1,0 +1,128 @@
+//! Reading and pruning the objects of a location.
+
+use bytes::Bytes;
+use node_cluster::HexId;
+use node_env::simulation::run;
+use node_env::{Rng as _, SeededRng};
+use node_repository::{Fault, Repository};
+
+use super::{SECOND, TABLE, TIMELINE, base, encoded, entry, members, mutation, repository};
+use crate::format::{Blocks, Record, compress, encode};
+use crate::names::{Document, Kind};
+use crate::{Base, Index, Scope, Selection, Span, UnitReader, prune, units};
+
+async fn put(repository: &Repository, name: &str, raw: &[u8]) {
+    let object = Bytes::from(encode(name, &compress(raw)));
+    repository.put(name, object).await.unwrap();
+}
+
+/// One node that writes its time as a key each second, for 400 s. The table is truncated at 300 s.
+async fn filled() -> Repository {
+    let (repository, host) = (repository().await, HexId(1));
+    let json = serde_json::to_vec(&members(&[1], 0)).unwrap();
+    put(&repository, &Document::Members.name(TIMELINE, 0), &json).await;
+    for (time, text) in [(0, "first"), (30, "second"), (300, "third")] {
+        let name = Document::Schema.name(TIMELINE, time * SECOND);
+        put(&repository, &name, text.as_bytes()).await;
+    }
+    let start = entry(0, 0, 0, Kind::Start);
+    put(&repository, &start.name(TIMELINE, host), b"").await;
+    for number in 1..=20_i64 {
+        let (from, until, mut raw) = (number * 20 - 20, number * 20, Vec::new());
+        for second in from..until {
+            let record = Record {
+                time: second * SECOND,
+                truncation: i64::from(second >= 300),
+                mutation: &encoded(&mutation(second)),
+            };
+            record.encode(&mut raw);
+        }
+        let entry = entry(number.unsigned_abs(), from, until, Kind::Writes);
+        put(&repository, &entry.name(TIMELINE, host), &raw).await;
+    }
+    repository
+}
+
+async fn keys(repository: &Repository, base: Base, time: i64, truncation: i64) -> Vec<i64> {
+    let (tables, mut found) = (Selection::from([(TABLE, truncation)]), Vec::new());
+    for unit in units(repository, &base, time * SECOND).await.unwrap() {
+        let mut reader = UnitReader::open(repository, &unit).await.unwrap();
+        while let Some(batch) = reader.next_batch(&tables).unwrap() {
+            assert!(batch[&TABLE].is_sorted_by_key(|one| one.token));
+            found.extend(batch.into_values().flatten());
+        }
+    }
+    Vec::from_iter((0..400).filter(|key| found.contains(&mutation(*key))))
+}
+
+#[test]
+fn a_restore_gets_the_writes_of_its_truncation_up_to_its_time() {
+    run(async {
+        let repository = filled().await;
+        let read = keys(&repository, base(55, 60), 130, 0).await;
+        assert_eq!(read, Vec::from_iter(45..=130));
+        let read = keys(&repository, base(55, 60), 310, 1).await;
+        assert_eq!(read, Vec::from_iter(300..=310));
+    });
+}
+
+#[test]
+fn a_missing_or_swapped_object_is_an_error() {
+    run(async {
+        let repository = filled().await;
+        let units = units(&repository, &base(55, 60), i64::MAX).await.unwrap();
+        let other = repository.get_existing(&units[0].name, 1 << 20).await;
+        let swapped = repository.put(&units[1].name, other.unwrap()).await;
+        swapped.unwrap();
+        repository.delete(&units[0].name).await.unwrap();
+        for (unit, fault) in units.iter().zip([Fault::Missing, Fault::Damaged]) {
+            let error = UnitReader::open(&repository, unit).await.unwrap_err();
+            assert_eq!(error.fault, fault);
+        }
+    });
+}
+
+#[test]
+fn a_prune_keeps_what_the_oldest_backup_needs() {
+    run(async {
+        let (repository, bases) = (filled().await, [base(205, 210)]);
+        let kept = [TIMELINE].into();
+        let pruned = prune(&repository, bases[0].begin, &kept).await.unwrap();
+        assert_eq!(pruned.objects, 10);
+        let again = prune(&repository, bases[0].begin, &kept).await.unwrap();
+        assert_eq!(again.objects, 0);
+        let index = Index::load(&repository, TIMELINE).await.unwrap();
+        for (time, text) in [(299, "second"), (300, "third")] {
+            let schema = index.schema_at(&repository, time * SECOND).await.unwrap();
+            assert_eq!(schema, text.as_bytes());
+        }
+        let span = Span::of(&[index], &[base(55, 60), bases[0]], &Scope::default());
+        assert_eq!(span.merged(), [(210 * SECOND, 400 * SECOND, true)]);
+        let read = keys(&repository, bases[0], 220, 0).await;
+        assert_eq!(read, Vec::from_iter(195..=220));
+        prune(&repository, i64::MAX, &[].into()).await.unwrap();
+        let index = Index::load(&repository, TIMELINE).await.unwrap();
+        assert!(index.members.is_empty() && index.end() == i64::MIN);
+    });
+}
+
+#[test]
+fn any_changed_byte_is_refused_and_no_bytes_cause_a_panic() {
+    let mut raw = Vec::new();
+    let record = Record {
+        time: 1,
+        truncation: 0,
+        mutation: &encoded(&mutation(1)),
+    };
+    record.encode(&mut raw);
+    for seed in 0..500 {
+        let mut rng = SeededRng::new(seed);
+        let mut all = [encode("", &compress(&raw)), compress(&raw), raw.clone()];
+        for bytes in &mut all {
+            let at = rng.index(bytes.len());
+            bytes[at] ^= 1 << rng.below(8);
+            crate::fuzz::archive(bytes);
+        }
+        assert!(Blocks::verify("", Bytes::from(all[0].clone())).is_err());
+    }
+}
