@@ -32,6 +32,7 @@ mod replicated_writes;
 mod request_paths;
 mod role_migration;
 mod scans;
+mod scheduled_backups;
 mod schema_agreement;
 mod size_estimates;
 mod tablet_moves;

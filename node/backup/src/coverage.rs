@@ -5,7 +5,9 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use node_snapshot::{Catalog, Id, SavedRange, SavedTable, StepError, covers};
+use node_snapshot::{
+    Catalog, Id, SavedRange, SavedTable, StepError, covers, may_lose_quorum_writes,
+};
 
 use crate::cluster::{Cluster, ReadError};
 
@@ -16,11 +18,6 @@ pub(crate) struct Gaps {
     ranges: RefCell<BTreeSet<(Id, Id, i64)>>,
     /// A warning is given once for a table and a host; `None` stands for that of lost QUORUM writes.
     warned: RefCell<BTreeSet<(Id, Option<Id>)>>,
-}
-
-/// Whether a QUORUM write can have reached only replicas that are left out.
-pub(crate) const fn may_lose_quorum_writes(left_out: usize, replicas: usize) -> bool {
-    2 * left_out > replicas
 }
 
 pub(crate) fn warn_of_quorum_writes(cluster: &Cluster<'_>, table: &SavedTable) {

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use node_snapshot::{
     Catalog, Id, Manifest, Member, Names, SavedRange, SavedTable, Step, StepError, Take, covers,
+    has_replicas, may_lose_quorum_writes,
 };
 
 use crate::cluster::{Cluster, is_passing};
-use crate::coverage::{may_lose_quorum_writes, warn_of_quorum_writes};
+use crate::coverage::warn_of_quorum_writes;
 use crate::selection::Selection;
 
 /// A time in microseconds, as part of a tag or a file name.
@@ -170,16 +171,10 @@ fn saved_ranges(
 ) -> Option<Vec<SavedRange>> {
     let mut ranges = Vec::new();
     for (member, manifest) in taken {
-        let mut expected = replicas
-            .iter()
-            .filter(|replica| replica.host == member.host);
         let own = manifest
             .catalog
             .table(&table.keyspace, &table.name)
-            .filter(|own| {
-                (own.id, own.version, own.truncation) == (table.id, table.version, table.truncation)
-                    && expected.all(|replica| has_replica(&own.ranges, replica))
-            })?;
+            .filter(|own| has_replicas(own, member.host, table, replicas))?;
         ranges.extend(own.ranges.iter().map(|range| SavedRange {
             chunks: None,
             ..*range
@@ -187,10 +182,4 @@ fn saved_ranges(
     }
     ranges.sort_by_key(|range| range.first);
     Some(ranges)
-}
-
-/// The ranges of one node ascend, and do not overlap.
-fn has_replica(own: &[SavedRange], replica: &SavedRange) -> bool {
-    let (_, rest) = own.split_at(own.partition_point(|range| range.last < replica.first));
-    covers(rest, replica.first, replica.last)
 }

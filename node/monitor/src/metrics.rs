@@ -228,6 +228,7 @@ fn health_metrics(node: &StatusContext, problems: &[String]) -> Vec<Metric> {
         healing::metrics(node),
         encryption,
         backups::metrics(node),
+        node.backups.counters.counts(),
     ]
     .concat()
 }

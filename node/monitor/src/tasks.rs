@@ -391,6 +391,7 @@ impl TaskLog {
             self.node.view_checks.abort(id),
             self.compactions.abort(id),
             self.backups().abort(id),
+            self.backups().scheduled.abort(id),
         ];
         match results
             .into_iter()

@@ -231,7 +231,8 @@ pub(crate) async fn boot_with(
     };
     clocks::check_at_start(&shared.clock_context(), is_member).await;
     spawn_maintenance(&shared, superuser, raft_loss, &tasks)?;
-    let inits = shard_inits(&shared, inboxes, replayed, batchlog_pin);
+    let backups = backups::start_service(&shared, &tasks)?;
+    let inits = shard_inits(&shared, inboxes, replayed, backups, batchlog_pin);
     Ok((Control::new(shared, raft.running, tasks), inits))
 }
 
@@ -305,14 +306,12 @@ fn shard_inits(
     shared: &NodeShared,
     inboxes: Vec<shards::Inbox>,
     replayed: Vec<Replayed>,
+    backups: Vec<backups::ShardBackups>,
     batchlog_pin: AllPinned,
 ) -> Vec<ShardInit> {
     let mut batchlog_pin = Some(batchlog_pin);
     let virtual_tables = NodeVirtualTables::new(shared.virtual_table_context());
-    let inits = inboxes
-        .into_iter()
-        .zip(replayed)
-        .zip(backups::start_service(shared));
+    let inits = inboxes.into_iter().zip(replayed).zip(backups);
     let inits = inits.map(|((inbox, replayed), backups)| ShardInit {
         backups,
         shared: shared.clone(),

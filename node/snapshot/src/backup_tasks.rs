@@ -40,6 +40,8 @@ pub struct BackupRun {
 pub struct BackupTasks {
     /// The lock keeps two heartbeats of one command from starting two tasks.
     tasks: Mutex<TaskManager<BackupRun>>,
+    /// This node's parts in the jobs of the schedule, each with its description.
+    pub scheduled: TaskManager<&'static str>,
 }
 
 impl BackupTasks {
@@ -48,6 +50,7 @@ impl BackupTasks {
     pub fn new(env: &Env) -> Self {
         Self {
             tasks: Mutex::new(TaskManager::new(env, "backup tasks", LIMITS)),
+            scheduled: TaskManager::new(env, "scheduled backup tasks", LIMITS),
         }
     }
 

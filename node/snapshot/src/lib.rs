@@ -13,8 +13,11 @@
 mod automatic;
 mod backup_tasks;
 mod catalog;
+mod checkpoint;
 mod chunk;
 mod columns;
+mod counters;
+mod coverage;
 mod deleted_replicas;
 mod disk_space;
 mod down_replicas;
@@ -34,6 +37,7 @@ mod progress;
 mod reader;
 mod restore_activity;
 mod router;
+mod scratch;
 mod service;
 mod settle;
 mod snapshot_service;
@@ -51,8 +55,11 @@ pub use catalog::{
     Catalog, Dependent, Names, SavedColumn, SavedKeyspace, SavedRange, SavedTable, SavedType,
     covers,
 };
+pub use checkpoint::Checkpoint;
 pub use chunk::{Chunk, ChunkInfo};
 pub use columns::ColumnMap;
+pub use counters::BackupCounters;
+pub use coverage::{has_replicas, may_lose_quorum_writes};
 pub use deleted_replicas::{describe_missing_tokens, is_of_deleted_replicas};
 pub use error::StepError;
 pub use format::{FormatError, Id, decode_document, encode_document};
@@ -61,14 +68,16 @@ pub use manifest::{Content, Manifest};
 pub use node_cluster::RestoreMarker;
 pub use placement::watch_moves;
 pub use progress::{BackupReport, BackupState, RangeProgress};
+pub use reader::read_chunk;
 pub use restore_activity::{RESTORE_HEARTBEAT_INTERVAL, RestoreActivity};
-pub use router::route;
+pub use router::{call_node, route};
+pub use scratch::Scratch;
 pub use service::BackupService;
 pub use settle::{Settlement, TabletRun};
 pub use snapshot_step::SnapshotStep;
 pub use step::{
-    Cursor, Description, Exported, FullReplicas, KeptTable, LimitedRequest, Limits, Member,
-    Message, NEEDS_ENCRYPTION, Request, Step, Take,
+    Cursor, Description, Exported, FullReplicas, JobStep, KeptTable, LimitedRequest, Limits,
+    Member, Message, NEEDS_ENCRYPTION, Request, Step, Take,
 };
 pub use step_queue::{QueuedStep, StepRouter};
 pub use store::{SYNC_SNAPSHOT, Snapshots};

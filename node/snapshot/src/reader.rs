@@ -46,8 +46,12 @@ fn foreign_cursor() -> StepError {
     StepError::Permanent("the cursor belongs to another snapshot".to_owned())
 }
 
-/// Blocks.
-pub(crate) fn read(
+/// Reads a range of a snapshot from a cursor on. Returns a chunk unless there were no rows, and a cursor unless the range has
+/// ended. Blocks.
+///
+/// # Errors
+/// The snapshot is gone, or cannot be read.
+pub fn read_chunk(
     snapshots: &Snapshots,
     manifest: &Manifest,
     table: Id,

@@ -9,6 +9,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_cluster::{ClusterFeature, ClusterState, TabletMap, TabletReplica};
 use node_env::Deadline;
 use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use crate::chunk::Chunk;
@@ -39,6 +40,33 @@ pub async fn route(service: &BackupService, peers: &Peers, request: Bytes) -> By
     };
     let routed = router.route(&value.hosts, value.step, &chunks).await;
     routed.unwrap_or_else(fail)
+}
+
+/// Has one node take a step, which may be this node. It stops waiting for a node that is down, or stalls for so many seconds.
+///
+/// # Errors
+/// Those of the step and of the call, after the name of the node.
+///
+/// # Cancel safety
+/// Safe; a step can be repeated.
+pub async fn call_node<T: DeserializeOwned>(
+    service: &BackupService,
+    peers: &Peers,
+    host: Id,
+    step: Step,
+    stall_seconds: u32,
+) -> Result<T, StepError> {
+    let limits = Limits {
+        stall_seconds: Some(stall_seconds),
+        ..Limits::default()
+    };
+    let router = Router {
+        service,
+        peers,
+        limits,
+    };
+    let response = Box::pin(router.call(HostId(host.uuid()), step, &[])).await?;
+    Message::<Result<T, StepError>>::decode(response)?.value
 }
 
 struct Router<'r> {
@@ -87,6 +115,11 @@ fn value_of(response: Bytes) -> Result<Box<RawValue>, StepError> {
 impl Router<'_> {
     async fn route(&self, hosts: &[Id], step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
         let state = self.service.states.load();
+        if matches!(step, Step::Job(_)) {
+            return Err(StepError::Permanent(
+                "only the Raft leader runs the jobs of the schedule".to_owned(),
+            ));
+        }
         if step.needs_journal() && !state.feature_enabled(ClusterFeature::RestoreJournal) {
             return Err(StepError::Permanent(
                 "some nodes run a release without a journal; finish the upgrade first".to_owned(),

@@ -15,25 +15,27 @@ use node_group0::Group0Handle;
 use node_replica::ShardHandle;
 use node_storage::{ExportCursor, SmallRows, SpaceRange};
 use serde::Serialize;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::backup_tasks::BackupTasks;
 use crate::catalog::{Catalog, Names, SavedRange, local_ranges, replica_ranges};
 use crate::chunk::{Chunk, RAW_BYTES_MAX};
 use crate::columns::ColumnMap;
+use crate::counters::BackupCounters;
 use crate::disk_space::lack_of_space;
 use crate::error::StepError;
 use crate::execute::execute;
 use crate::format::Id;
 use crate::import::{Target, await_compactions};
+use crate::journal::RestoreRecord;
 use crate::manifest::{Content, Manifest, check_tag};
 use crate::plan::plan;
-use crate::reader::{Read, find_range, gone, read};
+use crate::reader::{Read, find_range, gone, read_chunk};
 use crate::restore_activity::RestoreActivity;
 use crate::settle::{Settlement, TabletRun, settle, tablet_runs};
 use crate::stall_timeout::StallTimeout;
 use crate::step::{
-    Cursor, Description, Exported, LimitedRequest, Limits, Member, Message, Step, Take,
+    Cursor, Description, Exported, JobStep, LimitedRequest, Limits, Member, Message, Step, Take,
 };
 use crate::store::{SNAPSHOTS_MAX, Snapshots};
 use crate::take::write_snapshot;
@@ -91,6 +93,10 @@ pub struct BackupService {
     pub restores: RestoreActivity,
     /// The backup commands that use this node.
     pub tasks: BackupTasks,
+    /// The queue of the thread that runs the jobs of the schedule.
+    pub job_steps: mpsc::Sender<JobStep>,
+    /// What those jobs have done here.
+    pub counters: BackupCounters,
 }
 
 pub(crate) fn respond(value: impl Serialize) -> Bytes {
@@ -173,12 +179,8 @@ impl BackupService {
             }
             Step::Take(take) => respond(&*self.take_snapshot(take, true, timeout).await?),
             Step::ReadJournal(names) => respond(snapshots.journal.read(&names)),
-            Step::Record(record) => {
-                let snapshots = Arc::clone(snapshots);
-                let write = move || snapshots.journal.add_restore(record);
-                let written = offload(&env.spawn, "record a restore", write);
-                respond(timeout.wait("the disk", written).await??)
-            }
+            Step::Record(record) => self.record_restore(record, timeout).await?,
+            Step::Job(order) => respond(self.pass_to_jobs(order).await?),
             Step::Restoring(names, progress) => {
                 let (state, now) = (self.states.load(), env.clock.monotonic());
                 self.restores.note_heartbeat(&state, &names, &progress, now);
@@ -244,6 +246,25 @@ impl BackupService {
                 }
             }
         })
+    }
+
+    async fn record_restore(
+        &self,
+        record: RestoreRecord,
+        timeout: StallTimeout,
+    ) -> Result<Bytes, StepError> {
+        let snapshots = Arc::clone(&self.snapshots);
+        let write = move || snapshots.journal.add_restore(record);
+        let written = offload(&self.snapshots.env.spawn, "record a restore", write);
+        Ok(respond(timeout.wait("the disk", written).await??))
+    }
+
+    async fn pass_to_jobs(&self, order: String) -> Result<String, StepError> {
+        let (respond, response) = oneshot::channel();
+        drop(self.job_steps.try_send((order, respond)));
+        let why = "the node is busy or stopping";
+        let response = response.await;
+        response.unwrap_or_else(|_| Err(StepError::Transient(why.to_owned())))
     }
 
     async fn execute(
@@ -328,7 +349,11 @@ impl BackupService {
         tablet_runs(&self.states.load(), &self.down.load(), table)
     }
 
-    pub(crate) async fn barrier(&self) -> Result<(), StepError> {
+    /// Catches up with group 0.
+    ///
+    /// # Errors
+    /// No majority responds within a few seconds.
+    pub async fn barrier(&self) -> Result<(), StepError> {
         let passed = self.group0.read_barrier(BARRIER_TIMEOUT).await;
         passed.map_err(|error| StepError::Transient(error.to_string()))
     }
@@ -470,7 +495,7 @@ impl BackupService {
         }
         let _permit = self.permits.acquire().await;
         let reading = offload(&env.spawn, "export a backup chunk", move || {
-            read(&snapshots, &manifest, table, first, cursor)
+            read_chunk(&snapshots, &manifest, table, first, cursor)
         });
         let reading = timeout.wait("a read from the disk", reading);
         let budget = env.background.parallel_throttle("backups");

@@ -5,10 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 
 use crate::catalog::{Catalog, Names};
 use crate::chunk::{Chunk, ChunkInfo};
 use crate::columns::ColumnMap;
+use crate::error::StepError;
 use crate::format::{FormatError, Id, decode_document, encode_document, put_part, take_part};
 use crate::journal::RestoreRecord;
 use crate::progress::{BackupReport, RangeProgress};
@@ -95,6 +97,9 @@ pub const NEEDS_ENCRYPTION: &str = "the node has an encryption key, so its backu
 /// The replicas that lack the disk space for an import, each with the reason; `None` if all have the rows.
 pub type FullReplicas = Option<Vec<(Id, String)>>;
 
+/// The text of a [`Step::Job`], and where its response goes.
+pub type JobStep = (String, oneshot::Sender<Result<String, StepError>>);
+
 /// Something that a node does at once. It has no `Debug`, because a statement may have a password hash.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Step {
@@ -124,6 +129,9 @@ pub enum Step {
         /// Whether they begin without keyspaces, as in a new cluster.
         is_from_scratch: bool,
     },
+    /// Begins or follows a node's part in a job of the schedule. Only nodes send it, and only once the cluster has a schedule.
+    /// `node/backup-jobs` defines the text and the response.
+    Job(String),
     /// Removes the snapshot with this tag.
     Clear(String),
     /// Takes, lists or clears snapshots for an operator; it has a cluster feature of its own.

@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use backend::{Engine, Factory, OpenOptions};
@@ -12,7 +13,7 @@ use cql_types::Space;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, Published, SyncPoint, offload};
-use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, read_engine_name};
+use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_engine_name};
 use parking_lot::Mutex;
 
 use crate::catalog::{Names, SavedTable};
@@ -52,6 +53,9 @@ pub struct Snapshots {
     engine: &'static str,
     /// They open checkpoints, also those from before a conversion. Snapshots are exports if the node's engine is not among them.
     factories: Vec<Box<dyn Factory>>,
+    /// An engine whose files are not those of the node.
+    simulated: OnceLock<Box<dyn Factory>>,
+    scratch_count: AtomicU64,
     /// Held while a snapshot is taken on request, or cleared.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) journal: JournalFile,
@@ -91,6 +95,8 @@ impl Snapshots {
             storage: storage.clone(),
             engine,
             factories,
+            simulated: OnceLock::new(),
+            scratch_count: AtomicU64::new(0),
             changing: Arc::default(),
             journal: JournalFile::new(env, storage, SYNC_SNAPSHOT),
             held: Mutex::default(),
@@ -229,7 +235,9 @@ impl Snapshots {
         found
     }
 
-    pub(crate) fn get(&self, tag: &str) -> Option<Arc<Manifest>> {
+    /// The snapshot with this tag.
+    #[must_use]
+    pub fn get(&self, tag: &str) -> Option<Arc<Manifest>> {
         self.manifests.lock().get(tag).cloned()
     }
 
@@ -320,7 +328,7 @@ impl Snapshots {
         Ok(())
     }
 
-    fn remove_data(&self, tag: &str) {
+    pub(crate) fn remove_data(&self, tag: &str) {
         let path = self.path(tag, "data");
         if let Ok(Some(_)) = self.env.files.entry(&path)
             && let Err(error) = remove_dir_all(&path)
@@ -333,9 +341,36 @@ impl Snapshots {
         }
     }
 
+    /// Lets a simulation take checkpoints and read pieces on its own disk. Call it before the shards start.
+    #[doc(hidden)]
+    pub fn use_simulated_engine(&self, factory: Box<dyn Factory>) {
+        assert!(self.simulated.set(factory).is_ok(), "it is set once");
+    }
+
+    fn find_factory(&self, is_it: impl Fn(&dyn Factory) -> bool) -> Option<&dyn Factory> {
+        let mut factories = self.simulated.get().into_iter().chain(&self.factories);
+        let found = factories.find(|factory| is_it(&***factory))?;
+        Some(&**found)
+    }
+
     fn factory(&self, engine: &str) -> Option<&dyn Factory> {
-        let mut factories = self.factories.iter().map(|factory| &**factory);
-        factories.find(|factory| factory.name() == engine)
+        self.find_factory(|factory| factory.name() == engine)
+    }
+
+    pub(crate) fn factory_for_pieces(&self, format: &str) -> Option<&dyn Factory> {
+        self.find_factory(|factory| piece_format(factory).as_deref() == Some(format))
+    }
+
+    /// The engine that has written a checkpoint. Blocks.
+    pub(crate) fn factory_of(&self, tag: &str) -> Result<Option<&dyn Factory>, StepError> {
+        let name = read_engine_name(&*self.env.files, &self.path(tag, SNAPSHOT_ENGINE_EXTENSION))?;
+        Ok(self.factory(name.as_deref().unwrap_or(self.engine)))
+    }
+
+    /// No snapshot has such a tag.
+    pub(crate) fn scratch_tag(&self) -> String {
+        let number = self.scratch_count.fetch_add(1, Ordering::Relaxed);
+        format!(".scratch-{number}")
     }
 
     /// Whether the node's engine follows `compaction`, `compression` and `bloom_filter_fp_chance`.
@@ -352,12 +387,13 @@ impl Snapshots {
     /// The engine of a checkpoint. Blocks.
     pub(crate) fn checkpoint(&self, tag: &str) -> Result<Arc<dyn Engine>, StepError> {
         let (mut open, directory) = (self.open.lock(), self.path(tag, "data"));
-        let name = read_engine_name(&*self.env.files, &self.path(tag, SNAPSHOT_ENGINE_EXTENSION))?;
-        let factory = self.factory(name.as_deref().unwrap_or(self.engine));
+        let (factory, is_simulated) = (self.factory_of(tag)?, self.simulated.get().is_some());
         let engine = match (open.remove(tag), factory) {
             (Some(open), _) => open.engine,
             // Opening would create an empty database.
-            (None, Some(factory)) if !self.env.files.list(&directory)?.is_empty() => {
+            (None, Some(factory))
+                if is_simulated || !self.env.files.list(&directory)?.is_empty() =>
+            {
                 let options = OpenOptions {
                     directory,
                     cache_bytes: CHECKPOINT_CACHE_BYTES,
@@ -449,7 +485,11 @@ impl Snapshots {
             tokio::time::sleep(EXPIRY_INTERVAL).await;
             self.save_stale_journal().await;
             if let Some(mut open) = self.open.try_lock() {
-                open.retain(|_, one| one.used_at + CHECKPOINT_IDLE > self.env.clock.monotonic());
+                // An upload holds its engine, and with it the lock of the directory.
+                open.retain(|_, one| {
+                    Arc::strong_count(&one.engine) > 1
+                        || one.used_at + CHECKPOINT_IDLE > self.env.clock.monotonic()
+                });
             }
             // The clock of purges does not follow a jump.
             let (now, mut all, mut automatic) = (self.env.clock.purge_seconds().0, self.all(), 0);

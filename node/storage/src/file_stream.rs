@@ -40,7 +40,7 @@ pub struct FileImport {
     files: ReceivedFiles,
 }
 
-fn file_range(id: u128, range: SpaceRange) -> FileRange {
+pub(crate) fn file_range(id: u128, range: SpaceRange) -> FileRange {
     FileRange {
         id,
         prefix: range.space.0.to_be_bytes(),

@@ -56,6 +56,8 @@ pub struct Machine {
     pub disk: MemoryDisk,
     /// With a keyring, its nodes encrypt their files.
     pub keyring: Option<Arc<Keyring>>,
+    /// Whether its nodes take checkpoints of `sstable`, and read saved pieces. The disk keeps the files of both for ever.
+    pub uses_pieces: bool,
     /// What the engine makes of its calls, if it is a fault-injecting one.
     pub fault_plan: Option<Arc<FaultPlan>>,
     /// How long a wall clock that has jumped must keep to its new time until its nodes follow it.
@@ -189,6 +191,7 @@ impl Machine {
             engine: EngineKind::from_env().unwrap_or(EngineKind::Sstable),
             disk: MemoryDisk::new(),
             keyring: None,
+            uses_pieces: false,
             fault_plan: None,
             clock_jump_timeout: Duration::from_secs(600),
             finishes_batches: true,
@@ -337,6 +340,10 @@ impl Machine {
             running,
             tasks,
         } = control;
+        if self.uses_pieces {
+            let sstable = EngineKind::Sstable.factory(&self.disk);
+            shared.snapshots.use_simulated_engine(sstable);
+        }
         let mut shards = Vec::new();
         for seed in seeds {
             shards.push(ShardScope::new(&shared.env.fail_stop).call(|| seed.start())?);

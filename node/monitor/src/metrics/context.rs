@@ -11,7 +11,7 @@ use node_query::{Clients, RequestCounters};
 use node_repair::Repairs;
 use node_replica::ShardHandle;
 use node_rpc::Endpoint;
-use node_snapshot::Snapshots;
+use node_snapshot::{BackupService, Snapshots};
 use node_storage::Storage;
 use node_streaming::Streams;
 use node_strong::StrongHandle;
@@ -30,6 +30,8 @@ pub struct StatusContext {
     pub storage: Storage,
     /// The snapshots of this node.
     pub snapshots: Arc<Snapshots>,
+    /// Its part in backups.
+    pub backups: Arc<BackupService>,
     /// What is still in the clear.
     pub encryption: EncryptionMonitor,
     /// The request queues of the shards, by shard number.

@@ -16,5 +16,9 @@ pub(super) fn list(backups: &BackupTasks) -> Vec<Task> {
             ..shown
         }
     });
-    tasks.collect()
+    let scheduled = backups.scheduled.list().into_iter().map(|part| Task {
+        description: part.job.to_owned(),
+        ..Task::of(&part, "scheduled")
+    });
+    tasks.chain(scheduled).collect()
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use backend::{Capability, Factory};
+use node_backup_jobs::JobContext;
 use node_config::{Authenticator, Config};
 use node_coordinator::Coordinator;
 use node_env::{Env, Published, TaskGroup};
@@ -18,6 +19,13 @@ use crate::error::{BootContext as _, BootError, spawn_until_stopped};
 /// As many as a shard has streams.
 const CHUNKS_AT_ONCE: usize = 2;
 const IMPORT_BYTES_MAX: u64 = 32 << 20;
+
+/// A leader has one step at a time with each node, and the others are those of former leaders.
+const JOB_STEPS_MAX: usize = 8;
+
+/// An upload reads so many parts at once: one for every two shards, within these bounds.
+const PARTS_MIN: usize = 2;
+const PARTS_MAX: usize = 16;
 
 pub(super) fn open_snapshots(
     env: &Env,
@@ -52,8 +60,12 @@ pub(super) struct ShardBackups {
     settlements: mpsc::Receiver<Settlement>,
 }
 
-/// Gives the node its service, and returns a part for each shard.
-pub(super) fn start_service(node: &NodeShared) -> Vec<ShardBackups> {
+/// Gives the node its service and the jobs of the schedule, and returns a part for each shard.
+pub(super) fn start_service(
+    node: &NodeShared,
+    tasks: &TaskGroup,
+) -> Result<Vec<ShardBackups>, BootError> {
+    let (job_steps, steps) = mpsc::channel(JOB_STEPS_MAX);
     node.env.injections.register(BackupService::POINTS);
     let (settlers, queues): (_, Vec<_>) = node.requests.iter().map(|_| mpsc::channel(1)).unzip();
     let (streams, options) = (node.streams.clone(), node.balancing.clone());
@@ -77,13 +89,24 @@ pub(super) fn start_service(node: &NodeShared) -> Vec<ShardBackups> {
         permits: Semaphore::new(CHUNKS_AT_ONCE),
         restores: Default::default(),
         tasks: BackupTasks::new(&node.env),
+        job_steps,
+        counters: Default::default(),
     });
     let shards = Vec::from_iter(queues.into_iter().map(|settlements| ShardBackups {
         service: Arc::clone(&service),
         settlements,
     }));
+    let context = JobContext {
+        env: node.env.clone(),
+        service: Arc::clone(&service),
+        repositories: node.repositories.clone(),
+        endpoint: node.endpoint.clone(),
+        parts_at_once: (node.requests.len() / 2).clamp(PARTS_MIN, PARTS_MAX),
+    };
     assert!(node.backups.set(service).is_ok(), "a node starts once");
-    shards
+    let jobs = node_backup_jobs::run(context, steps);
+    spawn_until_stopped(tasks, "scheduled backups", jobs)?;
+    Ok(shards)
 }
 
 impl ShardBackups {

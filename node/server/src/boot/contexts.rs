@@ -209,6 +209,7 @@ impl NodeShared {
     pub(crate) fn status_context(&self) -> StatusContext {
         StatusContext {
             encryption: self.encryption_monitor(),
+            backups: Arc::clone(self.backup_service()),
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             storage: self.storage.clone(),

@@ -15,7 +15,7 @@ use backend::{
 use cql_types::Space;
 
 use super::catalog::{CompressionCatalog, Compressors, ThreadSpaces, decompress};
-use super::codec::{is_compressed, is_compressible};
+use super::codec::{Dictionary, is_compressed, is_compressible};
 use super::stored;
 use super::training::FLUSH_LEVEL_MAX;
 use crate::error::StorageError;
@@ -27,6 +27,24 @@ use crate::layout::key::parse_space_token;
 /// The engine's.
 pub fn with_decompression(engine: Arc<dyn Engine>) -> Result<Arc<dyn Engine>, StorageError> {
     CompressingEngine::open(engine, Arc::default())
+}
+
+/// Makes a snapshot of one space, which lacks its dictionaries, give plain rows.
+pub(crate) fn with_dictionaries(
+    snapshot: Arc<dyn Snapshot>,
+    space: Space,
+    dictionaries: &[Bytes],
+) -> Result<Arc<dyn Snapshot>, StorageError> {
+    let parse = |bytes: &Bytes| Dictionary::new(bytes).map(Arc::new);
+    let parsed: Option<Vec<_>> = dictionaries.iter().map(parse).collect();
+    let parsed = parsed.ok_or(StorageError::corrupt("a compression dictionary"))?;
+    let catalog = CompressionCatalog::default();
+    catalog.set_dictionaries(space, parsed);
+    let spaces = Arc::new(catalog.load());
+    Ok(Arc::new(PlainSnapshot {
+        snapshot,
+        decompressor: Decompressor { spaces },
+    }))
 }
 
 pub(crate) struct CompressingEngine {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use backend::{Direction, Engine};
+use backend::{Bytes, Direction, Engine};
 use cql_types::Space;
 
 use super::catalog::CompressionCatalog;
@@ -34,6 +34,33 @@ pub(crate) fn keys(space: Space, prefix: &[u8]) -> impl Iterator<Item = Vec<u8>>
 
 pub(crate) fn encode(dictionary: &Dictionary) -> Vec<u8> {
     [&[FORMAT][..], &dictionary.bytes].concat()
+}
+
+/// Reads the dictionaries of one space, each from a copy that is intact.
+pub(crate) fn of_space(engine: &dyn Engine, space: Space) -> Result<Vec<Bytes>, StorageError> {
+    let (reader, mut found) = (Reader::new(engine), Vec::new());
+    let [first, second] = dictionary_prefixes();
+    // The key of the marker is the first prefix.
+    if matches!(reader.get(&first), Ok(None)) {
+        return Ok(found);
+    }
+    for (key, other) in keys(space, &first).zip(keys(space, &second)) {
+        let value = match reader.get(&key) {
+            Ok(Some(value)) => Some(value),
+            Ok(None) => match reader.get(&other) {
+                Err(error) if error.is_damage_or_loss() => None,
+                read => read?,
+            },
+            Err(error) if error.is_damage_or_loss() => reader.get(&other)?,
+            Err(error) => return Err(error),
+        };
+        if let Some(value) = value {
+            let bytes = value.strip_prefix(&[FORMAT]);
+            let bytes = bytes.ok_or(StorageError::corrupt("a compression dictionary"))?;
+            found.push(value.slice_ref(bytes));
+        }
+    }
+    Ok(found)
 }
 
 /// The dictionaries of a space, each with the copies that have it.

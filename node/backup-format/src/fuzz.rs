@@ -1,0 +1,33 @@
+//! The fuzz target of manifests and names.
+
+use node_snapshot::Id;
+
+use crate::backup_id::BackupId;
+use crate::manifest::{NodeManifest, Part, Root};
+use crate::names;
+
+/// Reads any bytes as each document and name.
+///
+/// # Panics
+/// A name that is accepted is not written as it was read.
+pub fn fuzz_manifests(bytes: &[u8]) {
+    if let Ok(root) = serde_json::from_slice::<Root>(bytes) {
+        let _ = (root.bytes(), names::root(root.id));
+    }
+    if let Ok(part) = serde_json::from_slice::<Part>(bytes) {
+        for extent in part.extents() {
+            let _ = (extent.end(), BackupId::of_object(extent.object).to_string());
+        }
+    }
+    let manifest = serde_json::from_slice::<NodeManifest>(bytes).unwrap_or_default();
+    for part in manifest.parts {
+        let name = names::part(Id(1), &part);
+        assert_eq!(
+            names::parse_part(Id(1), &name, part.bytes as u64),
+            Some(part)
+        );
+    }
+    let text = String::from_utf8_lossy(bytes);
+    let _ = names::parse_part(Id(1), &format!("{}/{text}", names::manifests(Id(1))), 0);
+    assert!(BackupId::parse(&text).is_none_or(|id| id.to_string() == text));
+}

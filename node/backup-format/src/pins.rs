@@ -1,0 +1,66 @@
+//! Pins keep a backup from being pruned while a restore reads it, or a new backup builds on it.
+//!
+//! A reader writes its pin and then reads the root. A prune deletes the root and then looks for pins. So at least one of them sees
+//! what the other has done.
+
+use bytes::Bytes;
+use futures_util::TryStreamExt as _;
+use node_repository::Error;
+use node_snapshot::Id;
+
+use crate::backup_id::BackupId;
+use crate::backups::Backups;
+use crate::manifest::Root;
+use crate::names;
+
+/// A pin ends once a backup was completed so long after the pin was last written. Both times are those of the store.
+pub const PIN_SECONDS: i64 = 7 * 24 * 3_600;
+
+fn name(id: BackupId, owner: Id) -> String {
+    format!("{}/{id}/{owner}", names::PINS)
+}
+
+/// Pins a backup, or renews the pin of this owner, and returns its root. The archived writes since its snapshots stay too.
+///
+/// # Errors
+/// The location is not writable, or the backup was pruned.
+pub async fn pin(backups: &Backups, id: BackupId, owner: Id) -> Result<Root, Error> {
+    let content = Bytes::from_static(b"\n");
+    backups.put(&name(id, owner), content).await?;
+    backups.root(id).await
+}
+
+/// Removes a pin, which need not exist.
+///
+/// # Errors
+/// The repository's.
+pub async fn unpin(backups: &Backups, id: BackupId, owner: Id) -> Result<(), Error> {
+    backups.delete(&name(id, owner)).await
+}
+
+/// Removes all pins of an owner.
+///
+/// # Errors
+/// The repository's.
+pub async fn unpin_all(backups: &Backups, owner: Id) -> Result<(), Error> {
+    let mut pins = backups.repository.list(names::PINS, None);
+    while let Some(pin) = pins.try_next().await? {
+        if names::last_id(&pin.name) == Some(owner) {
+            backups.delete(&pin.name).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a backup has a pin that has not ended at `now`. It deletes the others.
+pub(crate) async fn is_pinned(backups: &Backups, id: BackupId, now: i64) -> Result<bool, Error> {
+    let folder = format!("{}/{id}", names::PINS);
+    let mut pins = backups.repository.list(&folder, None);
+    while let Some(pin) = pins.try_next().await? {
+        if pin.modified.saturating_add(PIN_SECONDS) > now {
+            return Ok(true);
+        }
+        backups.delete(&pin.name).await?;
+    }
+    Ok(false)
+}

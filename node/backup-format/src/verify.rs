@@ -1,0 +1,115 @@
+//! Reads all that a node has saved in a backup.
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_repository::{Error, Fault};
+use node_snapshot::Id;
+use serde::{Deserialize, Serialize};
+
+use crate::audit::is_of_object;
+use crate::backup_id::BackupId;
+use crate::backups::Backups;
+use crate::extents::ExtentReader;
+use crate::listing::{Pace, report_work};
+use crate::manifest::{PartRef, SavedNode};
+use crate::names;
+
+const PARTS_AT_ONCE: usize = 4;
+const EXAMPLES_MAX: usize = 8;
+
+/// What a verification has found. Field names are wire format.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Verified {
+    /// The bytes of data that are intact.
+    pub bytes: u64,
+    /// About how many objects are missing, damaged or archived.
+    pub bad_objects: u64,
+    /// The errors of the first of them.
+    pub examples: Vec<String>,
+}
+
+impl Verified {
+    /// Adds the findings about other objects.
+    pub fn absorb(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.bad_objects += other.bad_objects;
+        self.examples.extend(other.examples);
+        self.examples.truncate(EXAMPLES_MAX);
+    }
+
+    fn of_error(error: Error) -> Result<Self, Error> {
+        if !is_of_object(&error) {
+            return Err(error);
+        }
+        Ok(Self {
+            bytes: 0,
+            bad_objects: 1,
+            examples: vec![error.message],
+        })
+    }
+}
+
+/// Reads the manifest and the data of a node in the backup `id`, and compares them with their checksums.
+///
+/// If it `records_damage`, the location must be writable, and the next backup uploads the content of each bad object again.
+///
+/// # Errors
+/// The location fails. A bad object is no error.
+pub async fn verify(
+    backups: &Backups,
+    id: BackupId,
+    node: &SavedNode,
+    records_damage: bool,
+    pace: Pace<'_>,
+) -> Result<Verified, Error> {
+    let manifest = match backups.node(id, node).await {
+        Ok(manifest) => manifest,
+        Err(error) => return Verified::of_error(error),
+    };
+    let mut parts = stream::iter(manifest.parts)
+        .map(|part| verify_part(backups, node.host, part, records_damage, pace))
+        .buffer_unordered(PARTS_AT_ONCE);
+    let mut all = Verified::default();
+    while let Some(found) = parts.try_next().await? {
+        all.absorb(found);
+    }
+    Ok(all)
+}
+
+async fn verify_part(
+    backups: &Backups,
+    host: Id,
+    name: PartRef,
+    records_damage: bool,
+    pace: Pace<'_>,
+) -> Result<Verified, Error> {
+    let part = match backups.part(host, &name).await {
+        Ok(part) => part,
+        Err(error) => return Verified::of_error(error),
+    };
+    // In the order of the objects, each pack is read once.
+    let mut extents = Vec::from_iter(part.extents().copied());
+    extents.sort_unstable();
+    let (reader, mut found) = (ExtentReader::new(backups), Verified::default());
+    let mut last_bad = None;
+    for extent in &extents {
+        if last_bad == Some(extent.object) {
+            continue;
+        }
+        match reader.read(host, extent).await {
+            Ok(bytes) => found.bytes += bytes.len() as u64,
+            Err(error) => {
+                // Every backup finds a missing object by itself.
+                let needs_record = records_damage && error.fault != Fault::Missing;
+                found.absorb(Verified::of_error(error)?);
+                last_bad = Some(extent.object);
+                if needs_record {
+                    let record = names::damage(host, extent.object);
+                    backups.put(&record, Bytes::from_static(b"\n")).await?;
+                }
+            }
+        }
+        report_work(pace, extent.bytes.into()).await;
+    }
+    Ok(found)
+}

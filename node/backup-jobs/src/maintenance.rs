@@ -1,0 +1,165 @@
+//! The leader's part in verifications and prunes. Both divide by the nodes that have written the objects, and any node takes a share.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use node_backup_format::{BackupId, Kept, Verified, expire};
+use node_cluster::backups::BackupState;
+use node_repository::Fault;
+use node_snapshot::Id;
+use system_tables::Timestamp;
+
+use crate::backup::snapshot_time;
+use crate::draft::first_few;
+use crate::leader::{Leader, Stop, unexpected_report};
+use crate::order::{Report, Work};
+
+/// The share of a node that fails is given to the others once.
+const ROUNDS: usize = 2;
+
+fn live_nodes(leader: &Leader<'_>) -> Vec<Id> {
+    let service = &leader.node.service;
+    let (state, down) = (service.states.load(), service.down.load());
+    let hosts = state.topology.nodes.keys().copied();
+    let live =
+        hosts.filter(|host| state.topology.is_normal(*host) && state.topology.is_up(*host, &down));
+    live.map(|host| Id::from(host.0)).collect()
+}
+
+/// Has the live nodes work on the objects of `hosts`. Each takes its own, so that a new leader gives the same orders.
+async fn spread(
+    leader: &Leader<'_>,
+    mut hosts: Vec<Id>,
+    work: impl Fn(Vec<Id>) -> Work,
+) -> Result<Vec<Report>, Stop> {
+    let (mut workers, mut reports, mut causes) = (live_nodes(leader), Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        let mut shares = BTreeMap::<Id, Vec<Id>>::new();
+        let mut turns = workers.iter().copied().cycle();
+        for &host in &hosts {
+            let own = workers.contains(&host).then_some(host);
+            if let Some(worker) = own.or_else(|| turns.next()) {
+                shares.entry(worker).or_default().push(host);
+            }
+        }
+        let orders =
+            (shares.iter()).map(|(worker, share)| leader.order(*worker, work(share.clone())));
+        let results = join_all(orders).await;
+        for ((worker, share), result) in shares.iter().zip(results) {
+            match result {
+                Ok(report) => {
+                    reports.push(report);
+                    hosts.retain(|host| !share.contains(host));
+                }
+                Err(why) => {
+                    causes.push(why);
+                    workers.retain(|other| other != worker);
+                }
+            }
+        }
+    }
+    if hosts.is_empty() {
+        return Ok(reports);
+    }
+    let causes = first_few(causes, "; ");
+    Err(Stop::Failed(format!(
+        "no node could finish the job: {causes}"
+    )))
+}
+
+pub(crate) async fn verify(leader: &Leader<'_>, id: BackupId) -> Result<(), Stop> {
+    let root = leader.backups.root(id).await?;
+    leader.backups.schema(id).await?;
+    let hosts = root.nodes.iter().map(|node| node.host).collect();
+    let mut all = Verified::default();
+    for report in spread(leader, hosts, |hosts| Work::Verify(id, hosts)).await? {
+        let Report::Verify(found) = report else {
+            return Err(Stop::Failed(unexpected_report()));
+        };
+        all.absorb(found);
+    }
+    if all.bad_objects > 0 {
+        return Err(Stop::Failed(format!(
+            "backup {id} has {} bad objects, whose content the next backup uploads again: {}",
+            all.bad_objects,
+            first_few(all.examples, "; ")
+        )));
+    }
+    tracing::info!(%id, bytes = all.bytes, "verified a scheduled backup");
+    Ok(())
+}
+
+/// When the snapshots of a backup began, and in which timeline.
+type Beginnings = BTreeMap<BackupId, (Timestamp, Option<Id>)>;
+
+/// A backup whose root is lost goes by its ID.
+async fn beginnings(leader: &Leader<'_>) -> Result<Beginnings, Stop> {
+    let mut all = Beginnings::new();
+    for id in leader.backups.ids().await? {
+        let beginning = match leader.backups.root(id).await {
+            Ok(root) => (snapshot_time(&root), root.timeline),
+            Err(error) if matches!(error.fault, Fault::Damaged | Fault::Archived) => {
+                (Timestamp(id.millis()), None)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        all.insert(id, beginning);
+    }
+    Ok(all)
+}
+
+/// Deletes the archived writes that no kept backup needs.
+async fn prune_archive(
+    leader: &Leader<'_>,
+    state: &BackupState,
+    beginnings: &Beginnings,
+    kept: &Kept,
+) -> Result<(), Stop> {
+    let mut timelines = BTreeSet::from_iter(state.timeline.map(Id::from));
+    let mut times = Vec::new();
+    for id in kept.ids() {
+        let known = beginnings.get(id).copied();
+        let (time, timeline) = known.unwrap_or((Timestamp(id.millis()), None));
+        times.push(time.0.saturating_mul(1_000));
+        timelines.extend(timeline);
+    }
+    if let Some(before) = times.into_iter().min() {
+        let repository = &leader.backups.repository;
+        Box::pin(node_archive::prune(repository, before, &timelines)).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn prune(leader: &Leader<'_>, state: &BackupState) -> Result<(), Stop> {
+    let Some(good) = &state.last_good else {
+        return Ok(());
+    };
+    let (backups, times) = (&leader.backups, beginnings(leader).await?);
+    let Some(good_id) = BackupId::parse(&good.id).filter(|id| times.contains_key(id)) else {
+        return Err(Stop::Failed(format!(
+            "the location lacks the last good backup, {}, so nothing is pruned until the next one",
+            good.id
+        )));
+    };
+    let all = Vec::from_iter(times.values().map(|(time, _)| *time));
+    let oldest = state.schedule.oldest_kept(&all, good.snapshot_time);
+    let is_expired = |id: BackupId| {
+        let time = times.get(&id).map(|(time, _)| *time);
+        id < good_id && time.zip(oldest).is_some_and(|(time, oldest)| time < oldest)
+    };
+    let kept = expire(backups, &is_expired).await?;
+    // No backup has begun since the roots were listed, so none can build on one that is not among them.
+    leader.confirm_claim().await?;
+    prune_archive(leader, state, &times, &kept).await?;
+    let hosts = backups.hosts().await?;
+    let mut bytes = 0_u64;
+    for report in spread(leader, hosts, |hosts| Work::Sweep(kept.clone(), hosts)).await? {
+        let Report::Sweep(swept) = report else {
+            return Err(Stop::Failed(unexpected_report()));
+        };
+        bytes += swept.bytes;
+    }
+    let expired = times.len().saturating_sub(kept.ids().len());
+    tracing::info!(expired, bytes, "pruned the scheduled backups");
+    Ok(())
+}

@@ -1,0 +1,203 @@
+//! Carries out the leader's orders on one node, one at a time.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use node_backup_format::{BackupId, Backups, Kept, Swept, Verified, sweep, verify};
+use node_cluster::backups::BackupState;
+use node_env::Deadline;
+use node_repository::{Access, Error};
+use node_snapshot::{Id, JobStep, StepError};
+use tokio::sync::{mpsc, watch};
+use tokio::time::sleep;
+
+use crate::context::{Node, step_error};
+use crate::order::{Claim, Order, Report, Status, Work, from_text, to_text};
+use crate::progress::Progress;
+use crate::{snapshots, upload};
+
+const STEPS_AT_ONCE: usize = 8;
+
+/// The response to an order waits so long for its result.
+const POLL_TIME: Duration = Duration::from_secs(5);
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// An order that the node has accepted.
+struct Assignment {
+    claim: Claim,
+    work: Work,
+    state: BackupState,
+    bytes: Cell<u64>,
+    result: watch::Sender<Option<Result<Report, StepError>>>,
+}
+
+type Current = watch::Sender<Option<Rc<Assignment>>>;
+
+/// Ends when the queue is closed.
+pub(crate) async fn run(node: &Node, mut steps: mpsc::Receiver<JobStep>) {
+    let (current, assignments) = watch::channel::<Option<Rc<Assignment>>>(None);
+    let current = &current;
+    let serve = move |(order, response): JobStep| async move {
+        drop(response.send(respond(node, current, &order).await));
+    };
+    let serving = stream::poll_fn(|context| steps.poll_recv(context))
+        .for_each_concurrent(STEPS_AT_ONCE, serve);
+    tokio::select! {
+        biased;
+        () = serving => {}
+        () = work_on(node, assignments) => {}
+    }
+}
+
+fn fenced() -> StepError {
+    StepError::Transient("the job has ended, or another leader runs it".to_owned())
+}
+
+/// The state in which the sender of an order may use the location.
+async fn check_claim(node: &Node, claim: Claim) -> Result<BackupState, StepError> {
+    let valid = || {
+        let state = node.backup_state();
+        state.filter(|state| claim.holds_in(state) && state.may_write())
+    };
+    if let Some(state) = valid() {
+        return Ok(state);
+    }
+    node.service.barrier().await?;
+    valid().ok_or_else(fenced)
+}
+
+async fn respond(node: &Node, current: &Current, order: &str) -> Result<String, StepError> {
+    let Order { claim, work } = from_text(order)?;
+    let state = check_claim(node, claim).await?;
+    // A new leader sends the same work, which then goes on.
+    let known = current.borrow().clone();
+    let known = known.filter(|one| one.claim.run == claim.run && one.work == work);
+    let assignment = known.unwrap_or_else(|| {
+        let new = Rc::new(Assignment {
+            claim,
+            work,
+            state,
+            bytes: Cell::new(0),
+            result: watch::channel(None).0,
+        });
+        current.send_replace(Some(Rc::clone(&new)));
+        new
+    });
+    let mut results = assignment.result.subscribe();
+    let ending = async { results.wait_for(Option::is_some).await.is_ok() };
+    let _has_ended = Deadline::after(POLL_TIME).run(ending).await;
+    let result = assignment.result.borrow().clone();
+    match result {
+        None => Ok(to_text(&Status::Running(assignment.bytes.get()))),
+        Some(Ok(report)) => Ok(to_text(&Status::Done(report))),
+        Some(Err(error)) => {
+            // The next order begins it again.
+            current
+                .send_if_modified(|one| one.take_if(|one| Rc::ptr_eq(one, &assignment)).is_some());
+            Err(error)
+        }
+    }
+}
+
+async fn work_on(node: &Node, mut assignments: watch::Receiver<Option<Rc<Assignment>>>) {
+    loop {
+        let newest = assignments.borrow_and_update().clone();
+        if let Some(assignment) = newest {
+            let result = tokio::select! {
+                biased;
+                _ = assignments.changed() => continue,
+                () = until_run_ends(node, assignment.claim) => Err(fenced()),
+                result = Box::pin(run_task(node, &assignment)) => result,
+            };
+            assignment.result.send_replace(Some(result));
+        }
+        if assignments.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn until_run_ends(node: &Node, claim: Claim) {
+    while (node.backup_state()).is_some_and(|state| claim.has_run_of(&state)) {
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+async fn run_task(node: &Node, assignment: &Assignment) -> Result<Report, StepError> {
+    let description = match assignment.work {
+        Work::Snapshot(_) => "the snapshot of a scheduled backup",
+        Work::Upload(_) => "the upload of a scheduled backup",
+        Work::Verify(..) => "a part of the verification of a scheduled backup",
+        Work::Sweep(..) => "a part of the prune of scheduled backups",
+    };
+    let progress = Progress::begin(node, description, &assignment.bytes);
+    let result = carry_out(node, assignment, &progress).await;
+    progress.end_task(result.as_ref().map(drop).map_err(ToString::to_string));
+    result
+}
+
+async fn carry_out(
+    node: &Node,
+    assignment: &Assignment,
+    progress: &Progress<'_>,
+) -> Result<Report, StepError> {
+    let open = || async {
+        let opened = node.open_location(&assignment.state, Access::Write).await;
+        opened.map_err(step_error)
+    };
+    match &assignment.work {
+        Work::Snapshot(tag) => snapshots::take(node, tag).await,
+        Work::Upload(order) => upload::run(node, &open().await?, order, progress).await,
+        Work::Verify(id, hosts) => {
+            let found = verify_hosts(node, &open().await?, *id, hosts, progress).await;
+            found.map(Report::Verify).map_err(step_error)
+        }
+        Work::Sweep(kept, hosts) => {
+            let swept = sweep_hosts(node, &open().await?, kept, hosts, progress).await;
+            swept.map(Report::Sweep).map_err(step_error)
+        }
+    }
+}
+
+async fn verify_hosts(
+    node: &Node,
+    backups: &Backups,
+    id: BackupId,
+    hosts: &[Id],
+    progress: &Progress<'_>,
+) -> Result<Verified, Error> {
+    let (root, mut all) = (backups.root(id).await?, Verified::default());
+    let pace = |bytes: u64| progress.charge_download(bytes);
+    for (done, saved) in hosts.iter().filter_map(|host| root.node(*host)).enumerate() {
+        progress.show("nodes", done, hosts.len());
+        let found = verify(backups, id, saved, true, &pace).await?;
+        node.service.counters.verified_bytes.add(found.bytes);
+        all.absorb(found);
+    }
+    progress.show("nodes", hosts.len(), hosts.len());
+    Ok(all)
+}
+
+async fn sweep_hosts(
+    node: &Node,
+    backups: &Backups,
+    kept: &Kept,
+    hosts: &[Id],
+    progress: &Progress<'_>,
+) -> Result<Swept, Error> {
+    let (pace, mut all) = (
+        |bytes: u64| progress.charge_download(bytes),
+        Swept::default(),
+    );
+    for (done, host) in hosts.iter().enumerate() {
+        progress.show("nodes", done, hosts.len());
+        let swept = sweep(backups, *host, kept, &pace).await?;
+        node.service.counters.pruned_bytes.add(swept.bytes);
+        (all.objects, all.bytes) = (all.objects + swept.objects, all.bytes + swept.bytes);
+    }
+    progress.show("nodes", hosts.len(), hosts.len());
+    Ok(all)
+}
