@@ -69,6 +69,19 @@ tests:
           - { labels: '{alertname="MessinaBackupOverdue", job="late"}', value: 1 }
           - { labels: '{alertname="MessinaBackupFailing", job="damaged"}', value: 1 }
 
+  - name: the archive alerts when it stays behind or has a gap, and not for a short outage
+    interval: 1m
+    input_series:
+      - { series: 'messina_archive_lag_seconds{job="behind", instance="a"}', values: 0+60x10 }
+      - { series: 'messina_archive_lag_seconds{job="brief", instance="a"}', values: 5x8 65 125 }
+      - { series: 'messina_archive_gaps_total{job="gap", instance="a"}', values: 0x8 1 1 }
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="MessinaArchiveBehind", job="behind"}', value: 1 }
+          - { labels: '{alertname="MessinaArchiveGap", job="gap"}', value: 1 }
+
   - name: each state of the data has its alert, and a restart raises none
     interval: 1m
     input_series:

@@ -8,22 +8,35 @@
 //! Each node writes one *chain* of numbered objects, whose names say which times they cover. All times are microseconds since 1970
 //! by the clock of a node. `docs/internals/point-in-time.md` has the formats, and the argument for each write path.
 
+mod archiver;
+mod blocking;
 mod chain;
+mod chain_writer;
 mod format;
 #[doc(hidden)]
 pub mod fuzz;
+mod handle;
 mod index;
 mod members;
 mod names;
+mod packer;
 mod prune;
 mod reader;
+mod recorder;
+mod spaces;
 mod span;
+mod spool;
 #[cfg(test)]
 mod tests;
+mod uploader;
 
+pub use archiver::{ArchiveContext, Archiver};
 pub use chain::Gap;
+pub use handle::Archive;
 pub use index::Index;
 pub use names::{Cause, SKEW_MICROS};
 pub use prune::{Pruned, prune};
 pub use reader::{Selection, Unit, UnitReader, units};
+pub use recorder::SpoolLimit;
 pub use span::{Base, Interval, Scope, Span};
+pub use uploader::ReadMarker;

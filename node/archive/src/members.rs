@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use node_cluster::HexId;
+use cql_schema::{KeyspaceKind, Replication};
+use node_cluster::backups::BackupState;
+use node_cluster::{ClusterState, HexId};
 use serde::{Deserialize, Serialize};
+use system_tables::types::NodeState;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Members {
@@ -13,4 +16,51 @@ pub(crate) struct Members {
     pub(crate) spare: BTreeMap<String, usize>,
     /// The tables into which a restore has loaded rows that no node has logged, and when it ended.
     pub(crate) imports: BTreeMap<HexId, i64>,
+}
+
+/// A write at LOCAL_QUORUM is on a majority of one data center.
+fn spare_nodes(replication: &Replication) -> usize {
+    let factor = match replication {
+        Replication::Local | Replication::Everywhere => 0,
+        Replication::Simple { rf } => *rf,
+        Replication::NetworkTopology { per_dc } => {
+            let factors = per_dc.values().copied().filter(|factor| *factor > 0);
+            factors.min().unwrap_or(0)
+        }
+    };
+    factor as usize / 2
+}
+
+impl Members {
+    pub(crate) fn of(state: &ClusterState) -> Self {
+        // One has no tablets yet, and the other has none any more.
+        let without_tablets = [NodeState::None, NodeState::Decommissioning];
+        let nodes = state.topology.present();
+        let nodes =
+            nodes.filter(|(_, node)| !node.is_excluded && !without_tablets.contains(&node.state));
+        let nodes = nodes.map(|(host, node)| {
+            let address = node.addresses.map(|all| all.internal.to_string());
+            (HexId::from(host.0), address.unwrap_or_default())
+        });
+        let keyspaces = state.schema.keyspaces();
+        let spare = keyspaces
+            .filter(|one| one.kind == KeyspaceKind::User)
+            .map(|one| (one.name.to_string(), spare_nodes(&one.replication)));
+        let backups = BackupState::from_tables(&state.system_cache).ok().flatten();
+        let imports = backups.into_iter().flat_map(|backups| backups.imports);
+        Self {
+            nodes: nodes.collect(),
+            spare: spare.collect(),
+            imports: imports
+                .map(|(table, since)| (HexId::from(table.0), since.0.saturating_mul(1_000)))
+                .collect(),
+        }
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let Ok(json) = serde_json::to_vec(self) else {
+            unreachable!("its maps have text keys")
+        };
+        json
+    }
 }

@@ -23,7 +23,7 @@ pub enum Cause {
     Backlog,
     /// Writes came faster than the node could spool them.
     Overload,
-    /// The spool could not be written.
+    /// The spool could not be written or read.
     Disk,
     /// Its commit log did not have them after a restart.
     Log,
@@ -50,7 +50,7 @@ impl fmt::Display for Cause {
             Self::Missing => "objects of the archive are missing",
             Self::Backlog => "the location was down or slow until the node's spool was full",
             Self::Overload => "writes came faster than the node could archive them",
-            Self::Disk => "the node could not write its spool",
+            Self::Disk => "the node could not write or read its spool",
             Self::Log => "the node's commit log was incomplete after a restart",
             Self::Clock => "the node's clock was wrong",
         })
@@ -170,6 +170,16 @@ impl Entry {
 
     pub(crate) fn name(&self, timeline: HexId, host: HexId) -> String {
         format!("{FOLDER}/{timeline}/nodes/{host}/{self}")
+    }
+
+    /// The name under which its content is stored. The chain has only an empty object for a shared document.
+    pub(crate) fn content_name(&self, timeline: HexId, host: HexId) -> String {
+        match self.kind {
+            Kind::Refers {
+                document, change, ..
+            } => document.name(timeline, change),
+            Kind::Start | Kind::Writes | Kind::Gap(_) => self.name(timeline, host),
+        }
     }
 
     /// Whether the node's clock has gone back between the two. What `before` says of times from `self.from` on is then void.

@@ -1,7 +1,8 @@
-//! Tests of the format, the span, the reader and the prune.
+//! Tests of the format, the spool, the span, the reader and the prune.
 
 mod location;
 mod spans;
+mod spooling;
 
 use std::sync::Arc;
 

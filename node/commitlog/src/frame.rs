@@ -171,6 +171,11 @@ pub fn parse(bytes: &[u8], salt: u64) -> Option<(Frame<'_>, usize)> {
     Some((frame, size(length)))
 }
 
+/// The kind of the frame at the start of `bytes`, which need not be sealed.
+pub(crate) fn kind_of(bytes: &[u8]) -> Option<Kind> {
+    Kind::from_byte(*bytes.get(28)?)
+}
+
 /// As [`parse`], under the salt that the frame itself names: for segments whose header is damaged.
 pub fn parse_without_header(bytes: &[u8]) -> Option<(Frame<'_>, usize)> {
     // Salts are odd and the last bytes of a header zero: that keeps the search for frames in other bytes cheap.

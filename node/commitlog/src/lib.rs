@@ -20,11 +20,12 @@
 //! * Sequences count up by one; the durable position never passes a frame that is not on the disk.
 //! * After a failed write the segment gets no further frame; what was not durable is written again into the next one.
 //!   A second failure, or a failed sync, ends the log until the process starts again.
-//! * A segment is used again only when all of its frames are in the engine.
+//! * A segment is used again only when all of its frames are in the engine, and the [`Capture`] has released them.
 //! * Numbers of segments have no gap: a name is durable before its segment takes a frame, and a failure uses none up.
 //!   So a replay knows when one is missing, also behind the last frame that is there.
 
 mod allocator;
+mod capture;
 mod cipher;
 mod directory_id;
 pub mod frame;
@@ -44,6 +45,7 @@ use std::time::Duration;
 use node_env::{FileError, Keyring, SyncPoint};
 
 pub use allocator::{LogDisk, SegmentAllocator};
+pub use capture::{Capture, Captured, CapturedFrames, Positions, TIME_BYTES};
 pub use directory_id::DirectoryId;
 pub use inventory::count_plain_segments;
 pub use metrics::LogCounters;

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use super::frame::{self, Kind, SharedValue};
 use super::segment::frames_start;
 use super::{LogError, LogLocation, LogOptions, LogPosition};
+use crate::capture::{Capture, TIME_BYTES};
 use crate::metrics::LogCounters;
 
 /// Operators set the level of these lines by this name.
@@ -133,6 +134,21 @@ pub(super) struct State {
     is_batching: bool,
     /// Whether what was accepted so far must be synced now, in periodic mode too.
     is_sync_requested: bool,
+    /// The position and the first needed segment of the last flush.
+    flushed: (u64, u64),
+    capturing: Option<Capturing>,
+}
+
+/// The state of a log whose frames are archived.
+#[derive(Debug)]
+struct Capturing {
+    capture: Arc<Capture>,
+    /// The archive needs the frames after this one.
+    released: u64,
+    /// The time of the first pending frame.
+    pending_since: Option<i64>,
+    /// That of the first frame which the sync thread has taken, and not handed over.
+    taken_since: Option<i64>,
 }
 
 /// One log, shared between its shard, its thread and the one that makes segments.
@@ -185,6 +201,8 @@ impl SharedLog {
                 failure: None,
                 is_batching: false,
                 is_sync_requested: false,
+                flushed: (0, 0),
+                capturing: None,
             }),
             durable: AtomicU64::new(0),
             moved: Notify::new(),
@@ -215,8 +233,8 @@ impl SharedLog {
         shared: Vec<SharedValue>,
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(LogPosition, bool), LogError> {
-        let size = self.check_size(most)?;
         let state = &mut *self.lock();
+        let size = self.check_size(most, state)?;
         if let Some(cause) = &state.failure {
             return Err(LogError::Stopped {
                 cause: cause.clone(),
@@ -234,6 +252,11 @@ impl SharedLog {
         state.next_sequence += 1;
         let was_empty = state.pending.bytes.is_empty();
         let is_long = !shared.is_empty();
+        let time = state.capturing.as_mut().map(|capturing| {
+            let now = capturing.capture.now();
+            capturing.pending_since.get_or_insert(now);
+            now
+        });
         state.push(sequence, shared, |shared, out| {
             let size = size - frame::shared_bytes(shared);
             out.reserve(size);
@@ -246,6 +269,9 @@ impl SharedLog {
             };
             frame::append(out, sequence, kind, shared, |out| {
                 write(out);
+                if let Some(time) = time {
+                    out.extend_from_slice(&time.to_le_bytes());
+                }
                 if is_encrypted {
                     // The sync thread encrypts the body, and puts the tag here.
                     out.extend_from_slice(&[0; TAG_LEN]);
@@ -269,8 +295,8 @@ impl SharedLog {
     /// Whether a body of this many bytes would be accepted now.
     #[inline]
     pub fn check_space(&self, body: usize) -> Result<(), LogError> {
-        let size = self.check_size(body)?;
         let state = &mut *self.lock();
+        let size = self.check_size(body, state)?;
         if let Some(cause) = &state.failure {
             return Err(LogError::Stopped {
                 cause: cause.clone(),
@@ -290,7 +316,7 @@ impl SharedLog {
         self.options.body_max()
     }
 
-    fn check_size(&self, body: usize) -> Result<usize, LogError> {
+    fn check_size(&self, body: usize, state: &State) -> Result<usize, LogError> {
         let max = self.options.body_max();
         if body <= max {
             let tag = if self.location.keyring.is_some() {
@@ -298,7 +324,8 @@ impl SharedLog {
             } else {
                 0
             };
-            Ok(frame::size(body + tag))
+            let time = state.capturing.as_ref().map_or(0, |_| TIME_BYTES);
+            Ok(frame::size(body + time + tag))
         } else {
             Err(LogError::TooLarge { bytes: body, max })
         }
@@ -346,8 +373,16 @@ impl SharedLog {
             flushed.0,
             state.next_sequence - 1
         );
+        state.flushed = (flushed.0, first_segment);
+        self.free_segments(state);
+    }
+
+    fn free_segments(&self, state: &mut State) {
+        let (flushed, first_segment) = state.flushed;
+        let capturing = state.capturing.as_ref();
+        let unneeded = capturing.map_or(flushed, |capturing| capturing.released.min(flushed));
         while let Some(used) = state.used.front()
-            && used.last <= flushed.0
+            && used.last <= unneeded
             && used.segment.number < first_segment
         {
             if let Some(used) = state.used.pop_front() {
@@ -357,6 +392,52 @@ impl SharedLog {
         }
         if !state.free.is_empty() {
             self.allocator.wake();
+        }
+    }
+
+    /// Begins or ends the capture of later frames, and returns the sequence before them.
+    pub(crate) fn set_capture(&self, capture: Option<Arc<Capture>>) -> u64 {
+        let state = &mut *self.lock();
+        let last = state.next_sequence - 1;
+        state.capturing = capture.map(|capture| Capturing {
+            capture,
+            released: last,
+            pending_since: None,
+            taken_since: None,
+        });
+        self.free_segments(state);
+        last
+    }
+
+    /// Whether its frames are archived.
+    pub fn is_captured(&self) -> bool {
+        self.lock().capturing.is_some()
+    }
+
+    pub(crate) fn capture(&self) -> Option<Arc<Capture>> {
+        self.lock().capture()
+    }
+
+    /// The time of the first frame that the capture has not got.
+    pub(crate) fn uncaptured_since(&self) -> Option<i64> {
+        let state = self.lock();
+        let capturing = state.capturing.as_ref()?;
+        capturing.taken_since.or(capturing.pending_since)
+    }
+
+    /// The capture has got all frames that the sync thread has taken.
+    pub(crate) fn handed_over(&self) {
+        if let Some(capturing) = &mut self.lock().capturing {
+            capturing.taken_since = None;
+        }
+    }
+
+    /// The archive needs no frame up to this one.
+    pub(crate) fn release_captured(&self, sequence: u64) {
+        let state = &mut *self.lock();
+        if let Some(capturing) = &mut state.capturing {
+            capturing.released = capturing.released.max(sequence);
+            self.free_segments(state);
         }
     }
 
@@ -388,9 +469,13 @@ impl SharedLog {
         !std::mem::replace(&mut self.lock().is_sync_requested, true)
     }
 
-    /// Takes what is pending; `into` is empty and lends its memory to the next batch. Returns whether a sync was requested.
-    pub(super) fn take(&self, into: &mut SyncGroup) -> bool {
+    /// Takes what is pending; `into` is empty and lends its memory to the next batch. Returns whether a sync was requested,
+    /// and who wants the frames.
+    pub(super) fn take(&self, into: &mut SyncGroup) -> (bool, Option<Arc<Capture>>) {
         let state = &mut *self.lock();
+        if let Some(capturing) = &mut state.capturing {
+            capturing.taken_since = capturing.taken_since.or(capturing.pending_since.take());
+        }
         std::mem::swap(&mut state.pending, into);
         // After a round without frames the sync thread sleeps until it is woken, in either mode.
         state.is_batching =
@@ -399,7 +484,10 @@ impl SharedLog {
             state.wants_spares = true;
             self.allocator.wake();
         }
-        std::mem::take(&mut state.is_sync_requested)
+        (
+            std::mem::take(&mut state.is_sync_requested),
+            state.capture(),
+        )
     }
 
     pub(super) fn publish(&self, durable: u64) {
@@ -509,6 +597,10 @@ impl Open {
 }
 
 impl State {
+    fn capture(&self) -> Option<Arc<Capture>> {
+        self.capturing.as_ref().map(|one| Arc::clone(&one.capture))
+    }
+
     fn current_fits(&self, size: usize) -> bool {
         self.current.as_ref().is_some_and(|open| open.fits(size))
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use node_env::{FileError, Loop, LoopPoll, NodeClock, Phase};
 
+use super::capture::{Capture, CapturedFrames};
 use super::cipher::FrameCipher;
 use super::frame;
 use super::state::{Run, Segment, SharedLog, SyncGroup};
@@ -19,6 +20,10 @@ const BATCH_WINDOW: Duration = Duration::from_millis(10);
 
 /// Encrypted frames are written once there are so many bytes, which bounds their copy to this and one frame.
 const ENCRYPTED_BYTES: usize = 512 << 10;
+
+/// Only durable frames are archived, and they wait in memory until then. So a periodic log is synced at this age or size.
+const CAPTURE_PERIOD: Duration = Duration::from_secs(1);
+const CAPTURE_BYTES: usize = 1 << 20;
 
 /// The body of the sync thread of one shard.
 pub struct SyncLoop {
@@ -35,6 +40,9 @@ pub struct SyncLoop {
     end: Option<(Arc<Segment>, u64)>,
     last_sync: Duration,
     has_failed: bool,
+    capture: Option<Arc<Capture>>,
+    /// For it, a copy of the frames that were written and not synced.
+    captured: Vec<u8>,
 }
 
 impl SyncLoop {
@@ -51,6 +59,8 @@ impl SyncLoop {
             end: None,
             last_sync,
             has_failed: false,
+            capture: None,
+            captured: Vec::new(),
         }
     }
 
@@ -70,6 +80,8 @@ impl SyncLoop {
             }
             tracing::warn!(target: LOGGER, log = %self.log.location.id, error = %error, "commit log write failed, retrying in the next segment");
             (from, retried) = (failed, true);
+            // The batch now has later frames too.
+            self.capture = self.log.capture();
         }
         assert_eq!(
             self.written + self.batch.frames,
@@ -77,6 +89,14 @@ impl SyncLoop {
             "frames must be written in order and without a gap"
         );
         self.written = self.batch.last;
+        if self.capture.is_some() {
+            for run in &self.batch.runs {
+                let frames = self.batch.bytes.get(run.start..run.end).unwrap_or_default();
+                for chunk in frame::chunks(frames, &run.shared) {
+                    self.captured.extend_from_slice(chunk);
+                }
+            }
+        }
         let counters = &self.log.counters;
         counters.frames.add(self.batch.frames);
         counters
@@ -162,10 +182,26 @@ impl SyncLoop {
         Ok(())
     }
 
+    /// Gives the capture the frames that were written, once they are durable.
+    fn hand_over(&mut self) {
+        if !self.dirty.is_empty() {
+            return;
+        }
+        let frames = std::mem::take(&mut self.captured);
+        let Some(capture) = &self.capture else {
+            return;
+        };
+        if !frames.is_empty() && !capture.push(self.log.id(), CapturedFrames(frames), self.written)
+        {
+            self.log.release_captured(self.written);
+        }
+        self.log.handed_over();
+    }
+
     fn work(&mut self, phase: Phase) -> Result<LoopPoll, FileError> {
         let mut next = std::mem::take(&mut self.batch);
-        let is_requested = self.log.take(&mut next);
-        self.batch = next;
+        let (is_requested, capture) = self.log.take(&mut next);
+        (self.batch, self.capture) = (next, capture);
         let wrote = !self.batch.bytes.is_empty();
         match (wrote, self.dirty.is_empty()) {
             (true, _) => self.write()?,
@@ -174,6 +210,9 @@ impl SyncLoop {
         }
         match (self.log.options.sync, phase) {
             (SyncMode::Periodic(every), Phase::Running) => {
+                let capture = self.capture.as_ref();
+                let every = capture.map_or(every, |_| every.min(CAPTURE_PERIOD));
+                let is_requested = is_requested || self.captured.len() >= CAPTURE_BYTES;
                 let since = self.clock.monotonic().saturating_sub(self.last_sync);
                 if !self.dirty.is_empty() && (is_requested || since >= every) {
                     self.sync()?;
@@ -242,10 +281,16 @@ impl Loop for SyncLoop {
         if self.has_failed {
             return LoopPoll::Idle;
         }
-        self.work(phase).unwrap_or_else(|cause| {
-            self.has_failed = true;
-            self.log.fail(cause);
-            LoopPoll::Idle
-        })
+        match self.work(phase) {
+            Ok(poll) => {
+                self.hand_over();
+                poll
+            }
+            Err(cause) => {
+                self.has_failed = true;
+                self.log.fail(cause);
+                LoopPoll::Idle
+            }
+        }
     }
 }

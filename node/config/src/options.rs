@@ -334,6 +334,9 @@ options! {
         /// Backups that pass through the command `messina backup` do not need it.
         /// See `docs/operations/backup.md`.
         backup_allowed_locations: Option<String> = None, AtStart, default "no directory, and only the S3 server of the node's credentials";
+        /// The most bytes of archived writes that wait on this node's disk while the backup location is down or slow.
+        /// They also take at most a quarter of the free space. Further writes leave a gap in the archive.
+        backup_archive_spool_size: Bytes = Bytes(10 << 30), AtStart, in (32 << 20)..=(1 << 50);
         /// File with this node's S3 credentials, in lines such as `AWS_ACCESS_KEY_ID=...`. The node reads it each time it opens a location.
         backup_credentials_file: Option<PathBuf> = None, AtStart, default "the `AWS_` variables of the node's environment";
         /// Whether this node gets its S3 credentials from the cloud's instance, container or web identity service, instead of from keys.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use node_api::AdminError;
+use node_archive::Archive;
 use node_cluster::{ClusterState, LocalProgress, RetainedRange};
 use node_coordinator::{Coordinator, CoordinatorOptions, HintBacklog};
 use node_env::{Deadline, Published, injected_bug};
@@ -29,6 +30,9 @@ const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
 /// Hints for a node that stays down do not hold it back for longer, unless they are the only copies of writes at ANY.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A location that is down does not hold it back for longer; the archive then has a gap.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -55,6 +59,8 @@ pub struct DecommissionContext {
     pub closes_clients: CancellationToken,
     /// What keeps a leaving node from leaving.
     pub handover: Arc<Handover>,
+    /// The archive of writes.
+    pub archive: Archive,
 }
 
 /// The wait of a leaving node for writes that would be lost with it.
@@ -255,6 +261,7 @@ pub async fn run(node: DecommissionContext, coordinator: Rc<Coordinator>) {
             "leaving with unfinished view checks; run `nodetool viewcheck --repair` on another node"
         );
     }
+    node.archive.finish(ARCHIVE_TIMEOUT).await;
     let progress = &node.group0.reports().progress;
     progress.publish_with(|old| {
         Arc::new(LocalProgress {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use node_api::{AdminError, Membership};
+use node_archive::Archive;
 use node_cluster::ClusterState;
 use node_env::Published;
 use node_group0::Group0Handle;
@@ -24,6 +25,9 @@ const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node that has left stays up, so that those who wait for that get their response.
 const LINGER: Duration = Duration::from_secs(3);
 
+/// How long a drain waits for the last writes to be archived.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The handles that a drain or a stop uses.
 pub struct DrainContext {
     /// The newest state of the cluster.
@@ -36,6 +40,8 @@ pub struct DrainContext {
     pub requests: Vec<ShardHandle>,
     /// The storage of all shards.
     pub storage: Storage,
+    /// The archive of writes.
+    pub archive: Archive,
 }
 
 /// Waits until the node was decommissioned, and should stop.
@@ -126,6 +132,7 @@ async fn drain(
         shard.cancelled().await;
     }
     flush(&node.requests, &node.storage, &node.published).await?;
+    node.archive.finish(ARCHIVE_TIMEOUT).await;
     tracing::info!(target: LOGGER, "drained; the node serves no clients until it is restarted");
     Ok(())
 }

@@ -199,6 +199,7 @@ fn notices(
     problems.extend(strong::problems(node, state, data.strong_without_quorum()));
     problems.extend(maintenance::notices(node));
     problems.extend(backups::notices(node));
+    problems.extend(node.archive.problem());
     problems
 }
 
@@ -227,6 +228,7 @@ fn health_metrics(node: &StatusContext, problems: &[String]) -> Vec<Metric> {
         own,
         healing::metrics(node),
         encryption,
+        node.archive.metrics(),
         backups::metrics(node),
         node.backups.counters.counts(),
     ]

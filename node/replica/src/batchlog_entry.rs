@@ -90,7 +90,8 @@ pub fn age(clock: &NodeClock, written_at: Timestamp) -> Option<Duration> {
 }
 
 /// The truncation and the mutations of the batch whose entry this write is; `None` for any other write.
-pub(crate) fn batch_in_entry(write: &[Mutation]) -> Option<(WriteTime, Vec<Mutation>)> {
+#[must_use]
+pub fn batch_in_entry(write: &[Mutation]) -> Option<(WriteTime, Vec<Mutation>)> {
     if let [entry] = write
         && entry.table == TABLE.id()
         && let [(_, row)] = &entry.update.rows[..]

@@ -11,6 +11,7 @@
 //! Nothing here opens a socket or starts a thread, so a simulation boots a node with the same steps on one thread.
 
 mod admin;
+mod archive;
 mod backups;
 mod contexts;
 mod group0;
@@ -179,6 +180,7 @@ pub(crate) async fn boot_with(
     );
     let raft = raft.await?;
     crate::storage_limits::apply(&storage, &config.load());
+    let archive = archive::start(&env, (&storage, &raft), (&repositories, &config), &tasks).await?;
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
     let (replayed, report) = shards::replay(&storage, &snapshots, &raft).await?;
@@ -203,6 +205,7 @@ pub(crate) async fn boot_with(
         keyring_file,
         unencrypted: Published::new(node_api::UnencryptedData::default()),
         repositories,
+        archive,
         backups: Arc::default(),
         published: raft.published,
         group0: raft.handle,

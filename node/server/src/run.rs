@@ -52,6 +52,9 @@ const SYSTEM_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the flush worker and the engine of a stopping node may take to come to the end of what they are doing.
 const STORAGE_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long a stopping node waits for its last writes to be archived. The next start uploads the rest.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long a stopping node waits for its own tasks.
 const TASK_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -351,6 +354,7 @@ impl Serving {
             shard.stopped().await;
         }
         self.unsynced_file.remove();
+        self.node.archive.finish(ARCHIVE_TIMEOUT).await;
         close(&self.local, "system tables", SYSTEM_FLUSH_TIMEOUT).await;
         self.tasks.close(Deadline::after(TASK_TIMEOUT)).await;
         let _ = Deadline::after(TASK_TIMEOUT)

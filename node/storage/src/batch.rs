@@ -5,6 +5,7 @@
 use cql_mutation::{BorrowedBatch, LongCell, Mutation, OmittedValue, RowBuf, RowMutation};
 use cql_types::{Space, WriteTime, length_u32};
 
+use crate::commitlog::TIME_BYTES;
 use crate::commitlog::frame::{SharedValue, u32_at, u64_at};
 use crate::layout::value::take_bytes;
 
@@ -190,6 +191,15 @@ impl<'a> BatchReader<'a> {
             bytes,
             at: HEADER_BYTES,
         })
+    }
+
+    /// The time that the log has put behind the mutations, if it was captured.
+    pub(crate) fn accepted_at(mut self) -> Option<i64> {
+        while let Some(next) = self.next() {
+            next?;
+        }
+        let time: [u8; TIME_BYTES] = self.bytes.get(self.at..)?.try_into().ok()?;
+        Some(i64::from_le_bytes(time))
     }
 
     /// The next space and the bytes of its mutation; `None` at the end, `Some(None)` if the bytes end too early.

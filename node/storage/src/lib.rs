@@ -17,6 +17,7 @@
 //! |---|---|
 //! | `store` | the store of one shard: applies writes, serves reads, seals memtables and starts their flush |
 //! | `replay` | applies what the commit logs hold at startup |
+//! | `log_capture` | the frames of the commit logs, for the archive of writes |
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush workers, which write memtables to the engine (`flush/memtable.rs`) and run tombstone GC; their range locks |
 //! | `compaction`, `purge` | the compaction threads, and the rules for dropping tombstones and expired data |
@@ -75,6 +76,7 @@ mod incomplete_rows;
 mod keyring_file;
 mod large_data;
 mod last_error;
+mod log_capture;
 mod memtable;
 mod node;
 mod operands;
@@ -108,8 +110,8 @@ pub use batch::WriteBatch;
 pub use commitlog::reader::ReplayError;
 pub use commitlog::segment::LogId;
 pub use commitlog::{
-    LogError, LogOptions, LogPosition, SYNC_LOG_DIRECTORY, SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS,
-    SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
+    CapturedFrames, LogError, LogOptions, LogPosition, Positions, SYNC_LOG_DIRECTORY,
+    SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS, SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
 };
 pub use compaction_log::{CompactionLog, FinishedCompaction, RunningCompaction};
 pub use compression::codec::fuzz_compression;
@@ -128,6 +130,7 @@ pub use import::ImportBatch;
 pub use index::catalog::IndexStatus;
 pub use keyring_file::{KeyringError, KeyringFile};
 pub use large_data::record::{LARGE_DATA_LOGGER, LargeKind, LargeRecord, LargeThresholds};
+pub use log_capture::{ShardLogs, dated_mutations};
 pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
 pub use pieces::{Pieces, import_pieces, imported_rows, list_pieces, piece_format};
 pub use properties::format::fuzz_properties;

@@ -18,7 +18,7 @@ use crate::commitlog::DirectoryId;
 use crate::commitlog::reader::{
     KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
 };
-use crate::commitlog::{LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
+use crate::commitlog::{Capture, LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
 use crate::compaction::{CompactionContext, Compactor};
 use crate::compression::catalog::CompressionCatalog;
 use crate::compression::engine::CompressingEngine;
@@ -92,6 +92,7 @@ pub(crate) struct Node {
     pub(crate) statistics: Arc<Statistics>,
     statistics_worker: LoopHandle,
     pub(crate) segments: SegmentAllocator,
+    pub(crate) capture: Arc<Capture>,
     pub(crate) disk: Arc<DiskSpace>,
     disk_watcher: Option<LoopHandle>,
     /// The identity of the directories.
@@ -214,6 +215,7 @@ impl Node {
         Ok(Self {
             env: env.clone(),
             cache_sizing,
+            capture: Capture::new(Arc::clone(&env.clock), options.capture_bytes()),
             table_activity: TableActivity::default(),
             request_samples: RequestSamples::default(),
             options,

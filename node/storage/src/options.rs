@@ -86,6 +86,11 @@ impl StorageOptions {
         length_usize((self.memtable_bytes / 2).clamp(1 << 10, 1 << 30))
     }
 
+    /// The bytes of frames that may wait for the archive of writes. It holds as many while it compresses them.
+    pub(crate) fn capture_bytes(&self) -> usize {
+        length_usize((self.memtable_bytes / 8).clamp(16 << 20, 256 << 20))
+    }
+
     pub(crate) fn index_budget(&self, flush_workers: usize) -> IndexBudget {
         IndexBudget {
             buffer_bytes: self.postings_bytes(),

@@ -21,6 +21,7 @@ use crate::import::ImportBatch;
 use crate::index::catalog::IndexStatus;
 use crate::large_data::record::{LargeRecord, LargeThresholds};
 use crate::layout::long_keys::Reader;
+use crate::log_capture::ShardLogs;
 use crate::node::Node;
 use crate::options::StorageOptions;
 use crate::passed_deletions::add_passed_deletions;
@@ -351,6 +352,12 @@ impl Storage {
     #[must_use]
     pub fn for_files(&self) -> FileStorage {
         FileStorage(Arc::clone(&self.node))
+    }
+
+    /// What the archive of writes needs of it.
+    #[must_use]
+    pub fn for_archive(&self) -> ShardLogs {
+        ShardLogs(Arc::clone(&self.node))
     }
 
     /// What repair needs of it.

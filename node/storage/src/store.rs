@@ -123,6 +123,8 @@ impl ShardStore {
         if number == LogId::LOCAL {
             let opened = node.local_log.set(Arc::clone(&log));
             assert!(opened.is_ok(), "the local store is open already");
+        } else {
+            node.capture.attach(&log);
         }
         node.segments.serve(&log);
         let body = SyncLoop::new(Arc::clone(&log), Arc::clone(&node.env.clock));
@@ -306,6 +308,12 @@ impl ShardStore {
     #[must_use]
     pub fn supports_table_options(&self) -> bool {
         self.shard.node.has_range_options
+    }
+
+    /// Whether its writes are archived for a point-in-time restore.
+    #[must_use]
+    pub fn is_archived(&self) -> bool {
+        self.shard.log.is_captured()
     }
 
     /// The most bytes that a batch may have.

@@ -113,6 +113,22 @@ impl Context {
         }
     }
 
+    /// Lets acknowledgments wait for the sync of the applied rows, if writes are archived. After a crash before that sync the entry
+    /// would be applied again, and archived with a time after its acknowledgment.
+    pub(crate) fn defer_archived_writes(&mut self) {
+        if self.responses.is_empty() || !self.replica.store().is_archived() {
+            return;
+        }
+        for (responder, response) in std::mem::take(&mut self.responses) {
+            match response {
+                Ok(outcome @ (Outcome::Done | Outcome::Conditional(_))) => {
+                    self.after_sync.push(AfterSync::Respond(responder, outcome));
+                }
+                other => self.responses.push((responder, other)),
+            }
+        }
+    }
+
     /// Takes a group out of the driver. Its write numbers begin again with its next start, so no earlier sync may count for them.
     pub(crate) fn stop(&mut self, group: GroupId) {
         self.driver.stop(group);

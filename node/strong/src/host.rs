@@ -345,6 +345,7 @@ impl GroupHost {
                 self.has_changed |= shard_move::begin_due(&mut self.groups, &mut self.cx);
             }
             self.cx.outbox.send(&self.cx.peers, &self.cx.state);
+            self.cx.defer_archived_writes();
             self.write().await?;
             // Responses wait until the applied rows are in the memtable, or a read that has passed
             // its barrier could miss them.

@@ -236,6 +236,12 @@ impl BackupState {
         }))
     }
 
+    /// The timeline under which writes are archived, if they are. It reads one row.
+    #[must_use]
+    pub fn timeline_in(tables: &SystemTableCache) -> Option<Uuid> {
+        schedules::read(tables, &schedule_key()).ok()??.timeline
+    }
+
     /// Whether two states are known to have the same backup state, without reading it.
     #[must_use]
     pub fn is_same_in(one: &ClusterState, other: &ClusterState) -> bool {

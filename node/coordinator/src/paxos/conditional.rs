@@ -164,6 +164,10 @@ impl Paxos {
             } => {
                 if options.commit != Consistency::Any {
                     commit.await.map_err(CasError::Commit)?;
+                } else if self.local.replica().store().is_archived() {
+                    // The archive has only commits, so one replica should have this one before the client hears of it.
+                    // The value is decided either way.
+                    drop(commit.await);
                 }
                 Ok(ConditionalResult::Applied { has_newer_cells })
             }

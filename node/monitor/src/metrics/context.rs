@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_archive::Archive;
 use node_cluster::ClusterState;
 use node_coordinator::{CoordinatorCounters, HintBacklog};
 use node_env::{Env, Published};
@@ -32,6 +33,8 @@ pub struct StatusContext {
     pub snapshots: Arc<Snapshots>,
     /// Its part in backups.
     pub backups: Arc<BackupService>,
+    /// The archive of writes.
+    pub archive: Archive,
     /// What is still in the clear.
     pub encryption: EncryptionMonitor,
     /// The request queues of the shards, by shard number.

@@ -100,6 +100,21 @@ groups:
           summary: "Scheduled backups, verifications or prunes fail, or the schedule is suspended"
           description: "GET /messina/backup/schedule says why."
 
+      - alert: MessinaArchiveBehind
+        expr: messina_archive_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has not archived its recent writes"
+          description: "Its log says why. A point-in-time restore may lack these writes."
+
+      - alert: MessinaArchiveGap
+        expr: increase(messina_archive_gaps_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has given up writes that it could not archive"
+          description: "Its log says why. A new base backup follows once it archives again."
+
       - alert: MessinaRetainedRowsTooOld
         expr: messina_retained_rows_too_old_total > 0
         labels: { severity: warning }

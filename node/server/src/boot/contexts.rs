@@ -84,6 +84,7 @@ impl NodeShared {
 
     pub(crate) fn drain_context(&self) -> DrainContext {
         DrainContext {
+            archive: self.archive.clone(),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
             phase: self.phase.clone(),
@@ -136,6 +137,7 @@ impl NodeShared {
 
     pub(crate) fn decommission_context(&self) -> DecommissionContext {
         DecommissionContext {
+            archive: self.archive.clone(),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
             down: self.down.clone(),
@@ -208,6 +210,7 @@ impl NodeShared {
 
     pub(crate) fn status_context(&self) -> StatusContext {
         StatusContext {
+            archive: self.archive.clone(),
             encryption: self.encryption_monitor(),
             backups: Arc::clone(self.backup_service()),
             env: self.env.clone(),

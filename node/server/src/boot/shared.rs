@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use node_api::UnencryptedData;
+use node_archive::Archive;
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{
@@ -49,6 +50,8 @@ pub struct NodeShared {
     pub(super) unencrypted: Published<UnencryptedData>,
     /// Opens backup locations with its credentials and keys.
     pub repositories: Repositories,
+    /// Its archive of writes.
+    pub archive: Archive,
     pub(super) backups: Arc<OnceLock<Arc<BackupService>>>,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,

@@ -12,6 +12,7 @@ use tracing_subscriber::filter::Targets;
 const LOGGERS: &[&str] = &[
     "messina",
     "node_api",
+    "node_archive",
     "node_backup_jobs",
     "node_coordinator",
     "node_env",

@@ -1,0 +1,310 @@
+//! Makes the chain of this node in its spool: numbers the objects, bounds them, and records what it gives up. It blocks.
+//!
+//! # Invariants
+//! * An object is uploaded only after a state that counts it is stored, so no number is used for two objects.
+//! * The stored positions are never beyond a frame that is neither in a stored object nor in a stored gap.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use node_cluster::HexId;
+use serde::{Deserialize, Serialize};
+
+use crate::format::{Blocks, compress, encode};
+use crate::handle::Shared;
+use crate::names::{Cause, Document, Entry, Kind, SKEW_MICROS};
+use crate::packer::Packed;
+use crate::spaces::Spaces;
+use crate::spool::Spooled;
+
+/// An object takes no further block beyond this length.
+const OBJECT_BYTES: usize = 8 << 20;
+
+/// An object is made at least this often, so that an idle node shows that it has had no writes.
+const OBJECT_MICROS: i64 = 15_000_000;
+
+/// An object is also made after so many bytes of frames, which keep their segments although few of them may be archived.
+const HELD_BYTES_MAX: usize = 32 << 20;
+
+/// An idle node makes so many objects in 17 days.
+const OBJECTS_MAX: usize = 100_000;
+
+/// A backup serves as a base only if it begins more than the skew after a gap, by another clock.
+const BASE_DELAY_MICROS: i64 = 2 * SKEW_MICROS;
+
+/// What a restart needs. Field names are file format.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    pub(crate) timeline: HexId,
+    /// The run of the process whose logs `positions` are in.
+    pub(crate) generation: u32,
+    /// By shard, the last frame that is done with.
+    pub(crate) positions: BTreeMap<u32, u64>,
+    pub(crate) next: u64,
+    pub(crate) until: i64,
+    newest: i64,
+    /// Why all writes since `until` are given up.
+    pub(crate) lost: Option<Cause>,
+    needs_base_at: Option<i64>,
+    /// The checksums of the last documents.
+    schema: Option<HexId>,
+    members: Option<HexId>,
+    pub(crate) spaces: Spaces,
+}
+
+impl Stored {
+    pub(crate) fn decode(bytes: Vec<u8>) -> Option<Self> {
+        let json = Blocks::verify("", Bytes::from(bytes)).and_then(Blocks::into_document);
+        serde_json::from_slice(&json.ok()?).ok()
+    }
+}
+
+fn to_json(stored: &Stored) -> Vec<u8> {
+    let Ok(json) = serde_json::to_vec(stored) else {
+        unreachable!("its maps have numbers as keys")
+    };
+    json
+}
+
+pub(crate) struct ChainWriter {
+    shared: Arc<Shared>,
+    host: HexId,
+    pub(crate) stored: Stored,
+    /// The most bytes that may wait in the spool.
+    pub(crate) bytes_max: u64,
+    /// The blocks of the next object, and the latest time in them.
+    open: Vec<u8>,
+    open_newest: i64,
+    /// By shard, the last frame that has come here.
+    pub(crate) received: BTreeMap<u32, u64>,
+    /// The length of the frames since the stored positions.
+    pub(crate) held_bytes: usize,
+    /// Objects that the stored state does not count yet.
+    staged: Vec<Spooled>,
+    is_dirty: bool,
+}
+
+impl ChainWriter {
+    pub(crate) fn resume(shared: Arc<Shared>, host: HexId, stored: Stored, bytes_max: u64) -> Self {
+        {
+            let mut progress = shared.progress.lock();
+            (progress.lost, progress.needs_base_at) = (stored.lost, stored.needs_base_at);
+        }
+        shared.spool.reset(Some(stored.timeline), stored.next);
+        shared.spool.publish(Vec::new(), stored.until);
+        Self {
+            shared,
+            host,
+            bytes_max,
+            open: Vec::new(),
+            open_newest: 0,
+            received: stored.positions.clone(),
+            held_bytes: 0,
+            staged: Vec::new(),
+            is_dirty: true,
+            stored,
+        }
+    }
+
+    /// Begins a chain. `is_complete` says that no base backup of the timeline needs an earlier write of this node.
+    pub(crate) fn start(
+        shared: Arc<Shared>,
+        (timeline, host): (HexId, HexId),
+        (generation, positions): (u32, BTreeMap<u32, u64>),
+        is_complete: bool,
+        bytes_max: u64,
+    ) -> Self {
+        let now = shared.now();
+        shared.spool.reset(Some(timeline), 0);
+        let stored = Stored {
+            timeline,
+            generation,
+            positions,
+            // This is beyond the numbers of earlier runs, if their state is lost.
+            next: u64::from(generation) << 32,
+            until: now,
+            newest: now,
+            lost: None,
+            needs_base_at: (!is_complete).then(|| now.saturating_add(BASE_DELAY_MICROS)),
+            schema: None,
+            members: None,
+            spaces: Spaces::default(),
+        };
+        let mut writer = Self::resume(shared, host, stored, bytes_max);
+        let from = if is_complete { 0 } else { now };
+        writer.append(Kind::Start, (from, now, now), &[]);
+        writer
+    }
+
+    /// Gives up all writes from the end of the chain until [`Self::advance`] finds that it can go on.
+    pub(crate) fn lose(&mut self, cause: Cause) {
+        (self.open, self.open_newest) = (Vec::new(), 0);
+        (self.stored.schema, self.stored.members) = (None, None);
+        if self.stored.lost.is_none() {
+            tracing::error!(%cause, "writes are not being archived; a restore may need a later base backup");
+            (self.stored.lost, self.is_dirty) = (Some(cause), true);
+            let mut progress = self.shared.progress.lock();
+            progress.lost = Some(cause);
+            progress.gaps += 1;
+        }
+    }
+
+    fn waiting(&self) -> (usize, u64) {
+        let (count, bytes) = self.shared.spool.size();
+        let staged: u64 = self.staged.iter().map(|one| one.1).sum();
+        (count + self.staged.len(), bytes + staged)
+    }
+
+    /// Returns whether the object is stored. Otherwise writes are given up.
+    fn append(&mut self, kind: Kind, times: (i64, i64, i64), blocks: &[u8]) -> bool {
+        let (count, bytes) = self.waiting();
+        if count >= OBJECTS_MAX || bytes + blocks.len() as u64 > self.bytes_max {
+            self.lose(Cause::Backlog);
+            return false;
+        }
+        let (timeline, (from, until, newest)) = (self.stored.timeline, times);
+        assert!(
+            0 <= from && from <= until && until <= newest,
+            "the times of an archived object are out of order"
+        );
+        let entry = Entry {
+            sequence: self.stored.next,
+            from,
+            until,
+            newest,
+            kind,
+        };
+        let object = encode(&entry.content_name(timeline, self.host), blocks);
+        match self.shared.spool.write(timeline, &entry, &object) {
+            Ok(bytes) => self.staged.push((entry, bytes)),
+            Err(error) => {
+                if self.stored.lost.is_none() {
+                    tracing::warn!(%error, "failed to write to the archive spool");
+                }
+                self.lose(Cause::Disk);
+                return false;
+            }
+        }
+        self.stored.next += 1;
+        (self.stored.until, self.stored.newest, self.is_dirty) = (until, newest, true);
+        true
+    }
+
+    /// Adds a document unless it is the same as the last one. It describes the state after `change`, which was seen at `seen`.
+    pub(crate) fn describe(&mut self, document: Document, change: i64, seen: i64, bytes: &[u8]) {
+        let checksum = Some(HexId::checksum(bytes));
+        let last = match document {
+            Document::Schema => &mut self.stored.schema,
+            Document::Members => &mut self.stored.members,
+        };
+        if self.stored.lost.is_some() || std::mem::replace(last, checksum) == checksum {
+            return;
+        }
+        // The time of group 0 never goes back, so it may be ahead of all clocks.
+        let kind = Kind::Refers {
+            document,
+            change: change.max(0),
+            at: change.min(seen).max(0),
+        };
+        let Stored { until, newest, .. } = self.stored;
+        self.append(kind, (until, until, newest), &compress(bytes));
+    }
+
+    pub(crate) fn add(&mut self, packed: Packed) {
+        if packed.is_incomplete {
+            self.lose(Cause::Log);
+        }
+        for block in packed.blocks {
+            if !self.open.is_empty() && self.open.len() + block.len() > OBJECT_BYTES {
+                self.seal(self.stored.until);
+            }
+            if self.stored.lost.is_some() {
+                return;
+            }
+            self.open.extend_from_slice(&block);
+            self.open_newest = self.open_newest.max(packed.newest);
+        }
+    }
+
+    /// Makes an object of the open blocks. No write before `until` is still to come.
+    pub(crate) fn seal(&mut self, until: i64) {
+        let (from, open) = (self.stored.until, std::mem::take(&mut self.open));
+        let until = until.max(from);
+        let newest = until.max(self.stored.newest).max(self.open_newest);
+        if self.stored.lost.is_none() {
+            self.append(Kind::Writes, (from, until, newest), &open);
+        }
+    }
+
+    /// Makes an object or ends a gap, if that is due. All frames before `until` have been added. Returns whether a gap has ended.
+    pub(crate) fn advance(&mut self, until: i64, is_clock_wrong: bool) -> bool {
+        let now = self.shared.now();
+        let back = now.saturating_add(SKEW_MICROS);
+        let has_gone_back = back < self.stored.newest;
+        if is_clock_wrong || has_gone_back || back < self.open_newest {
+            self.lose(Cause::Clock);
+        }
+        let (end, wanted) = (self.stored.until, self.shared.progress.lock().wanted_until);
+        let is_due = until.saturating_sub(end) >= OBJECT_MICROS
+            || wanted.is_some_and(|wanted| end <= wanted && wanted < until);
+        let Some(cause) = self.stored.lost else {
+            let is_full = self.open.len() >= OBJECT_BYTES / 2 || self.held_bytes >= HELD_BYTES_MAX;
+            if is_due || is_full || !self.staged.is_empty() {
+                self.seal_received(until);
+            }
+            return false;
+        };
+        self.stored.positions.clone_from(&self.received);
+        // With room for just one object, each would end in another gap, and ask for another backup.
+        let (count, bytes) = self.waiting();
+        let has_room = count <= OBJECTS_MAX / 2 && bytes <= self.bytes_max / 2;
+        let can_end = has_gone_back || (has_room && is_due);
+        if is_clock_wrong || !can_end {
+            return false;
+        }
+        let newest = if has_gone_back {
+            now
+        } else {
+            now.max(self.stored.newest)
+        };
+        let from = end.min(newest);
+        let times = (from, until.clamp(from, newest), newest);
+        if !self.append(Kind::Gap(cause), times, &[]) {
+            return false;
+        }
+        tracing::info!("writes are archived again; asking for a new base backup");
+        self.stored.lost = None;
+        let mut progress = self.shared.progress.lock();
+        progress.lost = None;
+        progress.needs_base_at = Some(newest.saturating_add(BASE_DELAY_MICROS));
+        true
+    }
+
+    fn seal_received(&mut self, until: i64) {
+        self.seal(until);
+        (self.open_newest, self.held_bytes) = (0, 0);
+        self.stored.positions.clone_from(&self.received);
+    }
+
+    /// The logs of earlier runs have been added, and those of this one have no frame yet.
+    pub(crate) fn end_recovery(&mut self, generation: u32) {
+        self.received.clear();
+        self.seal_received(self.stored.until);
+        self.stored.generation = generation;
+    }
+
+    /// Stores the state if it has changed, and lets the new objects be uploaded.
+    pub(crate) fn commit(&mut self) {
+        let needs_base_at = self.shared.progress.lock().needs_base_at;
+        if !std::mem::take(&mut self.is_dirty) && needs_base_at == self.stored.needs_base_at {
+            return;
+        }
+        self.stored.needs_base_at = needs_base_at;
+        let (spool, json) = (&self.shared.spool, to_json(&self.stored));
+        if let Err(error) = spool.write_state(&encode("", &compress(&json))) {
+            tracing::warn!(%error, "failed to save the state of the archive; a restart now would leave a gap");
+        }
+        spool.publish(std::mem::take(&mut self.staged), self.stored.until);
+    }
+}

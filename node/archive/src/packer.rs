@@ -1,0 +1,154 @@
+//! Turns frames of the commit log into blocks of records. Ordinary mutations are copied without decoding.
+
+use cql_mutation::{CellRef, CellValue, ColumnRef, Mutation, RowRef};
+use cql_types::Space;
+use node_paxos::state_row;
+use node_replica::batchlog_entry::{LATE, batch_in_entry};
+use node_storage::dated_mutations;
+use system_tables::system::{batchlog_v2, messina_hints};
+
+use crate::format::{Record, compress, table_of};
+use crate::spaces::Spaces;
+
+/// About the length of a block before compression, which is that of a backup's chunk.
+pub(crate) const BLOCK_BYTES: usize = 2 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Packed {
+    pub(crate) blocks: Vec<Vec<u8>>,
+    /// The latest time of a record.
+    pub(crate) newest: i64,
+    /// Whether a mutation may be missing, because its space or its bytes were not understood.
+    pub(crate) is_incomplete: bool,
+}
+
+pub(crate) struct Packer<'s> {
+    spaces: &'s Spaces,
+    raw: Vec<u8>,
+    packed: Packed,
+}
+
+fn hint_cell<'r>(row: RowRef<'r>, name: &str) -> Option<(CellRef<'r>, &'r [u8])> {
+    let column = messina_hints::TABLE.schema().column(name)?;
+    if let ColumnRef::Simple(cell) = row.cell(column.number)?
+        && let CellValue::Live(value) = cell.value
+    {
+        return Some((cell, value));
+    }
+    None
+}
+
+impl<'s> Packer<'s> {
+    pub(crate) fn new(spaces: &'s Spaces) -> Self {
+        Self {
+            spaces,
+            raw: Vec::new(),
+            packed: Packed::default(),
+        }
+    }
+
+    pub(crate) fn add_frame(&mut self, body: &[u8]) {
+        if let Some((time, mutations)) = dated_mutations(body) {
+            for (space, mutation) in mutations {
+                self.add(time, space, mutation);
+            }
+        }
+    }
+
+    pub(crate) fn add(&mut self, time: i64, space: Space, mutation: &[u8]) {
+        let table = table_of(mutation);
+        let is_hint = table == Some(messina_hints::TABLE.id());
+        if is_hint || table == Some(batchlog_v2::TABLE.id()) {
+            match Mutation::decode(mutation) {
+                Ok(hints) if is_hint => self.add_only_copies(time, &hints),
+                Ok(entry) => self.add_batch(time, entry),
+                Err(_) => self.packed.is_incomplete = true,
+            }
+            return;
+        }
+        // A companion space has Paxos state, and so values that may never be decided.
+        if space.0 < Space::FIRST_DYNAMIC.0 || space != space.primary() {
+            return;
+        }
+        match self.spaces.get(space).map(|known| known.truncation) {
+            Some(Some(truncation)) => self.push(time, truncation, mutation),
+            Some(None) => {}
+            None => self.packed.is_incomplete = true,
+        }
+    }
+
+    /// A hint without a TTL has acknowledged a write at ANY that no replica has.
+    fn add_only_copies(&mut self, time: i64, hints: &Mutation) {
+        for (_, row) in &hints.update.rows {
+            let hint = hint_cell(row.as_ref(), "mutation").filter(|(cell, _)| cell.ttl == 0);
+            let Some((_, bytes)) = hint else {
+                continue;
+            };
+            let truncation = hint_cell(row.as_ref(), "truncation");
+            let truncation = truncation.and_then(|(_, value)| <[u8; 8]>::try_from(value).ok());
+            let (Some(truncation), Ok(mut mutation)) = (truncation, Mutation::decode(bytes)) else {
+                self.packed.is_incomplete = true;
+                continue;
+            };
+            drop(state_row::take(&mut mutation.update));
+            // A table that is not known any more may be restored to a time before its DROP.
+            if self.spaces.tables.get(&mutation.table) != Some(&None) {
+                self.push_decoded(time, i64::from_be_bytes(truncation), &mutation);
+            }
+        }
+    }
+
+    /// The entry of a logged batch is durable before any part is applied, so its one time makes the batch whole or absent.
+    fn add_batch(&mut self, time: i64, entry: Mutation) {
+        let written = entry.update.min_timestamp();
+        let is_new = written.is_some_and(|at| u128::from(at.0.abs_diff(time)) <= LATE.as_micros());
+        let Some((last_truncation, batch)) = batch_in_entry(&[entry]).filter(|_| is_new) else {
+            return;
+        };
+        for mutation in batch {
+            // The writes of a strongly consistent table count only once they are committed.
+            if let Some(table) = self.spaces.tables.get(&mutation.table).copied().flatten()
+                && !table.is_strongly_consistent
+                && table.truncation <= last_truncation.0
+            {
+                self.push_decoded(time, table.truncation, &mutation);
+            }
+        }
+    }
+
+    fn push_decoded(&mut self, time: i64, truncation: i64, mutation: &Mutation) {
+        let mut bytes = Vec::with_capacity(mutation.encoded_len());
+        mutation.encode(&mut bytes);
+        self.push(time, truncation, &bytes);
+    }
+
+    fn push(&mut self, time: i64, truncation: i64, mutation: &[u8]) {
+        let record = Record {
+            time,
+            truncation,
+            mutation,
+        };
+        record.encode(&mut self.raw);
+        self.packed.newest = self.packed.newest.max(time);
+        if self.raw.len() >= BLOCK_BYTES {
+            self.end_block();
+        }
+    }
+
+    fn end_block(&mut self) {
+        if !self.raw.is_empty() {
+            self.packed.blocks.push(compress(&self.raw));
+            self.raw.clear();
+        }
+    }
+
+    /// Takes the blocks that are full, if there are any.
+    pub(crate) fn take_full(&mut self) -> Option<Packed> {
+        (!self.packed.blocks.is_empty()).then(|| std::mem::take(&mut self.packed))
+    }
+
+    pub(crate) fn finish(mut self) -> Packed {
+        self.end_block();
+        self.packed
+    }
+}

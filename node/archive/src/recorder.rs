@@ -1,0 +1,238 @@
+//! Follows the cluster and the commit logs of this node, and gives both to the chain. It blocks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_schema::Schema;
+use cql_types::{ShardId, WriteTime, timeuuid_micros};
+use node_cluster::backups::{BackupJob, BackupState};
+use node_cluster::{ClusterState, HexId, SystemTableCache};
+use node_env::{Env, Published};
+use node_storage::{LogId, Positions, ShardLogs, Storage};
+use system_tables::Timestamp;
+use system_tables::system::role_permissions;
+
+use crate::chain_writer::{ChainWriter, Stored};
+use crate::handle::Shared;
+use crate::members::Members;
+use crate::names::{Cause, Document};
+use crate::packer::{Packed, Packer};
+use crate::spaces::Spaces;
+
+/// The spool takes at most this part of what would be free without it.
+const FREE_SPACE_DIVISOR: u64 = 4;
+
+/// On a full disk the spool keeps only what is about to be uploaded.
+const FULL_DISK_BYTES: u64 = 1 << 20;
+
+/// The most bytes that may wait in the spool, by the options.
+pub type SpoolLimit = Box<dyn Fn() -> u64 + Send + Sync>;
+
+/// What came of the frames of one turn.
+pub(crate) struct Turn {
+    pub(crate) packed: Vec<Packed>,
+    pub(crate) frame_bytes: usize,
+    pub(crate) positions: Positions,
+    pub(crate) has_dropped: bool,
+    /// No frame before this time is still to come.
+    pub(crate) until: i64,
+}
+
+pub(crate) struct Recorder {
+    pub(crate) env: Env,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) storage: Storage,
+    pub(crate) logs: ShardLogs,
+    pub(crate) published: Arc<Published<ClusterState>>,
+    pub(crate) spool_limit: SpoolLimit,
+    pub(crate) describe_schema: fn(&ClusterState) -> Vec<u8>,
+    pub(crate) chain: Option<ChainWriter>,
+    /// The sources of the last catalog.
+    pub(crate) described: Option<(Schema, Arc<SystemTableCache>)>,
+}
+
+pub(crate) fn timeline_of(state: &ClusterState) -> Option<HexId> {
+    BackupState::timeline_in(&state.system_cache).map(HexId::from)
+}
+
+/// Whether no backup of the timeline has begun.
+fn awaits_first_base(state: &ClusterState, timeline: HexId) -> bool {
+    let Ok(Some(backups)) = BackupState::from_tables(&state.system_cache) else {
+        return false;
+    };
+    let began = timeuuid_micros(&timeline.uuid()).map(|micros| Timestamp::from(WriteTime(micros)));
+    backups.timeline == Some(timeline.uuid())
+        && backups.base_needed_since == began
+        && backups.run.is_none_or(|run| run.job != BackupJob::Backup)
+}
+
+impl Recorder {
+    fn bytes_max(&self) -> u64 {
+        if self.storage.disk().is_full() {
+            return FULL_DISK_BYTES;
+        }
+        let (spool, limit) = (&self.shared.spool, (self.spool_limit)());
+        let free_bytes = spool.free_bytes().saturating_add(spool.size().1);
+        limit.min(free_bytes / FREE_SPACE_DIVISOR)
+    }
+
+    /// Goes on with the chain of the last run, from the frames that it had not stored. It comes before the replay.
+    pub(crate) fn recover(&mut self) {
+        let (state, now) = (self.published.load(), self.shared.now());
+        let stored = self.shared.spool.read_state().ok().flatten();
+        let stored = stored.and_then(Stored::decode);
+        match stored.filter(|stored| Some(stored.timeline) == timeline_of(&state)) {
+            Some(stored) => {
+                let (shared, host) = (Arc::clone(&self.shared), state.local.host_id.0.into());
+                self.chain = Some(ChainWriter::resume(shared, host, stored, self.bytes_max()));
+                drop(self.logs.capture().switch(true));
+                self.observe(&state, now);
+                if let Some(chain) = &mut self.chain {
+                    add_old_logs(&self.logs, chain);
+                    chain.end_recovery(self.logs.generation());
+                }
+            }
+            None => {
+                self.shared.spool.reset(None, 0);
+                self.observe(&state, now);
+            }
+        }
+        if let Some(chain) = &mut self.chain {
+            chain.commit();
+        }
+    }
+
+    /// No node may write into an ended timeline, so what waits for it is dropped.
+    fn switch(&mut self, timeline: Option<HexId>) {
+        let positions = self.logs.capture().switch(timeline.is_some());
+        (self.chain, self.described) = (None, None);
+        let Some(timeline) = timeline else {
+            self.shared.spool.reset(None, 0);
+            let mut progress = self.shared.progress.lock();
+            (progress.lost, progress.needs_base_at) = (None, None);
+            return;
+        };
+        // This state is from after the switch, so a backup that it does not know gets its snapshot here later.
+        let (state, generation) = (self.published.load(), self.logs.generation());
+        let has_no_writes = generation == 1 && positions.values().all(|last| *last == 0);
+        let by_shard = positions.iter().map(|(log, last)| (log.shard.0, *last));
+        self.chain = Some(ChainWriter::start(
+            Arc::clone(&self.shared),
+            (timeline, state.local.host_id.0.into()),
+            (generation, BTreeMap::from_iter(by_shard)),
+            has_no_writes || awaits_first_base(&state, timeline),
+            self.bytes_max(),
+        ));
+    }
+
+    /// Follows a state that the node had at the time `seen`.
+    pub(crate) fn observe(&mut self, state: &ClusterState, seen: i64) {
+        let timeline = timeline_of(state);
+        if timeline != self.chain.as_ref().map(|chain| chain.stored.timeline) {
+            self.switch(timeline);
+        }
+        let Some(chain) = &mut self.chain else {
+            return;
+        };
+        let (change, until) = (state.newest_change_time().0, chain.stored.until);
+        let has_other_tables = chain.stored.spaces.observe(state, seen, until);
+        if chain.stored.lost.is_some() {
+            self.described = None;
+            return;
+        }
+        chain.describe(
+            Document::Members,
+            change,
+            seen,
+            &Members::of(state).encode(),
+        );
+        let grants = state.access.version().table(role_permissions::TABLE.id());
+        let is_described = self.described.as_ref().is_some_and(|(schema, cache)| {
+            schema.is(&state.schema) && cache.has_same_table(&state.system_cache, grants)
+        });
+        if has_other_tables || !is_described {
+            let catalog = (self.describe_schema)(state);
+            chain.describe(Document::Schema, change, seen, &catalog);
+            self.described = Some((state.schema.clone(), Arc::clone(&state.system_cache)));
+        }
+    }
+
+    /// `None` if writes are not archived.
+    pub(crate) fn spaces(&self) -> Option<Arc<Spaces>> {
+        let chain = self.chain.as_ref()?;
+        Some(Arc::new(chain.stored.spaces.clone()))
+    }
+
+    /// Stores a turn as far as is due, and releases the frames that no restart needs. Returns whether a gap has ended.
+    pub(crate) fn record(&mut self, turn: Turn) -> bool {
+        let (bytes_max, spool) = (self.bytes_max(), &self.shared.spool);
+        let Some(chain) = &mut self.chain else {
+            return false;
+        };
+        chain.bytes_max = bytes_max;
+        chain.held_bytes = chain.held_bytes.saturating_add(turn.frame_bytes);
+        // Clients need the space more.
+        if self.storage.disk().is_full()
+            && spool.size().1 > FULL_DISK_BYTES
+            && let Some((timeline, entries)) = spool.oldest(usize::MAX)
+        {
+            entries.iter().for_each(|one| spool.remove(timeline, one));
+            chain.lose(Cause::Backlog);
+        }
+        let has_damaged_file = std::mem::take(&mut self.shared.progress.lock().has_damaged_file);
+        if has_damaged_file {
+            chain.lose(Cause::Disk);
+        }
+        if turn.has_dropped {
+            chain.lose(Cause::Overload);
+        }
+        turn.packed.into_iter().for_each(|one| chain.add(one));
+        for (log, last) in turn.positions {
+            let received = chain.received.entry(log.shard.0).or_default();
+            *received = last.max(*received);
+        }
+        let has_gap_ended = chain.advance(turn.until, self.env.clock.is_outvoted());
+        if has_gap_ended {
+            self.described = None;
+        }
+        chain.commit();
+        let generation = chain.stored.generation;
+        let positions = chain.stored.positions.iter().map(|(shard, last)| {
+            let shard = ShardId(*shard);
+            (LogId { generation, shard }, *last)
+        });
+        self.logs.capture().release(&positions.collect());
+        has_gap_ended
+    }
+}
+
+fn add_old_logs(logs: &ShardLogs, chain: &mut ChainWriter) {
+    let (generation, positions) = (chain.stored.generation, chain.stored.positions.clone());
+    let mut old = logs.old();
+    old.retain(|log| log.generation >= generation);
+    let is_there = |shard: u32| old.iter().any(|log| log.shard.0 == shard);
+    if old.iter().any(|log| log.generation > generation)
+        || (positions.iter()).any(|(shard, last)| *last > 0 && !is_there(*shard))
+    {
+        chain.lose(Cause::Log);
+    }
+    let spaces = chain.stored.spaces.clone();
+    let mut packer = Packer::new(&spaces);
+    for log in old {
+        if chain.stored.lost.is_some() {
+            return;
+        }
+        let after = positions.get(&log.shard.0).copied().unwrap_or(0);
+        let read = logs.read_old(log, after, &mut |body: &[u8]| {
+            packer.add_frame(body);
+            if let Some(packed) = packer.take_full() {
+                chain.add(packed);
+            }
+        });
+        if let Err(error) = read {
+            tracing::warn!(%error, "failed to archive the rest of a commit log");
+            chain.lose(Cause::Log);
+        }
+    }
+    chain.add(packer.finish());
+}

@@ -1,0 +1,218 @@
+//! The objects that wait on this node's disk for the location, and the file that says how the chain goes on. Its methods block.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use node_cluster::HexId;
+use node_env::files::{Access, read_all};
+use node_env::{Env, FileError, FileErrorKind, SyncPoint};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::names::{Entry, Kind};
+
+/// The objects and the state of the spool, before the commit log releases their frames.
+const SYNC_ARCHIVE: SyncPoint = SyncPoint("archive.spool");
+
+const STATE: &str = "STATE";
+const NEW_STATE: &str = "STATE.new";
+const PURPOSE: &str = "archive spool";
+const FILE_BYTES_MAX: u64 = 1 << 30;
+
+/// An object and the length of its file.
+pub(crate) type Spooled = (Entry, u64);
+
+#[derive(Debug, Default)]
+struct Waiting {
+    timeline: Option<HexId>,
+    entries: BTreeMap<u64, Spooled>,
+    bytes: u64,
+    /// The end of the chain, with what waits.
+    until: i64,
+}
+
+pub(crate) struct Spool {
+    env: Env,
+    directory: PathBuf,
+    waiting: Mutex<Waiting>,
+    /// There is something to upload.
+    pub(crate) added: Notify,
+}
+
+fn file_name(timeline: HexId, entry: &Entry) -> String {
+    format!("{timeline}.{entry}")
+}
+
+impl Spool {
+    pub(crate) fn new(env: &Env, directory: PathBuf) -> Self {
+        Self {
+            env: env.clone(),
+            directory,
+            waiting: Mutex::default(),
+            added: Notify::new(),
+        }
+    }
+
+    pub(crate) fn may_exist(&self) -> bool {
+        !matches!(self.env.files.entry(&self.directory), Ok(None))
+    }
+
+    pub(crate) fn free_bytes(&self) -> u64 {
+        let files = &self.env.files;
+        let parent = self.directory.parent().unwrap_or(&self.directory);
+        files.available_space(parent).unwrap_or(0)
+    }
+
+    fn write_file(&self, name: &str, bound_to: &str, plain: &[u8]) -> Result<u64, FileError> {
+        let (files, path) = (&self.env.files, self.directory.join(name));
+        let keyring = self.env.keyring.as_deref();
+        let encrypted = keyring.map(|keys| keys.encrypt(PURPOSE, bound_to.as_bytes(), plain));
+        let bytes = encrypted.as_deref().unwrap_or(plain);
+        let file = match files.create(&path, 0, SYNC_ARCHIVE) {
+            Err(error) if matches!(error.kind, FileErrorKind::NotFound | FileErrorKind::Exists) => {
+                files.create_dir_all(&self.directory, SYNC_ARCHIVE)?;
+                self.remove_file(name);
+                files.create(&path, 0, SYNC_ARCHIVE)?
+            }
+            created => created?,
+        };
+        let written = file.write_at(0, bytes);
+        let synced = written.and_then(|()| file.sync_data(SYNC_ARCHIVE));
+        synced.inspect_err(|_| self.remove_file(name))?;
+        Ok(bytes.len() as u64)
+    }
+
+    /// `None` if it is gone, or cannot be decrypted.
+    fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>, FileError> {
+        let path = self.directory.join(name);
+        let bytes = match self.env.files.open(&path, Access::Read) {
+            Err(error) if error.kind == FileErrorKind::NotFound => return Ok(None),
+            opened => read_all(&*opened?, FILE_BYTES_MAX)?,
+        };
+        // A file in the clear is from before the node had a key.
+        if !encryption::is_encrypted(&bytes) {
+            return Ok(Some(bytes));
+        }
+        let keyring = self.env.keyring.as_deref();
+        Ok(keyring.and_then(|keys| keys.decrypt(PURPOSE, name.as_bytes(), &bytes).ok()))
+    }
+
+    fn remove_file(&self, name: &str) {
+        if let Err(error) = self.env.files.remove(&self.directory.join(name))
+            && error.kind != FileErrorKind::NotFound
+        {
+            tracing::warn!(%error, "failed to remove a file of the archive spool");
+        }
+    }
+
+    /// Stores an object. It is not uploaded before [`Self::publish`].
+    pub(crate) fn write(
+        &self,
+        timeline: HexId,
+        entry: &Entry,
+        object: &[u8],
+    ) -> Result<u64, FileError> {
+        let name = file_name(timeline, entry);
+        self.write_file(&name, &name, object)
+    }
+
+    pub(crate) fn read(
+        &self,
+        timeline: HexId,
+        entry: &Entry,
+    ) -> Result<Option<Vec<u8>>, FileError> {
+        self.read_file(&file_name(timeline, entry))
+    }
+
+    pub(crate) fn read_state(&self) -> Result<Option<Vec<u8>>, FileError> {
+        self.read_file(STATE)
+    }
+
+    /// Replaces the state, after the objects before it. If that fails there is none, so that the next start begins with a gap.
+    pub(crate) fn write_state(&self, state: &[u8]) -> Result<(), FileError> {
+        let (files, directory) = (&self.env.files, &self.directory);
+        let replace = || {
+            self.write_file(NEW_STATE, STATE, state)?;
+            files.sync_dir(directory, SYNC_ARCHIVE)?;
+            files.rename(&directory.join(NEW_STATE), &directory.join(STATE))?;
+            files.sync_dir(directory, SYNC_ARCHIVE)
+        };
+        replace().inspect_err(|_: &FileError| {
+            self.remove_file(STATE);
+            drop(files.sync_dir(directory, SYNC_ARCHIVE));
+        })
+    }
+
+    /// Keeps the objects of a timeline that are numbered below `next`, and removes all others. With a `next` of 0 the state goes too.
+    pub(crate) fn reset(&self, timeline: Option<HexId>, next: u64) {
+        let mut waiting = Waiting {
+            timeline,
+            ..Waiting::default()
+        };
+        let prefix = timeline.map(|timeline| format!("{timeline}."));
+        for file in self.env.files.list(&self.directory).unwrap_or_default() {
+            let own = prefix
+                .as_deref()
+                .and_then(|one| file.name.strip_prefix(one));
+            match own.and_then(Entry::parse) {
+                Some(entry) if entry.sequence < next => {
+                    waiting.bytes += file.len;
+                    waiting.entries.insert(entry.sequence, (entry, file.len));
+                }
+                None if file.name == STATE && next > 0 => {}
+                Some(_) | None => self.remove_file(&file.name),
+            }
+        }
+        *self.waiting.lock() = waiting;
+    }
+
+    /// Lets objects be uploaded. `until` is the end of the chain with them.
+    pub(crate) fn publish(&self, objects: Vec<Spooled>, until: i64) {
+        let mut waiting = self.waiting.lock();
+        waiting.until = until;
+        for (entry, bytes) in objects {
+            waiting.bytes += bytes;
+            waiting.entries.insert(entry.sequence, (entry, bytes));
+        }
+        self.added.notify_one();
+    }
+
+    /// The first objects that wait, if any do.
+    pub(crate) fn oldest(&self, count: usize) -> Option<(HexId, Vec<Entry>)> {
+        let waiting = self.waiting.lock();
+        let entries = Vec::from_iter(waiting.entries.values().take(count).map(|one| one.0));
+        let timeline = waiting.timeline.filter(|_| !entries.is_empty())?;
+        Some((timeline, entries))
+    }
+
+    /// An object is in the location, or is given up.
+    pub(crate) fn remove(&self, timeline: HexId, entry: &Entry) {
+        self.remove_file(&file_name(timeline, entry));
+        let mut waiting = self.waiting.lock();
+        if waiting.timeline == Some(timeline)
+            && let Some((_, bytes)) = waiting.entries.remove(&entry.sequence)
+        {
+            waiting.bytes -= bytes;
+        }
+    }
+
+    /// How many objects wait, and their bytes.
+    pub(crate) fn size(&self) -> (usize, u64) {
+        let waiting = self.waiting.lock();
+        (waiting.entries.len(), waiting.bytes)
+    }
+
+    /// The end of the chain in the location; `None` if writes are not archived.
+    pub(crate) fn uploaded_until(&self) -> Option<i64> {
+        let waiting = self.waiting.lock();
+        let first = waiting.entries.values().next().map(|one| one.0);
+        let until = first.map_or(waiting.until, |entry| {
+            if entry.kind == Kind::Start {
+                entry.until
+            } else {
+                entry.from
+            }
+        });
+        waiting.timeline.map(|_| until)
+    }
+}

@@ -1,0 +1,187 @@
+//! Which mutations become records, and what the chain does when its spool is full or its node restarts.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_types::{Space, WriteTime};
+use node_cluster::HexId;
+use node_env::files::{Access, read_all};
+use node_env::simulation::run;
+use node_env::spawn::SimSpawnOptions;
+use node_env::{Env, Keyring, SimMachine};
+use node_replica::batchlog_entry;
+use system_tables::system::{batchlog_v2, messina_hints};
+use system_tables::types::BatchStage;
+use system_tables::{Stamp, Timestamp};
+
+use super::{TABLE, TIMELINE, encoded, mutation};
+use crate::chain_writer::{ChainWriter, Stored};
+use crate::format::{Blocks, Record, encode};
+use crate::handle::Archive;
+use crate::names::{Cause, Kind};
+use crate::packer::{Packed, Packer};
+use crate::spaces::{Spaces, UserTable};
+use crate::spool::Spool;
+
+const HOST: HexId = HexId(1);
+
+/// The truncation and the mutation of each record.
+fn records(packed: &Packed) -> Vec<(i64, Vec<u8>)> {
+    let object = encode("", &packed.blocks.concat());
+    let (mut blocks, mut found) = (Blocks::verify("", object.into()).unwrap(), Vec::new());
+    while let Some(block) = blocks.next_block().unwrap() {
+        let mut rest = block.as_slice();
+        while let Some(record) = Record::take(&mut rest) {
+            found.push((record.truncation, record.mutation.to_vec()));
+        }
+    }
+    found
+}
+
+#[test]
+fn only_rows_of_user_tables_are_archived() {
+    let mut spaces = Spaces::default();
+    spaces.add(Space(2_000), Some(3));
+    spaces.add(Space(2_001), None);
+    let (mut packer, bytes) = (Packer::new(&spaces), encoded(&mutation(1)));
+    for space in [
+        Space(2_000),
+        Space(2_000).companion(),
+        Space(2_001),
+        Space(7),
+    ] {
+        packer.add(1, space, &bytes);
+    }
+    let packed = packer.finish();
+    assert!(!packed.is_incomplete);
+    assert_eq!(records(&packed), [(3, bytes.clone())]);
+    let mut packer = Packer::new(&spaces);
+    packer.add(1, Space(2_002), &bytes);
+    assert!(packer.finish().is_incomplete);
+}
+
+#[test]
+fn a_hint_is_archived_only_if_it_is_the_only_copy() {
+    let (spaces, at) = (Spaces::default(), WriteTime(1));
+    let mut packer = Packer::new(&spaces);
+    let key = messina_hints::Key {
+        shard: 0,
+        target: HOST.uuid(),
+    };
+    for (number, stamp) in [(1, Stamp::expiring(at, 60)), (2, Stamp::from(at))] {
+        let row = messina_hints::Row {
+            written_at: number,
+            mutation: encoded(&mutation(number)),
+            truncation: 4,
+        };
+        let rows = messina_hints::insert(&key, &row, stamp).into_mutations();
+        packer.add(1, Space(43), &encoded(&rows.unwrap()[0]));
+    }
+    assert_eq!(records(&packer.finish()), [(4, encoded(&mutation(2)))]);
+}
+
+#[test]
+fn a_logged_batch_is_archived_whole_with_its_entry() {
+    let batch = [mutation(1), mutation(2)];
+    let key = batchlog_entry::keys(BatchStage::Initial).next().unwrap();
+    let row = batchlog_v2::Row {
+        written_at: Timestamp(0),
+        id: HOST.uuid(),
+        data: batchlog_entry::encode(WriteTime(4), &batch),
+    };
+    let entry = batchlog_v2::insert(&key, &row, WriteTime(1)).into_mutations();
+    let entry = encoded(&entry.unwrap()[0]);
+    for (truncation, is_strongly_consistent, count) in [(3, false, 2), (5, false, 0), (3, true, 0)]
+    {
+        let table = UserTable {
+            truncation,
+            is_strongly_consistent,
+        };
+        let mut spaces = Spaces::default();
+        spaces.tables.insert(TABLE, Some(table));
+        let mut packer = Packer::new(&spaces);
+        packer.add(1, Space(7), &entry);
+        let expected = batch.iter().take(count).map(|one| (3, encoded(one)));
+        assert_eq!(records(&packer.finish()), Vec::from_iter(expected));
+    }
+}
+
+fn archive(env: &Env) -> Archive {
+    Archive::new(env, Spool::new(env, PathBuf::from("/data/archive")))
+}
+
+fn start(archive: &Archive, bytes_max: u64) -> ChainWriter {
+    let (shared, logs) = (Arc::clone(&archive.0), (1, BTreeMap::new()));
+    ChainWriter::start(shared, (TIMELINE, HOST), logs, true, bytes_max)
+}
+
+/// Adds 1,000 bytes as the frame `position`, and lets an object become due.
+async fn write(archive: &Archive, chain: &mut ChainWriter, position: u64) {
+    chain.add(Packed {
+        blocks: vec![vec![b'm'; 1_000]],
+        newest: archive.0.now(),
+        is_incomplete: false,
+    });
+    chain.received.insert(0, position);
+    tokio::time::sleep(Duration::from_secs(16)).await;
+    chain.advance(archive.0.now(), false);
+}
+
+fn kinds(archive: &Archive) -> Vec<Kind> {
+    let waiting = archive.0.spool.oldest(usize::MAX).into_iter();
+    waiting.flat_map(|one| one.1).map(|one| one.kind).collect()
+}
+
+#[test]
+fn a_full_spool_gives_up_writes_and_then_records_the_gap() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let mut chain = start(&archive, 2_500);
+        for position in 1..=5 {
+            write(&archive, &mut chain, position).await;
+            chain.commit();
+            assert_eq!(chain.stored.positions[&0], position);
+        }
+        assert_eq!(kinds(&archive), [Kind::Start, Kind::Writes, Kind::Writes]);
+        assert!(archive.problem().unwrap().contains("spool was full"));
+        let (_, uploaded) = archive.0.spool.oldest(3).unwrap();
+        for entry in &uploaded {
+            archive.0.spool.remove(TIMELINE, entry);
+        }
+        write(&archive, &mut chain, 6).await;
+        chain.commit();
+        let gap = archive.0.spool.oldest(1).unwrap().1[0];
+        assert_eq!(gap.kind, Kind::Gap(Cause::Backlog));
+        assert_eq!((gap.from, gap.newest), (uploaded[2].until, archive.0.now()));
+        assert!(archive.0.progress.lock().needs_base_at > Some(gap.newest));
+    });
+}
+
+#[test]
+fn a_restart_keeps_the_counted_objects_and_none_is_in_the_clear() {
+    run(async {
+        let mut env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        env.keyring = Some(Arc::new(Keyring::seeded(1)));
+        let first = archive(&env);
+        let mut chain = start(&first, 1 << 20);
+        write(&first, &mut chain, 1).await;
+        chain.commit();
+        write(&first, &mut chain, 2).await;
+        let directory = PathBuf::from("/data/archive");
+        for file in env.files.list(&directory).unwrap() {
+            let path = directory.join(file.name);
+            let file = env.files.open(&path, Access::Read).unwrap();
+            let bytes = read_all(&*file, 1 << 20).unwrap();
+            assert!(encryption::is_encrypted(&bytes));
+        }
+        let second = archive(&env);
+        let stored = Stored::decode(second.0.spool.read_state().unwrap().unwrap()).unwrap();
+        assert_eq!(stored.positions[&0], 1);
+        ChainWriter::resume(Arc::clone(&second.0), HOST, stored, 1 << 20);
+        assert_eq!(kinds(&second), [Kind::Start, Kind::Writes]);
+        assert_eq!(env.files.list(&directory).unwrap().len(), 3);
+    });
+}

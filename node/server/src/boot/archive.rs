@@ -1,0 +1,42 @@
+//! Wires up the archive of writes.
+
+use std::sync::Arc;
+
+use node_archive::{Archive, ArchiveContext, Archiver};
+use node_backup_jobs::read_marker;
+use node_cluster::ClusterState;
+use node_config::Config;
+use node_env::{Env, Published, TaskGroup};
+use node_repository::Repositories;
+use node_snapshot::{Catalog, encode_document};
+use node_storage::Storage;
+
+use super::group0::StartedGroup0;
+use crate::error::{BootError, spawn_until_stopped};
+
+fn describe_schema(state: &ClusterState) -> Vec<u8> {
+    encode_document(&Catalog::of_schema(state))
+}
+
+/// It comes before the replay, which deletes the logs whose end the last run had not archived.
+pub(super) async fn start(
+    env: &Env,
+    (storage, group0): (&Storage, &StartedGroup0),
+    (repositories, config): (&Repositories, &Published<Config>),
+    tasks: &TaskGroup,
+) -> Result<Archive, BootError> {
+    let config = config.clone();
+    let context = ArchiveContext {
+        env: env.clone(),
+        storage: storage.clone(),
+        published: Arc::clone(&group0.published),
+        group0: group0.handle.clone(),
+        repositories: repositories.clone(),
+        spool_limit: Box::new(move || config.load().options.backup_archive_spool_size.0),
+        describe_schema,
+        read_marker,
+    };
+    let (archive, archiver) = Box::pin(Archiver::open(context)).await;
+    spawn_until_stopped(tasks, "archive of writes", Box::pin(archiver.run()))?;
+    Ok(archive)
+}

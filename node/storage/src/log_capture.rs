@@ -1,0 +1,70 @@
+//! What the archive of writes needs of the commit logs: the frames of this run as they become durable, and those of earlier runs.
+
+use std::sync::Arc;
+
+use cql_types::Space;
+
+use crate::batch::BatchReader;
+use crate::commitlog::reader::{KnownLog, LogReader, OnMissing, ReplayError};
+use crate::commitlog::{Capture, LogId};
+use crate::layout::metadata_keys::RETIRED;
+use crate::node::Node;
+
+/// The time at which a shard accepted the body of a frame, in microseconds, and its encoded mutations with their spaces.
+/// `None` if it has no time, because writes were not archived then.
+#[must_use]
+pub fn dated_mutations(body: &[u8]) -> Option<(i64, impl Iterator<Item = (Space, &[u8])>)> {
+    let time = BatchReader::new(body)?.accepted_at()?;
+    let mut batch = BatchReader::new(body)?;
+    Some((time, std::iter::from_fn(move || batch.next().flatten())))
+}
+
+/// The logs of the shards. Cloning shares them.
+#[derive(Clone)]
+pub struct ShardLogs(pub(crate) Arc<Node>);
+
+impl ShardLogs {
+    /// Hands over the frames of this run.
+    #[must_use]
+    pub fn capture(&self) -> &Arc<Capture> {
+        &self.0.capture
+    }
+
+    /// The number of this run of the process, from 1 on.
+    #[must_use]
+    pub fn generation(&self) -> u32 {
+        self.0.generation
+    }
+
+    /// The logs of earlier runs that may have frames. They stay until [`crate::Storage::replay`].
+    #[must_use]
+    pub fn old(&self) -> Vec<LogId> {
+        let logs = self.0.old_logs.iter();
+        let logs = logs.filter(|(id, known)| id.shard != LogId::LOCAL && known.flushed != RETIRED);
+        logs.map(|(id, _)| *id).collect()
+    }
+
+    /// Calls `visit` with the body of each frame of an old log after the sequence `after`, whether it was flushed or not. Blocks.
+    ///
+    /// # Errors
+    /// The log lacks some of these frames.
+    pub fn read_old(
+        &self,
+        id: LogId,
+        after: u64,
+        visit: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), ReplayError> {
+        let known = self.0.old_logs.get(&id).copied().unwrap_or_default();
+        let wanted = KnownLog {
+            flushed: after,
+            // A flush may be ahead of the log, which then lacks writes that the node has.
+            durable: known.durable.max(known.flushed),
+            first_segment: None,
+        };
+        let mut log = LogReader::open(&self.0.log_location(id), wanted, OnMissing::Fail)?;
+        while let Some(frame) = log.next()? {
+            visit(frame.body);
+        }
+        Ok(())
+    }
+}
