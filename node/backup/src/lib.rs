@@ -8,6 +8,7 @@
 //! Only this process touches the location, through `node_repository`. It reaches all nodes through the REST API of one.
 //! Errors are texts for the operator.
 
+mod arguments;
 mod backup;
 mod cluster;
 mod command;
@@ -20,6 +21,7 @@ mod maintenance;
 mod preflight;
 mod repository;
 mod restore;
+mod restore_command;
 mod reuse;
 mod schema;
 mod selection;
