@@ -10,6 +10,10 @@ use serde_bytes::ByteBuf;
 
 use crate::message::{Fragments, encode_mutation};
 
+/// A fold must fit into a frame of the smallest commit log. One that is imported instead is not archived, and a restore that has
+/// only the next fold would count its totals twice.
+const FOLD_BYTES_MAX: usize = 384 << 10;
+
 /// How the replicas differ in a chunk. The first one is the reference.
 pub(crate) struct Differences {
     /// For each replica, the hashes that either it or the reference has, but not both.
@@ -143,5 +147,32 @@ fn fold_counters(fold: &CounterFold, merged: &PartitionUpdate) -> Option<Partiti
             .collect(),
         ..PartitionUpdate::default()
     };
-    (!change.is_empty()).then_some(change)
+    (!change.is_empty() && change.encoded_len() <= FOLD_BYTES_MAX).then_some(change)
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::{CellRef, RowBuilder};
+    use cql_schema::ColumnNumber;
+    use cql_types::{Seconds, WriteTime};
+
+    use super::*;
+
+    #[test]
+    fn a_fold_that_a_commit_log_may_refuse_is_left_out() {
+        let fold = CounterFold {
+            running: Vec::new(),
+            before: Seconds::MAX,
+            now: WriteTime(2),
+        };
+        for (writers, is_folded) in [(2_u64, true), (40_000, false)] {
+            let (mut row, total) = (RowBuilder::new(), 1_i64.to_be_bytes());
+            for writer in 1..=writers {
+                let id = [&writer.to_be_bytes()[..], &[0; 4][..]].concat();
+                row.element(ColumnNumber(0), &id, CellRef::live(WriteTime(1), &total));
+            }
+            let merged = PartitionUpdate::of_row(ClusteringKey::new(b"a"), row.take());
+            assert_eq!(fold_counters(&fold, &merged).is_some(), is_folded);
+        }
+    }
 }

@@ -346,7 +346,9 @@ impl<'s> Session<'s> {
         // A node that is out may yet deliver a total that is folded here, which would count twice.
         let is_held = PurgeHold::kept_since(self.state, self.table.id) < Seconds::MAX
             && !injected_bug!(self.node.env.bugs, FoldDuringHold);
-        let folds_counters = is_complete && has_totals && gc.awaits_repair() && !is_held;
+        // A node that restores a range imports its rows, and the archive of writes needs each fold in a commit log.
+        let may_fold = !is_held && !self.request.restores;
+        let folds_counters = is_complete && has_totals && gc.awaits_repair() && may_fold;
         // All replicas hold their tombstones by now. So a delete is either in what the session
         // reads, or still there to shadow the older rows that the session writes.
         self.flush(folds_counters).await?;
