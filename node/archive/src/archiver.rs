@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, join3};
 use node_cluster::ClusterState;
-use node_cluster::backups::BackupChange;
+use node_cluster::backups::{BackupChange, BackupJob, BackupState};
 use node_env::{Env, Published};
 use node_group0::Group0Handle;
 use node_repository::Repositories;
@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use crate::blocking::blocking;
 use crate::handle::{Archive, Shared};
+use crate::names::SKEW_MICROS;
 use crate::packer::{BLOCK_BYTES, Packed, Packer};
 use crate::recorder::{Recorder, SpoolLimit, Turn, timeline_of};
 use crate::spaces::Spaces;
@@ -107,6 +108,8 @@ impl Archiver {
             group0: context.group0,
             repositories: context.repositories,
             read_marker: context.read_marker,
+            has_passed_barrier: Cell::new(false),
+            used: RefCell::default(),
         };
         let turns = Turns {
             env,
@@ -128,6 +131,17 @@ impl Archiver {
         let recording = join(turns.follow_states(), turns.run());
         join3(recording, turns.ask_for_bases(&group0), uploader.run()).await;
     }
+}
+
+/// Whether a backup has begun between two times. All nodes ask for one after a removal, and the first request is enough.
+fn has_backup_between(state: &ClusterState, from: i64, until: i64) -> bool {
+    let Ok(Some(backups)) = BackupState::from_tables(&state.system_cache) else {
+        return false;
+    };
+    let run = backups.run.filter(|run| run.job == BackupJob::Backup);
+    let good = backups.last_good.map(|good| good.snapshot_time);
+    let mut times = run.map(|run| run.started_at).into_iter().chain(good);
+    times.any(|time| (from..=until).contains(&time.0.saturating_mul(1_000)))
 }
 
 impl Turns {
@@ -174,36 +188,51 @@ impl Turns {
             // The state comes after the frames, so it has their spaces, and every change that was acknowledged before `until`.
             let (captured, until) = logs.capture().take();
             self.note_state();
-            let (states, has_dropped_state) = (self.states.take(), self.has_dropped_state.take());
-            if !states.is_empty() {
-                let recorder = Arc::clone(&self.recorder);
-                let observe = move || {
-                    let mut recorder = recorder.lock();
-                    for (state, seen) in states {
-                        recorder.observe(&state, seen);
-                    }
-                    recorder.spaces()
-                };
-                spaces = blocking(&self.env, "archive the schema", observe).await;
+            let (mut states, has_dropped_state) =
+                (self.states.take(), self.has_dropped_state.take());
+            // A timeline that ends gets the frames up to then, before the next one begins.
+            let timeline = self.shared.spool.current.timeline();
+            let end = (states.iter())
+                .position(|(state, _)| timeline.is_some() && timeline_of(state) != timeline);
+            let later = states.split_off(end.unwrap_or(states.len()));
+            if end.is_some() || !states.is_empty() {
+                spaces = self.observe(states).await;
             }
-            let Some(spaces) = &spaces else {
-                continue;
-            };
-            let turn = Turn {
-                frame_bytes: captured.frames.iter().map(CapturedFrames::bytes).sum(),
-                packed: self.pack(captured.frames, spaces).await,
-                positions: captured.positions,
-                has_dropped: captured.has_dropped || has_dropped_state,
-                until,
-            };
-            let recorder = Arc::clone(&self.recorder);
-            let record = move || recorder.lock().record(turn);
-            if blocking(&self.env, "spool archived writes", record).await {
-                // The gap may have taken documents with it, so the state is described again.
-                self.newest.set(None);
-                self.note_state();
+            if let Some(spaces) = &spaces {
+                let turn = Turn {
+                    frame_bytes: captured.frames.iter().map(CapturedFrames::bytes).sum(),
+                    packed: self.pack(captured.frames, spaces).await,
+                    positions: captured.positions,
+                    has_dropped: captured.has_dropped || has_dropped_state,
+                    until: later.first().map_or(until, |(_, seen)| until.min(*seen)),
+                    is_last: end.is_some(),
+                };
+                let recorder = Arc::clone(&self.recorder);
+                let record = move || recorder.lock().record(turn);
+                if blocking(&self.env, "spool archived writes", record).await {
+                    // The gap may have taken documents with it, so the state is described again.
+                    self.newest.set(None);
+                    self.note_state();
+                }
+            }
+            if end.is_some() {
+                spaces = self.observe(later).await;
+                self.shared.woken.notify_one();
             }
         }
+    }
+
+    /// Returns the spaces after these states; `None` if writes are not archived then.
+    async fn observe(&self, states: Vec<(Arc<ClusterState>, i64)>) -> Option<Arc<Spaces>> {
+        let recorder = Arc::clone(&self.recorder);
+        let observe = move || {
+            let mut recorder = recorder.lock();
+            for (state, seen) in states {
+                recorder.observe(&state, seen);
+            }
+            recorder.spaces()
+        };
+        blocking(&self.env, "archive the schema", observe).await
     }
 
     async fn pack(&self, frames: Vec<CapturedFrames>, spaces: &Arc<Spaces>) -> Vec<Packed> {
@@ -241,18 +270,32 @@ impl Turns {
             }
             drop(states);
             tokio::time::sleep(BASE_INTERVAL).await;
-            let due = self.shared.progress.lock().needs_base_at;
+            let (due, must_end) = {
+                let progress = self.shared.progress.lock();
+                (progress.needs_base_at, progress.must_end)
+            };
             let now = self.env.clock.newest_time();
-            if due.is_none_or(|due| due > now.0) {
+            if let Some(timeline) = must_end {
+                let change = BackupChange::EndTimeline(timeline.uuid());
+                if let Err(error) = group0.change_backups(change, now).await {
+                    tracing::debug!(%error, "failed to ask for a new timeline");
+                }
                 continue;
             }
-            match group0.change_backups(BackupChange::NeedBase, now).await {
-                Ok(_) => {
-                    let mut progress = self.shared.progress.lock();
-                    progress.needs_base_at = progress.needs_base_at.filter(|at| Some(*at) != due);
-                }
-                Err(error) => tracing::debug!(%error, "failed to ask for a base backup"),
+            let Some(due) = due.filter(|due| *due <= now.0) else {
+                continue;
+            };
+            if !has_backup_between(
+                &self.published.load(),
+                due,
+                now.0.saturating_add(SKEW_MICROS),
+            ) && let Err(error) = group0.change_backups(BackupChange::NeedBase, now).await
+            {
+                tracing::debug!(%error, "failed to ask for a base backup");
+                continue;
             }
+            let mut progress = self.shared.progress.lock();
+            progress.needs_base_at = progress.needs_base_at.filter(|at| *at != due);
         }
     }
 }

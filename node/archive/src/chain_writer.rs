@@ -4,7 +4,7 @@
 //! * An object is uploaded only after a state that counts it is stored, so no number is used for two objects.
 //! * The stored positions are never beyond a frame that is neither in a stored object nor in a stored gap.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -43,10 +43,13 @@ pub(crate) struct Stored {
     pub(crate) positions: BTreeMap<u32, u64>,
     pub(crate) next: u64,
     pub(crate) until: i64,
-    newest: i64,
+    pub(crate) newest: i64,
     /// Why all writes since `until` are given up.
     pub(crate) lost: Option<Cause>,
     needs_base_at: Option<i64>,
+    must_end: bool,
+    /// The members of the last state.
+    hosts: BTreeSet<HexId>,
     /// The checksums of the last documents.
     schema: Option<HexId>,
     members: Option<HexId>,
@@ -90,6 +93,7 @@ impl ChainWriter {
         {
             let mut progress = shared.progress.lock();
             (progress.lost, progress.needs_base_at) = (stored.lost, stored.needs_base_at);
+            progress.must_end = stored.must_end.then_some(stored.timeline);
         }
         shared.spool.reset(Some(stored.timeline), stored.next);
         shared.spool.publish(Vec::new(), stored.until);
@@ -127,6 +131,8 @@ impl ChainWriter {
             newest: now,
             lost: None,
             needs_base_at: (!is_complete).then(|| now.saturating_add(BASE_DELAY_MICROS)),
+            must_end: false,
+            hosts: BTreeSet::new(),
             schema: None,
             members: None,
             spaces: Spaces::default(),
@@ -148,6 +154,22 @@ impl ChainWriter {
             progress.lost = Some(cause);
             progress.gaps += 1;
         }
+    }
+
+    /// A member that is gone may have taken writes with it, so the span is complete again only after a new base backup.
+    pub(crate) fn follow_members(&mut self, hosts: BTreeSet<HexId>) {
+        if !self.stored.hosts.is_subset(&hosts) {
+            let due = self.shared.now().saturating_add(BASE_DELAY_MICROS);
+            self.shared.progress.lock().needs_base_at = Some(due);
+        }
+        self.is_dirty |= self.stored.hosts != hosts;
+        self.stored.hosts = hosts;
+    }
+
+    pub(crate) fn ask_for_new_timeline(&mut self) {
+        tracing::warn!("the clock has gone back behind a backup; asking for a new timeline");
+        (self.stored.must_end, self.is_dirty) = (true, true);
+        self.shared.progress.lock().must_end = Some(self.stored.timeline);
     }
 
     fn waiting(&self) -> (usize, u64) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_cluster::HexId;
 use node_env::{Deadline, Env, Metric, NodeClock, metrics};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -26,6 +27,8 @@ pub(crate) struct Progress {
     pub(crate) has_damaged_file: bool,
     /// When to ask for a new base backup.
     pub(crate) needs_base_at: Option<i64>,
+    /// The timeline that must end, because the clock has gone back behind one of its backups.
+    pub(crate) must_end: Option<HexId>,
     /// Somebody waits for the writes up to this time.
     pub(crate) wanted_until: Option<i64>,
 }
@@ -73,10 +76,10 @@ impl Archive {
         let (shared, deadline) = (&self.0, Deadline::after(timeout));
         let now = shared.now();
         shared.progress.lock().wanted_until = Some(now);
-        while let Some(until) = shared.spool.uploaded_until() {
-            if until > now {
-                break;
-            }
+        let spool = &shared.spool;
+        while spool.uploaded_until().is_some_and(|until| until <= now)
+            || spool.ended.oldest(1).is_some()
+        {
             if deadline.has_passed() {
                 tracing::warn!("the newest writes of this node are not in the archive yet");
                 return false;

@@ -7,7 +7,7 @@ use cql_schema::Schema;
 use cql_types::{ShardId, WriteTime, timeuuid_micros};
 use node_cluster::backups::{BackupJob, BackupState};
 use node_cluster::{ClusterState, HexId, SystemTableCache};
-use node_env::{Env, Published};
+use node_env::{ClockStatus, Env, Published};
 use node_storage::{LogId, Positions, ShardLogs, Storage};
 use system_tables::Timestamp;
 use system_tables::system::role_permissions;
@@ -36,6 +36,8 @@ pub(crate) struct Turn {
     pub(crate) has_dropped: bool,
     /// No frame before this time is still to come.
     pub(crate) until: i64,
+    /// Whether the timeline ends there.
+    pub(crate) is_last: bool,
 }
 
 pub(crate) struct Recorder {
@@ -66,6 +68,16 @@ fn awaits_first_base(state: &ClusterState, timeline: HexId) -> bool {
         && backups.run.is_none_or(|run| run.job != BackupJob::Backup)
 }
 
+/// Whether a backup may be dated after `now`.
+fn has_later_backup(state: &ClusterState, now: i64) -> bool {
+    let Ok(Some(backups)) = BackupState::from_tables(&state.system_cache) else {
+        return false;
+    };
+    let now = Timestamp::from(WriteTime(now));
+    backups.run.is_some_and(|run| run.job == BackupJob::Backup)
+        || (backups.last_good).is_some_and(|good| good.snapshot_time >= now)
+}
+
 impl Recorder {
     fn bytes_max(&self) -> u64 {
         if self.storage.disk().is_full() {
@@ -81,8 +93,8 @@ impl Recorder {
         let (state, now) = (self.published.load(), self.shared.now());
         let stored = self.shared.spool.read_state().ok().flatten();
         let stored = stored.and_then(Stored::decode);
-        match stored.filter(|stored| Some(stored.timeline) == timeline_of(&state)) {
-            Some(stored) => {
+        match stored {
+            Some(stored) if Some(stored.timeline) == timeline_of(&state) => {
                 let (shared, host) = (Arc::clone(&self.shared), state.local.host_id.0.into());
                 self.chain = Some(ChainWriter::resume(shared, host, stored, self.bytes_max()));
                 drop(self.logs.capture().switch(true));
@@ -92,7 +104,11 @@ impl Recorder {
                     chain.end_recovery(self.logs.generation());
                 }
             }
-            None => {
+            ended => {
+                if let Some(ended) = ended {
+                    self.shared.spool.reset(Some(ended.timeline), ended.next);
+                    self.shared.spool.end_timeline();
+                }
                 self.shared.spool.reset(None, 0);
                 self.observe(&state, now);
             }
@@ -102,14 +118,17 @@ impl Recorder {
         }
     }
 
-    /// No node may write into an ended timeline, so what waits for it is dropped.
     fn switch(&mut self, timeline: Option<HexId>) {
         let positions = self.logs.capture().switch(timeline.is_some());
-        (self.chain, self.described) = (None, None);
+        if let Some(mut ended) = self.chain.take() {
+            ended.commit();
+            self.shared.spool.end_timeline();
+        }
+        self.described = None;
         let Some(timeline) = timeline else {
             self.shared.spool.reset(None, 0);
             let mut progress = self.shared.progress.lock();
-            (progress.lost, progress.needs_base_at) = (None, None);
+            (progress.lost, progress.needs_base_at, progress.must_end) = (None, None, None);
             return;
         };
         // This state is from after the switch, so a backup that it does not know gets its snapshot here later.
@@ -136,16 +155,16 @@ impl Recorder {
         };
         let (change, until) = (state.newest_change_time().0, chain.stored.until);
         let has_other_tables = chain.stored.spaces.observe(state, seen, until);
+        let members = Members::of(state);
+        chain.follow_members(members.nodes.keys().copied().collect());
         if chain.stored.lost.is_some() {
             self.described = None;
             return;
         }
-        chain.describe(
-            Document::Members,
-            change,
-            seen,
-            &Members::of(state).encode(),
-        );
+        // The earliest time that any node gives a document counts, so one clock that is behind would date it for all.
+        let is_sure = self.env.clock.status() >= ClockStatus::Confirmed || members.nodes.len() == 1;
+        let seen = if is_sure { seen } else { change };
+        chain.describe(Document::Members, change, seen, &members.encode());
         let grants = state.access.version().table(role_permissions::TABLE.id());
         let is_described = self.described.as_ref().is_some_and(|(schema, cache)| {
             schema.is(&state.schema) && cache.has_same_table(&state.system_cache, grants)
@@ -172,12 +191,17 @@ impl Recorder {
         chain.bytes_max = bytes_max;
         chain.held_bytes = chain.held_bytes.saturating_add(turn.frame_bytes);
         // Clients need the space more.
-        if self.storage.disk().is_full()
-            && spool.size().1 > FULL_DISK_BYTES
-            && let Some((timeline, entries)) = spool.oldest(usize::MAX)
-        {
-            entries.iter().for_each(|one| spool.remove(timeline, one));
-            chain.lose(Cause::Backlog);
+        if self.storage.disk().is_full() {
+            spool.discard(&spool.ended);
+            if spool.size().1 > FULL_DISK_BYTES {
+                spool.discard(&spool.current);
+                chain.lose(Cause::Backlog);
+            }
+        }
+        // This comes before the frames, which could fill an object with their wrong times.
+        let is_clock_wrong = self.env.clock.is_outvoted();
+        if is_clock_wrong {
+            chain.lose(Cause::Clock);
         }
         let has_damaged_file = std::mem::take(&mut self.shared.progress.lock().has_damaged_file);
         if has_damaged_file {
@@ -191,7 +215,24 @@ impl Recorder {
             let received = chain.received.entry(log.shard.0).or_default();
             *received = last.max(*received);
         }
-        let has_gap_ended = chain.advance(turn.until, self.env.clock.is_outvoted());
+        // A node may start with a clock that is ahead, and its chain would then claim times that are still to come.
+        let is_checked = self.env.clock.is_checked();
+        let until = if is_checked {
+            turn.until
+        } else {
+            chain.stored.until
+        };
+        let newest = chain.stored.newest;
+        let has_gap_ended = chain.advance(until, is_clock_wrong);
+        // The span cannot tell such a backup from one that is taken when its time comes again.
+        if chain.stored.newest < newest
+            && has_later_backup(&self.published.load(), chain.stored.newest)
+        {
+            chain.ask_for_new_timeline();
+        }
+        if turn.is_last {
+            chain.seal(until);
+        }
         if has_gap_ended {
             self.described = None;
         }

@@ -1,6 +1,6 @@
 //! Which times can be restored, and from which base backup. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use node_cluster::HexId;
 
@@ -89,15 +89,20 @@ fn quorum_end(index: &Index, gaps: &[&Gap], start: i64, scope: &Scope) -> i64 {
 
 /// The end of the first import that the backup may lack.
 fn import_end(index: &Index, base: &Base, scope: &Scope) -> i64 {
-    let imports = index
-        .members
-        .iter()
-        .flat_map(|(_, members)| &members.imports);
-    let wanted =
-        imports.filter(|(table, _)| scope.tables.is_empty() || scope.tables.contains(*table));
-    let later = wanted
-        .map(|(_, since)| *since)
-        .filter(|since| *since >= base.begin);
+    let mut first_seen = BTreeMap::new();
+    for (at, members) in &index.members {
+        for (table, since) in &members.imports {
+            if scope.tables.is_empty() || scope.tables.contains(table) {
+                first_seen.entry((*table, *since)).or_insert(*at);
+            }
+        }
+    }
+    let later = first_seen.into_iter().filter_map(|((_, since), at)| {
+        // The time of group 0 never goes back, so it may be ahead of all clocks.
+        let is_ahead = since > at.saturating_add(SKEW_MICROS);
+        let latest = if is_ahead { at } else { since };
+        (latest >= base.begin).then_some(since.min(at))
+    });
     later.min().unwrap_or(i64::MAX)
 }
 

@@ -31,12 +31,48 @@ struct Waiting {
     until: i64,
 }
 
-pub(crate) struct Spool {
-    env: Env,
-    directory: PathBuf,
+/// The objects of one timeline that may be uploaded.
+#[derive(Debug, Default)]
+pub(crate) struct Queue {
     waiting: Mutex<Waiting>,
     /// There is something to upload.
     pub(crate) added: Notify,
+}
+
+impl Queue {
+    pub(crate) fn timeline(&self) -> Option<HexId> {
+        self.waiting.lock().timeline
+    }
+
+    /// The first objects that wait, if any do.
+    pub(crate) fn oldest(&self, count: usize) -> Option<(HexId, Vec<Entry>)> {
+        let waiting = self.waiting.lock();
+        let entries = Vec::from_iter(waiting.entries.values().take(count).map(|one| one.0));
+        let timeline = waiting.timeline.filter(|_| !entries.is_empty())?;
+        Some((timeline, entries))
+    }
+
+    pub(crate) fn has(&self, timeline: HexId, entry: &Entry) -> bool {
+        let waiting = self.waiting.lock();
+        waiting.timeline == Some(timeline) && waiting.entries.contains_key(&entry.sequence)
+    }
+
+    fn remove(&self, timeline: HexId, entry: &Entry) {
+        let mut waiting = self.waiting.lock();
+        if waiting.timeline == Some(timeline)
+            && let Some((_, bytes)) = waiting.entries.remove(&entry.sequence)
+        {
+            waiting.bytes -= bytes;
+        }
+    }
+}
+
+pub(crate) struct Spool {
+    env: Env,
+    directory: PathBuf,
+    pub(crate) current: Queue,
+    /// What is left of the timeline before. Its location may be gone for good, so it holds up nothing, and no restart keeps it.
+    pub(crate) ended: Queue,
 }
 
 fn file_name(timeline: HexId, entry: &Entry) -> String {
@@ -48,8 +84,8 @@ impl Spool {
         Self {
             env: env.clone(),
             directory,
-            waiting: Mutex::default(),
-            added: Notify::new(),
+            current: Queue::default(),
+            ended: Queue::default(),
         }
     }
 
@@ -143,14 +179,38 @@ impl Spool {
         })
     }
 
-    /// Keeps the objects of a timeline that are numbered below `next`, and removes all others. With a `next` of 0 the state goes too.
+    /// The current timeline has ended. What waits of it takes the place of what is left of an earlier one.
+    pub(crate) fn end_timeline(&self) {
+        if self.current.oldest(1).is_none() {
+            return;
+        }
+        self.discard(&self.ended);
+        // Both are locked, so that nobody finds an object in neither.
+        let (mut current, mut ended) = (self.current.waiting.lock(), self.ended.waiting.lock());
+        *ended = std::mem::take(&mut *current);
+        self.ended.added.notify_one();
+    }
+
+    /// Gives up all objects of a queue.
+    pub(crate) fn discard(&self, queue: &Queue) {
+        if let Some((timeline, entries)) = queue.oldest(usize::MAX) {
+            entries.iter().for_each(|one| self.remove(timeline, one));
+        }
+    }
+
+    /// Keeps the objects of a timeline that are numbered below `next` and those of the ended one, and removes all others. With a
+    /// `next` of 0 the state goes too.
     pub(crate) fn reset(&self, timeline: Option<HexId>, next: u64) {
         let mut waiting = Waiting {
             timeline,
             ..Waiting::default()
         };
         let prefix = timeline.map(|timeline| format!("{timeline}."));
+        let ended = self.ended.timeline().map(|ended| format!("{ended}."));
         for file in self.env.files.list(&self.directory).unwrap_or_default() {
+            if (ended.as_deref()).is_some_and(|ended| file.name.starts_with(ended)) {
+                continue;
+            }
             let own = prefix
                 .as_deref()
                 .and_then(|one| file.name.strip_prefix(one));
@@ -163,48 +223,36 @@ impl Spool {
                 Some(_) | None => self.remove_file(&file.name),
             }
         }
-        *self.waiting.lock() = waiting;
+        *self.current.waiting.lock() = waiting;
     }
 
     /// Lets objects be uploaded. `until` is the end of the chain with them.
     pub(crate) fn publish(&self, objects: Vec<Spooled>, until: i64) {
-        let mut waiting = self.waiting.lock();
+        let mut waiting = self.current.waiting.lock();
         waiting.until = until;
         for (entry, bytes) in objects {
             waiting.bytes += bytes;
             waiting.entries.insert(entry.sequence, (entry, bytes));
         }
-        self.added.notify_one();
+        self.current.added.notify_one();
     }
 
-    /// The first objects that wait, if any do.
-    pub(crate) fn oldest(&self, count: usize) -> Option<(HexId, Vec<Entry>)> {
-        let waiting = self.waiting.lock();
-        let entries = Vec::from_iter(waiting.entries.values().take(count).map(|one| one.0));
-        let timeline = waiting.timeline.filter(|_| !entries.is_empty())?;
-        Some((timeline, entries))
-    }
-
-    /// An object is in the location, or is given up.
+    /// An object is in the location, or is given up. Its file goes last, so one that waits and has no file is damaged.
     pub(crate) fn remove(&self, timeline: HexId, entry: &Entry) {
+        self.current.remove(timeline, entry);
+        self.ended.remove(timeline, entry);
         self.remove_file(&file_name(timeline, entry));
-        let mut waiting = self.waiting.lock();
-        if waiting.timeline == Some(timeline)
-            && let Some((_, bytes)) = waiting.entries.remove(&entry.sequence)
-        {
-            waiting.bytes -= bytes;
-        }
     }
 
-    /// How many objects wait, and their bytes.
+    /// How many objects of the current timeline wait, and their bytes.
     pub(crate) fn size(&self) -> (usize, u64) {
-        let waiting = self.waiting.lock();
+        let waiting = self.current.waiting.lock();
         (waiting.entries.len(), waiting.bytes)
     }
 
     /// The end of the chain in the location; `None` if writes are not archived.
     pub(crate) fn uploaded_until(&self) -> Option<i64> {
-        let waiting = self.waiting.lock();
+        let waiting = self.current.waiting.lock();
         let first = waiting.entries.values().next().map(|one| one.0);
         let until = first.map_or(waiting.until, |entry| {
             if entry.kind == Kind::Start {

@@ -1,10 +1,12 @@
 //! Moves the objects of the spool to the location, oldest first.
 
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, join, join_all};
 use node_cluster::backups::{BackupState, Marker};
 use node_cluster::{ClusterState, HexId};
 use node_env::{Backoff, Deadline, Env, Published};
@@ -15,6 +17,7 @@ use crate::blocking::blocking;
 use crate::format::{Blocks, encode};
 use crate::handle::Shared;
 use crate::names::{Entry, Kind};
+use crate::spool::Queue;
 
 const UPLOADS_AT_ONCE: usize = 4;
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(180);
@@ -23,6 +26,9 @@ const RETRIES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from
 
 /// The location is opened again this often, which reads the credentials and the marker.
 const OPEN_PERIOD: Duration = Duration::from_secs(60);
+
+/// What is left of an ended timeline is given up after so long without an upload.
+const ENDED_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A schedule that has just been set, or a node that has just joined, fails a few times by design.
 const QUIET_FAILURES: u32 = 5;
@@ -45,22 +51,45 @@ pub(crate) struct Uploader {
     pub(crate) group0: Group0Handle,
     pub(crate) repositories: Repositories,
     pub(crate) read_marker: ReadMarker,
+    pub(crate) has_passed_barrier: Cell<bool>,
+    /// By timeline, the location into which this run was allowed to write, and the lineage of its marker.
+    pub(crate) used: RefCell<BTreeMap<HexId, (Location, HexId)>>,
 }
 
 impl Uploader {
     pub(crate) async fn run(self) {
-        let (mut open, mut has_passed_barrier, mut failures) = (None, false, 0_u32);
+        let spool = &self.shared.spool;
+        join(
+            self.drain(&spool.current, false),
+            self.drain(&spool.ended, true),
+        )
+        .await;
+    }
+
+    async fn drain(&self, queue: &Queue, has_ended: bool) {
+        let (mut open, mut failures, mut patience) = (None, 0_u32, Deadline::after(ENDED_TIMEOUT));
         loop {
-            let Some((timeline, entries)) = self.shared.spool.oldest(UPLOADS_AT_ONCE) else {
-                self.shared.spool.added.notified().await;
+            let Some((timeline, entries)) = queue.oldest(UPLOADS_AT_ONCE) else {
+                queue.added.notified().await;
+                patience = Deadline::after(ENDED_TIMEOUT);
                 continue;
             };
+            if has_ended && patience.has_passed() {
+                tracing::error!(
+                    "gave up the last writes of an ended timeline, whose location does not take them"
+                );
+                let shared = Arc::clone(&self.shared);
+                let discard = move || shared.spool.discard(&shared.spool.ended);
+                blocking(&self.env, "remove archived objects", discard).await;
+                (failures, patience) = (0, Deadline::after(ENDED_TIMEOUT));
+                continue;
+            }
             let attempt = async {
                 // The state of a copy of the cluster never changes, so only a majority can say that this node may write.
-                if !has_passed_barrier {
+                if !self.has_passed_barrier.get() {
                     let passed = self.group0.read_barrier(BARRIER_TIMEOUT).await;
                     passed.map_err(|error| error.to_string())?;
-                    has_passed_barrier = true;
+                    self.has_passed_barrier.set(true);
                 }
                 let opened = self.open(open.take(), timeline).await?;
                 let uploads = entries.iter().map(|entry| self.upload(&opened, *entry));
@@ -74,7 +103,7 @@ impl Uploader {
                     if std::mem::take(&mut failures) > QUIET_FAILURES {
                         tracing::info!("the upload of archived writes has recovered");
                     }
-                    open = Some(opened);
+                    (open, patience) = (Some(opened), Deadline::after(ENDED_TIMEOUT));
                 }
                 Err(error) => {
                     if failures == QUIET_FAILURES {
@@ -88,20 +117,33 @@ impl Uploader {
         }
     }
 
-    fn backups(&self) -> Result<BackupState, String> {
+    /// The schedule, unless it was cleared, moved or taken over since the timeline began.
+    fn schedule_of(&self, timeline: HexId) -> Result<Option<BackupState>, String> {
         let stored = BackupState::from_tables(&self.published.load().system_cache);
         let stored = stored.map_err(|error| error.to_string())?;
-        stored.ok_or_else(|| "the cluster has no backup schedule".to_owned())
+        Ok(stored.filter(|backups| backups.owns_timeline(timeline.uuid())))
     }
 
     /// The location, if this node may write into that timeline now.
     async fn open(&self, last: Option<Open>, timeline: HexId) -> Result<Open, String> {
-        let place = self.backups()?.schedule.location;
-        let location = Location {
-            url: place.url,
-            endpoint: place.endpoint,
-            is_virtual_hosted: place.is_virtual_hosted,
-            region: place.region,
+        // A copy of the cluster has the spool too, and it has never been allowed to write into a former location.
+        let used = self.used.borrow().get(&timeline).cloned();
+        let location = match (self.schedule_of(timeline)?, &used) {
+            (Some(backups), _) => {
+                let place = backups.schedule.location;
+                Location {
+                    url: place.url,
+                    endpoint: place.endpoint,
+                    is_virtual_hosted: place.is_virtual_hosted,
+                    region: place.region,
+                }
+            }
+            (None, Some((location, _))) => location.clone(),
+            (None, None) => {
+                return Err(
+                    "the schedule of these writes was cleared, moved or taken over".to_owned(),
+                );
+            }
         };
         let is_valid = |last: &Open| {
             last.timeline == timeline && last.location == location && !last.expires.has_passed()
@@ -120,13 +162,21 @@ impl Uploader {
                 }
             }
         };
-        let allowed = self
-            .backups()?
-            .archive_timeline(&self.published.load(), &open.marker);
-        if allowed != Some(timeline.uuid()) {
+        let is_allowed = match self.schedule_of(timeline)? {
+            Some(backups) => backups.may_archive(&self.published.load(), &open.marker),
+            None => used.is_some_and(|(_, lineage)| lineage == open.marker.lineage),
+        };
+        if !is_allowed {
             let why = "the schedule is suspended, does not know this node yet, or its location has the marker of another cluster";
             return Err(why.to_owned());
         }
+        let spool = &self.shared.spool;
+        let (mut all, kept) = (
+            self.used.borrow_mut(),
+            [spool.current.timeline(), spool.ended.timeline()],
+        );
+        all.retain(|one, _| kept.contains(&Some(*one)));
+        all.insert(timeline, (open.location.clone(), open.marker.lineage));
         Ok(open)
     }
 
@@ -153,6 +203,8 @@ impl Uploader {
                 repository.put(&name, object).await?;
                 self.shared.progress.lock().uploaded_bytes += bytes;
             }
+            // It was given up meanwhile, or its timeline has ended.
+            None if !self.shared.spool.current.has(timeline, &entry) => {}
             // Its number is then missing in the chain.
             None => {
                 tracing::error!(

@@ -4,17 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::{ColumnRef, Mutation, PartitionUpdate};
 use cql_types::Consistency::{Any, One, Quorum};
-use cql_types::{Consistency, PartitionKey, TableId};
+use cql_types::{Consistency, PartitionKey, Seconds, TableId, WriteTime};
 use node_archive::{Base, Index, Scope, Selection, Span, UnitReader, units};
 use node_cluster::backups::{self, BackupChange, BackupState, Schedule};
+use node_env::files::Crash;
 use node_env::{Clock as _, Rng as _, SeededRng, SimClock};
+use node_group0::NodeOperation;
 use node_repository::{Access, Location, Repository, SimFaults, SimStores};
 use node_snapshot::{Catalog, decode_document};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::{Member, cluster_with};
-use crate::machine::run;
+use super::{Member, address, cluster_with};
+use crate::machine::{Machine, run};
 
 const LOCATION: &str = "s3://bucket/prefix";
 
@@ -28,6 +31,45 @@ fn now(member: &Member) -> i64 {
     member.node.shared.env.clock.newest_time().0
 }
 
+fn schedule(url: &str) -> Schedule {
+    Schedule {
+        location: backups::Location {
+            url: url.to_owned(),
+            ..backups::Location::default()
+        },
+        interval_seconds: 86_400,
+        keep_count: None,
+        keep_seconds: None,
+        verify_seconds: None,
+        archives_writes: true,
+    }
+}
+
+async fn change(member: &Member, change: BackupChange) {
+    let (group0, time) = (&member.node.shared.group0, WriteTime(now(member)));
+    group0.change_backups(change, time).await.unwrap();
+}
+
+fn backup_state(member: &Member) -> BackupState {
+    let stored = BackupState::from_tables(&member.node.shared.published.load().system_cache);
+    stored.unwrap().unwrap()
+}
+
+async fn operate(member: &Member, operation: NodeOperation) {
+    let group0 = &member.node.shared.group0;
+    let id = group0.operate(operation).await.unwrap().pending.unwrap();
+    let done = timeout(UPLOADED * 10, group0.await_request(id)).await;
+    done.unwrap().unwrap();
+}
+
+/// A time after all that was acknowledged, and before all that follows.
+async fn between_writes(member: &Member) -> i64 {
+    sleep(Duration::from_millis(10)).await;
+    let time = now(member);
+    sleep(Duration::from_millis(10)).await;
+    time
+}
+
 /// A cluster that archives its empty table `k.t`, and the base backup that this amounts to.
 async fn archiving(seed: u64, nodes: u8) -> (SimStores, Vec<Member>, Base) {
     let clock = Arc::new(SimClock::follow_tokio(SimClock::START_MICROS));
@@ -39,22 +81,9 @@ async fn archiving(seed: u64, nodes: u8) -> (SimStores, Vec<Member>, Base) {
         machine.options.backup_stores = Some(Arc::new(server.client()));
     })
     .await;
-    let schedule = Schedule {
-        location: backups::Location {
-            url: LOCATION.to_owned(),
-            ..backups::Location::default()
-        },
-        interval_seconds: 86_400,
-        keep_count: None,
-        keep_seconds: None,
-        verify_seconds: None,
-        archives_writes: true,
-    };
-    let node = &members[0].node.shared;
-    let (change, time) = (BackupChange::Set(schedule), node.env.clock.newest_time());
-    node.group0.change_backups(change, time).await.unwrap();
+    change(&members[0], BackupChange::Set(schedule(LOCATION))).await;
     sleep(UPLOADED).await;
-    let timeline = BackupState::timeline_in(&node.published.load().system_cache);
+    let timeline = backup_state(&members[0]).timeline;
     let base = Base {
         timeline: timeline.unwrap().into(),
         begin: now(&members[0]),
@@ -68,25 +97,59 @@ async fn open(member: &Member) -> Repository {
     repositories.open(&location, Access::Read).await.unwrap()
 }
 
-/// The keys below `end` that a restore of `k.t` at a time would load. The archive must be complete there.
-async fn restored(repository: &Repository, base: Base, time: i64, end: i32) -> BTreeSet<i32> {
+/// What a restore of a table at a time would load. The archive must be complete there.
+async fn mutations(repository: &Repository, base: Base, time: i64, name: &str) -> Vec<Mutation> {
     let index = Index::load(repository, base.timeline).await.unwrap();
     let schema = index.schema_at(repository, time).await.unwrap();
     let span = Span::of(&[index], &[base], &Scope::default());
     let interval = span.choose(time, &[base]);
     assert!(interval.is_some_and(|one| one.is_complete), "{span:?}");
     let catalog: Catalog = decode_document(&schema).unwrap();
-    let table = catalog.table("k", "t").unwrap();
+    let (keyspace, name) = name.split_once('.').unwrap();
+    let table = catalog.table(keyspace, name).unwrap();
     let tables = Selection::from([(TableId(table.id.uuid()), table.truncation)]);
-    let mut keys = Vec::<PartitionKey>::new();
+    let mut found = Vec::new();
     for unit in units(repository, &base, time).await.unwrap() {
         let mut reader = UnitReader::open(repository, &unit).await.unwrap();
         while let Some(batch) = reader.next_batch(&tables).unwrap() {
-            keys.extend(batch.into_values().flatten().map(|one| one.key));
+            found.extend(batch.into_values().flatten());
         }
     }
-    let key = |number: i32| PartitionKey::from_components(&[&number.to_be_bytes()]).unwrap();
-    (0..end).filter(|one| keys.contains(&key(*one))).collect()
+    found
+}
+
+fn keys_below(mutations: &[Mutation], end: i32) -> BTreeSet<i32> {
+    let has = |number: &i32| {
+        let key = PartitionKey::from_components(&[&number.to_be_bytes()]).unwrap();
+        mutations.iter().any(|one| one.key == key)
+    };
+    (0..end).filter(has).collect()
+}
+
+/// The keys below `end` that a restore of `k.t` would load.
+async fn restored(repository: &Repository, base: Base, time: i64, end: i32) -> BTreeSet<i32> {
+    keys_below(&mutations(repository, base, time, "k.t").await, end)
+}
+
+/// The value of the one counter that the mutations write.
+fn counter(mutations: Vec<Mutation>) -> i64 {
+    let updates = mutations.into_iter().map(|one| one.update);
+    let (merged, mut sum) = (
+        updates.fold(PartitionUpdate::default(), PartitionUpdate::merge),
+        0,
+    );
+    for (_, row) in &merged.rows {
+        for (_, column) in row.as_ref().cells() {
+            let ColumnRef::Complex(totals) = column else {
+                panic!("a counter has an element for each writer");
+            };
+            for (_, cell) in totals.elements() {
+                let total = cell.live_value(Seconds::MIN);
+                sum += total.map_or(0, |total| i64::from_be_bytes(total.try_into().unwrap()));
+            }
+        }
+    }
+    sum
 }
 
 fn statement(key: i32, rng: &mut SeededRng) -> (Consistency, String) {
@@ -200,5 +263,133 @@ fn a_location_that_is_down_stops_no_write_and_is_reported() {
         assert_eq!(archive.problem(), None);
         let repository = open(member).await;
         assert_eq!(restored(&repository, base, time, 1).await, [0].into());
+    });
+}
+
+#[test]
+fn each_counter_update_and_each_committed_entry_counts_once_across_restarts() {
+    // A sole replica folds the totals of its earlier runs, and three replicas each archive every total.
+    for nodes in [1, 3] {
+        run(1, async {
+            let (_server, mut members, base) = archiving(1, nodes).await;
+            let keyspace = format!(
+                "CREATE KEYSPACE s WITH replication = {{'class': 'NetworkTopologyStrategy', 'datacenter1': {nodes}}} AND tablets = {{'initial': 2}} AND consistency = 'global'"
+            );
+            for definition in [
+                keyspace.as_str(),
+                "CREATE TABLE s.t (p int PRIMARY KEY)",
+                "CREATE TABLE k.c (p int PRIMARY KEY, n counter)",
+            ] {
+                members[0].request(One, definition).await.unwrap();
+            }
+            let (mut rng, mut times) = (SeededRng::new(1), Vec::new());
+            for key in 0..4 {
+                sleep(UPLOADED).await;
+                let member = members.remove(0);
+                let update = "UPDATE k.c SET n = n + 1 WHERE p = 0";
+                member.request(Quorum, update).await.unwrap();
+                member.insert(Quorum, "s.t", key).await.unwrap();
+                times.push((key, between_writes(&member).await));
+                members.push(member.crash_and_start(&mut rng).await);
+            }
+            sleep(UPLOADED * 2).await;
+            let repository = open(&members[0]).await;
+            for (key, time) in times {
+                let totals = mutations(&repository, base, time, "k.c").await;
+                assert_eq!(counter(totals), i64::from(key) + 1);
+                let rows = mutations(&repository, base, time, "s.t").await;
+                assert_eq!(keys_below(&rows, 4), BTreeSet::from_iter(0..=key));
+            }
+        });
+    }
+}
+
+#[test]
+fn a_join_and_a_decommission_leave_no_gap() {
+    run(1, async {
+        let (server, mut members, base) = archiving(1, 3).await;
+        let first = &members[0].machine;
+        let machine = Machine::in_network(&first.network, 4, 1);
+        let mut machine = machine.joining([address(1)], first.sim.clock.wall_micros());
+        machine.options.backup_stores = Some(Arc::new(server.client()));
+        members.push(Member::start(4, machine).await);
+        sleep(UPLOADED).await;
+        for key in 0..20 {
+            members[3].insert(One, "k.t", key).await.unwrap();
+        }
+        let joined = between_writes(&members[0]).await;
+        let mut leaving = members.remove(1);
+        operate(&leaving, NodeOperation::Decommission { force: false }).await;
+        leaving
+            .machine
+            .crash(Some(leaving.node), Crash::Process, 1)
+            .await;
+        members[0].insert(Quorum, "k.t", 20).await.unwrap();
+        let left = between_writes(&members[0]).await;
+        sleep(UPLOADED).await;
+        let repository = open(&members[0]).await;
+        for (time, end) in [(joined, 20), (left, 21)] {
+            let keys = restored(&repository, base, time, 21).await;
+            assert_eq!(keys, BTreeSet::from_iter(0..end));
+        }
+    });
+}
+
+#[test]
+fn the_removal_of_a_node_causes_a_base_backup() {
+    run(1, async {
+        let (_server, mut members, _) = archiving(1, 4).await;
+        let mut dead = members.remove(3);
+        let host = dead.node.shared.published.load().local.host_id;
+        dead.machine.crash(Some(dead.node), Crash::Process, 1).await;
+        sleep(UPLOADED).await;
+        let removal = NodeOperation::Remove {
+            host,
+            ignore: BTreeSet::new(),
+            force: false.into(),
+            down: [host].into(),
+        };
+        let removed = now(&members[0]);
+        operate(&members[0], removal).await;
+        sleep(UPLOADED * 6).await;
+        let good = backup_state(&members[0]).last_good.unwrap();
+        assert!(good.snapshot_time.0 * 1_000 > removed + node_archive::SKEW_MICROS);
+    });
+}
+
+#[test]
+fn a_timeline_that_ends_gets_the_writes_up_to_its_end() {
+    let without_writes = Schedule {
+        archives_writes: false,
+        ..schedule(LOCATION)
+    };
+    for ending in [
+        BackupChange::Set(without_writes),
+        BackupChange::Set(schedule("s3://bucket/other")),
+        BackupChange::Clear,
+    ] {
+        run(1, async {
+            let (_server, members, base) = archiving(1, 1).await;
+            members[0].insert(One, "k.t", 0).await.unwrap();
+            let time = between_writes(&members[0]).await;
+            change(&members[0], ending).await;
+            sleep(UPLOADED).await;
+            let repository = open(&members[0]).await;
+            assert_eq!(restored(&repository, base, time, 1).await, [0].into());
+        });
+    }
+}
+
+#[test]
+fn a_clock_that_goes_back_behind_a_backup_ends_the_timeline() {
+    run(1, async {
+        let (_server, members, base) = archiving(1, 1).await;
+        let member = &members[0];
+        assert!(backup_state(member).last_good.is_some());
+        member.machine.sim.clock.jump_wall_micros(-3_600_000_000);
+        member.node.shared.env.clock.trust_wall();
+        sleep(UPLOADED).await;
+        let timeline = backup_state(member).timeline;
+        assert!(timeline.is_some_and(|timeline| timeline != base.timeline.uuid()));
     });
 }

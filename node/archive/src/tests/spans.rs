@@ -98,6 +98,17 @@ fn an_import_ends_the_span_of_its_table() {
 }
 
 #[test]
+fn an_import_counts_from_when_a_node_saw_it_if_group_0_is_ahead() {
+    let (mut index, mut later) = (index(&[chain(400)], 0), members(&[0], 0));
+    later.imports.insert(HexId(9), 5_000 * SECOND);
+    index.members.push((100 * SECOND, later));
+    assert_eq!(
+        seconds(&index, &[base(40, 50), base(200, 210)]),
+        [(50, 100, true), (210, 400, true)]
+    );
+}
+
+#[test]
 fn no_restorable_time_needs_more_missing_objects_than_it_may() {
     for seed in 0..200 {
         let (mut rng, mut lost) = (SeededRng::new(seed), Vec::new());

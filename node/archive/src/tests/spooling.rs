@@ -130,7 +130,7 @@ async fn write(archive: &Archive, chain: &mut ChainWriter, position: u64) {
 }
 
 fn kinds(archive: &Archive) -> Vec<Kind> {
-    let waiting = archive.0.spool.oldest(usize::MAX).into_iter();
+    let waiting = archive.0.spool.current.oldest(usize::MAX).into_iter();
     waiting.flat_map(|one| one.1).map(|one| one.kind).collect()
 }
 
@@ -147,13 +147,13 @@ fn a_full_spool_gives_up_writes_and_then_records_the_gap() {
         }
         assert_eq!(kinds(&archive), [Kind::Start, Kind::Writes, Kind::Writes]);
         assert!(archive.problem().unwrap().contains("spool was full"));
-        let (_, uploaded) = archive.0.spool.oldest(3).unwrap();
+        let (_, uploaded) = archive.0.spool.current.oldest(3).unwrap();
         for entry in &uploaded {
             archive.0.spool.remove(TIMELINE, entry);
         }
         write(&archive, &mut chain, 6).await;
         chain.commit();
-        let gap = archive.0.spool.oldest(1).unwrap().1[0];
+        let gap = archive.0.spool.current.oldest(1).unwrap().1[0];
         assert_eq!(gap.kind, Kind::Gap(Cause::Backlog));
         assert_eq!((gap.from, gap.newest), (uploaded[2].until, archive.0.now()));
         assert!(archive.0.progress.lock().needs_base_at > Some(gap.newest));
@@ -183,5 +183,26 @@ fn a_restart_keeps_the_counted_objects_and_none_is_in_the_clear() {
         ChainWriter::resume(Arc::clone(&second.0), HOST, stored, 1 << 20);
         assert_eq!(kinds(&second), [Kind::Start, Kind::Writes]);
         assert_eq!(env.files.list(&directory).unwrap().len(), 3);
+    });
+}
+
+#[test]
+fn the_objects_of_an_ended_timeline_outlast_the_start_of_the_next() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let (spool, mut chain) = (&archive.0.spool, start(&archive, 1 << 20));
+        write(&archive, &mut chain, 1).await;
+        chain.commit();
+        spool.end_timeline();
+        let (shared, logs) = (Arc::clone(&archive.0), (1, BTreeMap::new()));
+        ChainWriter::start(shared, (HexId(8), HOST), logs, true, 1 << 20).commit();
+        assert_eq!(kinds(&archive), [Kind::Start]);
+        let (timeline, ended) = spool.ended.oldest(usize::MAX).unwrap();
+        assert_eq!((timeline, ended.len()), (TIMELINE, 2));
+        assert!(spool.read(TIMELINE, &ended[1]).unwrap().is_some());
+        spool.discard(&spool.ended);
+        assert!(spool.read(TIMELINE, &ended[1]).unwrap().is_none());
+        assert_eq!(kinds(&archive), [Kind::Start]);
     });
 }

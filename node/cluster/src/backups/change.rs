@@ -42,6 +42,8 @@ pub enum BackupChange {
     Request,
     /// Asks for a new base backup of all tables, such as after a gap in the archived writes.
     NeedBase,
+    /// Replaces this timeline by a new one, if it is still the current one.
+    EndTimeline(Uuid),
     /// Makes the Raft leader the owner, with the ID of the command as its token.
     Claim,
     /// A step of the owner with this token.
@@ -163,7 +165,7 @@ impl BackupChange {
                 same.unwrap_or_else(|| new_state(schedule, command))
             }
             (_, Some(state)) => state,
-            (Self::Clear | Self::NeedBase, None) => return Ok(None),
+            (Self::Clear | Self::NeedBase | Self::EndTimeline(_), None) => return Ok(None),
             (_, None) => return Err(BackupError::NoSchedule),
         };
         match self {
@@ -183,6 +185,11 @@ impl BackupChange {
             }
             Self::NeedBase => {
                 state.base_needed_since = state.timeline.map(|_| time_of(command.id).into());
+            }
+            Self::EndTimeline(timeline) => {
+                if state.timeline == Some(*timeline) {
+                    begin_timeline(&mut state, command.id);
+                }
             }
             Self::Claim => {
                 state.owner = Some(command.id);
@@ -408,6 +415,7 @@ impl fmt::Display for BackupChange {
             Self::Resume { takes_over: true } => "take over the backup location",
             Self::Request => "request a backup",
             Self::NeedBase => "request a base backup",
+            Self::EndTimeline(_) => "begin a new timeline of archived writes",
             Self::Claim => "claim the backup schedule",
             Self::Step(_, Step::RecordAddresses) => "record the addresses for the backup schedule",
             Self::Step(_, Step::MarkerWritten(_)) => "record the marker of the backup location",

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use cql_types::{TableId, Uuid, WriteTime};
+use cql_types::{TableId, Uuid, WriteTime, timeuuid_micros};
 use system_tables::system::{
     messina_backup_imports as imports, messina_backup_outcomes as outcomes,
     messina_backup_schedule as schedules,
@@ -268,17 +268,22 @@ impl BackupState {
             && (self.is_taking_over || found.is_none_or(|found| self.marker.descends_from(found)))
     }
 
-    /// The timeline under which this node may archive into a location that has the marker `found`.
+    /// Whether a timeline, which may have ended, began since the location was set or taken over.
+    #[must_use]
+    pub fn owns_timeline(&self, timeline: Uuid) -> bool {
+        timeuuid_micros(&self.marker.lineage.uuid()) <= timeuuid_micros(&timeline)
+    }
+
+    /// Whether this node may archive into a location that has the marker `found`.
     ///
     /// The state of a copy that cannot reach its peers never changes. So the caller must have
     /// passed a read barrier since its process started, and should read the marker again from time
-    /// to time. A marker may also be ahead because this node lags, so `None` only means "not now".
+    /// to time. A marker may also be ahead because this node lags, so `false` only means "not now".
     #[must_use]
-    pub fn archive_timeline(&self, state: &ClusterState, found: &Marker) -> Option<Uuid> {
-        let is_own = self.suspension.is_none()
+    pub fn may_archive(&self, state: &ClusterState, found: &Marker) -> bool {
+        self.suspension.is_none()
             && self.addresses.contains(&own_address(state))
-            && self.marker.descends_from(found);
-        self.timeline.filter(|_| is_own)
+            && self.marker.descends_from(found)
     }
 
     /// Whether the recorded addresses are those of the nodes.

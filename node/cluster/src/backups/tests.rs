@@ -206,6 +206,24 @@ fn a_timeline_lasts_until_archiving_or_the_location_changes() {
 }
 
 #[test]
+fn a_timeline_ends_once_and_belongs_to_the_location_until_that_is_taken_over() {
+    let mut cluster = Cluster::new(Schedule {
+        archives_writes: true,
+        ..hourly()
+    });
+    let first = cluster.state().timeline.unwrap();
+    cluster.change(BackupChange::EndTimeline(first)).unwrap();
+    let second = cluster.state().timeline.unwrap();
+    cluster.change(BackupChange::EndTimeline(first)).unwrap();
+    assert!(first != second && cluster.state().timeline == Some(second));
+    assert!(cluster.state().owns_timeline(first));
+    let take_over = BackupChange::Resume { takes_over: true };
+    cluster.change(take_over).unwrap();
+    let state = cluster.state();
+    assert!(!state.owns_timeline(second) && state.owns_timeline(state.timeline.unwrap()));
+}
+
+#[test]
 fn only_a_backup_that_began_later_is_a_base() {
     let mut cluster = Cluster::new(Schedule {
         archives_writes: true,
