@@ -4,13 +4,17 @@
 //! unencrypted                      nodes without a key use the location
 //! encrypted/keyring                the ID of the keyring
 //! encrypted/keys/KEYRING-MASTER    the keyring, wrapped by one master key
+//! encrypted/copies/                a second copy of `keyring` and `keys/`
 //! encrypted/votes/                 the election of the keyring
 //! encrypted/objects/               all other objects
 //! ```
 //!
 //! The keyring never changes, so no process can hold an outdated one, and a rotation only adds a file. A new data key would
 //! protect little, because a new backup shares most of its objects with older ones.
+//!
+//! Every backup needs the keyring, so either copy of its files is enough, and a writer replaces a copy that is bad.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,6 +30,8 @@ pub(crate) const ENCRYPTED: &str = "encrypted";
 pub(crate) const OBJECTS: &str = "encrypted/objects";
 const KEYRING: &str = "encrypted/keyring";
 const KEYS: &str = "encrypted/keys";
+const ID_FILES: [&str; 2] = [KEYRING, "encrypted/copies/keyring"];
+const KEY_FOLDERS: [&str; 2] = [KEYS, "encrypted/copies/keys"];
 const VOTES: &str = "encrypted/votes";
 
 /// The folders of the backups that a command takes. Without a key it leaves no other sign that the location is in use.
@@ -73,38 +79,70 @@ async fn has_unencrypted_objects(store: &dyn Store) -> Result<bool, Error> {
     is_marked_unencrypted(store).await
 }
 
-fn wrapped_name(keyring: &str, master: &str) -> String {
-    format!("{KEYS}/{keyring}-{master}")
+fn wrapped_names(keyring: &str, master: &str) -> [String; 2] {
+    KEY_FOLDERS.map(|folder| format!("{folder}/{keyring}-{master}"))
+}
+
+/// Whether an error is about one file, so that its copy may still be read.
+const fn is_of_file(error: &Error) -> bool {
+    matches!(
+        error.fault,
+        Fault::Damaged | Fault::Unusable | Fault::Archived
+    )
 }
 
 fn is_id(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
-async fn keyring_id(store: &dyn Store) -> Result<Option<String>, Error> {
-    let Some(bytes) = store.get(KEYRING, ID_BYTES_MAX).await? else {
+async fn read_id(store: &dyn Store, name: &str) -> Result<Option<String>, Error> {
+    let Some(bytes) = store.get(name, ID_BYTES_MAX).await? else {
         return Ok(None);
     };
     match std::str::from_utf8(&bytes).map(str::trim) {
         Ok(id) if is_id(id) => Ok(Some(id.to_owned())),
         Ok(_) | Err(_) => Err(Error::new(
             Fault::Damaged,
-            format!("{KEYRING} is damaged; restore it from a copy"),
+            format!("{name} is damaged; restore it from a copy"),
         )),
+    }
+}
+
+async fn keyring_id(store: &dyn Store) -> Result<Option<String>, Error> {
+    let (mut ids, mut damage) = (Vec::<String>::new(), None);
+    for name in ID_FILES {
+        match read_id(store, name).await {
+            Ok(id) => ids.extend(id),
+            Err(error) if is_of_file(&error) => damage = damage.or(Some(error)),
+            Err(error) => return Err(error),
+        }
+    }
+    // The file has no checksum, but an ID with a changed character names no keyring.
+    if let [first, second] = ids.as_slice()
+        && first != second
+        && master_ids(store, first).await?.is_empty()
+    {
+        return Ok(Some(second.clone()));
+    }
+    match (ids.into_iter().next(), damage) {
+        (None, Some(error)) => Err(error),
+        (id, _) => Ok(id),
     }
 }
 
 /// The IDs of the master keys that open a keyring.
 pub(crate) async fn master_ids(store: &dyn Store, keyring: &str) -> Result<Vec<String>, Error> {
-    let (mut objects, mut ids) = (store.list(KEYS, None), Vec::new());
-    let prefix = wrapped_name(keyring, "");
-    while ids.len() < NAMED_KEYS_MAX
-        && let Some(object) = objects.try_next().await?
-    {
-        let id = object.name.strip_prefix(&prefix).filter(|id| is_id(id));
-        ids.extend(id.map(str::to_owned));
+    let mut ids = BTreeSet::<String>::new();
+    for folder in KEY_FOLDERS {
+        let (mut objects, prefix) = (store.list(folder, None), format!("{folder}/{keyring}-"));
+        while ids.len() < NAMED_KEYS_MAX
+            && let Some(object) = objects.try_next().await?
+        {
+            let id = object.name.strip_prefix(&prefix).filter(|id| is_id(id));
+            ids.extend(id.map(str::to_owned));
+        }
     }
-    Ok(ids)
+    Ok(Vec::from_iter(ids))
 }
 
 fn not_encrypted(access: Access) -> Error {
@@ -170,11 +208,38 @@ pub(crate) async fn store_wrapped(
     keyring: &Keyring,
     keys: &MasterKeys,
 ) -> Result<(), Error> {
-    let name = wrapped_name(&keyring.id().to_string(), &keys.current_id().to_string());
-    store.put(&name, keyring.wrap(keys).into()).await
+    for name in wrapped_names(&keyring.id().to_string(), &keys.current_id().to_string()) {
+        store.put(&name, keyring.wrap(keys).into()).await?;
+    }
+    Ok(())
 }
 
-/// Removes the copy of the keyring that the master key `retired` opens.
+/// Replaces the copies of the ID, and of the keyring under the current master key, that are missing or cannot be read.
+async fn heal(
+    store: &dyn Store,
+    keyring: &Keyring,
+    keys: &MasterKeys,
+    random: &Arc<dyn Random>,
+) -> Result<(), Error> {
+    let id = keyring.id().to_string();
+    for name in ID_FILES {
+        match read_id(store, name).await {
+            Ok(Some(found)) if found == id => {}
+            Err(error) if !is_of_file(&error) => return Err(error),
+            Ok(_) | Err(_) => store.put(name, Bytes::from(format!("{id}\n"))).await?,
+        }
+    }
+    for name in wrapped_names(&id, &keys.current_id().to_string()) {
+        match read_wrapped(store, &name, &id, keys, random).await {
+            Ok(Some(_)) => {}
+            Err(error) if !is_of_file(&error) => return Err(error),
+            Ok(None) | Err(_) => store.put(&name, keyring.wrap(keys).into()).await?,
+        }
+    }
+    Ok(())
+}
+
+/// Removes the copies of the keyring that the master key `retired` opens.
 pub(crate) async fn retire(
     store: &dyn Store,
     keyring: &Keyring,
@@ -186,14 +251,15 @@ pub(crate) async fn retire(
             "{retired} is the first of the given keys; put the key that stays on the first line"
         )));
     }
-    let name = wrapped_name(&keyring.id().to_string(), retired);
-    if !is_id(retired) || store.head(&name).await?.is_none() {
+    let [name, copy] = wrapped_names(&keyring.id().to_string(), retired);
+    if !is_id(retired) || store.head(&name).await?.is_none() && store.head(&copy).await?.is_none() {
         // The text is not quoted, because it may be a key that was mistaken for its ID.
         let why =
             "the key to retire does not open it; give an ID as `messina backup rekey` prints it";
         return Err(Error::new(Fault::Missing, why));
     }
     store.delete(&name).await?;
+    store.delete(&copy).await?;
     // If two commands retire each other's keys at once, the last request is still a write.
     store_wrapped(store, keyring, keys).await
 }
@@ -210,8 +276,9 @@ async fn create(
     let elected = elect(store, VOTES, &own).await?;
     if elected != own {
         // If it stays, nobody reads it.
-        let name = wrapped_name(&own, &keys.current_id().to_string());
-        let _is_deleted = store.delete(&name).await;
+        for name in wrapped_names(&own, &keys.current_id().to_string()) {
+            let _is_deleted = store.delete(&name).await;
+        }
     }
     // The condition also covers a network file system whose listings lag.
     let id = Bytes::from(format!("{elected}\n"));
@@ -243,6 +310,29 @@ async fn find_or_create(
     create(store, keys, random).await
 }
 
+async fn read_wrapped(
+    store: &dyn Store,
+    name: &str,
+    id: &str,
+    keys: &MasterKeys,
+    random: &Arc<dyn Random>,
+) -> Result<Option<Keyring>, Error> {
+    let Some(file) = store.get(name, Keyring::FILE_MAX).await? else {
+        return Ok(None);
+    };
+    match Keyring::open(&file, keys, Arc::clone(random)) {
+        Ok(keyring) if keyring.id().to_string() == id => Ok(Some(keyring)),
+        Ok(_) => Err(Error::new(
+            Fault::Damaged,
+            "it is the keyring of another location",
+        )),
+        Err(error @ encryption::Error::NewerKeyring(_)) => {
+            Err(Error::new(Fault::Unusable, error.to_string()))
+        }
+        Err(error) => Err(Error::new(Fault::Damaged, error.to_string())),
+    }
+}
+
 /// Returns the keyring, and the master key that has opened it.
 async fn unwrap_keyring(
     store: &dyn Store,
@@ -252,19 +342,14 @@ async fn unwrap_keyring(
 ) -> Result<(Keyring, KeyId), Error> {
     let mut damage = None;
     for master in keys.ids() {
-        let name = wrapped_name(id, &master.to_string());
-        let Some(file) = store.get(&name, Keyring::FILE_MAX).await? else {
-            continue;
-        };
-        let error = match Keyring::open(&file, keys, Arc::clone(random)) {
-            Ok(keyring) if keyring.id().to_string() == id => return Ok((keyring, master)),
-            Ok(_) => Error::new(Fault::Damaged, "it is the keyring of another location"),
-            Err(error @ encryption::Error::NewerKeyring(_)) => {
-                return Err(Error::new(Fault::Unusable, error.to_string()).about(&name));
+        for name in wrapped_names(id, &master.to_string()) {
+            match read_wrapped(store, &name, id, keys, random).await {
+                Ok(Some(keyring)) => return Ok((keyring, master)),
+                Ok(None) => {}
+                Err(error) if is_of_file(&error) => damage = damage.or(Some(error.about(&name))),
+                Err(error) => return Err(error),
             }
-            Err(error) => Error::new(Fault::Damaged, error.to_string()),
-        };
-        damage = Some(error.about(&name));
+        }
     }
     if let Some(error) = damage {
         return Err(error);
@@ -301,6 +386,10 @@ pub(crate) async fn unlock(
         }
         if master != keys.current_id() {
             store_wrapped(store, &keyring, keys).await?;
+        }
+        // A prune must still be able to open a full location.
+        if let Err(error) = heal(store, &keyring, keys, random).await {
+            tracing::warn!(%error, "failed to check or replace the copies of the keyring of a backup location");
         }
     }
     Ok(Some(keyring))

@@ -62,8 +62,8 @@ async fn an_encrypted_location_needs_its_key_and_outlasts_a_rotation() {
 
     run(format!("backup rekey {secret} --key-file {both}")).await;
     run(format!("backup {secret} --key-file {new}")).await;
-    // The location has gained a wrapped keyring and a manifest, and no chunk.
-    assert_eq!(files(&secret).len(), stored.len() + 2);
+    // The location has gained two copies of a wrapped keyring and a manifest, and no chunk.
+    assert_eq!(files(&secret).len(), stored.len() + 3);
     run(format!("backup prune {secret} --keep 1 --key-file {new}")).await;
     run(format!("backup verify {secret} --key-file {new}")).await;
     run(format!(

@@ -71,7 +71,9 @@ fn keys_that_do_not_fit_change_nothing() {
         assert_eq!(contents(), before);
 
         // A new keyring would hide the loss of the old one.
-        encrypted.set(&location(), "encrypted/keyring", None);
+        for name in ["encrypted/keyring", "encrypted/copies/keyring"] {
+            encrypted.set(&location(), name, None);
+        }
         let error = open(&encrypted, &[1], Access::Create).await.unwrap_err();
         assert_eq!(error.fault, Fault::Missing);
     });
@@ -126,5 +128,32 @@ fn a_rotation_keeps_all_objects_readable() {
         let error = open(&server, &[1], Access::Read).await.unwrap_err();
         assert_eq!(error.fault, Fault::WrongKey);
         open(&server, &[2], Access::Read).await.unwrap();
+    });
+}
+
+#[test]
+fn one_bad_file_of_the_keyring_loses_nothing_and_a_writer_replaces_it() {
+    run(async {
+        let (server, location) = (server(1), location());
+        let repository = open(&server, &[1], Access::Create).await.unwrap();
+        repository.put("first", marker()).await.unwrap();
+        let mut files = server.contents(&location);
+        files.retain(|name, _| name.contains("/key"));
+        assert_eq!(files.len(), 4);
+        // Each round damages one file, so the next one needs the healed copy.
+        for (name, bytes) in &files {
+            let mut changed = bytes.to_vec();
+            changed[8] = if changed[8] == b'0' { b'1' } else { b'0' };
+            for bad in [None, Some(vec![0; 4_096]), Some(changed)] {
+                let bad = bad.map(Bytes::from);
+                server.set(&location, name, bad.clone());
+                let reader = open(&server, &[1], Access::Read).await.unwrap();
+                assert_eq!(reader.get("first", 100).await, Ok(Some(marker())));
+                assert_eq!(server.contents(&location).get(name), bad.as_ref());
+                open(&server, &[1], Access::Write).await.unwrap();
+                assert_eq!(server.contents(&location)[name].len(), bytes.len());
+                assert_ne!(server.contents(&location).get(name), bad.as_ref());
+            }
+        }
     });
 }
