@@ -37,4 +37,4 @@ pub use manifest::{
 pub use names::draft_folder;
 pub use pins::{PIN_SECONDS, pin, unpin, unpin_all};
 pub use prune::{Kept, Swept, expire, sweep};
-pub use verify::{Verified, verify};
+pub use verify::{Verified, verify, verify_earlier, verify_earlier_documents};

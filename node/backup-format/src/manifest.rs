@@ -43,6 +43,12 @@ impl Root {
         sizes.fold(0, u64::saturating_add)
     }
 
+    /// Whether it has all replicas.
+    #[must_use]
+    pub fn has_all_replicas(&self) -> bool {
+        self.left_out.is_empty() && self.nodes.iter().all(|node| !node.is_partial)
+    }
+
     /// The node with this host ID, unless it was left out.
     #[must_use]
     pub fn node(&self, host: Id) -> Option<&SavedNode> {

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
-use node_repository::Error;
+use node_repository::{Error, Fault};
 use node_snapshot::Id;
 
 use crate::backup_id::BackupId;
@@ -27,7 +27,14 @@ fn name(id: BackupId, owner: Id) -> String {
 pub async fn pin(backups: &Backups, id: BackupId, owner: Id) -> Result<Root, Error> {
     let content = Bytes::from_static(b"\n");
     backups.put(&name(id, owner), content).await?;
-    backups.root(id).await
+    match backups.root(id).await {
+        // The pin of a backup that is gone would stop prunes.
+        Err(error) if error.fault == Fault::Missing => {
+            unpin(backups, id, owner).await?;
+            Err(error)
+        }
+        read => read,
+    }
 }
 
 /// Removes a pin, which need not exist.
@@ -63,4 +70,22 @@ pub(crate) async fn is_pinned(backups: &Backups, id: BackupId, now: i64) -> Resu
         backups.delete(&pin.name).await?;
     }
     Ok(false)
+}
+
+/// Fails if a backup that is not kept has a pin. Another prune has then deleted its root for a moment, and writes it back.
+pub(crate) async fn check_no_lost_pin(
+    backups: &Backups,
+    keeps: &dyn Fn(BackupId) -> bool,
+    now: i64,
+) -> Result<(), Error> {
+    let mut pins = backups.repository.list(names::PINS, None);
+    while let Some(pin) = pins.try_next().await? {
+        if names::backup_in(names::PINS, &pin.name).is_some_and(|id| !keeps(id))
+            && pin.modified.saturating_add(PIN_SECONDS) > now
+        {
+            let why = "it pins a backup that was just deleted; prune again, or delete this file if no restore runs";
+            return Err(backups.repository.error(Fault::Refused, &pin.name, why));
+        }
+    }
+    Ok(())
 }

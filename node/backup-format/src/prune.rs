@@ -10,7 +10,7 @@ use crate::backup_id::BackupId;
 use crate::backups::{Backups, ROOT_BYTES_MAX};
 use crate::listing::{Pace, REQUEST_BYTES, Window, report_work};
 use crate::names;
-use crate::pins::is_pinned;
+use crate::pins::{check_no_lost_pin, is_pinned};
 
 const DELETES_AT_ONCE: usize = 16;
 
@@ -46,8 +46,8 @@ pub struct Swept {
     pub bytes: u64,
 }
 
-/// Deletes the backups for which `is_expired` holds, but neither the newest nor a pinned one. Their data needs a [`sweep`] of each
-/// of [`Backups::hosts`].
+/// Deletes the backups for which `is_expired` holds, but not the newest, the newest that has all replicas, or a pinned one. Their
+/// data needs a [`sweep`] of each of [`Backups::hosts`]. Several processes may do this at once.
 ///
 /// # Errors
 /// The repository's.
@@ -61,15 +61,32 @@ pub async fn expire(
     };
     let written = backups.repository.head(&names::root(*newest)).await?;
     let now = written.map_or(i64::MIN, |root| root.modified);
+    let whole = newest_with_all_replicas(backups, &all).await?;
     for id in older {
-        if !is_expired(*id) || !remove_root(backups, *id, now).await? {
+        if !is_expired(*id) || whole == Some(*id) || !remove_root(backups, *id, now).await? {
             ids.push(*id);
         }
     }
     ids.push(*newest);
     let kept = Kept { ids };
+    check_no_lost_pin(backups, &|id| kept.keeps(id), now).await?;
     remove_folders(backups, names::CLUSTER, &kept).await?;
     Ok(kept)
+}
+
+/// The later backups lack the writes that only their missing replicas had.
+async fn newest_with_all_replicas(
+    backups: &Backups,
+    ids: &[BackupId],
+) -> Result<Option<BackupId>, Error> {
+    for &id in ids.iter().rev() {
+        match backups.root(id).await {
+            Ok(root) if root.has_all_replicas() => return Ok(Some(id)),
+            Err(error) if !is_of_object(&error) => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(None)
 }
 
 /// Returns whether the backup is gone.

@@ -13,7 +13,7 @@ use node_snapshot::{Catalog, Id};
 use crate::{
     BackupId, Backups, Blob, Distrusted, Extent, ExtentWriter, NodeManifest, Part, PartRef, Range,
     Root, SavedNode, SavedSchema, Uploaded, audit, expire, fuzz_manifests, names, pin, sweep,
-    unpin, verify,
+    unpin, verify, verify_earlier, verify_earlier_documents,
 };
 
 const HOST: Id = Id(7);
@@ -155,6 +155,68 @@ fn a_prune_spares_what_is_shared_pinned_or_newer_than_the_last_backup() {
         let found = verify(backups, new, &node, false, &no_pause).await.unwrap();
         assert_eq!((found.bytes, found.bad_objects), (400, 0));
         assert!(pin(backups, old, Id(9)).await.is_err());
+    });
+}
+
+#[test]
+fn a_prune_keeps_the_newest_backup_that_has_all_replicas() {
+    runtime(1).block_on(async {
+        let fixture = Fixture::new().await;
+        let (backups, ids) = (&fixture.backups, [1, 2, 3, 4].map(BackupId::at));
+        let [_, whole, _, newest] = ids;
+        for id in ids {
+            fixture.commit(id, Vec::new()).await;
+            let mut root = backups.root(id).await.unwrap();
+            root.nodes.first_mut().unwrap().is_partial = id > whole;
+            backups.write(&names::root(id), &root).await.unwrap();
+        }
+        let kept = expire(backups, &|_| true).await.unwrap();
+        assert_eq!(kept.ids(), [whole, newest]);
+    });
+}
+
+#[test]
+fn a_prune_stops_at_a_pinned_backup_whose_root_another_prune_has_taken() {
+    runtime(1).block_on(async {
+        let fixture = Fixture::new().await;
+        let (backups, [old, new]) = (&fixture.backups, [1, 2].map(BackupId::at));
+        for id in [old, new] {
+            fixture.commit(id, Vec::new()).await;
+        }
+        pin(backups, old, Id(9)).await.unwrap();
+        backups.delete(&names::root(old)).await.unwrap();
+        expire(backups, &|_| false).await.unwrap_err();
+        backups.schema(old).await.unwrap();
+        // A reader that finds the backup gone leaves no pin.
+        pin(backups, old, Id(9)).await.unwrap_err();
+        expire(backups, &|_| false).await.unwrap();
+    });
+}
+
+#[test]
+fn earlier_backups_are_verified_with_one_read_of_what_they_share() {
+    runtime(1).block_on(async {
+        let fixture = Fixture::new().await;
+        let (backups, [old, new, last]) = (&fixture.backups, [1, 2, 3].map(BackupId::at));
+        let first = fixture.write(old).await;
+        fixture.commit(old, first.clone()).await;
+        let mut second = fixture.write(new).await;
+        second.extend(first.last());
+        fixture.commit(new, second).await;
+        fixture.commit(last, fixture.write(last).await).await;
+        let found = verify_earlier(backups, last, &[HOST], &no_pause)
+            .await
+            .unwrap();
+        assert_eq!((found.bytes, found.bad_objects), (600, 0));
+
+        fixture.set(first.first().unwrap(), None);
+        let found = verify_earlier(backups, last, &[HOST], &no_pause)
+            .await
+            .unwrap();
+        assert_eq!((found.bytes, found.bad_objects), (500, 1));
+        backups.delete(&names::schema(new)).await.unwrap();
+        let found = verify_earlier_documents(backups, last).await.unwrap();
+        assert_eq!(found.bad_objects, 1);
     });
 }
 

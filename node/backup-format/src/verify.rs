@@ -1,4 +1,6 @@
-//! Reads all that a node has saved in a backup.
+//! Reads all that nodes have saved in backups.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -62,12 +64,87 @@ pub async fn verify(
     records_damage: bool,
     pace: Pace<'_>,
 ) -> Result<Verified, Error> {
+    verify_after(backups, id, node, None, records_damage, pace).await
+}
+
+/// Reads what these nodes have saved in the backups before `end`, and records damage. What backups share is read once, as a part
+/// of the oldest of them. [`verify_earlier_documents`] reports the roots that are skipped here.
+///
+/// # Errors
+/// As [`verify`].
+pub async fn verify_earlier(
+    backups: &Backups,
+    end: BackupId,
+    hosts: &[Id],
+    pace: Pace<'_>,
+) -> Result<Verified, Error> {
+    let (mut all, mut previous) = (Verified::default(), BTreeMap::<Id, BackupId>::new());
+    for id in backups.ids().await?.into_iter().filter(|id| *id < end) {
+        let root = match backups.root(id).await {
+            Ok(root) => root,
+            Err(error) if is_of_object(&error) => continue,
+            Err(error) => return Err(error),
+        };
+        for node in hosts.iter().filter_map(|host| root.node(*host)) {
+            let after = previous.get(&node.host).copied();
+            let found = verify_after(backups, id, node, after, true, pace).await?;
+            if add_unless_pruned(backups, id, found, &mut all).await? {
+                previous.insert(node.host, id);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Reads the roots and schemas of the backups before `end`.
+///
+/// # Errors
+/// As [`verify`].
+pub async fn verify_earlier_documents(backups: &Backups, end: BackupId) -> Result<Verified, Error> {
+    let mut all = Verified::default();
+    for id in backups.ids().await?.into_iter().filter(|id| *id < end) {
+        for error in [backups.root(id).await.err(), backups.schema(id).await.err()]
+            .into_iter()
+            .flatten()
+        {
+            add_unless_pruned(backups, id, Verified::of_error(error)?, &mut all).await?;
+        }
+    }
+    Ok(all)
+}
+
+/// Returns whether the findings count. They do not if a command has pruned the backup meanwhile.
+async fn add_unless_pruned(
+    backups: &Backups,
+    id: BackupId,
+    mut found: Verified,
+    all: &mut Verified,
+) -> Result<bool, Error> {
+    if found.bad_objects > 0 && backups.repository.head(&names::root(id)).await?.is_none() {
+        return Ok(false);
+    }
+    for example in &mut found.examples {
+        *example = format!("backup {id}: {example}");
+    }
+    all.absorb(found);
+    Ok(true)
+}
+
+/// Skips the objects that were written for the backup `after` or before it. A later backup has them only from that one.
+async fn verify_after(
+    backups: &Backups,
+    id: BackupId,
+    node: &SavedNode,
+    after: Option<BackupId>,
+    records_damage: bool,
+    pace: Pace<'_>,
+) -> Result<Verified, Error> {
     let manifest = match backups.node(id, node).await {
         Ok(manifest) => manifest,
         Err(error) => return Verified::of_error(error),
     };
     let mut parts = stream::iter(manifest.parts)
-        .map(|part| verify_part(backups, node.host, part, records_damage, pace))
+        .map(|part| verify_part(backups, node.host, part, after, records_damage, pace))
         .buffer_unordered(PARTS_AT_ONCE);
     let mut all = Verified::default();
     while let Some(found) = parts.try_next().await? {
@@ -80,6 +157,7 @@ async fn verify_part(
     backups: &Backups,
     host: Id,
     name: PartRef,
+    after: Option<BackupId>,
     records_damage: bool,
     pace: Pace<'_>,
 ) -> Result<Verified, Error> {
@@ -89,7 +167,9 @@ async fn verify_part(
     };
     // In the order of the objects, each pack is read once.
     let mut extents = Vec::from_iter(part.extents().copied());
+    extents.retain(|extent| Some(BackupId::of_object(extent.object)) > after);
     extents.sort_unstable();
+    report_work(pace, name.bytes as u64).await;
     let (reader, mut found) = (ExtentReader::new(backups), Verified::default());
     let mut last_bad = None;
     for extent in &extents {
