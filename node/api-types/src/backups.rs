@@ -121,7 +121,7 @@ pub struct BackupOutcome {
     pub started_at: i64,
     /// When it ended.
     pub ended_at: i64,
-    /// Why it failed.
+    /// Why it failed. Without failures, it is the damage that a verification has found in earlier backups.
     pub error: Option<String>,
     /// How many such jobs have failed in a row.
     pub failures: u32,

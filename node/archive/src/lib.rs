@@ -35,7 +35,7 @@ pub use chain::Gap;
 pub use handle::Archive;
 pub use index::Index;
 pub use names::{Cause, SKEW_MICROS};
-pub use prune::{Pruned, prune};
+pub use prune::{Pruned, prune, timelines};
 pub use reader::{Selection, Unit, UnitReader, units};
 pub use recorder::SpoolLimit;
 pub use span::{Base, Interval, Scope, Span};

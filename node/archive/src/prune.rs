@@ -47,6 +47,22 @@ impl Deleter<'_> {
     }
 }
 
+/// The timelines that have any object.
+///
+/// # Errors
+/// The location fails.
+pub async fn timelines(repository: &Repository) -> Result<BTreeSet<HexId>, Error> {
+    let (mut objects, mut found) = (repository.list(FOLDER, None), BTreeSet::new());
+    while let Some(object) = objects.try_next().await? {
+        if let Some((timeline, _)) = names::parse(&object.name)
+            && found.insert(timeline)
+        {
+            objects = repository.list(FOLDER, Some(&format!("{FOLDER}/{timeline}/~")));
+        }
+    }
+    Ok(found)
+}
+
 /// Deletes the part of the archive that only backups which began before `before` need.
 ///
 /// `before` is the [beginning](crate::Base::begin) of the oldest kept backup. `timelines` has those of all kept backups, and the

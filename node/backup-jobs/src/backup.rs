@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use crate::draft::{Draft, Taken, UploadResult, first_few};
 use crate::leader::{Leader, Stop, record, unexpected_report};
 use crate::order::{Report, UploadOrder, Work};
+use crate::schema_check::check_schema;
 use crate::snapshots::tag_of;
 
 /// How often the snapshots are taken while the schema or the tablets keep changing.
@@ -51,6 +52,8 @@ pub(crate) async fn run(
     } else {
         let mut draft = take_snapshots(leader, id).await?;
         draft.root.timeline = state.timeline.map(Id::from);
+        let warning = check_schema(leader, &draft.schema.catalog).await;
+        draft.root.warnings.extend(warning);
         choose_bases(leader, &ids, &mut draft).await?;
         let name = format!("{}/{:016x}", draft_folder(id), time_of(leader.claim.owner));
         backups.write(&name, &draft).await?;
@@ -66,7 +69,7 @@ pub(crate) async fn run(
     tracing::info!(%id, bytes, new_bytes, "saved a scheduled backup");
     let warning = Some(root.warnings.join("; ")).filter(|text| !text.is_empty());
     if let Some(warning) = &warning {
-        tracing::warn!(%id, %warning, "a scheduled backup may lack writes");
+        tracing::warn!(%id, %warning, "a scheduled backup may not restore everything");
     }
     Ok(GoodBackup {
         id: id.to_string(),

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use node_backup_format::{BackupId, Kept, Verified, expire};
-use node_cluster::backups::BackupState;
+use node_backup_format::{BackupId, Kept, Verified, expire, verify_earlier_documents};
+use node_cluster::backups::{BackupState, JobResult};
 use node_repository::Fault;
 use node_snapshot::Id;
 use system_tables::Timestamp;
@@ -67,17 +67,23 @@ async fn spread(
     )))
 }
 
-pub(crate) async fn verify(leader: &Leader<'_>, id: BackupId) -> Result<(), Stop> {
-    let root = leader.backups.root(id).await?;
-    leader.backups.schema(id).await?;
-    let hosts = root.nodes.iter().map(|node| node.host).collect();
+fn findings(reports: Vec<Report>) -> Result<Verified, Stop> {
     let mut all = Verified::default();
-    for report in spread(leader, hosts, |hosts| Work::Verify(id, hosts)).await? {
+    for report in reports {
         let Report::Verify(found) = report else {
             return Err(Stop::Failed(unexpected_report()));
         };
         all.absorb(found);
     }
+    Ok(all)
+}
+
+/// Verifies the last good backup, and then those before it.
+pub(crate) async fn verify(leader: &Leader<'_>, id: BackupId) -> Result<JobResult, Stop> {
+    let root = leader.backups.root(id).await?;
+    leader.backups.schema(id).await?;
+    let hosts = root.nodes.iter().map(|node| node.host).collect();
+    let all = findings(spread(leader, hosts, |hosts| Work::Verify(id, hosts)).await?)?;
     if all.bad_objects > 0 {
         return Err(Stop::Failed(format!(
             "backup {id} has {} bad objects, whose content the next backup uploads again: {}",
@@ -86,7 +92,23 @@ pub(crate) async fn verify(leader: &Leader<'_>, id: BackupId) -> Result<(), Stop
         )));
     }
     tracing::info!(%id, bytes = all.bytes, "verified a scheduled backup");
-    Ok(())
+    if leader.backups.ids().await?.first() == Some(&id) {
+        return Ok(JobResult::Done);
+    }
+    let mut earlier = verify_earlier_documents(&leader.backups, id).await?;
+    let hosts = leader.backups.hosts().await?;
+    let reports = spread(leader, hosts, |hosts| Work::VerifyEarlier(id, hosts)).await?;
+    earlier.absorb(findings(reports)?);
+    if earlier.bad_objects == 0 {
+        return Ok(JobResult::Done);
+    }
+    let damage = format!(
+        "earlier backups have {} bad objects: {}",
+        earlier.bad_objects,
+        first_few(earlier.examples, "; ")
+    );
+    tracing::warn!(%damage, "an earlier scheduled backup is damaged");
+    Ok(JobResult::EarlierDamage(damage))
 }
 
 /// When the snapshots of a backup began, and in which timeline.

@@ -39,6 +39,8 @@ pub(crate) enum Work {
     Upload(UploadOrder),
     /// Reads what these nodes have saved in a backup.
     Verify(BackupId, Vec<Id>),
+    /// Reads what they have saved in the backups before this one.
+    VerifyEarlier(BackupId, Vec<Id>),
     /// Deletes the unused objects of these nodes.
     Sweep(Kept, Vec<Id>),
 }

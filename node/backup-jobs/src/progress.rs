@@ -22,7 +22,7 @@ impl<'p> Progress<'p> {
         let tasks = &node.service.tasks.scheduled;
         Self {
             node,
-            task: tasks.start(description, Abortable::No),
+            task: tasks.start(description, Abortable::Yes),
             bytes,
             budget: node.env.background.parallel_throttle("backups"),
         }
@@ -46,6 +46,11 @@ impl<'p> Progress<'p> {
         self.count_bytes(bytes);
         let pause = self.budget.charge(Duration::from_nanos(bytes));
         pause.max((self.node.service.throttle)(bytes))
+    }
+
+    /// Returns `None` if an operator aborts the task first.
+    pub(crate) async fn unless_aborted<F: Future>(&self, work: F) -> Option<F::Output> {
+        self.task.until_ended(work).await
     }
 
     pub(crate) fn end_task(&self, outcome: Result<(), String>) {

@@ -149,10 +149,7 @@ async fn run_job(
             let saving = backup::run(&leader, id?, state, run);
             saving.await.map(JobResult::Saved)
         }
-        BackupJob::Verification => {
-            let verifying = maintenance::verify(&leader, id?);
-            verifying.await.map(|()| JobResult::Done)
-        }
+        BackupJob::Verification => maintenance::verify(&leader, id?).await,
         BackupJob::Prune => {
             let pruning = maintenance::prune(&leader, state);
             pruning.await.map(|()| JobResult::Done)

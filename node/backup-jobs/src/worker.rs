@@ -5,15 +5,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use node_backup_format::{BackupId, Backups, Kept, Swept, Verified, sweep, verify};
-use node_cluster::backups::BackupState;
+use node_backup_format::{BackupId, Backups, Kept, Swept, Verified, sweep, verify, verify_earlier};
+use node_cluster::backups::{BackupState, JobResult, Step as StateStep};
 use node_env::Deadline;
+use node_env::task_manager::ABORTED;
 use node_repository::{Access, Error};
 use node_snapshot::{Id, JobStep, StepError};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::context::{Node, step_error};
+use crate::leader::record;
 use crate::order::{Claim, Order, Report, Status, Work, from_text, to_text};
 use crate::progress::Progress;
 use crate::{snapshots, upload};
@@ -130,13 +132,30 @@ async fn run_task(node: &Node, assignment: &Assignment) -> Result<Report, StepEr
     let description = match assignment.work {
         Work::Snapshot(_) => "the snapshot of a scheduled backup",
         Work::Upload(_) => "the upload of a scheduled backup",
-        Work::Verify(..) => "a part of the verification of a scheduled backup",
+        Work::Verify(..) | Work::VerifyEarlier(..) => {
+            "a part of the verification of a scheduled backup"
+        }
         Work::Sweep(..) => "a part of the prune of scheduled backups",
     };
     let progress = Progress::begin(node, description, &assignment.bytes);
-    let result = carry_out(node, assignment, &progress).await;
+    let working = Box::pin(carry_out(node, assignment, &progress));
+    let Some(result) = progress.unless_aborted(working).await else {
+        return Err(fail_job(node, assignment.claim).await);
+    };
     progress.end_task(result.as_ref().map(drop).map_err(ToString::to_string));
     result
+}
+
+/// Ends the whole job after an abort, in the name of its leader. The leader would only go on without this node.
+async fn fail_job(node: &Node, claim: Claim) -> StepError {
+    while let Some(state) = node.backup_state().filter(|state| claim.has_run_of(state)) {
+        if let Some(owner) = state.owner {
+            let end = StateStep::End(claim.run.uuid(), JobResult::Failed(ABORTED.to_owned()));
+            let _is_recorded = record(node, owner, end).await;
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
+    fenced()
 }
 
 async fn carry_out(
@@ -154,6 +173,13 @@ async fn carry_out(
         Work::Verify(id, hosts) => {
             let found = verify_hosts(node, &open().await?, *id, hosts, progress).await;
             found.map(Report::Verify).map_err(step_error)
+        }
+        Work::VerifyEarlier(end, hosts) => {
+            let (backups, pace) = (open().await?, |bytes: u64| progress.charge_download(bytes));
+            let found = verify_earlier(&backups, *end, hosts, &pace).await;
+            let found = found.map_err(step_error)?;
+            node.service.counters.verified_bytes.add(found.bytes);
+            Ok(Report::Verify(found))
         }
         Work::Sweep(kept, hosts) => {
             let swept = sweep_hosts(node, &open().await?, kept, hosts, progress).await;

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_env::Deadline;
-use node_nodetool::remote::{ProgressBar, Remote, RemoteError};
+use node_nodetool::remote::{
+    BackupSchedule, BackupScheduleRequest, ProgressBar, Remote, RemoteError,
+};
 use node_snapshot::{
     BackupReport, Chunk, ChunkInfo, Cursor, Description, Exported, Id, LimitedRequest, Limits,
     Member, Message, Names, RESTORE_HEARTBEAT_INTERVAL, RangeProgress, SavedRange, Step, StepError,
@@ -376,6 +378,45 @@ impl<'c> Cluster<'c> {
             .borrow_mut()
             .extend(members.map(|member| (member.host, member.address.clone())));
         Ok(description)
+    }
+
+    /// Lets the node that is asked catch up with group 0, and returns the members.
+    pub(crate) async fn catch_up(&self) -> Result<Vec<Member>, String> {
+        // No keyspace has this name, so the description stays small.
+        let nothing = Names(vec!["-".to_owned()]);
+        Ok(self.describe(&nothing).await?.members)
+    }
+
+    /// When a wait that begins now has lasted for too long.
+    pub(crate) fn patience(&self) -> Deadline {
+        Deadline::after(Duration::from_secs(self.stall_seconds.into()))
+    }
+
+    /// Repeats a request of the REST API as a step is repeated.
+    async fn request<T>(
+        &self,
+        send: impl AsyncFn() -> Result<T, RemoteError>,
+    ) -> Result<T, String> {
+        let attempt = async || match self.patience().run(send()).await {
+            Ok(response) => response.map_err(step_error),
+            Err(_) => Err(StepError::stall("a response", self.stall_seconds)),
+        };
+        let value = self.retry(attempt).await?;
+        self.has_responded.set(true);
+        Ok(value)
+    }
+
+    pub(crate) async fn schedule(&self) -> Result<Option<BackupSchedule>, String> {
+        self.request(async || self.node.backup_schedule().await)
+            .await
+    }
+
+    pub(crate) async fn change_schedule(
+        &self,
+        change: &BackupScheduleRequest,
+    ) -> Result<(), String> {
+        self.request(async || self.node.change_backup_schedule(change).await)
+            .await
     }
 
     /// Returns the warnings.

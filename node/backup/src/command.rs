@@ -1,9 +1,10 @@
 //! The command lines.
 
 use std::ffi::OsString;
+use std::path::Path;
 use std::pin::Pin;
 
-use clap::{ArgAction, Command, value_parser};
+use clap::{ArgAction, ArgMatches, Command, value_parser};
 use node_nodetool::remote::{ProgressBar, Remote, with_connection_arguments, with_long_flags};
 use node_nodetool::{Console, ReadFile};
 use node_repository::Access;
@@ -12,10 +13,11 @@ use node_snapshot::Names;
 use crate::arguments::{flag, id, location, number, option, target, text};
 use crate::backup::{self, BackupOptions};
 use crate::cluster::Cluster;
+use crate::failure::Failure;
 use crate::heartbeat::{self, IfUnwritable};
 use crate::selection::Selection;
 use crate::task::BackupTask;
-use crate::{location, maintenance, restore_command};
+use crate::{location, maintenance, restore_command, schedule_command};
 
 fn with_common_arguments(command: Command) -> Command {
     with_connection_arguments(command)
@@ -34,12 +36,16 @@ fn with_common_arguments(command: Command) -> Command {
 
 fn prune_command() -> Command {
     Command::new("prune")
-        .about("Delete old backups, and the files that only they use")
+        .about("Delete old backups, and the files and archived writes that only they use")
         .arg(location().required(true))
         .arg(
-            option("keep", "COUNT", "How many of the newest stay")
-                .value_parser(value_parser!(u32).range(1..))
-                .required(true),
+            option(
+                "keep",
+                "COUNT",
+                "How many of the newest stay; scheduled backups are counted apart",
+            )
+            .value_parser(value_parser!(u32).range(1..))
+            .required(true),
         )
         .arg(flag(
             "despite-incomplete",
@@ -50,6 +56,11 @@ fn prune_command() -> Command {
 /// `backup` and `restore`.
 #[must_use]
 pub fn commands() -> [Command; 2] {
+    let [backup, restore] = commands_without_schedule();
+    [backup.subcommand(schedule_command::command()), restore]
+}
+
+fn commands_without_schedule() -> [Command; 2] {
     let on_location = |name, about| {
         Command::new(name)
             .about(about)
@@ -69,8 +80,11 @@ pub fn commands() -> [Command; 2] {
             ),
         ])
         .subcommands([
-            on_location("list", "Print the backups in a location"),
-            on_location("verify", "Read a backup through, and check every row").arg(id()),
+            on_location(
+                "list",
+                "Print the backups in a location, and the times that it can restore",
+            ),
+            on_location("verify", "Read a backup through, and check all its data").arg(id()),
             prune_command(),
             on_location(
                 "rekey",
@@ -100,28 +114,65 @@ pub fn run<'a>(
     read_file: ReadFile<'a>,
     console: Console<'static>,
     print: fn(&str),
-) -> Pin<Box<dyn Future<Output = Result<String, String>> + 'a>> {
-    Box::pin(run_command(arguments, read_file, console, print))
+) -> Pin<Box<dyn Future<Output = Result<String, Failure>> + 'a>> {
+    Box::pin(run_line(arguments, read_file, console, print))
 }
 
-async fn run_command(
+/// `messina backup schedule` without a further command stays a backup into a directory that has this name.
+fn parse(arguments: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let parse_with = |commands: [Command; 2]| {
+        let parser = Command::new("messina").subcommands(commands);
+        parser
+            .subcommand_required(true)
+            .try_get_matches_from(arguments)
+    };
+    match parse_with(commands()) {
+        Err(error) if Path::new(schedule_command::NAME).is_dir() => {
+            parse_with(commands_without_schedule()).map_err(|_| error)
+        }
+        parsed => parsed,
+    }
+}
+
+async fn run_line(
     arguments: Vec<OsString>,
     read_file: ReadFile<'_>,
     console: Console<'static>,
     print: fn(&str),
-) -> Result<String, String> {
-    let parser = Command::new("messina")
-        .subcommands(commands())
-        .subcommand_required(true);
-    let matches = match parser.try_get_matches_from(with_long_flags(arguments)) {
+) -> Result<String, Failure> {
+    let matches = match parse(&with_long_flags(arguments)) {
         Ok(matches) => matches,
-        Err(error) if error.use_stderr() => return Err(error.to_string()),
+        Err(error) if error.use_stderr() => return Err(error.to_string().into()),
         Err(help) => return Ok(help.to_string()),
     };
     let Some((command, given)) = matches.subcommand() else {
         unreachable!("a command is required")
     };
     let progress = ProgressBar::new(console);
+    if let Some((schedule_command::NAME, schedule)) = given.subcommand() {
+        let (node, contact) = (
+            Remote::new(given, read_file)?,
+            text(given, "host").unwrap_or_default(),
+        );
+        let cluster = Cluster::new(
+            node,
+            contact,
+            progress,
+            number(given, "retry-timeout"),
+            true,
+        );
+        return schedule_command::run(&cluster, given, schedule, print).await;
+    }
+    Ok(run_command(command, given, read_file, progress, print).await?)
+}
+
+async fn run_command(
+    command: &str,
+    given: &ArgMatches,
+    read_file: ReadFile<'_>,
+    progress: ProgressBar,
+    print: fn(&str),
+) -> Result<String, String> {
     if let Some((command, given)) = given.subcommand() {
         let target = target(given)?;
         if command == "rekey" {
@@ -144,6 +195,7 @@ async fn run_command(
                     &repository,
                     number(given, "keep") as usize,
                     given.get_flag("despite-incomplete"),
+                    &progress,
                 );
                 heartbeat::alone(&repository, &progress, IfUnwritable::GoOn, prune).await
             }

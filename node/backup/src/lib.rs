@@ -5,8 +5,8 @@
 //! restore: manifest ─► plan ─► read all chunks ─► snapshot ─► schema, roles ─► import chunks ─► indexes, views
 //! ```
 //!
-//! Only this process touches the location, through `node_repository`. It reaches all nodes through the REST API of one.
-//! Errors are texts for the operator.
+//! Unless the nodes back up on a schedule, only this process touches the location, through `node_repository`. It reaches
+//! all nodes through the REST API of one. Errors are texts for the operator.
 
 mod arguments;
 mod backup;
@@ -14,15 +14,22 @@ mod cluster;
 mod command;
 mod coverage;
 mod dependents;
+mod failure;
 mod heartbeat;
 mod load;
 mod location;
 mod maintenance;
 mod preflight;
 mod repository;
+mod restorable;
 mod restore;
 mod restore_command;
 mod reuse;
+mod schedule_check;
+mod schedule_command;
+mod schedule_run;
+mod schedule_status;
+mod scheduled;
 mod schema;
 mod selection;
 mod session;
@@ -34,3 +41,4 @@ mod undo;
 mod verify;
 
 pub use command::{commands, run};
+pub use failure::Failure;

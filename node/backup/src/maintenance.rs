@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use encryption::MasterKeys;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_backup_format::{BackupId, Backups};
 use node_env::Deadline;
 use node_nodetool::remote::{ProgressBar, size};
 use node_repository::Fault;
 
 use crate::repository::{Backup, Repository, backup_path, chunk_path, contents, omissions};
 use crate::verify::{bad_chunks, report};
+use crate::{restorable, scheduled};
 
 const DELETES_AT_ONCE: usize = 16;
 /// A read that fails after so long was retried, and the next would take as long.
@@ -25,13 +27,35 @@ fn summary(backup: &Backup) -> String {
     )
 }
 
+/// The backups of both formats by their IDs, oldest first. Those of the nodes have a [`BackupId`].
+async fn all_ids(
+    repository: &Repository,
+    of_nodes: &Backups,
+) -> Result<Vec<(String, Option<BackupId>)>, String> {
+    let mut ids = Vec::from_iter(repository.ids().await?.into_iter().map(|id| (id, None)));
+    let others = of_nodes.ids().await?.into_iter();
+    ids.extend(others.map(|id| (id.to_string(), Some(id))));
+    ids.sort();
+    Ok(ids)
+}
+
 /// Fails if it cannot read a manifest, but first gives the list to `print`: a script may need the other backups just then.
 pub(crate) async fn list(repository: &Repository, print: fn(&str)) -> Result<String, String> {
     let (mut lines, mut problems) = (Vec::new(), Vec::new());
-    for id in repository.ids().await? {
+    let (of_nodes, mut bases) = (Backups::new(repository.objects.clone()), Vec::new());
+    for (id, scheduled_id) in all_ids(repository, &of_nodes).await? {
         let deadline = Deadline::after(UNREADABLE_TIMEOUT);
-        match repository.backup(Some(&id)).await {
-            Ok(backup) => lines.push(format!("{id}  {}", summary(&backup))),
+        let read = match scheduled_id {
+            None => repository.backup(Some(&id)).await.map(|one| summary(&one)),
+            Some(id) => of_nodes.root(id).await.map(|root| {
+                bases.extend(scheduled::base(&root));
+                scheduled::summary(&root)
+            }),
+        };
+        match read {
+            Ok(text) => lines.push(format!("{id}  {text}")),
+            // The nodes have pruned it since the listing.
+            Err(error) if scheduled_id.is_some() && error.fault == Fault::Missing => {}
             Err(error) => {
                 lines.push(format!("{id}  {error}"));
                 let stops = matches!(error.fault, Fault::Refused | Fault::Unreachable)
@@ -52,6 +76,10 @@ pub(crate) async fn list(repository: &Repository, print: fn(&str)) -> Result<Str
             problems.push(error.message);
         }
     }
+    match restorable::lines(&repository.objects, &bases).await {
+        Ok(span) => lines.extend(span),
+        Err(error) => problems.push(error.message),
+    }
     if !problems.is_empty() {
         print(&lines.join("\n"));
         Err(format!(
@@ -70,6 +98,12 @@ pub(crate) async fn verify(
     id: Option<&str>,
     progress: &ProgressBar,
 ) -> Result<String, String> {
+    let of_nodes = Backups::new(repository.objects.clone());
+    let mut ids = all_ids(repository, &of_nodes).await?;
+    ids.retain(|(own, _)| id.is_none_or(|id| id == own.as_str()));
+    if let Some((_, Some(id))) = ids.last() {
+        return scheduled::verify(&of_nodes, *id, progress).await;
+    }
     let backup = repository.backup(id).await?;
     let bad = bad_chunks(repository, &backup.catalog, true, progress).await?;
     if !bad.is_empty() {
@@ -97,7 +131,26 @@ pub(crate) async fn rekey(
     ))
 }
 
+/// Keeps `keep` backups of each format, so that those of a frequent schedule do not push out those of a command.
 pub(crate) async fn prune(
+    repository: &Repository,
+    keep: usize,
+    despite_incomplete: bool,
+    progress: &ProgressBar,
+) -> Result<String, String> {
+    let of_nodes = Backups::new(repository.objects.clone());
+    let (ids, mut lines) = (of_nodes.ids().await?, Vec::new());
+    if ids.is_empty() || !repository.ids().await?.is_empty() {
+        lines.push(prune_chunks(repository, keep, despite_incomplete).await?);
+    }
+    if !ids.is_empty() {
+        lines.push(scheduled::prune(&of_nodes, &ids, keep, progress).await?);
+    }
+    Ok(lines.join("\n"))
+}
+
+/// Prunes the backups that commands have taken.
+async fn prune_chunks(
     repository: &Repository,
     keep: usize,
     despite_incomplete: bool,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cql_types::quoted;
 use node_snapshot::{
     Catalog, Description, RestoreMarker, SavedKeyspace, SavedTable, Step, StepError,
+    type_statements,
 };
 
 use crate::cluster::Cluster;
@@ -200,7 +201,6 @@ pub(crate) fn statements(
     live: &Catalog,
     marker: impl Fn(&SavedTable) -> Option<RestoreMarker>,
 ) -> Vec<Statement> {
-    let field = |(name, ty): &(String, String)| format!("{} {ty}", quoted(name));
     let mut all = Vec::new();
     for (name, keyspace) in &saved.keyspaces {
         if !live.keyspaces.contains_key(name) {
@@ -210,15 +210,8 @@ pub(crate) fn statements(
             ));
         }
         for one in &keyspace.types {
-            let (subject, name) = (
-                format!("type {name}.{}", one.name),
-                qualified(name, &one.name),
-            );
-            let fields = Vec::from_iter(one.fields.iter().map(field)).join(", ");
-            let added = one.added.iter();
-            let added =
-                added.map(|added| format!("ALTER TYPE {name} ADD IF NOT EXISTS {}", field(added)));
-            let texts = std::iter::once(format!("CREATE TYPE {name} ({fields})")).chain(added);
+            let subject = format!("type {name}.{}", one.name);
+            let texts = type_statements(name, one).into_iter();
             all.extend(texts.map(|text| Statement::new(subject.clone(), text)));
         }
     }

@@ -126,12 +126,16 @@ fn nodetool() -> ExitCode {
 fn backup() -> ExitCode {
     // It often runs beside a node, whose clients come first.
     let _is_lowered = rustix::process::nice(19);
-    run_tool(node_backup::run(
-        std::env::args_os().collect(),
-        &read_credentials,
-        console(),
-        print,
-    ))
+    let arguments = std::env::args_os().collect();
+    let mut failure_code = None;
+    let code = run_tool(async {
+        let result = node_backup::run(arguments, &read_credentials, console(), print).await;
+        result.map_err(|failure| {
+            failure_code = Some(failure.exit_code);
+            failure.text
+        })
+    });
+    failure_code.map_or(code, ExitCode::from)
 }
 
 fn run_tool(tool: impl Future<Output = Result<String, String>>) -> ExitCode {

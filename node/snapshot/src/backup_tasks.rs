@@ -79,6 +79,12 @@ impl BackupTasks {
         }
     }
 
+    /// The completed and all ranges of the latest part in a job of the schedule, if it is an upload.
+    pub(crate) fn upload_progress(&self) -> Option<(u64, u64)> {
+        let progress = self.scheduled.list().pop()?.status().progress?;
+        (progress.units == "ranges").then_some((progress.completed, progress.total))
+    }
+
     /// Starts, updates or ends the task of a command, and returns whether it was aborted.
     pub(crate) fn note(&self, report: BackupReport, now: Duration) -> Result<bool, StepError> {
         let tasks = self.tasks.lock();

@@ -125,6 +125,14 @@ impl Router<'_> {
                 "some nodes run a release without a journal; finish the upgrade first".to_owned(),
             ));
         }
+        if matches!(step, Step::CheckLocation(_) | Step::UploadProgress)
+            && !state.feature_enabled(ClusterFeature::BackupSchedule)
+        {
+            return Err(StepError::Permanent(
+                "some nodes run a release without scheduled backups; finish the upgrade first"
+                    .to_owned(),
+            ));
+        }
         if !state.feature_enabled(ClusterFeature::Backup) {
             return Err(StepError::Permanent(
                 "some nodes run a release without backups; finish the upgrade first".to_owned(),

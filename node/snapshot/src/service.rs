@@ -28,6 +28,7 @@ use crate::execute::execute;
 use crate::format::Id;
 use crate::import::{Target, await_compactions};
 use crate::journal::RestoreRecord;
+use crate::location_check::LocationChecker;
 use crate::manifest::{Content, Manifest, check_tag};
 use crate::plan::plan;
 use crate::reader::{Read, find_range, gone, read_chunk};
@@ -97,6 +98,8 @@ pub struct BackupService {
     pub job_steps: mpsc::Sender<JobStep>,
     /// What those jobs have done here.
     pub counters: BackupCounters,
+    /// Tries a location before it gets a schedule.
+    pub check_location: LocationChecker,
 }
 
 pub(crate) fn respond(value: impl Serialize) -> Bytes {
@@ -222,6 +225,8 @@ impl BackupService {
                 offload(&env.spawn, "copy a backup chunk", encode).await?
             }
             Step::HasData(table) => respond(self.has_data(TableId(table.uuid()), timeout).await?),
+            Step::UploadProgress => respond(self.tasks.upload_progress()),
+            Step::CheckLocation(check) => respond((self.check_location)(check).await?),
             Step::ImportLimit => respond(self.import_bytes),
             Step::Execute {
                 statement,

@@ -13,6 +13,7 @@ use crate::columns::ColumnMap;
 use crate::error::StepError;
 use crate::format::{FormatError, Id, decode_document, encode_document, put_part, take_part};
 use crate::journal::RestoreRecord;
+use crate::location_check::LocationCheck;
 use crate::progress::{BackupReport, RangeProgress};
 use crate::snapshot_step::SnapshotStep;
 
@@ -132,6 +133,10 @@ pub enum Step {
     /// Begins or follows a node's part in a job of the schedule. Only nodes send it, and only once the cluster has a schedule.
     /// `node/backup-jobs` defines the text and the response.
     Job(String),
+    /// Returns the uploaded and all ranges of the node's part in a scheduled backup, if that is its latest task.
+    UploadProgress,
+    /// Returns whether another cluster or schedule has used the location.
+    CheckLocation(LocationCheck),
     /// Removes the snapshot with this tag.
     Clear(String),
     /// Takes, lists or clears snapshots for an operator; it has a cluster feature of its own.
@@ -188,6 +193,7 @@ impl Step {
                 | Self::FindAutomatic(_)
                 | Self::ReadJournal(_)
                 | Self::Plan { .. }
+                | Self::CheckLocation(_)
                 | Self::HasData(_)
                 | Self::Execute { .. }
         )

@@ -74,6 +74,9 @@ pub enum JobResult {
     Saved(GoodBackup),
     /// A verification or a prune has succeeded.
     Done,
+    /// A verification has found the last good backup intact, and this damage in earlier ones. That is no failure, which would
+    /// keep them from ever being pruned.
+    EarlierDamage(String),
     /// The job has failed for this reason.
     Failed(String),
 }
@@ -351,8 +354,12 @@ fn end(
             state.imports.retain(|_, since| *since >= began);
         }
         (JobResult::Done, BackupJob::Verification) => {}
+        (JobResult::EarlierDamage(damage), BackupJob::Verification) => {
+            outcome.error = Some(shortened(damage));
+        }
         (JobResult::Done, BackupJob::Prune) => state.is_prune_pending = false,
         (JobResult::Done, BackupJob::Backup)
+        | (JobResult::EarlierDamage(_), BackupJob::Backup | BackupJob::Prune)
         | (JobResult::Saved(_), BackupJob::Verification | BackupJob::Prune) => {
             return Err(BackupError::Stale);
         }

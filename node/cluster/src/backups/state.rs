@@ -83,7 +83,7 @@ pub struct Outcome {
     pub started_at: Timestamp,
     /// When it ended.
     pub ended_at: Timestamp,
-    /// Why it failed.
+    /// Why it failed. Without failures, it is the damage that a verification has found in earlier backups.
     pub error: Option<String>,
     /// How many such jobs have failed in a row.
     pub failures: u32,

@@ -23,11 +23,11 @@ pub(super) fn notices(node: &StatusContext) -> Vec<String> {
 
 /// `/health` needs no login, so it has neither the location nor the errors, which may name it.
 fn problems(backups: &BackupState, now: Timestamp) -> Vec<String> {
-    const DETAILS: &str = "GET /messina/backup/schedule has the details";
+    const DETAILS: &str = "`messina backup schedule show` has the details";
     let mut problems = Vec::new();
     if let Some(reason) = &backups.suspension {
         problems.push(format!(
-            "Scheduled backups are suspended: {reason}; see docs/operations/backup.md#copies-of-a-cluster"
+            "Scheduled backups are suspended: {reason}; see docs/operations/scheduled-backups.md#copies-of-a-cluster"
         ));
     }
     if backups.is_backup_overdue(now) {
@@ -48,6 +48,12 @@ fn problems(backups: &BackupState, now: Timestamp) -> Vec<String> {
                 job.stored()
             ));
         }
+    }
+    let verified = backups.outcomes.get(&BackupJob::Verification);
+    if verified.is_some_and(|last| last.failures == 0 && last.error.is_some()) {
+        problems.push(format!(
+            "Scheduled backups: an earlier backup is damaged; {DETAILS}"
+        ));
     }
     problems
 }
@@ -138,7 +144,7 @@ mod tests {
             problems(&backups, Timestamp(10_800_000)),
             [
                 "Scheduled backups have saved nothing for 3 h; the schedule is paused",
-                "Scheduled backups: the last verification has failed; GET /messina/backup/schedule has the details",
+                "Scheduled backups: the last verification has failed; `messina backup schedule show` has the details",
             ]
         );
     }

@@ -88,7 +88,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The last good backup is older than the schedule allows"
-          description: "GET /messina/backup/schedule shows the last error, and whether the schedule is paused."
+          description: "`messina backup schedule show` shows the last error, and whether the schedule is paused."
 
       - alert: MessinaBackupFailing
         expr: >-
@@ -98,7 +98,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Scheduled backups, verifications or prunes fail, or the schedule is suspended"
-          description: "GET /messina/backup/schedule says why."
+          description: "`messina backup schedule show` says why."
 
       - alert: MessinaArchiveBehind
         expr: messina_archive_lag_seconds > 60

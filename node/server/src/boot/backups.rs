@@ -91,6 +91,10 @@ pub(super) fn start_service(
         tasks: BackupTasks::new(&node.env),
         job_steps,
         counters: Default::default(),
+        check_location: node_backup_jobs::location_checker(
+            node.repositories.clone(),
+            Arc::clone(&node.published),
+        ),
     });
     let shards = Vec::from_iter(queues.into_iter().map(|settlements| ShardBackups {
         service: Arc::clone(&service),

@@ -1,0 +1,205 @@
+//! The command lines of `messina backup schedule`.
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, value_parser};
+use node_nodetool::remote::{BackupScheduleRequest, BackupSettings};
+
+use crate::arguments::{flag, location, option, text};
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::{schedule_check, schedule_run, schedule_status};
+
+pub(crate) const NAME: &str = "schedule";
+
+/// The flags of `messina backup` that mean nothing to a schedule, and why.
+const REFUSED: [(&[&str], &str); 3] = [
+    (
+        &["key-file", "key-command"],
+        "the nodes encrypt with the keys of their option backup_encryption_key_file",
+    ),
+    (
+        &["instance-credentials"],
+        "the nodes have the option backup_instance_credentials",
+    ),
+    (
+        &["only", "except", "resume", "skip-down-nodes"],
+        "a scheduled backup has all tables, and goes on by itself after a failure",
+    ),
+];
+
+fn set_command() -> Command {
+    Command::new("set")
+        .about(
+            "Check that all nodes can write to a location, and set or replace the whole schedule",
+        )
+        .args([
+            location().required(true).help(
+                "s3://BUCKET/PREFIX, or the absolute path of a directory that all nodes share",
+            ),
+            option(
+                "interval",
+                "DURATION",
+                "The time between backups, such as 12h; default: 1d",
+            ),
+            option(
+                "keep",
+                "COUNT",
+                "How many backups stay; default: all, or those of --keep-for",
+            )
+            .value_parser(value_parser!(u32).range(1..)),
+            option(
+                "keep-for",
+                "DURATION",
+                "For how long backups stay, such as 30d",
+            ),
+            option(
+                "verify-interval",
+                "DURATION",
+                "The time between verifications, or 0 for none; default: 7d",
+            ),
+            flag(
+                "point-in-time",
+                "Also archive all writes, so that any time since the oldest backup can be restored",
+            ),
+            option(
+                "region",
+                "REGION",
+                "The region of the bucket; default: that of each node's credentials",
+            ),
+            flag(
+                "take-over",
+                "Use the location although another cluster or schedule has used it",
+            ),
+            flag(
+                "no-check",
+                "Set the schedule although nodes cannot use the location now",
+            ),
+        ])
+}
+
+pub(crate) fn command() -> Command {
+    Command::new(NAME)
+        .about("Let the nodes take backups by themselves")
+        .after_help("The nodes use their own S3 credentials and keys. For a backup into a directory of this name, write ./schedule.")
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommands([
+            set_command(),
+            Command::new("show").about("Print the schedule, its running job, and how the last ones have ended"),
+            Command::new("run")
+                .about("Have the nodes take a backup now, and follow it; exit with 1 if it fails, and with 2 if it has a warning")
+                .arg(flag("no-wait", "Return before the backup begins")),
+            Command::new("pause").about("Let no further job begin; writes are still archived"),
+            Command::new("resume")
+                .about("End a pause")
+                .arg(flag("take-over", "Also end a suspension, if no other cluster uses the location")),
+            Command::new("clear").about("Remove the schedule; the backups stay"),
+        ])
+}
+
+/// `backup` has the flags of that command, and the global ones from anywhere on the line.
+fn check_flags(backup: &ArgMatches, is_setting: bool) -> Result<(), String> {
+    let of_location: (&[&str], &str) = (
+        &["endpoint", "virtual-hosted"],
+        "only `set` takes a location",
+    );
+    let refused = REFUSED
+        .into_iter()
+        .chain((!is_setting).then_some(of_location));
+    for (names, why) in refused {
+        for name in names {
+            if backup.value_source(name) == Some(ValueSource::CommandLine) {
+                return Err(format!("--{name} does not apply here: {why}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn settings(given: &ArgMatches) -> BackupSettings {
+    let owned = |name: &str| text(given, name).map(str::to_owned);
+    BackupSettings {
+        location: owned("location").unwrap_or_default(),
+        endpoint: owned("endpoint"),
+        virtual_hosted: given.get_flag("virtual-hosted"),
+        region: owned("region"),
+        interval: owned("interval"),
+        keep: given.get_one::<u32>("keep").copied(),
+        keep_for: owned("keep-for"),
+        verify_interval: owned("verify-interval"),
+        archive_writes: given.get_flag("point-in-time"),
+    }
+}
+
+async fn set(cluster: &Cluster<'_>, given: &ArgMatches) -> Result<(), String> {
+    let (settings, take_over) = (settings(given), given.get_flag("take-over"));
+    // A node of release 0.4 refuses this more clearly than the check.
+    let before = cluster.schedule().await?;
+    if !given.get_flag("no-check") {
+        schedule_check::run(cluster, &settings, take_over).await?;
+    }
+    let stops_archiving =
+        !settings.archive_writes && before.is_some_and(|before| before.timeline.is_some());
+    let request = BackupScheduleRequest::Set(Box::new(settings));
+    cluster.change_schedule(&request).await?;
+    if stops_archiving {
+        cluster.warn("writes are no longer archived; to archive them again, repeat the command with --point-in-time");
+    }
+    if take_over {
+        let request = BackupScheduleRequest::Resume { take_over };
+        cluster.change_schedule(&request).await?;
+    }
+    Ok(())
+}
+
+/// `backup` and `schedule` are the matches of those two commands.
+pub(crate) async fn run(
+    cluster: &Cluster<'_>,
+    backup: &ArgMatches,
+    schedule: &ArgMatches,
+    print: fn(&str),
+) -> Result<String, Failure> {
+    let Some((command, given)) = schedule.subcommand() else {
+        unreachable!("a command is required")
+    };
+    check_flags(backup, command == "set")?;
+    let (request, done) = match command {
+        "set" => {
+            set(cluster, given).await?;
+            cluster.catch_up().await?;
+            return Ok(schedule_status::describe(
+                cluster.schedule().await?.as_ref(),
+            ));
+        }
+        "show" => {
+            // An operator also looks at a cluster that has no majority, so this waits for none.
+            return Ok(schedule_status::describe(
+                cluster.schedule().await?.as_ref(),
+            ));
+        }
+        "run" if !given.get_flag("no-wait") => return schedule_run::run(cluster, print).await,
+        "run" => (
+            BackupScheduleRequest::Run,
+            "A backup begins as soon as no job runs.",
+        ),
+        "pause" => (
+            BackupScheduleRequest::Pause,
+            "The schedule is paused. A running job goes on.",
+        ),
+        "resume" => {
+            let take_over = given.get_flag("take-over");
+            (
+                BackupScheduleRequest::Resume { take_over },
+                "The schedule is resumed.",
+            )
+        }
+        "clear" => (
+            BackupScheduleRequest::Clear,
+            "The cluster has no backup schedule now. Any backups stay in their location.",
+        ),
+        other => unreachable!("`{other}` is no command of the schedule"),
+    };
+    cluster.change_schedule(&request).await?;
+    cluster.catch_up().await?;
+    Ok(done.to_owned())
+}

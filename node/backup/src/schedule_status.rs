@@ -1,0 +1,154 @@
+//! The schedule of backups as a text for the operator. Pure.
+
+use node_nodetool::remote::{BackupOutcome, BackupSchedule, size};
+
+/// A time in milliseconds since 1970, as in `2026-12-27T09:30:00Z`.
+fn time(millis: i64) -> String {
+    jiff::Timestamp::from_millisecond(millis)
+        .map_or_else(|_| millis.to_string(), |time| format!("{time:.0}"))
+}
+
+/// A duration as the flags take it.
+fn duration(seconds: u32) -> String {
+    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
+    let unit = units
+        .into_iter()
+        .find(|(length, _)| seconds.is_multiple_of(*length));
+    let (length, letter) = unit.unwrap_or((1, "s"));
+    format!("{}{letter}", seconds / length)
+}
+
+fn state(schedule: &BackupSchedule) -> String {
+    match &schedule.suspension {
+        Some(why) => format!(
+            "suspended: {why}. If no other cluster uses the location, run `messina backup schedule resume --take-over`"
+        ),
+        None if schedule.paused => "paused, until `messina backup schedule resume`".to_owned(),
+        None => "active".to_owned(),
+    }
+}
+
+fn retention(schedule: &BackupSchedule) -> String {
+    match (schedule.keep, schedule.keep_for_seconds.map(duration)) {
+        (None, None) => "all backups".to_owned(),
+        (Some(count), None) => format!("the newest {count}"),
+        (None, Some(age)) => format!("for {age}"),
+        (Some(count), Some(age)) => format!("for {age}, and at least the newest {count}"),
+    }
+}
+
+fn outcome(last: &BackupOutcome) -> String {
+    let ended = time(last.ended_at);
+    match (&last.error, last.failures) {
+        (None, _) => format!("succeeded at {ended}"),
+        (Some(damage), 0) => {
+            format!("ended at {ended}; the last good backup was intact, but {damage}")
+        }
+        (Some(why), 1) => format!("failed at {ended}: {why}"),
+        (Some(why), count) => format!("failed at {ended}, {count} times in a row: {why}"),
+    }
+}
+
+pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
+    let Some(schedule) = schedule else {
+        return "The cluster has no backup schedule. Set one with `messina backup schedule set LOCATION`.".to_owned();
+    };
+    let good = schedule.last_good.as_ref();
+    let mut last_good = good.map_or_else(
+        || "none yet".to_owned(),
+        |good| {
+            format!(
+                "{}, {}, with the data of {}",
+                good.id,
+                size(good.bytes),
+                time(good.snapshot_time)
+            )
+        },
+    );
+    if schedule.overdue {
+        last_good += "; a backup is overdue";
+    }
+    let point_in_time = match (&schedule.timeline, schedule.base_needed_since) {
+        (None, _) => "off".to_owned(),
+        (Some(_), None) => "on".to_owned(),
+        (Some(_), Some(since)) => format!("on, but a new backup is needed since {}", time(since)),
+    };
+    let running = schedule.running.as_ref().map(|run| {
+        let words = [Some(run.job.as_str()), run.backup_id.as_deref()];
+        let job = Vec::from_iter(words.into_iter().flatten()).join(" ");
+        let phase = run
+            .phase
+            .as_ref()
+            .map(|phase| format!(", in phase {phase}"));
+        format!(
+            "{job}, since {}{}",
+            time(run.started_at),
+            phase.unwrap_or_default()
+        )
+    });
+    let verification = schedule.verify_interval_seconds.map_or_else(
+        || "never".to_owned(),
+        |seconds| format!("every {}", duration(seconds)),
+    );
+    let rows = [
+        ("Location", Some(schedule.location.clone())),
+        ("Endpoint", schedule.endpoint.clone()),
+        ("Region", schedule.region.clone()),
+        (
+            "Virtual-hosted",
+            schedule.virtual_hosted.then(|| "yes".to_owned()),
+        ),
+        ("State", Some(state(schedule))),
+        ("Interval", Some(duration(schedule.interval_seconds))),
+        ("Keeps", Some(retention(schedule))),
+        ("Verifies", Some(verification)),
+        ("Point-in-time", Some(point_in_time)),
+        ("Requested", schedule.requested_at.map(time)),
+        ("Running", running),
+        ("Last good backup", Some(last_good)),
+        ("Its warning", good.and_then(|good| good.warning.clone())),
+        ("Last backup", schedule.last_backup.as_ref().map(outcome)),
+        (
+            "Last verification",
+            schedule.last_verification.as_ref().map(outcome),
+        ),
+        ("Last prune", schedule.last_prune.as_ref().map(outcome)),
+    ];
+    let lines = rows
+        .into_iter()
+        .filter_map(|(name, value)| Some(format!("{name:<17}  {}", value?)));
+    Vec::from_iter(lines).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suspension_and_failures_are_shown_with_their_causes() {
+        let ended = |failures| BackupOutcome {
+            backup_id: None,
+            started_at: 0,
+            ended_at: 61_000,
+            error: Some("a cause".to_owned()),
+            failures,
+        };
+        let text = describe(Some(&BackupSchedule {
+            interval_seconds: 43_200,
+            keep_for_seconds: Some(90),
+            suspension: Some("a copy".to_owned()),
+            last_backup: Some(ended(2)),
+            last_verification: Some(ended(0)),
+            ..BackupSchedule::default()
+        }));
+        for expected in [
+            "Interval           12h\n",
+            "Keeps              for 90s\n",
+            "resume --take-over",
+            "failed at 1970-01-01T00:01:01Z, 2 times in a row: a cause",
+            "was intact, but a cause",
+        ] {
+            assert!(text.contains(expected), "{text}");
+        }
+    }
+}
