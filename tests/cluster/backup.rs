@@ -15,6 +15,8 @@ mod resume;
 mod s3;
 mod s3_files;
 mod s3_setups;
+mod schedule;
+mod schedule_keys;
 mod snapshots;
 mod tasks;
 mod undo;

@@ -4,6 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use messina_tests::node::Node;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -113,6 +115,21 @@ impl MockS3 {
         }
     }
 
+    /// Serves nodes until `work` ends. They keep spare connections open, so it serves all at once.
+    pub(super) async fn serve_during(&self, work: impl Future<Output = ()>) {
+        let (mut work, mut answers) = (std::pin::pin!(work), FuturesUnordered::new());
+        loop {
+            tokio::select! {
+                () = &mut work => return,
+                accepted = self.listener.accept() => {
+                    let (stream, _) = accepted.unwrap();
+                    answers.push(async move { self.answer(stream, &mut |_: &Request| None).await });
+                }
+                Some(_) = answers.next() => {}
+            }
+        }
+    }
+
     async fn answer(
         &self,
         stream: TcpStream,
@@ -184,9 +201,13 @@ impl MockS3 {
     fn list(&self, query: &str) -> Response {
         let parameter = |name| {
             let found = query.split('&').find_map(|pair| pair.strip_prefix(name));
-            found.unwrap_or_default().replace("%2F", "/")
+            found
+                .unwrap_or_default()
+                .replace("%2F", "/")
+                .replace("%7E", "~")
         };
-        let (prefix, after) = (parameter("prefix="), parameter("continuation-token="));
+        let prefix = parameter("prefix=");
+        let after = parameter("continuation-token=").max(parameter("start-after="));
         let objects = self.objects.borrow();
         let page = objects
             .iter()

@@ -11,7 +11,11 @@ use super::{POINTS, count, inject, location, messina, refused, until_hit, with_r
 const EXPORT: &str = "backup_before_export";
 
 /// Waits until the newest task of a module is as expected, and returns it.
-async fn until_task(node: &Node, module: &str, is_expected: impl Fn(&Value) -> bool) -> Value {
+pub(super) async fn until_task(
+    node: &Node,
+    module: &str,
+    is_expected: impl Fn(&Value) -> bool,
+) -> Value {
     let path = format!("/task_manager/list_module_tasks/{module}");
     let mut tasks = Vec::<Value>::new();
     let looking = async {
@@ -32,7 +36,7 @@ fn ranges(task: &Value) -> Option<(u64, u64)> {
     (task["state"] == "running" && task["progress_units"] == "ranges").then_some((done, left))
 }
 
-async fn release(node: &Node, point: &str) {
+pub(super) async fn release(node: &Node, point: &str) {
     let path = format!("{POINTS}/{point}");
     node.api("DELETE", &path).await.unwrap();
 }

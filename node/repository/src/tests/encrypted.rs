@@ -140,7 +140,6 @@ fn one_bad_file_of_the_keyring_loses_nothing_and_a_writer_replaces_it() {
         let mut files = server.contents(&location);
         files.retain(|name, _| name.contains("/key"));
         assert_eq!(files.len(), 4);
-        // Each round damages one file, so the next one needs the healed copy.
         for (name, bytes) in &files {
             let mut changed = bytes.to_vec();
             changed[8] = if changed[8] == b'0' { b'1' } else { b'0' };
