@@ -39,7 +39,7 @@ pub(crate) async fn open_own(
         Err(error) if error.fault == Fault::Damaged && state.is_taking_over => None,
         Err(error) if error.fault == Fault::Damaged => {
             return Err(Stop::Failed(format!(
-                "{error}; if no other cluster uses the location, resume the schedule and take the location over"
+                "{error}; if no other cluster uses the location, run `messina backup schedule resume --take-over`"
             )));
         }
         Err(error) => return Err(error.into()),

@@ -92,7 +92,7 @@ pub enum BackupError {
     NoSchedule,
     /// The schedule is suspended for this reason.
     #[error(
-        "the backup schedule is suspended: {0}; if no other cluster uses the location, resume the schedule and take the location over, and otherwise clear the schedule or set another location"
+        "the backup schedule is suspended: {0}; if no other cluster uses the location, run `messina backup schedule resume --take-over`, and otherwise clear the schedule or set another location"
     )]
     Suspended(String),
     /// The token is not the owner's.
