@@ -10,6 +10,7 @@ mod keys;
 mod locations;
 mod mock_s3;
 mod plans;
+mod point_in_time;
 mod replicas;
 mod resume;
 mod s3;

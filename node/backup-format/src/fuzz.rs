@@ -4,7 +4,7 @@ use node_snapshot::Id;
 
 use crate::backup_id::BackupId;
 use crate::manifest::{NodeManifest, Part, Root};
-use crate::names;
+use crate::{names, restore};
 
 /// Reads any bytes as each document and name.
 ///
@@ -28,6 +28,9 @@ pub fn fuzz_manifests(bytes: &[u8]) {
         );
     }
     let text = String::from_utf8_lossy(bytes);
+    drop(restore::decode::<restore::Request>(&text));
+    drop(restore::decode::<Vec<restore::Status>>(&text));
+    drop(restore::parse_time(&text).map(restore::time_text));
     let _ = names::parse_part(Id(1), &format!("{}/{text}", names::manifests(Id(1))), 0);
     assert!(BackupId::parse(&text).is_none_or(|id| id.to_string() == text));
 }

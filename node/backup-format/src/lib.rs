@@ -20,6 +20,7 @@ mod manifest;
 mod names;
 mod pins;
 mod prune;
+pub mod restore;
 #[cfg(test)]
 mod tests;
 mod verify;

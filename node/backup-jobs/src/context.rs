@@ -12,6 +12,7 @@ use node_rpc::{Endpoint, Peers};
 use node_snapshot::{BackupService, Id, StepError};
 
 /// What the jobs of the schedule need of a node.
+#[derive(Clone)]
 pub struct JobContext {
     /// The environment interfaces.
     pub env: Env,
@@ -78,7 +79,15 @@ impl Node {
             is_virtual_hosted: place.is_virtual_hosted,
             region: place.region.clone(),
         };
-        let opening = Box::pin(self.repositories.open(&location, access));
+        self.open_at(&location, access).await
+    }
+
+    pub(crate) async fn open_at(
+        &self,
+        location: &Location,
+        access: Access,
+    ) -> Result<Backups, Error> {
+        let opening = Box::pin(self.repositories.open(location, access));
         opening.await.map(Backups::new)
     }
 }

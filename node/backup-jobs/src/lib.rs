@@ -1,4 +1,4 @@
-//! The backups, verifications and prunes that nodes run on a schedule, and the reading of what they have saved.
+//! The backups, verifications and prunes that nodes run on a schedule, and the restore of what they have saved.
 //!
 //! ```text
 //! group 0 ─► scheduler, on the leader ─ order ─► worker, on each node ─► snapshot, upload, verification or sweep
@@ -11,7 +11,8 @@
 //!
 //! # Cost
 //! A node runs all this on one thread, which starts once the cluster has a schedule. Snapshots are read on offload threads. Each
-//! part that is being uploaded holds about 10 MiB of data, and the lists of its extents.
+//! part that is being uploaded holds about 10 MiB of data, and the lists of its extents. Restores have a thread of their own, and
+//! each of their tasks holds one import.
 
 mod backup;
 mod bases;
@@ -25,6 +26,11 @@ mod order;
 mod plan;
 mod progress;
 mod range_reader;
+mod restore;
+mod restore_error;
+mod restore_import;
+mod restore_plan;
+mod restore_read;
 mod scheduler;
 mod schema_check;
 mod snapshots;
@@ -36,4 +42,5 @@ pub use context::JobContext;
 pub use location_check::location_checker;
 pub use marker::read_marker;
 pub use range_reader::{RangeReader, ReadError};
+pub use restore::run_restores;
 pub use thread::run;

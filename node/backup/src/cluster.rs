@@ -19,10 +19,10 @@ use node_snapshot::{
 };
 use serde::de::DeserializeOwned;
 
+use crate::contact::{Contact, step_error};
+
 /// Exports in flight; a node routes eight steps at a time.
 pub(crate) const EXPORTS_AT_ONCE: usize = 6;
-
-const PATH: &str = "/messina/backup";
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -41,7 +41,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A cluster, through one of its nodes.
 pub(crate) struct Cluster<'c> {
     pub(crate) progress: ProgressBar,
-    node: Remote<'c>,
+    node: &'c dyn Contact,
     /// The address of that node.
     contact: &'c str,
     retry_timeout: Duration,
@@ -76,13 +76,6 @@ impl From<String> for ReadError {
     }
 }
 
-fn step_error(error: RemoteError) -> StepError {
-    match error {
-        RemoteError::Unavailable(why) => StepError::Transient(why),
-        RemoteError::Refused(why) => StepError::Permanent(why),
-    }
-}
-
 /// Whether it may go away by itself, and has not been waited for yet.
 pub(crate) fn is_passing(error: &StepError) -> bool {
     matches!(error, StepError::Transient(_)) && !error.is_stall()
@@ -101,7 +94,7 @@ fn encode(hosts: Vec<Id>, step: Step, limits: Limits, chunks: &[Chunk]) -> Bytes
 
 impl<'c> Cluster<'c> {
     pub(crate) fn new(
-        node: Remote<'c>,
+        node: &'c dyn Contact,
         contact: &'c str,
         progress: ProgressBar,
         retry_seconds: u32,
@@ -121,6 +114,10 @@ impl<'c> Cluster<'c> {
             full: RefCell::default(),
             restored: RefCell::default(),
         }
+    }
+
+    pub(crate) const fn retry_timeout(&self) -> Duration {
+        self.retry_timeout
     }
 
     pub(crate) fn warn(&self, text: &str) {
@@ -227,7 +224,7 @@ impl<'c> Cluster<'c> {
             tokio::time::sleep(PROBE_INTERVAL).await;
             let deadline = Deadline::after(Duration::from_secs(self.stall_seconds.into()));
             if deadline
-                .run(self.node.post(PATH, probe.clone()))
+                .run(self.node.send_step(probe.clone()))
                 .await
                 .is_err()
             {
@@ -240,7 +237,7 @@ impl<'c> Cluster<'c> {
     /// That is no error: the node may run release 0.4, and the backup's steps report one that fails.
     pub(crate) async fn report_backup(&self, report: BackupReport) -> Option<bool> {
         let body = encode(Vec::new(), Step::BackingUp(report), Limits::default(), &[]);
-        let sending = Deadline::after(REPORT_TIMEOUT).run(self.node.post(PATH, body));
+        let sending = Deadline::after(REPORT_TIMEOUT).run(self.node.send_step(body));
         let response = sending.await.ok()?.ok()?;
         Message::<Response<bool>>::decode(response).ok()?.value.ok()
     }
@@ -259,7 +256,7 @@ impl<'c> Cluster<'c> {
             let progress = Vec::from_iter(self.restored.borrow().clone());
             let step = Step::Restoring(tables.clone(), progress);
             let body = encode(hosts, step, self.limits(), &[]);
-            let sending = self.node.post(PATH, body);
+            let sending = self.node.send_step(body);
             // The restore's own steps report a node that fails.
             let _response = Deadline::after(RESTORE_HEARTBEAT_INTERVAL)
                 .run(sending)
@@ -275,14 +272,14 @@ impl<'c> Cluster<'c> {
     ) -> Result<Response<(T, Vec<Chunk>)>, StepError> {
         let contact = format!("node {}", self.contact);
         let request =
-            Deadline::after(timeout + ROUTING_TIMEOUT).run(self.node.post(PATH, body.clone()));
+            Deadline::after(timeout + ROUTING_TIMEOUT).run(self.node.send_step(body.clone()));
         let response = tokio::select! {
+            biased;
             response = request => response,
             error = self.until_contact_hangs() => return Err(error.context(&contact)),
         };
         let response = response
-            .map_err(|_| StepError::Transient(format!("{contact}: the request has timed out")))?
-            .map_err(step_error)?;
+            .map_err(|_| StepError::Transient(format!("{contact}: the request has timed out")))??;
         self.has_responded.set(true);
         let Message { value, chunks } = Message::<Response<T>>::decode(response)
             .map_err(|error| StepError::from(error).context("the node's response"))?;
@@ -392,6 +389,13 @@ impl<'c> Cluster<'c> {
         Deadline::after(Duration::from_secs(self.stall_seconds.into()))
     }
 
+    fn remote(&self) -> &Remote<'_> {
+        let Some(remote) = self.node.rest_api() else {
+            unreachable!("only a restore runs without the REST API")
+        };
+        remote
+    }
+
     /// Repeats a request of the REST API as a step is repeated.
     async fn request<T>(
         &self,
@@ -407,15 +411,16 @@ impl<'c> Cluster<'c> {
     }
 
     pub(crate) async fn schedule(&self) -> Result<Option<BackupSchedule>, String> {
-        self.request(async || self.node.backup_schedule().await)
-            .await
+        let node = self.remote();
+        self.request(async || node.backup_schedule().await).await
     }
 
     pub(crate) async fn change_schedule(
         &self,
         change: &BackupScheduleRequest,
     ) -> Result<(), String> {
-        self.request(async || self.node.change_backup_schedule(change).await)
+        let node = self.remote();
+        self.request(async || node.change_backup_schedule(change).await)
             .await
     }
 
@@ -430,13 +435,8 @@ impl<'c> Cluster<'c> {
 
     /// Returns the rows that still differ.
     pub(crate) async fn repair_view(&self, keyspace: &str, view: &str) -> Result<u64, StepError> {
-        let repair = async || {
-            self.node
-                .repair_view(keyspace, view)
-                .await
-                .map_err(step_error)
-        };
-        Ok(self.retry(repair).await?.unrepaired())
+        let repair = async || self.node.check_view(keyspace, view).await;
+        self.retry(repair).await
     }
 
     /// Reads a range of a snapshot, and returns the list of its chunks. `known` gives, by position, those that `take` need not get.

@@ -13,6 +13,7 @@ use node_snapshot::Names;
 use crate::arguments::{flag, id, location, number, option, target, text};
 use crate::backup::{self, BackupOptions};
 use crate::cluster::Cluster;
+use crate::contact::Contact;
 use crate::failure::Failure;
 use crate::heartbeat::{self, IfUnwritable};
 use crate::selection::Selection;
@@ -155,7 +156,7 @@ async fn run_line(
             text(given, "host").unwrap_or_default(),
         );
         let cluster = Cluster::new(
-            node,
+            &node,
             contact,
             progress,
             number(given, "retry-timeout"),
@@ -164,6 +165,42 @@ async fn run_line(
         return schedule_command::run(&cluster, given, schedule, print).await;
     }
     Ok(run_command(command, given, read_file, progress, print).await?)
+}
+
+/// Carries out the arguments of `messina restore` without files or sockets, for the simulator. The nodes must be able to read
+/// the location, and `--replace` needs `--yes`.
+///
+/// # Errors
+/// As [`run`].
+///
+/// # Cancel safety
+/// Safe; a restore can be resumed.
+pub fn restore_through<'a>(
+    contact: &'a dyn Contact,
+    arguments: &'a [&'a str],
+    console: Console<'static>,
+) -> Pin<Box<dyn Future<Output = Result<String, String>> + 'a>> {
+    Box::pin(async move {
+        let parser = with_common_arguments(restore_command::command()).no_binary_name(true);
+        let given = parser.try_get_matches_from(arguments.iter().copied());
+        let given = given.map_err(|error| error.to_string())?;
+        let (progress, seconds) = (ProgressBar::new(console), number(&given, "retry-timeout"));
+        let host = text(&given, "host").unwrap_or_default();
+        let cluster = Cluster::new(contact, host, progress, seconds, true);
+        let (target, selection) = (target(&given)?, selection_of(&given));
+        restore_command::run_with(&cluster, &given, (&target, false), selection).await
+    })
+}
+
+fn selection_of(given: &ArgMatches) -> Selection {
+    let list = |name: &str| {
+        let values = given.get_many::<String>(name);
+        Vec::from_iter(values.into_iter().flatten().cloned())
+    };
+    Selection {
+        only: Names(list("only")),
+        except: list("except"),
+    }
 }
 
 async fn run_command(
@@ -207,19 +244,8 @@ async fn run_command(
     );
     let (node, target) = (Remote::new(given, read_file)?, target(given)?);
     let stores_no_plaintext = command == "restore" || target.keys.is_some();
-    let cluster = Cluster::new(node, contact, progress, seconds, stores_no_plaintext);
-    let list = |name| {
-        given
-            .get_many::<String>(name)
-            .into_iter()
-            .flatten()
-            .cloned()
-            .collect()
-    };
-    let selection = Selection {
-        only: Names(list("only")),
-        except: list("except"),
-    };
+    let cluster = Cluster::new(&node, contact, progress, seconds, stores_no_plaintext);
+    let selection = selection_of(given);
     if command == "restore" {
         return restore_command::run(&cluster, given, &target, selection).await;
     }

@@ -15,22 +15,25 @@ const BUILD_INTERVAL: Duration = Duration::from_millis(250);
 /// Why views and indexes are missing or wrong, by `KEYSPACE.NAME`.
 pub(crate) type Failures = BTreeMap<String, String>;
 
-/// The saved tables that are restored as copies. The original table has the views and indexes that its owner wants now.
+/// The saved tables that are restored as copies. The original table has the views and indexes that its owner wants now, unless
+/// the restore `replaces` it.
 fn copies<'c>(
     saved: &'c Catalog,
     live: &'c Catalog,
+    replaces: bool,
 ) -> impl Iterator<Item = (&'c SavedTable, &'c SavedTable)> {
     let both = saved
         .tables
         .iter()
         .filter_map(|table| Some((table, live.table(&table.keyspace, &table.name)?)));
-    both.filter(|(table, target)| target.id != table.id)
+    both.filter(move |(table, target)| replaces || target.id != table.id)
 }
 
 /// Adds to `failures`, and tries none that is there already. An error is worth another run.
 pub(crate) async fn restore(
     cluster: &Cluster<'_>,
     saved: &Catalog,
+    replaces: bool,
     failures: &mut Failures,
 ) -> Result<(), String> {
     let names = Names(saved.tables.iter().map(SavedTable::full_name).collect());
@@ -38,7 +41,9 @@ pub(crate) async fn restore(
         return Ok(());
     }
     let loaded = cluster.describe(&names).await?.catalog;
-    for statement in copies(saved, &loaded).flat_map(|(table, _)| dependent_statements(table)) {
+    for statement in
+        copies(saved, &loaded, replaces).flat_map(|(table, _)| dependent_statements(table))
+    {
         if failures.contains_key(&statement.subject) {
             continue;
         }
@@ -81,7 +86,7 @@ pub(crate) fn warn_of_missing(
     live: &Catalog,
     failures: &Failures,
 ) {
-    for (table, target) in copies(saved, live) {
+    for (table, target) in copies(saved, live, false) {
         for name in table.dependents.iter().map(|dependent| &dependent.name) {
             if target.dependents.iter().all(|one| one.name != *name)
                 && !failures.contains_key(&format!("{}.{name}", table.keyspace))

@@ -7,19 +7,26 @@
 //!
 //! Unless the nodes back up on a schedule, only this process touches the location, through `node_repository`. It reaches
 //! all nodes through the REST API of one. Errors are texts for the operator.
+//!
+//! The nodes also read and load a scheduled backup, and a restore only hands out their tasks.
 
 mod arguments;
 mod backup;
 mod cluster;
 mod command;
+mod contact;
 mod coverage;
 mod dependents;
+mod dispatch;
 mod failure;
 mod heartbeat;
 mod load;
 mod location;
 mod maintenance;
+mod node_load;
+mod node_source;
 mod preflight;
+mod replace;
 mod repository;
 mod restorable;
 mod restore;
@@ -40,5 +47,6 @@ mod task;
 mod undo;
 mod verify;
 
-pub use command::{commands, run};
+pub use command::{commands, restore_through, run};
+pub use contact::Contact;
 pub use failure::Failure;

@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_snapshot::{ColumnMap, Description, Member, Names, SavedTable, Step};
+use node_snapshot::{ColumnMap, Description, Member, Names, RestoreMarker, SavedTable, Step};
 
 use crate::cluster::Cluster;
 use crate::schema::{self, is_strongly_consistent, replication};
-use crate::session::resumes;
+use crate::session::{replace_marker, resumes};
 use crate::source::Source;
 
 /// What the operator has allowed.
 pub(crate) struct Consent {
     pub(crate) merges: bool,
+    pub(crate) replaces: bool,
     /// Then a truncated table keeps what was written since.
     pub(crate) undoes: bool,
 }
@@ -24,6 +25,10 @@ pub(crate) struct Plan {
     pub(crate) warnings: Vec<String>,
     /// The tables with data of their own that get rows.
     pub(crate) merged: Vec<String>,
+    /// Those that are emptied first.
+    pub(crate) replaced: Vec<String>,
+    /// The tables that an earlier run has begun with.
+    pub(crate) resumed: Vec<String>,
     /// The views and indexes that cannot be created, and why.
     pub(crate) unfit: BTreeMap<String, String>,
 }
@@ -39,12 +44,19 @@ pub(crate) async fn plan(
     consent: &Consent,
 ) -> Result<Plan, String> {
     let live = cluster.describe(&keyspaces(source)).await?;
+    if consent.replaces && !live.can_replace {
+        return Err(
+            "some nodes run a release without --replace; finish the upgrade first".to_owned(),
+        );
+    }
     schema::check_types(&source.catalog, &live.catalog)?;
     let mut plan = Plan {
         live,
         actions: Vec::new(),
         warnings: Vec::new(),
         merged: Vec::new(),
+        replaced: Vec::new(),
+        resumed: Vec::new(),
         unfit: BTreeMap::new(),
     };
     plan.add_keyspaces(source);
@@ -52,7 +64,7 @@ pub(crate) async fn plan(
         plan.add_table(cluster, source, saved, consent).await?;
     }
     if plan.live.can_plan {
-        plan.try_statements(cluster, source).await?;
+        plan.try_statements(cluster, source, consent).await?;
     }
     Ok(plan)
 }
@@ -131,22 +143,31 @@ impl Plan {
         // Once totals are folded, a saved one would count twice, or one sum would replace the other.
         let may_merge =
             (consent.merges || consent.undoes && target.id == saved.id) && !saved.has_counters();
+        if consent.replaces {
+            check_columns(saved, target)?;
+        }
+        let may_have_data = may_merge || consent.replaces;
         let action = if resumes(source, saved, target) {
+            self.resumed.push(name.clone());
             "resume loading its rows"
-        } else if !has_data(cluster, &self.live.members, target, may_merge).await? {
+        } else if !has_data(cluster, &self.live.members, target, may_have_data).await? {
             "load the rows into the empty table"
+        } else if consent.replaces {
+            self.replaced.push(name.clone());
+            "replace all its rows; a snapshot keeps the present ones, and clients see only a part of the rows until the end"
         } else if may_merge {
             self.merged.push(name.clone());
             "merge into a table that has data; newer writes and deletions win, but rows that were truncated, or whose tombstones are purged, return"
         } else {
             let remedy = if saved.has_counters() {
-                "counters cannot be merged, so use another name with --as, or leave it out with --except"
+                "counters cannot be merged, so use another name with --as, or leave it out with --except; --replace discards its rows"
             } else {
-                "truncate it, use another name with --as, add to it with --merge, or leave it out with --except"
+                "truncate it, use another name with --as, add to it with --merge, or leave it out with --except; --replace discards its rows"
             };
             return Err(format!("{name} has rows or tombstones; {remedy}"));
         };
-        if target.restore.is_some() && !resumes(source, saved, target) {
+        let is_foreign = |marker: RestoreMarker| marker != replace_marker(source, saved, target);
+        if target.restore.is_some_and(is_foreign) && !resumes(source, saved, target) {
             self.warnings.push(format!(
                 "this ends another restore into {name}, which is not complete"
             ));
@@ -159,6 +180,7 @@ impl Plan {
         &mut self,
         cluster: &Cluster<'_>,
         source: &Source,
+        consent: &Consent,
     ) -> Result<(), String> {
         let (saved, live) = (&source.catalog, &self.live.catalog);
         let mut statements = schema::statements(saved, live, |_| None);
@@ -166,7 +188,7 @@ impl Plan {
         // The original table has the views and indexes that its owner wants now.
         let copies = saved.tables.iter().filter(|table| {
             live.table(&table.keyspace, &table.name)
-                .is_none_or(|target| target.id != table.id)
+                .is_none_or(|target| target.id != table.id || consent.replaces)
         });
         statements.extend(copies.flat_map(schema::dependent_statements));
         for (statement, why) in schema::failures(cluster, &statements, false).await? {
@@ -193,6 +215,23 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// A table voids the old values of a column that it has dropped, also once it has that column again. A replacement would
+/// discard the present rows and then lack a part of the saved ones.
+fn check_columns(saved: &SavedTable, target: &SavedTable) -> Result<(), String> {
+    for column in saved.columns.iter().filter(|one| one.number.is_some()) {
+        let own = target.columns.iter().find(|one| one.name == column.name);
+        if own.is_none_or(|own| own.void_until > column.void_until) {
+            return Err(format!(
+                "{} has dropped the column `{}` since, and cannot get its values back; use another name with --as, \
+                 or drop the table and repeat the command without --replace",
+                saved.full_name(),
+                column.name
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// If the table `may_merge`, a node that cannot tell counts as having data: a restore is also the way to repair a damaged table.

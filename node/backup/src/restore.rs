@@ -10,20 +10,27 @@ use crate::coverage::Gaps;
 use crate::dependents::{self, Failures};
 use crate::load::{TableLoad, mark};
 use crate::preflight::{Consent, Plan, keyspaces, plan};
-use crate::repository::contents;
-use crate::schema;
 use crate::selection::Selection;
 use crate::session::{Session, first_marker, load_id, resumes, targets};
 use crate::source::Source;
 use crate::take::{ClusterSnapshot, time_id};
+use crate::{node_load, replace, schema};
 
 /// Of the snapshot before a merge. With `lsm`, it can grow to the size of all data.
 const SNAPSHOT_TTL_DAYS: u32 = 3;
+
+const INCOMPLETE: &str =
+    "The restore is incomplete; fix the cause, and repeat the command to resume it.";
+
+/// Asks the operator a question, and fails unless the answer is yes.
+pub(crate) type Confirm = fn(&Cluster<'_>, &str) -> Result<(), String>;
 
 pub(crate) struct RestoreOptions<'o> {
     pub(crate) rename: Option<&'o str>,
     pub(crate) replication: Option<&'o str>,
     pub(crate) merges: bool,
+    /// With `--replace`, what confirms it.
+    pub(crate) replaces: Option<Confirm>,
     /// The statement that `--undo` has found, and its age.
     pub(crate) undoes: Option<String>,
     pub(crate) takes_snapshot: bool,
@@ -49,13 +56,63 @@ pub(crate) async fn import_limit(
     least.ok_or_else(|| "no node that stores data is up; see `nodetool status`".to_owned())
 }
 
+fn names(source: &Source) -> Vec<String> {
+    Vec::from_iter(source.catalog.tables.iter().map(SavedTable::full_name))
+}
+
+/// Keeps a scheduled backup pinned from the first read until no table needs it to resume.
 pub(crate) async fn run(
+    cluster: &Cluster<'_>,
+    source: Source,
+    options: &RestoreOptions<'_>,
+) -> Result<String, String> {
+    let scheduled = source.scheduled_part().filter(|_| !options.is_dry_run);
+    let Some(scheduled) = scheduled else {
+        return Box::pin(restore(cluster, source, options)).await;
+    };
+    let own = match options.rename {
+        Some(name) => Names(vec![name.to_owned()]),
+        None => keyspaces(&source),
+    };
+    let cluster_name = cluster.describe(&own).await?.cluster;
+    let (tables, backup) = (names(&source).join(" "), scheduled.backup);
+    let targets = own.0.join(" ");
+    let pin = scheduled.pin_for(&format!(
+        "{cluster_name} {} {tables} {targets}",
+        source.name
+    ));
+    let is_pinned = pin.hold_pin(cluster).await;
+    let restored = tokio::select! {
+        biased;
+        restored = Box::pin(restore(cluster, source, options)) => restored,
+        never = pin.renew_pin(cluster), if is_pinned => match never {},
+    };
+    let may_resume = match &restored {
+        Ok(_) => false,
+        Err(why) if why.ends_with(INCOMPLETE) => true,
+        Err(_) => cluster.describe(&own).await.ok().is_none_or(|live| {
+            let mut tables = live.catalog.tables.iter();
+            tables.any(|table| table.restore.is_some())
+        }),
+    };
+    if is_pinned && !may_resume {
+        pin.release_pin(cluster).await;
+    }
+    restored.map_err(|why| {
+        if why.ends_with(INCOMPLETE) {
+            format!("{why} If the location may get a newer backup meanwhile, add --id {backup}.")
+        } else {
+            why
+        }
+    })
+}
+
+async fn restore(
     cluster: &Cluster<'_>,
     mut source: Source,
     options: &RestoreOptions<'_>,
 ) -> Result<String, String> {
-    let names =
-        |source: &Source| Vec::from_iter(source.catalog.tables.iter().map(SavedTable::full_name));
+    source.is_replacement = options.replaces.is_some();
     let saved_names = names(&source);
     if let Some(name) = options.rename {
         schema::rename(&mut source.catalog, name)?;
@@ -88,6 +145,7 @@ pub(crate) async fn run(
         None
     } else {
         let checked = tokio::select! {
+            biased;
             checked = check(&mut report, &mut source, options) => checked,
             never = &mut announcing, if !options.is_dry_run => match never {},
         };
@@ -97,18 +155,22 @@ pub(crate) async fn run(
         return Ok(format!(
             "{}Dry run of {}: nothing was changed.",
             report.text(),
-            contents(&source.catalog)
+            source.describe_contents()
         ));
     }
-    let mut summary = format!("Restored {}: {}.", source.name, contents(&source.catalog));
+    let mut summary = format!("Restored {}: {}.", source.name, source.describe_contents());
     let mut failures = Failures::new();
     let restored = async {
         if let Some(plan) = plan {
             summary += &take_snapshot(cluster, &plan, options).await?;
-            failures = plan.unfit;
+            failures.clone_from(&plan.unfit);
             create(cluster, &source, &plan.live, &mut session, options).await?;
+            let replaces = options.replaces.is_some();
+            if replaces {
+                summary += &empty_tables(cluster, &source, &plan).await?;
+            }
             load(cluster, &source, options.import_bytes).await?;
-            dependents::restore(cluster, &source.catalog, &mut failures).await?;
+            dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
         } else {
             dependents::warn_of_missing(cluster, &source.catalog, &live.catalog, &failures);
         }
@@ -116,14 +178,11 @@ pub(crate) async fn run(
         session.record(cluster, Phase::Ended(undone)).await
     };
     let restored = tokio::select! {
+        biased;
         restored = restored => restored,
         never = announcing => match never {},
     };
-    restored.map_err(|why| {
-        format!(
-            "{why}\nThe restore is incomplete; fix the cause, and repeat the command to resume it."
-        )
-    })?;
+    restored.map_err(|why| format!("{why}\n{INCOMPLETE}"))?;
     let mut ranges = source.catalog.ranges();
     if options.undoes.is_some()
         && !is_loaded
@@ -131,6 +190,30 @@ pub(crate) async fn run(
     {
         summary += "\nIt has no rows. To undo an earlier statement, find its tag with `nodetool listsnapshots`, and use --snapshot.";
     }
+    conclude(cluster, &source, summary, &failures)
+}
+
+/// Returns lines for the summary. It also says them at once, because the restore may not get to its end.
+async fn empty_tables(
+    cluster: &Cluster<'_>,
+    source: &Source,
+    plan: &Plan,
+) -> Result<String, String> {
+    replace::empty_tables(cluster, source, plan).await?;
+    let lines = replace::ways_back(cluster, plan).await?;
+    lines.iter().for_each(|line| cluster.progress.note(line));
+    Ok(String::from_iter(
+        lines.iter().map(|line| format!("\n{line}")),
+    ))
+}
+
+/// Adds what is missing to the summary.
+fn conclude(
+    cluster: &Cluster<'_>,
+    source: &Source,
+    mut summary: String,
+    failures: &Failures,
+) -> Result<String, String> {
     summary.extend(source.missing_tokens.iter().map(|line| format!("\n{line}")));
     for host in cluster.absent() {
         summary += &format!(
@@ -180,6 +263,7 @@ async fn check(
         report.cluster,
         Consent {
             merges: options.merges,
+            replaces: options.replaces.is_some(),
             undoes: options.undoes.is_some(),
         },
     );
@@ -202,7 +286,16 @@ async fn check(
             first.merged.join(", ")
         ));
     }
-    source.verify(cluster).await?;
+    let confirm = |tables: &[String]| match options.replaces {
+        Some(confirm) if !tables.is_empty() && !options.is_dry_run => {
+            let tables = tables.join(", ");
+            confirm(cluster, &format!("Replace all rows of {tables}?"))
+        }
+        Some(_) | None => Ok(()),
+    };
+    confirm(&first.replaced)?;
+    let done = node_load::done_before(cluster, source, &first.live.catalog);
+    source.verify(cluster, &first.live.members, done).await?;
     if options.is_dry_run {
         return Ok(first);
     }
@@ -212,6 +305,9 @@ async fn check(
         .into_iter()
         .filter(|line| !said.contains(line))
         .for_each(|line| report.say(line));
+    let mut unconfirmed = second.replaced.clone();
+    unconfirmed.retain(|name| !first.replaced.contains(name));
+    confirm(&unconfirmed)?;
     Ok(second)
 }
 
@@ -301,6 +397,10 @@ async fn create(
 async fn load(cluster: &Cluster<'_>, source: &Source, import_bytes: u64) -> Result<(), String> {
     let (live, mut loads) = (cluster.describe(&keyspaces(source)).await?, Vec::new());
     schema::check_types(&source.catalog, &live.catalog)?;
+    if let Some(scheduled) = source.scheduled_part() {
+        let both = (source, scheduled);
+        return node_load::load(cluster, both, &live.catalog, import_bytes).await;
+    }
     let absent = cluster.absent();
     for saved in &source.catalog.tables {
         let failed = |why: &str| format!("cannot restore into {}: {why}", saved.full_name());

@@ -1,15 +1,19 @@
 //! The command line of `messina restore`.
 
+use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgGroup, ArgMatches, Command};
+use node_backup_format::restore::{Wanted, parse_time};
+use node_backup_format::{BackupId, Backups};
 use node_repository::Access;
 
 use crate::arguments::{flag, id, location, number, option, text};
 use crate::cluster::Cluster;
 use crate::location::Target;
-use crate::restore::{self, RestoreOptions};
+use crate::repository::Repository;
+use crate::restore::{self, Confirm, RestoreOptions};
 use crate::selection::Selection;
 use crate::source::Source;
 use crate::{location, snapshots, undo};
@@ -19,10 +23,16 @@ const START_SECONDS: u32 = 30;
 
 pub(crate) fn command() -> Command {
     Command::new("restore")
-        .about("Loads a backup or a snapshot into a running cluster, or undoes a DROP or TRUNCATE")
+        .about("Loads a backup, the state at a time or a snapshot into a running cluster, or undoes a DROP or TRUNCATE")
         .args([
             location(),
             id().conflicts_with_all(["snapshot", "undo"]),
+            option(
+                "at",
+                "TIME",
+                "The state at this time, from the archived writes; it needs a zone, as in 2027-03-01T14:04:00Z",
+            )
+            .conflicts_with_all(["snapshot", "undo"]),
             option(
                 "snapshot",
                 "TAG",
@@ -48,6 +58,12 @@ pub(crate) fn command() -> Command {
                 "merge",
                 "Also load into tables that have data; the newer write or deletion wins",
             ),
+            flag(
+                "replace",
+                "Discard the rows of tables that have data, and keep a snapshot of them",
+            )
+            .conflicts_with_all(["merge", "no-snapshot", "undo"]),
+            flag("yes", "Do not ask before --replace"),
             flag(
                 "no-snapshot",
                 "Take no snapshot of the tables with data that the rows are merged into",
@@ -78,19 +94,117 @@ pub(crate) fn command() -> Command {
         )
 }
 
+fn ask(cluster: &Cluster<'_>, question: &str) -> Result<(), String> {
+    let (input, mut answer) = (std::io::stdin(), String::new());
+    if !input.is_terminal() {
+        return Err(
+            "--replace needs a confirmation; run it in a terminal, or add --yes".to_owned(),
+        );
+    }
+    let prompt = format!("{question} Type `yes` to go on.");
+    cluster.progress.note(&prompt);
+    let read = input.read_line(&mut answer);
+    if read.is_ok() && answer.trim().eq_ignore_ascii_case("yes") {
+        Ok(())
+    } else {
+        Err("the replacement was not confirmed".to_owned())
+    }
+}
+
+fn assume_yes(_: &Cluster<'_>, _: &str) -> Result<(), String> {
+    Ok(())
+}
+
+/// The backup that is meant, if it is of format 2.
+async fn scheduled_id(
+    repository: &Repository,
+    id: Option<&str>,
+) -> Result<Option<BackupId>, String> {
+    let ids = Backups::new(repository.objects.clone()).ids().await?;
+    if let Some(id) = id {
+        return Ok(BackupId::parse(id).filter(|id| ids.contains(id)));
+    }
+    let Some(newest) = ids.last().copied() else {
+        return Ok(None);
+    };
+    let of_command = repository.ids().await?;
+    let is_newest = of_command.last().is_none_or(|id| *id < newest.to_string());
+    Ok(is_newest.then_some(newest))
+}
+
+/// The command reads a backup of format 1 itself. For format 2 it needs no access, and `is_local` says whether it tries.
+async fn open_backup(
+    cluster: &Cluster<'_>,
+    given: &ArgMatches,
+    (target, is_local): (&Target, bool),
+    selection: &Selection,
+) -> Result<Source, String> {
+    let (id, mut place) = (text(given, "id"), target.location.clone());
+    let mut wanted = Wanted {
+        backup: id.and_then(BackupId::parse),
+        at: text(given, "at").map(parse_time).transpose()?,
+        only: selection.only.clone(),
+        except: selection.except.clone(),
+    };
+    let is_valid = id.is_none() || wanted.backup.is_some();
+    // A key that is given is checked, and a relative path is one of this machine.
+    let must_open = target.keys.is_some() || place.check().is_err();
+    let mut own_error = None;
+    if is_local && (must_open || wanted.at.is_none()) {
+        match location::open(target, Access::Read).await {
+            Ok(repository) => {
+                if wanted.at.is_none() {
+                    wanted.backup = scheduled_id(&repository, id).await?;
+                    if wanted.backup.is_none() {
+                        return Source::backup(repository, id, selection).await;
+                    }
+                }
+                if let Some(path) = &repository.resolved {
+                    place.url = path.to_string_lossy().into_owned();
+                }
+            }
+            Err(why) if must_open || !is_valid => return Err(why),
+            Err(why) => own_error = Some(why),
+        }
+    }
+    if !is_valid {
+        return Err("there is no such backup; see `messina backup list`".to_owned());
+    }
+    place.check()?;
+    let source = Source::of_nodes(cluster, place, wanted, selection).await;
+    source.map_err(|why| match own_error {
+        Some(own) => {
+            format!("{own}\nIn case it has scheduled backups, the cluster was asked too: {why}")
+        }
+        None => why,
+    })
+}
+
 pub(crate) async fn run(
     cluster: &Cluster<'_>,
     given: &ArgMatches,
     target: &Target,
+    selection: Selection,
+) -> Result<String, String> {
+    run_with(cluster, given, (target, true), selection).await
+}
+
+/// Unless it `is_local`, this process does not touch the location.
+pub(crate) async fn run_with(
+    cluster: &Cluster<'_>,
+    given: &ArgMatches,
+    (target, is_local): (&Target, bool),
     mut selection: Selection,
 ) -> Result<String, String> {
+    let confirm: Confirm = match (given.get_flag("replace"), given.get_flag("yes")) {
+        (false, true) => return Err("--yes confirms --replace, and needs it".to_owned()),
+        (true, true) => assume_yes,
+        (_, false) => ask,
+    };
     let (undo, rename) = (text(given, "undo"), text(given, "as"));
     selection.only.0.extend(undo.map(str::to_owned));
     let backup = match text(given, "location") {
-        Some(_) => {
-            let repository = location::open(target, Access::Read).await?;
-            Some(Source::backup(repository, text(given, "id"), &selection).await?)
-        }
+        Some(_) => Some(open_backup(cluster, given, (target, is_local), &selection).await?),
         None if target.keys.is_some() => {
             return Err("--key-file and --key-command need a location; the nodes decrypt their own snapshots".to_owned());
         }
@@ -124,6 +238,7 @@ pub(crate) async fn run(
         restores_roles: given.get_flag("roles") || is_whole && !given.get_flag("no-roles"),
         grants_on_created: !given.get_flag("no-roles"),
         merges: given.get_flag("merge"),
+        replaces: given.get_flag("replace").then_some(confirm),
         undoes: heading,
         takes_snapshot: !given.get_flag("no-snapshot"),
         is_dry_run: given.get_flag("dry-run"),

@@ -22,7 +22,12 @@ fn origin(source: &Source, saved: &SavedTable) -> String {
     } else {
         &source.name
     };
-    format!("{name} {} {}", saved.id, saved.truncation)
+    let mode = if source.is_replacement {
+        " as a replacement"
+    } else {
+        ""
+    };
+    format!("{name} {} {}{mode}", saved.id, saved.truncation)
 }
 
 fn ranges(saved: &SavedTable) -> String {
@@ -60,8 +65,32 @@ pub(crate) fn load_id(
     absent: &BTreeSet<Id>,
 ) -> Id {
     let absent = String::from_iter(absent.iter().map(ToString::to_string));
-    let replicas = Id::checksum((absent + &ranges(saved)).as_bytes());
-    Id(table_id(source, saved, target) | replicas.0 & !TABLE_BITS)
+    marker_id(source, saved, target, &(absent + &ranges(saved)))
+}
+
+/// The same for a count that holds only for the same text of `work`.
+pub(crate) fn marker_id(
+    source: &Source,
+    saved: &SavedTable,
+    target: &SavedTable,
+    work: &str,
+) -> Id {
+    Id(table_id(source, saved, target) | Id::checksum(work.as_bytes()).0 & !TABLE_BITS)
+}
+
+/// The marker with which a table is emptied. Only its lower bits change with the truncation.
+pub(crate) fn replace_marker(
+    source: &Source,
+    saved: &SavedTable,
+    target: &SavedTable,
+) -> RestoreMarker {
+    let text = format!("truncate {} {}", origin(source, saved), target.id);
+    let table = Id::checksum(text.as_bytes()).0 & TABLE_BITS;
+    let truncation = Id::checksum(&target.truncation.to_le_bytes()).0 & !TABLE_BITS;
+    RestoreMarker {
+        id: Id(table | truncation | RestoreMarker::REPLACING_BITS),
+        done: 0,
+    }
 }
 
 /// Whether an earlier run has begun with this table.
@@ -75,7 +104,11 @@ pub(crate) fn resumes(source: &Source, saved: &SavedTable, target: &SavedTable) 
             target.truncation,
             ranges(saved)
         );
+        let replacing = replace_marker(source, saved, target);
+        let is_emptied =
+            marker.id != replacing.id && (marker.id.0 ^ replacing.id.0) & TABLE_BITS == 0;
         marker.id.0 & TABLE_BITS == table_id(source, saved, target)
+            || is_emptied
             || marker == first_marker(source, saved)
             || marker.id == Id::checksum(of_release_0_4.as_bytes())
     })

@@ -1,16 +1,20 @@
-//! What a restore reads: a backup, or snapshots on the nodes.
+//! What a restore reads: a backup of either format, or snapshots on the nodes.
 
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_backup_format::restore::{Wanted, time_text};
+use node_nodetool::remote::size;
+use node_repository::Location;
 use node_snapshot::{
-    Catalog, Chunk, Id, SavedRange, SavedTable, StepError, covers, describe_missing_tokens,
+    Catalog, Chunk, Id, Member, SavedRange, SavedTable, StepError, covers, describe_missing_tokens,
     is_of_deleted_replicas,
 };
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError};
 use crate::coverage::Gaps;
-use crate::repository::Repository;
+use crate::node_source::{Scheduled, ask_for_plan};
+use crate::repository::{Repository, contents};
 use crate::selection::Selection;
 use crate::snapshots::Found;
 use crate::verify::{PROBLEMS_MAX, bad_chunks, report};
@@ -19,6 +23,7 @@ const READS_AHEAD: usize = 4;
 
 enum Origin {
     Backup(Repository),
+    Scheduled(Box<Scheduled>),
     Snapshot(Tags),
 }
 
@@ -33,13 +38,15 @@ fn tag_of<'t>(tags: &'t Tags, table: Id, range: &SavedRange) -> &'t str {
 }
 
 pub(crate) struct Source {
-    /// `backup ID` or `snapshot TAG`.
+    /// `backup ID`, `backup ID with the writes up to TIME`, or `snapshot TAG`.
     pub(crate) name: String,
     /// Whether it is the snapshot of a DROP or TRUNCATE, whose tag depends on the nodes that are asked.
     pub(crate) is_automatic: bool,
+    /// Whether it goes into emptied tables. Such a restore must not resume a merge of the same rows.
+    pub(crate) is_replacement: bool,
     pub(crate) catalog: Catalog,
     pub(crate) roles: Vec<String>,
-    /// A sentence for each table of which a snapshot has only some tablets.
+    /// A sentence for each table of which a snapshot has only some tablets, and for what a scheduled backup lacks.
     pub(crate) missing_tokens: Vec<String>,
     origin: Origin,
 }
@@ -80,6 +87,7 @@ impl Source {
         Ok(Self {
             name,
             is_automatic: false,
+            is_replacement: false,
             catalog,
             roles: Vec::new(),
             missing_tokens: Vec::new(),
@@ -103,6 +111,56 @@ impl Source {
             roles: backup.roles,
             ..source
         })
+    }
+
+    /// A backup of format 2, or the state at a time.
+    pub(crate) async fn of_nodes(
+        cluster: &Cluster<'_>,
+        location: Location,
+        wanted: Wanted,
+        selection: &Selection,
+    ) -> Result<Self, String> {
+        let until = wanted.at.map(time_text);
+        let plan = ask_for_plan(cluster, &location, wanted).await?;
+        let name = match until {
+            Some(time) => format!("backup {} with the writes up to {time}", plan.backup),
+            None => format!("backup {}", plan.backup),
+        };
+        let origin = Origin::Scheduled(Box::new(Scheduled {
+            location,
+            backup: plan.backup,
+            bases: plan.bases,
+            tasks: plan.tasks,
+            unreadable: plan.unreadable,
+            readers: Vec::new(),
+            bytes: None,
+        }));
+        let source = Self::new(name, plan.catalog, selection, origin)?;
+        let warnings = plan.warnings.iter();
+        Ok(Self {
+            roles: plan.roles,
+            missing_tokens: warnings.map(|text| format!("Warning: {text}")).collect(),
+            ..source
+        })
+    }
+
+    /// The work of the nodes, if it is they that read the location.
+    pub(crate) fn scheduled_part(&self) -> Option<&Scheduled> {
+        match &self.origin {
+            Origin::Scheduled(scheduled) => Some(scheduled.as_ref()),
+            Origin::Backup(_) | Origin::Snapshot(_) => None,
+        }
+    }
+
+    /// `3 tables, 1.50 GiB`.
+    pub(crate) fn describe_contents(&self) -> String {
+        let Some(scheduled) = self.scheduled_part() else {
+            return contents(&self.catalog);
+        };
+        let count = self.catalog.tables.len();
+        let noun = if count == 1 { "table" } else { "tables" };
+        let bytes = scheduled.bytes.map(|bytes| format!(", {}", size(bytes)));
+        format!("{count} {noun}{}", bytes.unwrap_or_default())
     }
 
     pub(crate) fn snapshot(found: Found, selection: &Selection) -> Result<Self, String> {
@@ -164,9 +222,20 @@ impl Source {
     }
 
     /// Reads everything once. Afterwards each range lists its chunks, and those that cannot be read are gone.
-    pub(crate) async fn verify(&mut self, cluster: &Cluster<'_>) -> Result<(), String> {
+    /// The nodes do not read their first `done` tasks again.
+    pub(crate) async fn verify(
+        &mut self,
+        cluster: &Cluster<'_>,
+        members: &[Member],
+        done: usize,
+    ) -> Result<(), String> {
+        if let Origin::Scheduled(scheduled) = &mut self.origin {
+            scheduled.find_readers(cluster, members).await?;
+            return scheduled.check_objects(cluster, &self.catalog, done).await;
+        }
         let gaps = Gaps::default();
         match &self.origin {
+            Origin::Scheduled(_) => unreachable!("the nodes have verified it"),
             Origin::Backup(repository) => self.verify_files(cluster, repository, &gaps).await?,
             Origin::Snapshot(tags) => {
                 cluster
@@ -246,6 +315,7 @@ impl Source {
         mut take: impl AsyncFnMut(Chunk) -> Result<(), String>,
     ) -> Result<(), ReadError> {
         match &self.origin {
+            Origin::Scheduled(_) => unreachable!("its tables have no ranges"),
             Origin::Snapshot(tags) => cluster
                 .export(
                     (tag_of(tags, table, range), table, range),

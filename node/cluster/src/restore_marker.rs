@@ -19,6 +19,15 @@ pub struct RestoreMarker {
 }
 
 impl RestoreMarker {
+    /// An ID that has all of these bits is that of a restore which truncates the table first.
+    pub const REPLACING_BITS: u128 = 0xffff_ffff;
+
+    /// Whether nodes keep the snapshot of a truncation whatever their options and those of the table say.
+    #[must_use]
+    pub const fn is_replacing(&self) -> bool {
+        self.id.0 & Self::REPLACING_BITS == Self::REPLACING_BITS
+    }
+
     /// Whether a table is being restored.
     #[must_use]
     pub fn is_on(table: &cql_schema::Table) -> bool {

@@ -26,6 +26,9 @@ use crate::store::Snapshots;
 /// The delay after a snapshot could not be saved.
 const SAVE_RETRY: Duration = Duration::from_secs(1);
 
+/// The seconds for which a node without automatic snapshots keeps a table that a restore has replaced.
+const REPLACED_TTL: u32 = 10 * 24 * 3_600;
+
 /// The [`Retention`] of a node.
 pub struct AutoSnapshots {
     snapshots: Arc<Snapshots>,
@@ -50,7 +53,7 @@ impl AutoSnapshots {
     fn manifest(&self, before: &ClusterState, frame: &LocalFrame) -> Option<Manifest> {
         let changed = changed_tables(frame);
         changed.first()?;
-        let ttl = (self.ttl)()?;
+        let ttl = (self.ttl)();
         let after = ClusterState {
             system_cache: Arc::new(frame.system_cache().clone()),
             ..before.clone()
@@ -78,7 +81,10 @@ impl AutoSnapshots {
             if is_dropped {
                 verb = "dropped";
             }
-            if table.options.allow_auto_snapshot {
+            let marker = RestoreMarker::split(&table.options.comment).1;
+            if ttl.is_some() && table.options.allow_auto_snapshot
+                || marker.is_some_and(|marker| marker.is_replacing())
+            {
                 names.0.push(format!("{}.{}", table.keyspace, table.name));
             }
         }
@@ -98,7 +104,7 @@ impl AutoSnapshots {
         Some(Manifest {
             tag,
             created_at,
-            ttl,
+            ttl: ttl.unwrap_or(REPLACED_TTL),
             content: Content::Kept,
             catalog,
             is_encrypted: false,

@@ -93,6 +93,15 @@ impl ColumnMap {
         Ok(map)
     }
 
+    /// The same for rows of another version of the saved table, which may have columns that it lacks.
+    #[must_use]
+    pub fn for_other_versions(self) -> Self {
+        Self {
+            is_identity: false,
+            ..self
+        }
+    }
+
     pub(crate) fn apply(&self, chunk: &mut ExportChunk) {
         if self.is_identity {
             return;

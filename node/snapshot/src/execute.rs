@@ -4,11 +4,12 @@ use cql_plan::{PreparedKind, prepare};
 use cql_schema::{Change, Schema};
 use cql_syntax::{Statement, parse_statement};
 use node_auth::{AccessStatement, operator_login};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, RestoreMarker};
 use node_group0::{Author, Group0Error, Group0Handle, recovery};
 use system_tables::types::UpgradeState;
 
 use crate::error::StepError;
+use crate::import::Target;
 
 /// Returns the warnings. Creating what exists does nothing, so that a statement can be repeated.
 pub(crate) async fn execute(
@@ -39,21 +40,43 @@ pub(crate) async fn execute(
         let change = schema_change(&statement, &state.schema, column_order)?;
         group0.change_schema(change, author, &description).await
     };
-    outcome.map(|outcome| outcome.warnings).map_err(|error| {
-        let is_transient = matches!(
-            error,
-            Group0Error::Rejected(_)
-                | Group0Error::QueueTimeout { .. }
-                | Group0Error::Timeout { .. }
-                | Group0Error::OutcomeUnknown(_)
-                | Group0Error::Stopping
-        );
-        if is_transient {
-            StepError::Transient(error.to_string())
-        } else {
-            StepError::Permanent(error.to_string())
-        }
-    })
+    outcome.map(|outcome| outcome.warnings).map_err(step_error)
+}
+
+fn step_error(error: Group0Error) -> StepError {
+    let is_transient = matches!(
+        error,
+        Group0Error::Rejected(_)
+            | Group0Error::QueueTimeout { .. }
+            | Group0Error::Timeout { .. }
+            | Group0Error::OutcomeUnknown(_)
+            | Group0Error::Stopping
+    );
+    if is_transient {
+        StepError::Transient(error.to_string())
+    } else {
+        StepError::Permanent(error.to_string())
+    }
+}
+
+/// Empties a table that a restore replaces. `state` must be current, so that a repetition finds its truncation.
+pub(crate) async fn truncate(
+    group0: &Group0Handle,
+    state: &ClusterState,
+    target: Target,
+) -> Result<(), StepError> {
+    let table = state.schema.table_by_id(target.table);
+    let marker = table.and_then(|table| RestoreMarker::split(&table.options.comment).1);
+    if !marker.is_some_and(|marker| marker.id == target.restore && marker.is_replacing()) {
+        return Err(StepError::Permanent(
+            "the table was dropped, or its comment was changed, which ends its restore".to_owned(),
+        ));
+    }
+    if target.is_open(state) {
+        let truncated = group0.truncate(target.table, None, "restore: TRUNCATE");
+        truncated.await.map_err(step_error)?;
+    }
+    Ok(())
 }
 
 /// Neither errors nor the history of group 0 may quote a password hash.

@@ -82,6 +82,14 @@ pub(crate) async fn await_compactions(snapshots: &Snapshots) {
 }
 
 impl Target {
+    pub(crate) const fn new(table: Id, truncation: i64, restore: Id) -> Self {
+        Self {
+            table: TableId(table.uuid()),
+            truncation,
+            restore,
+        }
+    }
+
     pub(crate) fn is_open(self, state: &ClusterState) -> bool {
         let table = state.schema.table_by_id(self.table);
         let marker = table.and_then(|table| RestoreMarker::split(&table.options.comment).1);

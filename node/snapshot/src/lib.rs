@@ -8,7 +8,7 @@
 //! nothing that a later step needs but its snapshots and its [`Journal`], so any process may be killed at any time.
 //!
 //! # Cost
-//! A node works on two exports or imports at a time, on offload threads and the flush worker.
+//! A node works on two to eight exports or imports at a time, on offload threads and the flush worker.
 
 mod automatic;
 mod backup_tasks;
@@ -73,14 +73,14 @@ pub use placement::watch_moves;
 pub use progress::{BackupReport, BackupState, RangeProgress};
 pub use reader::read_chunk;
 pub use restore_activity::{RESTORE_HEARTBEAT_INTERVAL, RestoreActivity};
-pub use router::{call_node, route};
+pub use router::{call_node, import_chunks, route};
 pub use scratch::Scratch;
 pub use service::BackupService;
 pub use settle::{Settlement, TabletRun};
 pub use snapshot_step::SnapshotStep;
 pub use step::{
     Cursor, Description, Exported, FullReplicas, JobStep, KeptTable, LimitedRequest, Limits,
-    Member, Message, NEEDS_ENCRYPTION, Request, Step, Take,
+    Member, Message, NEEDS_ENCRYPTION, Request, RestoreStep, Step, Take,
 };
 pub use step_queue::{QueuedStep, StepRouter};
 pub use store::{SYNC_SNAPSHOT, Snapshots};

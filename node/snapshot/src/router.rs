@@ -69,6 +69,30 @@ pub async fn call_node<T: DeserializeOwned>(
     Message::<Result<T, StepError>>::decode(response)?.value
 }
 
+/// Sends a [`Step::Import`] of chunks that this node has read to their replicas.
+///
+/// # Errors
+/// Those of the replicas, after their names.
+///
+/// # Cancel safety
+/// Safe; it can be repeated.
+pub async fn import_chunks(
+    service: &BackupService,
+    peers: &Peers,
+    step: &Step,
+    chunks: &[Chunk],
+    limits: &Limits,
+) -> Result<FullReplicas, StepError> {
+    assert!(matches!(step, Step::Import { .. }), "the step is an import");
+    let router = Router {
+        service,
+        peers,
+        limits: limits.clone(),
+    };
+    let response = Box::pin(router.route(&[], step.clone(), chunks)).await?;
+    Message::<Result<FullReplicas, StepError>>::decode(response)?.value
+}
+
 struct Router<'r> {
     service: &'r BackupService,
     peers: &'r Peers,
@@ -118,6 +142,14 @@ impl Router<'_> {
         if matches!(step, Step::Job(_)) {
             return Err(StepError::Permanent(
                 "only the Raft leader runs the jobs of the schedule".to_owned(),
+            ));
+        }
+        if matches!(step, Step::Restore(_) | Step::Truncate { .. })
+            && !state.feature_enabled(ClusterFeature::BackupSchedule)
+        {
+            return Err(StepError::Permanent(
+                "some nodes run a release that cannot read a location; finish the upgrade first"
+                    .to_owned(),
             ));
         }
         if step.needs_journal() && !state.feature_enabled(ClusterFeature::RestoreJournal) {

@@ -37,7 +37,22 @@ pub struct Scratch {
     open: Mutex<Open>,
 }
 
+fn unknown_format(format: &str) -> StepError {
+    StepError::Permanent(format!(
+        "the backup has files of the format `{format}`, which this release does not read; use a newer Messina"
+    ))
+}
+
 impl Scratch {
+    /// Finds out whether the node can read pieces of a format.
+    ///
+    /// # Errors
+    /// No engine reads it.
+    pub fn check_format(snapshots: &Snapshots, format: &str) -> Result<(), StepError> {
+        let factory = snapshots.factory_for_pieces(format);
+        factory.map(drop).ok_or_else(|| unknown_format(format))
+    }
+
     /// Prepares for the pieces with these IDs, which have so many bytes.
     ///
     /// # Errors
@@ -49,11 +64,8 @@ impl Scratch {
         ids: &[u128],
         bytes: u64,
     ) -> Result<Self, StepError> {
-        let factory = snapshots.factory_for_pieces(format).ok_or_else(|| {
-            StepError::Permanent(format!(
-                "the backup has files of the format `{format}`, which this release does not read; use a newer Messina"
-            ))
-        })?;
+        let factory = snapshots.factory_for_pieces(format);
+        let factory = factory.ok_or_else(|| unknown_format(format))?;
         check_disk(snapshots, bytes).map_err(StepError::Permanent)?;
         let this = Self {
             snapshots: Arc::clone(snapshots),

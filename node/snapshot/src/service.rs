@@ -24,7 +24,7 @@ use crate::columns::ColumnMap;
 use crate::counters::BackupCounters;
 use crate::disk_space::lack_of_space;
 use crate::error::StepError;
-use crate::execute::execute;
+use crate::execute::{execute, truncate};
 use crate::format::Id;
 use crate::import::{Target, await_compactions};
 use crate::journal::RestoreRecord;
@@ -36,7 +36,8 @@ use crate::restore_activity::RestoreActivity;
 use crate::settle::{Settlement, TabletRun, settle, tablet_runs};
 use crate::stall_timeout::StallTimeout;
 use crate::step::{
-    Cursor, Description, Exported, JobStep, LimitedRequest, Limits, Member, Message, Step, Take,
+    Cursor, Description, Exported, JobStep, LimitedRequest, Limits, Member, Message, RestoreStep,
+    Step, Take,
 };
 use crate::store::{SNAPSHOTS_MAX, Snapshots};
 use crate::take::write_snapshot;
@@ -100,6 +101,8 @@ pub struct BackupService {
     pub counters: BackupCounters,
     /// Tries a location before it gets a schedule.
     pub check_location: LocationChecker,
+    /// The queue of the thread that reads locations for restores.
+    pub restore_steps: mpsc::Sender<RestoreStep>,
 }
 
 pub(crate) fn respond(value: impl Serialize) -> Bytes {
@@ -108,6 +111,16 @@ pub(crate) fn respond(value: impl Serialize) -> Bytes {
 
 pub(crate) fn fail(error: StepError) -> Bytes {
     Message::encode(&Err::<(), _>(error), &[])
+}
+
+/// The response to an export, with its chunk unless that is known.
+fn respond_with_chunk((chunk, next): Read, known: Option<Vec<Id>>) -> Bytes {
+    let exported = Exported {
+        chunk: chunk.as_ref().map(|chunk| chunk.info),
+        next,
+    };
+    let wanted = chunk.filter(|chunk| known.is_some_and(|known| !known.contains(&chunk.info.id)));
+    Message::encode(&Ok::<_, StepError>(exported), wanted.as_slice())
 }
 
 impl BackupService {
@@ -127,9 +140,16 @@ impl BackupService {
     pub async fn serve(&self, request: Bytes) -> Bytes {
         match Message::<LimitedRequest>::decode(request) {
             // The peer's REST API may be open to anybody.
-            Ok(request) if matches!(request.value.step, Step::Execute { .. }) => fail(
-                StepError::Permanent("statements are not taken from other nodes".to_owned()),
-            ),
+            Ok(request)
+                if matches!(
+                    request.value.step,
+                    Step::Execute { .. } | Step::Truncate { .. }
+                ) =>
+            {
+                fail(StepError::Permanent(
+                    "statements are not taken from other nodes".to_owned(),
+                ))
+            }
             Ok(Message { value, chunks }) => match self.check_export(&value.step, &value.limits) {
                 Ok(()) => self
                     .take_step(value.step, &chunks, &value.limits)
@@ -184,6 +204,12 @@ impl BackupService {
             Step::ReadJournal(names) => respond(snapshots.journal.read(&names)),
             Step::Record(record) => self.record_restore(record, timeout).await?,
             Step::Job(order) => respond(self.pass_to_jobs(order).await?),
+            Step::Restore(text) => respond(self.pass_to_restores(text, limits).await?),
+            Step::Truncate {
+                table,
+                truncation,
+                restore,
+            } => self.empty(Target::new(table, truncation, restore)).await?,
             Step::Restoring(names, progress) => {
                 let (state, now) = (self.states.load(), env.clock.monotonic());
                 self.restores.note_heartbeat(&state, &names, &progress, now);
@@ -213,15 +239,8 @@ impl BackupService {
                 known,
                 ..
             } => {
-                let (chunk, next) = self.export(&tag, table, first, cursor, timeout).await?;
-                let exported = Exported {
-                    chunk: chunk.as_ref().map(|chunk| chunk.info),
-                    next,
-                };
-                let wanted = chunk
-                    .filter(|chunk| known.is_some_and(|known| !known.contains(&chunk.info.id)));
-                let encode =
-                    move || Message::encode(&Ok::<_, StepError>(exported), wanted.as_slice());
+                let read = self.export(&tag, table, first, cursor, timeout).await?;
+                let encode = move || respond_with_chunk(read, known);
                 offload(&env.spawn, "copy a backup chunk", encode).await?
             }
             Step::HasData(table) => respond(self.has_data(TableId(table.uuid()), timeout).await?),
@@ -239,11 +258,7 @@ impl BackupService {
                 columns,
                 placement,
             } => {
-                let target = Target {
-                    table: TableId(table.uuid()),
-                    truncation,
-                    restore,
-                };
+                let target = Target::new(table, truncation, restore);
                 let imported = self.import(target, placement, columns, chunks, timeout);
                 match imported.await? {
                     Some(why) if limits.full.is_none() => return Err(StepError::Permanent(why)),
@@ -270,6 +285,21 @@ impl BackupService {
         let why = "the node is busy or stopping";
         let response = response.await;
         response.unwrap_or_else(|_| Err(StepError::Transient(why.to_owned())))
+    }
+
+    async fn pass_to_restores(&self, text: String, limits: &Limits) -> Result<String, StepError> {
+        let (respond, response) = oneshot::channel();
+        drop(self.restore_steps.try_send((text, limits.clone(), respond)));
+        let why = "the node is busy or stopping";
+        let response = response.await;
+        response.unwrap_or_else(|_| Err(StepError::Transient(why.to_owned())))
+    }
+
+    async fn empty(&self, target: Target) -> Result<Bytes, StepError> {
+        self.barrier().await?;
+        truncate(&self.group0, &self.states.load(), target).await?;
+        self.snapshots.env.injections.pass(AFTER_STATEMENT).await?;
+        Ok(respond(()))
     }
 
     async fn execute(
@@ -600,5 +630,6 @@ fn describe(
         can_plan: true,
         has_journals: state.feature_enabled(ClusterFeature::RestoreJournal),
         needs_encryption,
+        can_replace: state.feature_enabled(ClusterFeature::BackupSchedule),
     }
 }

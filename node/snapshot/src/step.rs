@@ -101,6 +101,9 @@ pub type FullReplicas = Option<Vec<(Id, String)>>;
 /// The text of a [`Step::Job`], and where its response goes.
 pub type JobStep = (String, oneshot::Sender<Result<String, StepError>>);
 
+/// The text and the limits of a [`Step::Restore`], and where its response goes.
+pub type RestoreStep = (String, Limits, oneshot::Sender<Result<String, StepError>>);
+
 /// Something that a node does at once. It has no `Debug`, because a statement may have a password hash.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Step {
@@ -137,6 +140,17 @@ pub enum Step {
     UploadProgress,
     /// Returns whether another cluster or schedule has used the location.
     CheckLocation(LocationCheck),
+    /// Has the node read a location for a restore. `node/backup-format` defines the text and the response.
+    Restore(String),
+    /// Empties a table that a restore replaces, unless that was done.
+    Truncate {
+        /// The table.
+        table: Id,
+        /// Its last truncation when the restore has found it.
+        truncation: i64,
+        /// The ID in its marker.
+        restore: Id,
+    },
     /// Removes the snapshot with this tag.
     Clear(String),
     /// Takes, lists or clears snapshots for an operator; it has a cluster feature of its own.
@@ -267,6 +281,9 @@ pub struct Description {
     /// Whether the node that is asked hands out only backups that are encrypted.
     #[serde(default)]
     pub needs_encryption: bool,
+    /// Whether all nodes take [`Step::Truncate`], and keep a snapshot of it.
+    #[serde(default)]
+    pub can_replace: bool,
 }
 
 /// A node of a cluster.

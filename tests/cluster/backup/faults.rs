@@ -21,7 +21,7 @@ const ONE_REPLICA: &str =
 const IMPORT: &str = "restore_before_import";
 
 /// Runs a command through the first node, and kills and restarts each victim when it has reached its point.
-async fn with_kills(nodes: &mut [Node], line: &str, victims: &[(usize, &str)]) {
+pub(super) async fn with_kills(nodes: &mut [Node], line: &str, victims: &[(usize, &str)]) {
     for (victim, point) in victims {
         inject(&nodes[*victim], &format!("{point}?action=await_message")).await;
     }

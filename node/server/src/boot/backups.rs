@@ -16,8 +16,10 @@ use tokio::sync::{Semaphore, mpsc};
 use super::shared::NodeShared;
 use crate::error::{BootContext as _, BootError, spawn_until_stopped};
 
-/// As many as a shard has streams.
-const CHUNKS_AT_ONCE: usize = 2;
+/// A node works on so many exports or imports at once, and on as many tasks of restores: one for every four shards, within
+/// these bounds.
+const CHUNKS_MIN: usize = 2;
+const CHUNKS_MAX: usize = 8;
 const IMPORT_BYTES_MAX: u64 = 32 << 20;
 
 /// A leader has one step at a time with each node, and the others are those of former leaders.
@@ -66,6 +68,8 @@ pub(super) fn start_service(
     tasks: &TaskGroup,
 ) -> Result<Vec<ShardBackups>, BootError> {
     let (job_steps, steps) = mpsc::channel(JOB_STEPS_MAX);
+    let (restore_steps, orders) = mpsc::channel(JOB_STEPS_MAX);
+    let chunks_at_once = (node.requests.len() / 4).clamp(CHUNKS_MIN, CHUNKS_MAX);
     node.env.injections.register(BackupService::POINTS);
     let (settlers, queues): (_, Vec<_>) = node.requests.iter().map(|_| mpsc::channel(1)).unzip();
     let (streams, options) = (node.streams.clone(), node.balancing.clone());
@@ -86,10 +90,11 @@ pub(super) fn start_service(
         import_bytes: (node.storage.memtable_bytes() / 16)
             .min(request_bytes / 4)
             .min(IMPORT_BYTES_MAX),
-        permits: Semaphore::new(CHUNKS_AT_ONCE),
+        permits: Semaphore::new(chunks_at_once),
         restores: Default::default(),
         tasks: BackupTasks::new(&node.env),
         job_steps,
+        restore_steps,
         counters: Default::default(),
         check_location: node_backup_jobs::location_checker(
             node.repositories.clone(),
@@ -108,6 +113,8 @@ pub(super) fn start_service(
         parts_at_once: (node.requests.len() / 2).clamp(PARTS_MIN, PARTS_MAX),
     };
     assert!(node.backups.set(service).is_ok(), "a node starts once");
+    let restores = node_backup_jobs::run_restores(context.clone(), chunks_at_once, orders);
+    spawn_until_stopped(tasks, "restores", restores)?;
     let jobs = node_backup_jobs::run(context, steps);
     spawn_until_stopped(tasks, "scheduled backups", jobs)?;
     Ok(shards)

@@ -1,0 +1,286 @@
+//! What `messina restore` asks of the nodes that read a location, and what they report. Field names are wire format.
+
+use std::collections::BTreeMap;
+
+use node_repository::Location;
+use node_snapshot::{Catalog, ColumnMap, Id, Names, StepError};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::backup_id::BackupId;
+use crate::manifest::PartRef;
+
+/// The text of a `Step::Restore`.
+#[derive(Serialize, Deserialize)]
+pub struct Request {
+    /// The node opens it with its own credentials and keys.
+    pub location: Location,
+    /// What it does there.
+    pub action: Action,
+}
+
+/// What a node does with a location.
+#[derive(Serialize, Deserialize)]
+pub enum Action {
+    /// Reads the root of a backup, and returns how many tasks an order may have.
+    Check(BackupId),
+    /// Writes or renews the pin of an owner.
+    Pin(BackupId, Id),
+    /// Removes it.
+    Unpin(BackupId, Id),
+    /// Returns a [`Status`] for each task.
+    Work(Order),
+}
+
+/// All that a node is to work on for one run. It begins the tasks that it lacks and stops the others, so the command simply
+/// repeats its order, also after the node has restarted.
+#[derive(Serialize, Deserialize)]
+pub struct Order {
+    /// Stands for one phase of one command.
+    pub run: Id,
+    /// How long the response waits for a task to end.
+    pub wait_millis: u32,
+    /// By their saved IDs.
+    pub tables: BTreeMap<Id, Table>,
+    /// The bytes before compression of one import. Without them the tasks only verify.
+    pub import_bytes: Option<u64>,
+    /// Each has a number that no other attempt of the run has.
+    pub tasks: Vec<(u64, Task)>,
+}
+
+/// A table that is restored.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Table {
+    /// Its last truncation at the restored time.
+    pub truncation: i64,
+    /// Whether the rows in the backup count.
+    pub has_base: bool,
+    /// Where its rows go, unless they are only verified.
+    pub destination: Option<Destination>,
+}
+
+/// The table that gets the rows, as in `Step::Import`.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Destination {
+    /// Its ID.
+    pub table: Id,
+    /// Its last truncation.
+    pub truncation: i64,
+    /// The ID in its marker.
+    pub restore: Id,
+    /// For the rows in the backup.
+    pub columns: ColumnMap,
+}
+
+/// Work that any node can do, in any order and any number of times.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Task {
+    /// Makes a [`Plan`].
+    Plan(Wanted),
+    /// The ranges in a part of a node's manifest.
+    Part {
+        /// The node that has saved them.
+        host: Id,
+        /// The part.
+        part: PartRef,
+        /// The tables and first tokens of the ranges that are left out.
+        skip: Vec<(Id, i64)>,
+    },
+    /// Archived writes.
+    Writes(Writes),
+}
+
+/// Consecutive objects of one node's archived writes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Writes {
+    /// The name of the first.
+    pub first: String,
+    /// The name of the last.
+    pub last: String,
+    /// How many they are.
+    pub objects: usize,
+    /// The first time that counts, in microseconds.
+    pub from: i64,
+    /// The last time that counts.
+    pub until: i64,
+}
+
+/// What the operator has asked for.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Wanted {
+    /// By default the newest, or the best for `at`.
+    pub backup: Option<BackupId>,
+    /// A time in microseconds.
+    pub at: Option<i64>,
+    /// The keyspaces and tables.
+    pub only: Names,
+    /// Those that are left out.
+    pub except: Vec<String>,
+}
+
+/// What a restore reads. Its tasks are a few thousand for each saved node, and one for each 64 MiB of archived writes.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Plan {
+    /// The backup.
+    pub backup: BackupId,
+    /// The whole schema of the restored time, without ranges.
+    pub catalog: Catalog,
+    /// The roles in the backup.
+    pub roles: Vec<String>,
+    /// The chosen tables whose rows in the backup count, each with the version of its definition there.
+    pub bases: BTreeMap<Id, Id>,
+    /// They have the same order in each plan of the same restore.
+    pub tasks: Vec<Task>,
+    /// The saved nodes whose manifest is missing or damaged, each with the error.
+    pub unreadable: Vec<(Id, String)>,
+    /// What the restore will lack.
+    pub warnings: Vec<String>,
+}
+
+/// How far a task is.
+#[derive(Serialize, Deserialize)]
+pub struct Status {
+    /// The bytes that it has read.
+    pub bytes: u64,
+    /// `None` while it runs.
+    pub result: Option<Result<Done, Failure>>,
+}
+
+/// The result of a task.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Done {
+    /// Of [`Task::Plan`].
+    Planned(Box<Plan>),
+    /// Of the others. Only the verification of a part lists its ranges.
+    Read(Vec<Found>),
+}
+
+/// Consecutive tokens that a node has saved.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Found {
+    /// The saved ID of their table.
+    pub table: Id,
+    /// The first token.
+    pub first: i64,
+    /// The last token.
+    pub last: i64,
+    /// Why they cannot be read, if an object is missing or damaged.
+    pub damage: Option<String>,
+}
+
+/// Why a task has failed.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Failure {
+    /// This node cannot read the rows, but another one may.
+    Reader(StepError),
+    /// A replica has not taken the rows.
+    Import(StepError),
+    /// These replicas lack the disk space, each with the reason.
+    Full(Vec<(Id, String)>),
+    /// No node would do better.
+    Final(String),
+}
+
+/// The text of a request or a response.
+pub fn encode(value: &impl Serialize) -> String {
+    let Ok(text) = serde_json::to_string(value) else {
+        unreachable!("the maps of a restore have text keys")
+    };
+    text
+}
+
+/// Reads what [`encode`] wrote.
+///
+/// # Errors
+/// It is invalid, or of another release.
+pub fn decode<T: DeserializeOwned>(text: &str) -> Result<T, StepError> {
+    serde_json::from_str(text)
+        .map_err(|error| StepError::Permanent(format!("a step of the restore is invalid: {error}")))
+}
+
+/// Writes a time in microseconds as `--at` reads it.
+#[must_use]
+pub fn time_text(micros: i64) -> String {
+    jiff::Timestamp::from_microsecond(micros)
+        .map_or_else(|_| micros.to_string(), |time| time.to_string())
+}
+
+/// Reads the value of `--at`, and returns microseconds since the epoch.
+///
+/// # Errors
+/// It is no time, or has no zone. A time such as "ten minutes ago" is refused, because a repeated command must mean the same.
+pub fn parse_time(text: &str) -> Result<i64, String> {
+    let upper = text.trim().to_ascii_uppercase();
+    let parsed = if let Some(seconds) = upper.strip_prefix('@') {
+        let seconds = seconds.parse::<i64>().ok();
+        seconds.and_then(|seconds| jiff::Timestamp::from_second(seconds).ok())
+    } else {
+        // The zone may be a word of its own, as `date` and CQL print it.
+        let joined = upper.replacen(' ', "T", usize::from(has_bare_date(&upper)));
+        let joined = joined.replace(' ', "");
+        let named = ["UTC", "GMT"].map(|name| joined.strip_suffix(name));
+        let named = named.into_iter().flatten().next();
+        let rfc_3339 = named.map_or_else(|| joined.clone(), |time| format!("{time}Z"));
+        let parsed = rfc_3339.parse::<jiff::Timestamp>().ok();
+        if parsed.is_none() && format!("{joined}Z").parse::<jiff::Timestamp>().is_ok() {
+            return Err(format!(
+                "--at needs a time zone; write {joined}Z for UTC, or add an offset such as +01:00"
+            ));
+        }
+        parsed
+    };
+    parsed.map(jiff::Timestamp::as_microsecond).ok_or_else(|| {
+        "--at takes a date, a time and a zone, such as 2027-03-01T14:04:00Z or '2027-03-01 15:04 +01:00', or @SECONDS since 1970".to_owned()
+    })
+}
+
+/// Whether the first word is a date without a time.
+fn has_bare_date(text: &str) -> bool {
+    text.split_once(' ')
+        .is_some_and(|(first, _)| !first.contains('T'))
+}
+
+#[cfg(test)]
+mod tests {
+    use node_env::{Rng as _, SeededRng};
+
+    use super::*;
+
+    const SPELLINGS: [&str; 9] = [
+        "2027-03-01T14:04:00Z",
+        "2027-03-01t14:04z",
+        "2027-03-01 14:04 UTC",
+        "2027-03-01T14:04:00 GMT",
+        "2027-03-01 15:04:00 +01:00",
+        "2027-03-01 14:04:00.000000+0000",
+        "2027-03-01T09:04:00-05",
+        "20270301T140400.000Z",
+        "@1803909840",
+    ];
+
+    #[test]
+    fn a_time_has_several_spellings_and_needs_a_zone() {
+        for text in SPELLINGS {
+            assert_eq!(parse_time(text), Ok(1_803_909_840_000_000), "{text}");
+        }
+        for text in ["2027-03-01 14:04", "2027-03-01T14:04:00.5"] {
+            assert!(parse_time(text).unwrap_err().contains("needs a time zone"));
+        }
+        for text in ["", "14:04Z", "10m ago", "2027-03-01 14:04 CET", "@1e99"] {
+            assert!(parse_time(text).unwrap_err().contains("takes a date"));
+        }
+    }
+
+    #[test]
+    fn a_time_that_is_accepted_is_printed_so_that_it_reads_the_same() {
+        let mut rng = SeededRng::new(1);
+        for text in SPELLINGS.into_iter().cycle().take(3_000) {
+            let mut bytes = text.as_bytes().to_vec();
+            let (at, other) = (rng.index(bytes.len()), rng.index(bytes.len()));
+            bytes[at] = bytes[other];
+            if let Ok(time) = parse_time(&String::from_utf8_lossy(&bytes)) {
+                assert_eq!(parse_time(&time_text(time)), Ok(time));
+            }
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! Carries out the orders of restore commands, on a thread that starts with the first one.
+//!
+//! The node keeps nothing but its running tasks, and stops those that no command has asked for lately.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use node_backup_format::restore::{
+    Action, Done, Failure, Order, Request, Status, Task, decode, encode,
+};
+use node_backup_format::unpin;
+use node_env::Deadline;
+use node_repository::{Access, Location};
+use node_snapshot::{Id, Limits, RestoreStep, StepError};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+use tokio::time::sleep;
+
+use crate::context::{JobContext, Node, step_error};
+use crate::restore_import::Importer;
+use crate::restore_plan::plan;
+use crate::restore_read::TaskReader;
+
+const STEPS_AT_ONCE: usize = 8;
+
+/// So many tasks of all commands may wait for their turn, and as many may be in the queue.
+const TASKS_MAX: usize = 128;
+
+/// This includes the tasks that have ended, whose results stay until their leases end.
+const KEPT_MAX: usize = 1_024;
+
+/// A task stops so long after the last order that has named it.
+const LEASE: Duration = Duration::from_secs(30);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// What the tasks of an order share.
+struct Terms {
+    location: Location,
+    order: Order,
+    limits: Limits,
+}
+
+struct Running {
+    task: Task,
+    terms: Rc<Terms>,
+    lease: Cell<Deadline>,
+    bytes: Cell<u64>,
+    result: RefCell<Option<Result<Done, Failure>>>,
+}
+
+struct Restores {
+    node: Node,
+    /// By run and number.
+    tasks: RefCell<BTreeMap<(Id, u64), Rc<Running>>>,
+    queue: mpsc::Sender<Rc<Running>>,
+    ended: Notify,
+    tasks_at_once: usize,
+    permits: Semaphore,
+}
+
+/// Serves the steps of restores, with so many tasks at once. Never ends.
+///
+/// # Cancel safety
+/// Safe; the thread ends too.
+pub async fn run_restores(
+    context: JobContext,
+    tasks_at_once: usize,
+    mut steps: mpsc::Receiver<RestoreStep>,
+) {
+    let first = steps.recv().await;
+    let (_running, stopped) = oneshot::channel::<()>();
+    let spawn = Arc::clone(&context.env.spawn);
+    let start = move || {
+        let serving = serve(context, tasks_at_once, (first, steps), stopped);
+        Box::pin(serving) as Pin<Box<dyn Future<Output = ()>>>
+    };
+    drop(spawn.shard("restores", Box::new(start)));
+    std::future::pending::<()>().await;
+}
+
+async fn serve(
+    context: JobContext,
+    tasks_at_once: usize,
+    (first, mut steps): (Option<RestoreStep>, mpsc::Receiver<RestoreStep>),
+    stopped: oneshot::Receiver<()>,
+) {
+    let (queue, mut queued) = mpsc::channel(TASKS_MAX);
+    let restores = &Restores {
+        node: Node::new(context),
+        tasks: RefCell::default(),
+        queue,
+        ended: Notify::new(),
+        tasks_at_once,
+        permits: Semaphore::new(tasks_at_once),
+    };
+    let respond = move |(text, limits, response): RestoreStep| async move {
+        drop(response.send(Box::pin(restores.answer(&text, limits)).await));
+    };
+    let serving = stream::iter(first)
+        .chain(stream::poll_fn(|context| steps.poll_recv(context)))
+        .for_each_concurrent(STEPS_AT_ONCE, respond);
+    let working = stream::poll_fn(|context| queued.poll_recv(context))
+        .for_each_concurrent(TASKS_MAX, move |running| restores.run_leased(running));
+    tokio::select! {
+        biased;
+        _ = stopped => {}
+        () = serving => {}
+        () = working => {}
+    }
+}
+
+impl Restores {
+    async fn answer(&self, text: &str, limits: Limits) -> Result<String, StepError> {
+        let Request { location, action } = decode(text)?;
+        let open = async |access: Access| {
+            let opened = self.node.open_at(&location, access).await;
+            opened.map_err(step_error)
+        };
+        // The command goes on without this node or without a pin, and a repetition would only hold it up.
+        let refused = |error: node_repository::Error| StepError::Permanent(error.message);
+        match action {
+            Action::Check(id) => {
+                open(Access::Read).await?.root(id).await.map_err(refused)?;
+                // A second task waits for each one that runs, so the node does not idle until the next order.
+                Ok(encode(&(2 * self.tasks_at_once)))
+            }
+            Action::Pin(id, owner) => {
+                let backups = open(Access::Write).await?;
+                let pinned = node_backup_format::pin(&backups, id, owner).await;
+                pinned.map(|_| encode(&())).map_err(refused)
+            }
+            Action::Unpin(id, owner) => {
+                let backups = open(Access::Write).await?;
+                let unpinned = unpin(&backups, id, owner).await;
+                unpinned.map(|()| encode(&())).map_err(refused)
+            }
+            Action::Work(order) => {
+                let terms = Terms {
+                    location: location.clone(),
+                    order,
+                    limits,
+                };
+                self.follow_order(Rc::new(terms)).await
+            }
+        }
+    }
+
+    /// Returns the tasks of an order, of which it begins the new ones.
+    fn accept_order(&self, terms: &Rc<Terms>) -> Result<Vec<Rc<Running>>, StepError> {
+        let (order, mut tasks) = (&terms.order, self.tasks.borrow_mut());
+        tasks.retain(|(run, number), running| {
+            if *run == order.run && order.tasks.iter().all(|(other, _)| other != number) {
+                running.lease.set(Deadline::after(Duration::ZERO));
+                return false;
+            }
+            !running.lease.get().has_passed()
+        });
+        let mut all = Vec::new();
+        for (number, task) in &order.tasks {
+            let key = (order.run, *number);
+            if let Some(known) = tasks.get(&key) {
+                known.lease.set(Deadline::after(LEASE));
+                all.push(Rc::clone(known));
+                continue;
+            }
+            let new = Rc::new(Running {
+                task: task.clone(),
+                terms: Rc::clone(terms),
+                lease: Cell::new(Deadline::after(LEASE)),
+                bytes: Cell::new(0),
+                result: RefCell::new(None),
+            });
+            if tasks.len() >= KEPT_MAX || self.queue.try_send(Rc::clone(&new)).is_err() {
+                let why = "the node is busy with other restores";
+                return Err(StepError::Transient(why.to_owned()));
+            }
+            tasks.insert(key, Rc::clone(&new));
+            all.push(new);
+        }
+        Ok(all)
+    }
+
+    async fn follow_order(&self, terms: Rc<Terms>) -> Result<String, StepError> {
+        let tasks = self.accept_order(&terms)?;
+        let wait = Duration::from_millis(terms.order.wait_millis.into());
+        let until_one_ends = async {
+            while tasks.iter().all(|one| one.result.borrow().is_none()) {
+                self.ended.notified().await;
+            }
+        };
+        let _has_ended = Deadline::after(wait.min(WAIT_MAX))
+            .run(until_one_ends)
+            .await;
+        let statuses = tasks.iter().map(|one| Status {
+            bytes: one.bytes.get(),
+            result: one.result.borrow().clone(),
+        });
+        Ok(encode(&Vec::from_iter(statuses)))
+    }
+
+    async fn run_leased(&self, running: Rc<Running>) {
+        let expiry = pin!(async {
+            while !running.lease.get().has_passed() {
+                sleep(CHECK_INTERVAL).await;
+            }
+        });
+        tokio::select! {
+            biased;
+            () = expiry => {}
+            result = Box::pin(self.run_one(&running)) => {
+                *running.result.borrow_mut() = Some(result);
+                self.ended.notify_waiters();
+            }
+        }
+    }
+
+    async fn run_one(&self, running: &Running) -> Result<Done, Failure> {
+        let (node, terms) = (&self.node, &*running.terms);
+        let _permit = if matches!(running.task, Task::Plan(_)) {
+            None
+        } else {
+            Some(self.permits.acquire().await)
+        };
+        let opened = node.open_at(&terms.location, Access::Read).await;
+        let backups = opened.map_err(|error| Failure::Reader(step_error(error)))?;
+        let reader = TaskReader {
+            node,
+            backups: &backups,
+            tables: &terms.order.tables,
+            bytes: &running.bytes,
+        };
+        let import_bytes = terms.order.import_bytes;
+        let importer = import_bytes.map(|bytes| Importer::new(node, &terms.limits, bytes));
+        match (&running.task, importer) {
+            (Task::Plan(wanted), _) => {
+                let planned = Box::pin(plan(node, &backups, wanted)).await?;
+                return Ok(Done::Planned(Box::new(planned)));
+            }
+            (Task::Part { host, part, .. }, None) => {
+                return reader.check_part(*host, part).await.map(Done::Read);
+            }
+            (Task::Part { host, part, skip }, Some(importer)) => {
+                Box::pin(reader.load_part((*host, part), skip, importer)).await?;
+            }
+            (Task::Writes(writes), importer) => {
+                Box::pin(reader.read_writes(writes, importer)).await?;
+            }
+        }
+        Ok(Done::Read(Vec::new()))
+    }
+}

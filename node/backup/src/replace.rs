@@ -1,0 +1,72 @@
+//! Empties the tables that `--replace` restores into, so that no newer write or tombstone hides a saved row.
+//!
+//! A truncation keeps the table's ID, permissions, views and indexes. The marker that comes before it makes the nodes keep its
+//! snapshot, and tells a later run whether it has happened.
+
+use node_snapshot::{KeptTable, Names, SavedTable, Step};
+
+use crate::cluster::Cluster;
+use crate::load::mark;
+use crate::preflight::Plan;
+use crate::session::replace_marker;
+use crate::snapshots;
+use crate::source::Source;
+
+pub(crate) async fn empty_tables(
+    cluster: &Cluster<'_>,
+    source: &Source,
+    plan: &Plan,
+) -> Result<(), String> {
+    let mut marked = Vec::new();
+    for saved in &source.catalog.tables {
+        let target = plan.live.catalog.table(&saved.keyspace, &saved.name);
+        if let Some(target) = target.filter(|_| plan.replaced.contains(&saved.full_name())) {
+            let marker = replace_marker(source, saved, target);
+            mark(cluster, target, Some(marker)).await?;
+            marked.push((target, marker));
+        }
+    }
+    if marked.is_empty() {
+        return Ok(());
+    }
+    // This step has each node apply the markers, which it would not see if it applied them together with the truncations.
+    let step = Step::FindAutomatic(Names(plan.replaced.clone()));
+    let applied = cluster.on_present::<Vec<KeptTable>>(&plan.live.members, step);
+    applied.await?;
+    for (target, marker) in marked {
+        let step = Step::Truncate {
+            table: target.id,
+            truncation: target.truncation,
+            restore: marker.id,
+        };
+        let truncated = cluster.step::<()>(step).await;
+        truncated.map_err(|why| format!("cannot empty {}: {why}", target.full_name()))?;
+    }
+    Ok(())
+}
+
+/// For each table that this run or an earlier one has emptied, a line that says how to get its rows back.
+pub(crate) async fn ways_back(cluster: &Cluster<'_>, plan: &Plan) -> Result<Vec<String>, String> {
+    let names = Names([plan.replaced.as_slice(), plan.resumed.as_slice()].concat());
+    if names.0.is_empty() {
+        return Ok(Vec::new());
+    }
+    let kept = snapshots::kept(cluster, &plan.live.members, &names).await?;
+    let way_back = |table: &SavedTable| {
+        let name = table.full_name();
+        let is_new = plan.replaced.contains(&name);
+        let own = kept.iter().map(|(_, one)| one).filter(|one| {
+            let (id, truncation) = one.incarnation;
+            id == table.id && (truncation == table.truncation || !is_new)
+        });
+        // Of the nodes' tags for the last truncation, the first is that of the statement itself.
+        let last = own.min_by_key(|one| std::cmp::Reverse(one.incarnation.1))?;
+        Some(format!(
+            "The snapshot `{tag}` has {name} as it was before it was emptied. To take the replacement back, run: messina restore --snapshot {tag} --only {name} --replace",
+            tag = last.tag
+        ))
+    };
+    let tables = plan.live.catalog.tables.iter();
+    let tables = tables.filter(|table| names.0.contains(&table.full_name()));
+    Ok(tables.filter_map(way_back).collect())
+}
