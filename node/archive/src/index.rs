@@ -1,8 +1,9 @@
 //! What a location has of one timeline.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::TryStreamExt as _;
+use futures_util::future::try_join_all;
 use node_cluster::HexId;
 use node_repository::{Error, Fault, Repository};
 
@@ -10,6 +11,9 @@ use crate::chain::{Chain, Gap};
 use crate::format::Blocks;
 use crate::members::Members;
 use crate::names::{self, Document, FOLDER, Item, Kind};
+
+/// So many chains are listed at once. Each gains thousands of names a day, and the pages of one listing come one after the other.
+pub const CHAINS_AT_ONCE: usize = 32;
 
 /// The summary of a timeline. It grows with the nodes, the gaps and the changes of the schema, and not with the writes.
 #[derive(Clone, Debug)]
@@ -47,6 +51,39 @@ pub(crate) async fn read_members(
         .map_err(|error| repository.error(Fault::Damaged, name, format!("it is damaged: {error}")))
 }
 
+/// The nodes that have a chain in a timeline, ascending.
+///
+/// # Errors
+/// The location fails.
+pub async fn hosts(repository: &Repository, timeline: HexId) -> Result<Vec<HexId>, Error> {
+    let folder = format!("{FOLDER}/{timeline}/nodes");
+    let (mut objects, mut found) = (repository.list(&folder, None), BTreeSet::new());
+    while let Some(object) = objects.try_next().await? {
+        if let Some((_, Item::Entry(host, _))) = names::parse(&object.name)
+            && found.insert(host)
+        {
+            objects = repository.list(&folder, Some(&format!("{folder}/{host}/~")));
+        }
+    }
+    Ok(Vec::from_iter(found))
+}
+
+/// What one folder of a timeline has.
+async fn list_folder(
+    repository: &Repository,
+    timeline: HexId,
+    folder: String,
+) -> Result<Index, Error> {
+    let mut index = Index::new(timeline);
+    let mut objects = repository.list(&format!("{FOLDER}/{timeline}/{folder}"), None);
+    while let Some(object) = objects.try_next().await? {
+        if let Some((_, item)) = names::parse(&object.name) {
+            index.add(item, object.bytes);
+        }
+    }
+    Ok(index)
+}
+
 impl Index {
     pub(crate) const fn new(timeline: HexId) -> Self {
         Self {
@@ -62,13 +99,18 @@ impl Index {
     /// # Errors
     /// The location fails, or such an object is missing or damaged.
     pub async fn load(repository: &Repository, timeline: HexId) -> Result<Self, Error> {
-        let mut index = Self::new(timeline);
-        let mut objects = repository.list(&format!("{FOLDER}/{timeline}"), None);
-        while let Some(object) = objects.try_next().await? {
-            if let Some((_, item)) = names::parse(&object.name) {
-                index.add(item, object.bytes);
+        let mut index = list_folder(repository, timeline, "members".to_owned()).await?;
+        let all = hosts(repository, timeline).await?;
+        for some in all.chunks(CHAINS_AT_ONCE) {
+            let mut listings = Vec::new();
+            for host in some {
+                listings.push(list_folder(repository, timeline, format!("nodes/{host}")));
+            }
+            for chain in try_join_all(listings).await? {
+                index.absorb(chain);
             }
         }
+        index.absorb(list_folder(repository, timeline, "schema".to_owned()).await?);
         let listed = index.documents.iter();
         let listed = listed.filter(|(key, _)| key.0 == Document::Members);
         let listed = Vec::from_iter(listed.map(|(key, value)| (key.1, value.0, value.1)));
@@ -80,6 +122,15 @@ impl Index {
             index.members.push((at, members));
         }
         Ok(index)
+    }
+
+    /// Adds the listing of another folder.
+    fn absorb(&mut self, other: Self) {
+        self.chains.extend(other.chains);
+        for (key, (at, bytes)) in other.documents {
+            let known = self.documents.entry(key).or_insert((at, bytes));
+            *known = (known.0.min(at), known.1.or(bytes));
+        }
     }
 
     pub(crate) fn add(&mut self, item: Item, bytes: u64) {

@@ -12,6 +12,10 @@ use crate::names::{self, Document, FOLDER, Item, Kind, SKEW_MICROS};
 
 const DELETES_AT_ONCE: usize = 16;
 
+/// The listing of a chain ends at an object that is too new by less than this. If a clock has gone back after that object, a
+/// later prune finds the rest. An object that is dated far ahead would hold up its chain until that time.
+const NEAR_MICROS: i64 = 3_600_000_000;
+
 /// What a prune has deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pruned {
@@ -98,6 +102,12 @@ pub async fn prune(
                 if !is_needed && let Some(older) = last_entries.insert((timeline, host), object) {
                     deleter.delete(older).await?;
                 }
+            }
+            Some((timeline, Item::Entry(host, entry)))
+                if entry.newest < before.saturating_add(NEAR_MICROS) =>
+            {
+                let end = format!("{FOLDER}/{timeline}/nodes/{host}/~");
+                objects = repository.list(FOLDER, Some(&end));
             }
             Some(_) | None => {}
         }

@@ -10,6 +10,7 @@ use node_repository::{Error, Fault, Repository};
 use serde::{Deserialize, Serialize};
 
 use crate::format::{Blocks, Record, table_of};
+use crate::index::hosts;
 use crate::names::{self, Entry, FOLDER, Item, Kind};
 use crate::span::Base;
 
@@ -37,22 +38,35 @@ pub type Selection = BTreeMap<TableId, i64>;
 /// # Errors
 /// The location fails.
 pub async fn units(repository: &Repository, base: &Base, time: i64) -> Result<Vec<Unit>, Error> {
-    let mut objects = repository.list(&format!("{FOLDER}/{}/nodes", base.timeline), None);
-    let (mut units, from) = (Vec::<Unit>::new(), base.replays_from());
-    let (mut last, mut chain_start) = (None::<(HexId, Entry)>, 0);
+    let mut all = Vec::new();
+    for host in hosts(repository, base.timeline).await? {
+        all.extend(node_units(repository, base, host, time).await?);
+    }
+    Ok(all)
+}
+
+/// The part of [`units`] that one of the [`hosts`] has archived. Those of a large cluster do not fit into memory together.
+///
+/// # Errors
+/// The location fails.
+pub async fn node_units(
+    repository: &Repository,
+    base: &Base,
+    host: HexId,
+    time: i64,
+) -> Result<Vec<Unit>, Error> {
+    let mut objects = repository.list(&format!("{FOLDER}/{}/nodes/{host}", base.timeline), None);
+    let (mut units, from, mut last) = (Vec::<Unit>::new(), base.replays_from(), None::<Entry>);
     while let Some(object) = objects.try_next().await? {
-        let Some((_, Item::Entry(host, entry))) = names::parse(&object.name) else {
+        let Some((_, Item::Entry(_, entry))) = names::parse(&object.name) else {
             continue;
         };
-        match last.replace((host, entry)) {
-            Some((same, before)) if same == host => {
-                if entry.goes_back_from(&before) {
-                    let until = entry.from.saturating_sub(1);
-                    let earlier = units.iter_mut().skip(chain_start);
-                    earlier.for_each(|unit| unit.until = unit.until.min(until));
-                }
+        if let Some(before) = last.replace(entry)
+            && entry.goes_back_from(&before)
+        {
+            for unit in &mut units {
+                unit.until = unit.until.min(entry.from.saturating_sub(1));
             }
-            Some(_) | None => chain_start = units.len(),
         }
         if entry.kind == Kind::Writes && entry.newest >= from && entry.from <= time {
             units.push(Unit {

@@ -118,7 +118,7 @@ pub struct Wanted {
     pub except: Vec<String>,
 }
 
-/// What a restore reads. Its tasks are a few thousand for each saved node, and one for each 64 MiB of archived writes.
+/// What a restore reads. Its tasks are up to about a thousand for each saved node, and a few hundred for its archived writes.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Plan {
     /// The backup.

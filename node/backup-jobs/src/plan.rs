@@ -4,7 +4,8 @@ use node_backup_format::Position;
 use node_snapshot::{Catalog, Id, SavedRange};
 
 /// A part takes no further range once it has about this share of the node's data, but at least these bytes, or so many ranges.
-const PARTS: u64 = 4_096;
+/// The plan of a restore names each part of each node, and must fit into one response.
+const PARTS: u64 = 1_024;
 const BYTES_MIN: u64 = 64 << 20;
 const RANGES_MAX: usize = 1_024;
 

@@ -4,18 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use node_archive::{Base, Index, Scope, Span, Unit, units};
+use futures_util::future::try_join_all;
+use node_archive::{Base, CHAINS_AT_ONCE, Index, Scope, Span, Unit, hosts, node_units};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
-use node_repository::Fault;
+use node_repository::{Error, Fault, Repository};
 use node_snapshot::{Catalog, Id, SavedTable, decode_document};
 
 use crate::context::Node;
 use crate::restore_error::{failure, is_bad_object};
 
-/// A task has at most so many archived objects, and about so many bytes.
+/// A task has at most so many archived objects, and about so many bytes, unless this share of its node's is more. The plan of a
+/// large cluster must fit into one response.
 pub(crate) const TASK_OBJECTS: usize = 256;
 const TASK_BYTES: u64 = 64 << 20;
+const NODE_TASKS: usize = 256;
 
 /// Nodes that are well have archived a write after so many microseconds, so a restore waits for a more recent time.
 const LAG_MICROS: i64 = 60_000_000;
@@ -273,7 +276,8 @@ async fn plan_time(
         }
     };
     let (base, bases) = (choice.base, [choice.base]);
-    let units = units(repository, &base, time).await.map_err(failure)?;
+    let writes = list_writes(repository, &base, time).await;
+    let writes = writes.map_err(failure)?;
     // A prune or a clock that went back may have taken objects away during the listing.
     let index = Index::load(repository, base.timeline).await;
     let after = Span::of(&[index.map_err(failure)?], &bases, &choice.scope);
@@ -281,8 +285,7 @@ async fn plan_time(
         return Err(outside(name, time, &after.merged()));
     };
     let mut plan = plan_base(backups, &choice.root, Some(choice.catalog), wanted).await?;
-    plan.tasks
-        .extend(group(units).into_iter().map(Task::Writes));
+    plan.tasks.extend(writes.into_iter().map(Task::Writes));
     if !(choice.is_complete && interval.is_complete) {
         let gaps = choice.span.gaps_of(&base, time).into_iter();
         let gaps = gaps.chain(after.gaps_of(&base, time));
@@ -300,14 +303,35 @@ pub(crate) fn folder_of(name: &str) -> &str {
     name.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
+/// The tasks for the archived writes. It holds the objects of only a few nodes at a time.
+async fn list_writes(
+    repository: &Repository,
+    base: &Base,
+    time: i64,
+) -> Result<Vec<Writes>, Error> {
+    let (all, mut writes) = (hosts(repository, base.timeline).await?, Vec::new());
+    for some in all.chunks(CHAINS_AT_ONCE) {
+        let listings = some
+            .iter()
+            .map(|host| node_units(repository, base, *host, time));
+        for units in try_join_all(listings).await? {
+            writes.extend(group(units));
+        }
+    }
+    Ok(writes)
+}
+
 fn group(units: Vec<Unit>) -> Vec<Writes> {
+    let total = (units.iter().map(|unit| unit.bytes)).fold(0, u64::saturating_add);
+    let bytes_max = TASK_BYTES.max(total / NODE_TASKS as u64);
+    let objects_max = TASK_OBJECTS.max(units.len().div_ceil(NODE_TASKS));
     let (mut all, mut bytes) = (Vec::<Writes>::new(), 0_u64);
     for unit in units {
         bytes = bytes.saturating_add(unit.bytes);
         if let Some(open) = all.last_mut()
             && (folder_of(&open.first), open.until) == (folder_of(&unit.name), unit.until)
-            && open.objects < TASK_OBJECTS
-            && bytes <= TASK_BYTES
+            && open.objects < objects_max
+            && bytes <= bytes_max
         {
             open.objects += 1;
             open.last = unit.name;
@@ -328,6 +352,21 @@ fn group(units: Vec<Unit>) -> Vec<Writes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_tasks_of_a_node_are_few_however_much_it_has_archived() {
+        for bytes in [1, 8 << 20] {
+            let units = (0..100_000).map(|number| Unit {
+                name: format!("a/{number}"),
+                bytes,
+                from: 0,
+                until: 1,
+            });
+            let tasks = group(units.collect());
+            assert!(tasks.len() <= 2 * NODE_TASKS, "{}", tasks.len());
+            assert_eq!(tasks.iter().map(|one| one.objects).sum::<usize>(), 100_000);
+        }
+    }
 
     #[test]
     fn a_task_has_the_objects_of_one_node_that_count_until_the_same_time() {

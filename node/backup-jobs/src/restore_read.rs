@@ -182,7 +182,7 @@ impl TaskReader<'_> {
         let (mut objects, mut units) = (repository.list(folder, Some(&after)), Vec::new());
         while let Some(object) = objects.try_next().await.map_err(failure)?
             && object.name <= writes.last
-            && units.len() < 16 * TASK_OBJECTS
+            && units.len() < writes.objects.saturating_add(16 * TASK_OBJECTS)
         {
             if object.name.ends_with("-writes") {
                 units.push(Unit {

@@ -9,7 +9,7 @@ use node_repository::{Fault, Repository};
 use super::{SECOND, TABLE, TIMELINE, base, encoded, entry, members, mutation, repository};
 use crate::format::{Blocks, Record, compress, encode};
 use crate::names::{Document, Kind};
-use crate::{Base, Index, Scope, Selection, Span, UnitReader, prune, units};
+use crate::{Base, CHAINS_AT_ONCE, Index, Scope, Selection, Span, UnitReader, hosts, prune, units};
 
 async fn put(repository: &Repository, name: &str, raw: &[u8]) {
     let object = Bytes::from(encode(name, &compress(raw)));
@@ -103,6 +103,51 @@ fn a_prune_keeps_what_the_oldest_backup_needs() {
         prune(&repository, i64::MAX, &[].into()).await.unwrap();
         let index = Index::load(&repository, TIMELINE).await.unwrap();
         assert!(index.members.is_empty() && index.end() == i64::MIN);
+    });
+}
+
+#[test]
+fn each_of_many_chains_is_listed_and_pruned() {
+    run(async {
+        let repository = repository().await;
+        let all = Vec::from_iter(1..=CHAINS_AT_ONCE as u128 + 2);
+        let json = serde_json::to_vec(&members(&all, 0)).unwrap();
+        put(&repository, &Document::Members.name(TIMELINE, 0), &json).await;
+        put(
+            &repository,
+            &Document::Schema.name(TIMELINE, 50 * SECOND),
+            b"new",
+        )
+        .await;
+        let last = HexId(*all.last().unwrap());
+        for host in all.iter().copied().map(HexId) {
+            let refers = Kind::Refers {
+                document: Document::Schema,
+                change: 50 * SECOND,
+                at: SECOND * if host == last { 45 } else { 50 },
+            };
+            let chain = [
+                entry(0, 0, 0, Kind::Start),
+                entry(1, 0, 20, Kind::Writes),
+                entry(2, 20, 50, Kind::Writes),
+                entry(3, 50, 50, refers),
+                entry(4, 50, 60, Kind::Writes),
+            ];
+            for entry in chain {
+                put(&repository, &entry.name(TIMELINE, host), b"").await;
+            }
+        }
+        assert_eq!(hosts(&repository, TIMELINE).await.unwrap().len(), all.len());
+        let (bases, kept) = ([base(40, 41)], [TIMELINE].into());
+        let pruned = prune(&repository, bases[0].begin, &kept).await.unwrap();
+        assert_eq!(pruned.objects, all.len() as u64);
+        let index = Index::load(&repository, TIMELINE).await.unwrap();
+        let schema = index.schema_at(&repository, 45 * SECOND).await.unwrap();
+        assert_eq!(schema, b"new");
+        let span = Span::of(&[index], &bases, &Scope::default());
+        assert_eq!(span.merged(), [(41 * SECOND, 60 * SECOND, true)]);
+        let found = units(&repository, &bases[0], 45 * SECOND).await.unwrap();
+        assert_eq!(found.len(), all.len());
     });
 }
 
