@@ -32,5 +32,6 @@ pub fn fuzz_manifests(bytes: &[u8]) {
     drop(restore::decode::<Vec<restore::Status>>(&text));
     drop(restore::parse_time(&text).map(restore::time_text));
     let _ = names::parse_part(Id(1), &format!("{}/{text}", names::manifests(Id(1))), 0);
+    let _ = names::parse_follows(&format!("{}/{text}", names::CLUSTER));
     assert!(BackupId::parse(&text).is_none_or(|id| id.to_string() == text));
 }

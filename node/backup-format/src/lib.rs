@@ -36,6 +36,6 @@ pub use manifest::{
     SavedSchema, Unread, Uploaded,
 };
 pub use names::draft_folder;
-pub use pins::{PIN_SECONDS, pin, unpin, unpin_all};
+pub use pins::{PIN_SECONDS, follow, pin, unpin, unpin_all};
 pub use prune::{Kept, Swept, expire, sweep};
 pub use verify::{Verified, verify, verify_earlier, verify_earlier_documents};

@@ -24,6 +24,18 @@ pub fn draft_folder(id: BackupId) -> String {
     format!("{CLUSTER}/{id}/drafts")
 }
 
+/// It says which backup was the newest when the backup `id` began.
+pub(crate) fn follows(id: BackupId, newest: Option<BackupId>) -> String {
+    let newest = newest.map_or_else(|| "none".to_owned(), String::from);
+    format!("{CLUSTER}/{id}/follows/{newest}")
+}
+
+pub(crate) fn parse_follows(name: &str) -> Option<(BackupId, Option<BackupId>)> {
+    let id = backup_in(CLUSTER, name)?;
+    let newest = BackupId::parse(name.rsplit_once('/')?.1);
+    (follows(id, newest) == name).then_some((id, newest))
+}
+
 pub(crate) fn manifests(host: Id) -> String {
     format!("{NODES}/{host}/manifests")
 }

@@ -89,3 +89,38 @@ pub(crate) async fn check_no_lost_pin(
     }
     Ok(())
 }
+
+/// Records that the backup `id` builds on `newest` and on all that was written after it. Returns whether that is still the newest
+/// complete backup; otherwise nothing may build on it.
+///
+/// A former leader may complete a failed backup at any time, and a prune would then delete what only the new one uses.
+///
+/// # Errors
+/// The repository's.
+pub async fn follow(
+    backups: &Backups,
+    id: BackupId,
+    newest: Option<BackupId>,
+) -> Result<bool, Error> {
+    let content = Bytes::from_static(b"\n");
+    backups.put(&names::follows(id, newest), content).await?;
+    Ok(backups.ids().await?.last().copied() == newest)
+}
+
+/// Fails if a backup after `newest`, which may be running, began before `newest` was complete.
+pub(crate) async fn check_followers(backups: &Backups, newest: BackupId) -> Result<(), Error> {
+    let after = names::after_all(&format!("{}/{newest}", names::CLUSTER));
+    let mut objects = backups.repository.list(names::CLUSTER, Some(&after));
+    while let Some(object) = objects.try_next().await? {
+        if let Some((id, followed)) = names::parse_follows(&object.name)
+            && id > newest
+            && followed < Some(newest)
+        {
+            let why = format!(
+                "backup {id} began before backup {newest} was complete; prune after the next backup, or delete this file if none runs"
+            );
+            return Err(backups.repository.error(Fault::Refused, &object.name, why));
+        }
+    }
+    Ok(())
+}

@@ -10,7 +10,7 @@ use crate::backup_id::BackupId;
 use crate::backups::{Backups, ROOT_BYTES_MAX};
 use crate::listing::{Pace, REQUEST_BYTES, Window, report_work};
 use crate::names;
-use crate::pins::{check_no_lost_pin, is_pinned};
+use crate::pins::{check_followers, check_no_lost_pin, is_pinned};
 
 const DELETES_AT_ONCE: usize = 16;
 
@@ -59,6 +59,7 @@ pub async fn expire(
     let Some((newest, older)) = all.split_last() else {
         return Ok(Kept { ids });
     };
+    check_followers(backups, *newest).await?;
     let written = backups.repository.head(&names::root(*newest)).await?;
     let now = written.map_or(i64::MIN, |root| root.modified);
     let whole = newest_with_all_replicas(backups, &all).await?;

@@ -12,8 +12,8 @@ use node_snapshot::{Catalog, Id};
 
 use crate::{
     BackupId, Backups, Blob, Distrusted, Extent, ExtentWriter, NodeManifest, Part, PartRef, Range,
-    Root, SavedNode, SavedSchema, Uploaded, audit, expire, fuzz_manifests, names, pin, sweep,
-    unpin, verify, verify_earlier, verify_earlier_documents,
+    Root, SavedNode, SavedSchema, Uploaded, audit, expire, follow, fuzz_manifests, names, pin,
+    sweep, unpin, verify, verify_earlier, verify_earlier_documents,
 };
 
 const HOST: Id = Id(7);
@@ -190,6 +190,28 @@ fn a_prune_stops_at_a_pinned_backup_whose_root_another_prune_has_taken() {
         // A reader that finds the backup gone leaves no pin.
         pin(backups, old, Id(9)).await.unwrap_err();
         expire(backups, &|_| false).await.unwrap();
+    });
+}
+
+#[test]
+fn a_root_that_comes_late_stops_prunes_until_the_running_backup_is_complete() {
+    runtime(1).block_on(async {
+        let fixture = Fixture::new().await;
+        let (backups, [old, late, running]) = (&fixture.backups, [1, 2, 3].map(BackupId::at));
+        assert!(follow(backups, old, None).await.unwrap());
+        let shared = fixture.write(old).await;
+        fixture.commit(old, shared.clone()).await;
+        assert!(follow(backups, running, Some(old)).await.unwrap());
+        assert_eq!(expire(backups, &|_| true).await.unwrap().ids(), [old]);
+
+        fixture.commit(late, Vec::new()).await;
+        expire(backups, &|_| true).await.unwrap_err();
+        assert!(!follow(backups, running, Some(old)).await.unwrap());
+        fixture.commit(running, shared).await;
+        let kept = expire(backups, &|_| true).await.unwrap();
+        assert_eq!(kept.ids(), [running]);
+        let swept = sweep(backups, HOST, &kept, &no_pause).await.unwrap();
+        assert_eq!(swept.objects, 0);
     });
 }
 

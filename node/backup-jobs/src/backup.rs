@@ -6,7 +6,9 @@ use std::time::Duration;
 use cql_types::timeuuid_micros;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use node_backup_format::{BackupId, LeftOut, Root, SavedSchema, draft_folder, pin, unpin_all};
+use node_backup_format::{
+    BackupId, LeftOut, Root, SavedSchema, draft_folder, follow, pin, unpin_all,
+};
 use node_cluster::backups::{BackupPhase, BackupState, GoodBackup, Run, Step as StateStep};
 use node_repository::{Fault, OBJECT_BYTES_MAX};
 use node_snapshot::{Catalog, Description, Id, Manifest, Member, Names, Step, has_replicas};
@@ -260,6 +262,11 @@ async fn choose_bases(
     draft: &mut Draft,
 ) -> Result<(), Stop> {
     draft.newest = ids.last().copied();
+    if !follow(&leader.backups, draft.root.id, draft.newest).await? {
+        let why =
+            "a former leader has completed another backup meanwhile; the next backup follows it";
+        return Err(Stop::Failed(why.to_owned()));
+    }
     for &id in ids.iter().rev().take(BASES_MAX) {
         if draft.taken.iter().all(|node| node.base.is_some()) {
             break;
