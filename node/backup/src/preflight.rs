@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_snapshot::{ColumnMap, Description, Member, Names, RestoreMarker, SavedTable, Step};
+use node_snapshot::{
+    ColumnMap, Description, Id, Member, Names, RestoreMarker, SavedRange, SavedTable, Step, covers,
+};
 
 use crate::cluster::Cluster;
 use crate::schema::{self, is_strongly_consistent, replication};
@@ -145,12 +147,27 @@ impl Plan {
             (consent.merges || consent.undoes && target.id == saved.id) && !saved.has_counters();
         if consent.replaces {
             check_columns(saved, target)?;
+            check_replicas(cluster, target)?;
+            if source.scheduled_part().is_none() && !has_all_tokens(&saved.ranges) {
+                return Err(format!(
+                    "{} lacks some tablets of {name}, whose rows a replacement would discard; use --merge, or another name with --as",
+                    source.name
+                ));
+            }
         }
+        // The rows of a node that is down would otherwise outlast the replacement.
+        let may_hide_data = consent.replaces
+            && target
+                .ranges
+                .iter()
+                .any(|range| cluster.is_absent(range.host));
         let may_have_data = may_merge || consent.replaces;
         let action = if resumes(source, saved, target) {
             self.resumed.push(name.clone());
             "resume loading its rows"
-        } else if !has_data(cluster, &self.live.members, target, may_have_data).await? {
+        } else if !may_hide_data
+            && !has_data(cluster, &self.live.members, target, may_have_data).await?
+        {
             "load the rows into the empty table"
         } else if consent.replaces {
             self.replaced.push(name.clone());
@@ -234,6 +251,35 @@ fn check_columns(saved: &SavedTable, target: &SavedTable) -> Result<(), String> 
     Ok(())
 }
 
+fn has_all_tokens(ranges: &[SavedRange]) -> bool {
+    let mut ranges = Vec::from_iter(ranges);
+    ranges.sort_by_key(|range| range.first);
+    covers(ranges.iter().copied(), i64::MIN, i64::MAX)
+}
+
+/// An absent node without which some tablet has less than half of its replicas. The replicas of a tablet are adjacent.
+fn needed_host(replicas: &[SavedRange], absent: &BTreeSet<Id>) -> Option<Id> {
+    let mut tablets = replicas.chunk_by(|one, next| one.first == next.first);
+    tablets.find_map(|all| {
+        let hosts = all.iter().map(|replica| replica.host);
+        let lacking = Vec::from_iter(hosts.filter(|host| absent.contains(host)));
+        let is_thin = 2 * lacking.len() > all.len();
+        lacking.first().copied().filter(|_| is_thin)
+    })
+}
+
+/// A table must not be emptied if it then cannot take its rows, and if only nodes that are down could keep its snapshot.
+pub(crate) fn check_replicas(cluster: &Cluster<'_>, table: &SavedTable) -> Result<(), String> {
+    match needed_host(&table.ranges, &cluster.absent()) {
+        Some(host) => Err(format!(
+            "{} cannot be replaced, because a tablet needs half of its replicas; start, replace or remove node {}",
+            table.full_name(),
+            cluster.address(host)
+        )),
+        None => Ok(()),
+    }
+}
+
 /// If the table `may_merge`, a node that cannot tell counts as having data: a restore is also the way to repair a damaged table.
 async fn has_data(
     cluster: &Cluster<'_>,
@@ -275,4 +321,39 @@ fn absent_replicas(cluster: &Cluster<'_>, table: &SavedTable) -> Result<Option<S
             Vec::from_iter(nodes).join(", ")
         )
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn range(host: u128, first: i64, last: i64) -> SavedRange {
+        SavedRange {
+            host: Id(host),
+            first,
+            last,
+            space: 0,
+            chunks: None,
+        }
+    }
+
+    #[test]
+    fn a_replacement_needs_half_of_the_replicas_of_each_tablet() {
+        let replicas = [
+            range(1, i64::MIN, 0),
+            range(2, i64::MIN, 0),
+            range(3, 1, i64::MAX),
+        ];
+        let needed = |absent: &[Id]| needed_host(&replicas, &absent.iter().copied().collect());
+        assert_eq!(needed(&[Id(2)]), None);
+        assert_eq!(needed(&[Id(1), Id(2)]), Some(Id(1)));
+        assert_eq!(needed(&[Id(3)]), Some(Id(3)));
+    }
+
+    #[test]
+    fn a_replacement_needs_all_saved_tablets_in_any_order() {
+        let (low, high) = (range(2, i64::MIN, 0), range(1, 1, i64::MAX));
+        assert!(!has_all_tokens(std::slice::from_ref(&low)));
+        assert!(has_all_tokens(&[high, low]));
+    }
 }

@@ -7,7 +7,7 @@ use node_snapshot::{KeptTable, Names, SavedTable, Step};
 
 use crate::cluster::Cluster;
 use crate::load::mark;
-use crate::preflight::Plan;
+use crate::preflight::{Plan, check_replicas};
 use crate::session::replace_marker;
 use crate::snapshots;
 use crate::source::Source;
@@ -33,6 +33,10 @@ pub(crate) async fn empty_tables(
     let step = Step::FindAutomatic(Names(plan.replaced.clone()));
     let applied = cluster.on_present::<Vec<KeptTable>>(&plan.live.members, step);
     applied.await?;
+    // A node may have failed since the plan was made.
+    for (target, _) in &marked {
+        check_replicas(cluster, target)?;
+    }
     for (target, marker) in marked {
         let step = Step::Truncate {
             table: target.id,
