@@ -15,6 +15,8 @@ use crate::manifest::PartRef;
 pub struct Request {
     /// The node opens it with its own credentials and keys.
     pub location: Location,
+    /// Whether the operator has said that it is not encrypted. A node with keys otherwise reads nothing in the clear.
+    pub is_unencrypted: bool,
     /// What it does there.
     pub action: Action,
 }

@@ -13,9 +13,9 @@ use futures_util::{StreamExt as _, stream};
 use node_backup_format::restore::{
     Action, Done, Failure, Order, Request, Status, Task, decode, encode,
 };
-use node_backup_format::unpin;
+use node_backup_format::{Backups, unpin};
 use node_env::Deadline;
-use node_repository::{Access, Location};
+use node_repository::{Access, Fault, Location};
 use node_snapshot::{Id, Limits, RestoreStep, StepError};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::sleep;
@@ -41,6 +41,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// What the tasks of an order share.
 struct Terms {
     location: Location,
+    is_unencrypted: bool,
     order: Order,
     limits: Limits,
 }
@@ -115,33 +116,58 @@ async fn serve(
 }
 
 impl Restores {
+    async fn open_to_read(
+        &self,
+        location: &Location,
+        is_unencrypted: bool,
+    ) -> Result<Backups, StepError> {
+        let access = if is_unencrypted {
+            Access::ReadUnencrypted
+        } else {
+            Access::Read
+        };
+        match self.node.open_at(location, access).await {
+            Err(error) if error.fault == Fault::NotEncrypted => Err(StepError::Permanent(format!(
+                "{}: the node has a key, but the location is not encrypted; if that is as expected, add --unencrypted",
+                location.name()
+            ))),
+            opened => opened.map_err(step_error),
+        }
+    }
+
     async fn answer(&self, text: &str, limits: Limits) -> Result<String, StepError> {
-        let Request { location, action } = decode(text)?;
-        let open = async |access: Access| {
-            let opened = self.node.open_at(&location, access).await;
+        let Request {
+            location,
+            is_unencrypted,
+            action,
+        } = decode(text)?;
+        let open = async || {
+            let opened = self.node.open_at(&location, Access::Write).await;
             opened.map_err(step_error)
         };
         // The command goes on without this node or without a pin, and a repetition would only hold it up.
         let refused = |error: node_repository::Error| StepError::Permanent(error.message);
         match action {
             Action::Check(id) => {
-                open(Access::Read).await?.root(id).await.map_err(refused)?;
+                let backups = self.open_to_read(&location, is_unencrypted).await?;
+                backups.root(id).await.map_err(refused)?;
                 // A second task waits for each one that runs, so the node does not idle until the next order.
                 Ok(encode(&(2 * self.tasks_at_once)))
             }
             Action::Pin(id, owner) => {
-                let backups = open(Access::Write).await?;
+                let backups = open().await?;
                 let pinned = node_backup_format::pin(&backups, id, owner).await;
                 pinned.map(|_| encode(&())).map_err(refused)
             }
             Action::Unpin(id, owner) => {
-                let backups = open(Access::Write).await?;
+                let backups = open().await?;
                 let unpinned = unpin(&backups, id, owner).await;
                 unpinned.map(|()| encode(&())).map_err(refused)
             }
             Action::Work(order) => {
                 let terms = Terms {
                     location: location.clone(),
+                    is_unencrypted,
                     order,
                     limits,
                 };
@@ -226,8 +252,8 @@ impl Restores {
         } else {
             Some(self.permits.acquire().await)
         };
-        let opened = node.open_at(&terms.location, Access::Read).await;
-        let backups = opened.map_err(|error| Failure::Reader(step_error(error)))?;
+        let opening = self.open_to_read(&terms.location, terms.is_unencrypted);
+        let backups = opening.await.map_err(Failure::Reader)?;
         let reader = TaskReader {
             node,
             backups: &backups,

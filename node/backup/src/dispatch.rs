@@ -27,9 +27,20 @@ const FAILURES_MAX: u32 = 3;
 /// A node that can read the location, and how many tasks it takes at a time.
 pub(crate) type Reader = (Member, usize);
 
-pub(crate) fn restore_step(location: &Location, action: Action) -> Step {
-    let location = location.clone();
-    Step::Restore(encode(&Request { location, action }))
+/// A location as the nodes are to open it.
+#[derive(Clone)]
+pub(crate) struct NodeLocation {
+    pub(crate) place: Location,
+    /// As in [`Request`].
+    pub(crate) is_unencrypted: bool,
+}
+
+pub(crate) fn restore_step(location: &NodeLocation, action: Action) -> Step {
+    Step::Restore(encode(&Request {
+        location: location.place.clone(),
+        is_unencrypted: location.is_unencrypted,
+        action,
+    }))
 }
 
 /// Names that match no keyspace, for a description of the members alone.
@@ -40,7 +51,7 @@ pub(crate) fn no_names() -> Names {
 /// What all orders of a phase have in common.
 pub(crate) struct Work<'w> {
     pub(crate) cluster: &'w Cluster<'w>,
-    pub(crate) location: &'w Location,
+    pub(crate) location: &'w NodeLocation,
     pub(crate) readers: &'w [Reader],
     pub(crate) tasks: &'w [Task],
     /// By their saved IDs.

@@ -9,12 +9,11 @@ use node_backup_format::BackupId;
 use node_backup_format::restore::{
     Action, Destination, Done, Failure, Found, Order, Plan, Status, Table, Task, Wanted, decode,
 };
-use node_repository::Location;
 use node_snapshot::{Catalog, Id, Member, SavedRange, SavedTable, StepError};
 
 use crate::cluster::{Cluster, ReadError};
 use crate::coverage::Gaps;
-use crate::dispatch::{Dispatch, Reader, Work, no_names, restore_step};
+use crate::dispatch::{Dispatch, NodeLocation, Reader, Work, no_names, restore_step};
 
 const PLAN_WAIT_MILLIS: u32 = 2_000;
 const PIN_INTERVAL: Duration = Duration::from_secs(3_600);
@@ -25,11 +24,14 @@ const REMEDY: &str = "The nodes read a scheduled backup themselves. Give them cr
 /// Has the node that is asked choose what a restore reads.
 pub(crate) async fn ask_for_plan(
     cluster: &Cluster<'_>,
-    location: &Location,
+    location: &NodeLocation,
     wanted: Wanted,
 ) -> Result<Plan, String> {
     let now = cluster.describe(&no_names()).await?.now;
-    let text = format!("{now} {} {:?} {:?}", location.url, wanted.at, wanted.only);
+    let text = format!(
+        "{now} {} {:?} {:?}",
+        location.place.url, wanted.at, wanted.only
+    );
     let order = Order {
         run: Id::checksum(text.as_bytes()),
         wait_millis: PLAN_WAIT_MILLIS,
@@ -66,7 +68,7 @@ pub(crate) async fn ask_for_plan(
 /// Keeps a prune from deleting a backup.
 #[derive(Clone)]
 pub(crate) struct BackupPin {
-    location: Location,
+    location: NodeLocation,
     backup: BackupId,
     /// It is the same for each run of a restore, so the last one removes the pin.
     owner: Id,
@@ -114,7 +116,7 @@ type Findings = BTreeMap<usize, Vec<Found>>;
 
 /// The work of the nodes.
 pub(crate) struct Scheduled {
-    pub(crate) location: Location,
+    pub(crate) location: NodeLocation,
     pub(crate) backup: BackupId,
     /// As in [`Plan`], and so are the next two.
     pub(crate) bases: BTreeMap<Id, Id>,

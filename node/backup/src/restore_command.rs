@@ -11,6 +11,7 @@ use node_repository::Access;
 
 use crate::arguments::{flag, id, location, number, option, text};
 use crate::cluster::Cluster;
+use crate::dispatch::NodeLocation;
 use crate::location::Target;
 use crate::repository::Repository;
 use crate::restore::{self, Confirm, RestoreOptions};
@@ -72,6 +73,11 @@ pub(crate) fn command() -> Command {
                 "skip-down-nodes",
                 "Do not wait for nodes that are down, but go on without them at once",
             ),
+            flag(
+                "unencrypted",
+                "Let nodes that have a key read a location that is not encrypted",
+            )
+            .conflicts_with_all(["snapshot", "undo"]),
             flag(
                 "dry-run",
                 "Check and print what would be done, and change nothing",
@@ -146,6 +152,10 @@ async fn open_backup(
         only: selection.only.clone(),
         except: selection.except.clone(),
     };
+    let is_unencrypted = given.get_flag("unencrypted");
+    if is_unencrypted && target.keys.is_some() {
+        return Err("give either --unencrypted or a key".to_owned());
+    }
     let is_valid = id.is_none() || wanted.backup.is_some();
     // A key that is given is checked, and a relative path is one of this machine.
     let must_open = target.keys.is_some() || place.check().is_err();
@@ -171,7 +181,11 @@ async fn open_backup(
         return Err("there is no such backup; see `messina backup list`".to_owned());
     }
     place.check()?;
-    let source = Source::of_nodes(cluster, place, wanted, selection).await;
+    let of_nodes = NodeLocation {
+        place,
+        is_unencrypted,
+    };
+    let source = Source::of_nodes(cluster, of_nodes, wanted, selection).await;
     source.map_err(|why| match own_error {
         Some(own) => {
             format!("{own}\nIn case it has scheduled backups, the cluster was asked too: {why}")

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_backup_format::restore::{Wanted, time_text};
 use node_nodetool::remote::size;
-use node_repository::Location;
 use node_snapshot::{
     Catalog, Chunk, Id, Member, SavedRange, SavedTable, StepError, covers, describe_missing_tokens,
     is_of_deleted_replicas,
@@ -13,6 +12,7 @@ use node_snapshot::{
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError};
 use crate::coverage::Gaps;
+use crate::dispatch::NodeLocation;
 use crate::node_source::{Scheduled, ask_for_plan};
 use crate::repository::{Repository, contents};
 use crate::selection::Selection;
@@ -116,7 +116,7 @@ impl Source {
     /// A backup of format 2, or the state at a time.
     pub(crate) async fn of_nodes(
         cluster: &Cluster<'_>,
-        location: Location,
+        location: NodeLocation,
         wanted: Wanted,
         selection: &Selection,
     ) -> Result<Self, String> {
