@@ -94,7 +94,7 @@ async fn plan_base(
     let mut bases = BTreeMap::new();
     for table in chosen(&catalog, wanted) {
         let name = table.full_name();
-        if table.restore.is_some() && (wanted.at.is_some() || wanted.backup.is_none()) {
+        if table.restore.is_some() && (wanted.at.is_some() || !wanted.is_named) {
             return Err(Failure::Final(format!(
                 "{name} was being restored at the time of that state, and had only a part of its rows; \
                  choose another time with --at or another backup with --id, or leave it out with --except"

@@ -148,6 +148,7 @@ async fn open_backup(
     let (id, mut place) = (text(given, "id"), target.location.clone());
     let mut wanted = Wanted {
         backup: id.and_then(BackupId::parse),
+        is_named: id.is_some(),
         at: text(given, "at").map(parse_time).transpose()?,
         only: selection.only.clone(),
         except: selection.except.clone(),
