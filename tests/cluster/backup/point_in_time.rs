@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use tokio::time::sleep;
 
 use super::faults::with_kills;
+use super::keys::key_file;
 use super::{POINTS, count, cql, files, inject, messina, refused, single, with_rows};
 use crate::cluster::{OPTIONS, post};
 
@@ -79,6 +80,31 @@ async fn a_scheduled_backup_restores_into_another_cluster_that_may_read_it() {
     refused(&nodes[0], &line, "No other replica has these rows").await;
     let created = "system_schema.keyspaces WHERE keyspace_name = 'copy'";
     assert_eq!(count(&nodes[0], created).await, 0);
+}
+
+#[tokio::test]
+async fn a_node_with_a_key_reads_a_location_in_the_clear_only_on_request() {
+    let (folder, location) = folder();
+    let source = with_rows(&[ALLOWED, &location]).await;
+    back_up(&source, &location, false).await;
+    let key = key_file(&folder, &[1]);
+    let node = single(&[ALLOWED, &location, "--backup-encryption-key-file", &key]).await;
+    let line = format!("restore {location}");
+    refused(&node, &line, "add --unencrypted").await;
+    let line = format!("{line} --unencrypted");
+    messina(&node, &line).await.unwrap();
+    assert_eq!(count(&node, "k.t").await, 40);
+}
+
+#[tokio::test]
+async fn a_backup_of_a_table_that_was_being_restored_must_be_named() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    let marker = format!("[restoring {:032x}, 0 ranges done]", 7);
+    cql(&node, &format!("ALTER TABLE k.t WITH comment = '{marker}'")).await;
+    back_up(&node, &location, false).await;
+    let line = format!("restore {location} --only k.t --as k.u");
+    refused(&node, &line, "was being restored").await;
 }
 
 #[tokio::test]
