@@ -84,7 +84,7 @@ slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*
 slow_check console tests/console node/{api,api-types} node/server/packaging/{monitoring,python} \
   node/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
 slow_check s3 tests/s3 Cargo.lock node/backup node/repository node/snapshot node/cluster/src/{hex_id,restore_marker}.rs \
-  node/nodetool/src/{client,http_client,remote}.rs
+  node/{archive,backup-format,backup-jobs} tests/cluster/backup/random_times.rs node/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
   cannot_run s3 'neither micromamba nor SeaweedFS is installed'
   unset 'due[s3]'
@@ -117,7 +117,7 @@ start tools with_pytest_skips tests/tools/run --binary "$NODE_BINARY"
 step cargo-tests optimized cargo test --workspace --no-fail-fast
 await last-release
 [[ -z $release ]] || step rolling-upgrade optimized rolling_upgrade
-[[ ! -v due[s3] ]] || step s3 tests/s3/run "$NODE_BINARY"
+[[ ! -v due[s3] ]] || step s3 optimized tests/s3/run "$NODE_BINARY"
 [[ ! -v due[packages] ]] || step packages packages
 await fuzz-build
 [[ ! -v due[fuzzing] ]] || step fuzzing fuzzing

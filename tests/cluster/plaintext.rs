@@ -14,9 +14,9 @@ use crate::cluster::{OPTIONS, request, until_all_are_up};
 const KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 
 /// Every marker begins so.
-const MARKER: &str = "MARKER";
+pub(crate) const MARKER: &str = "MARKER";
 
-const SCHEMA: &str = "
+pub(crate) const SCHEMA: &str = "
     CREATE KEYSPACE k WITH $replication
     CREATE KEYSPACE saved WITH $replication
     CREATE KEYSPACE gone WITH $replication
@@ -35,7 +35,7 @@ const SCHEMA: &str = "
     CREATE TABLE gone.t (p text PRIMARY KEY, \"MARKERGONE\" text) WITH $plain";
 
 /// The set is above the threshold for large collections, so its keys get into `STATISTICS`.
-const WRITES: &str = "
+pub(crate) const WRITES: &str = "
     INSERT INTO k.t (p, c, s, v, tags) VALUES ('MARKERPARTITION', 'MARKERCLUSTERING', 'MARKERSTATIC', 'MARKERVALUE', {'MARKERELEMENT', 'a', 'b', 'c', 'd'})
     DELETE FROM k.t WHERE p = 'MARKERDELETED' AND c > 'MARKERBOUND'
     BEGIN BATCH INSERT INTO k.t (p, c) VALUES ('MARKERBATCH', 'a'); INSERT INTO k.t (p, c) VALUES ('other', 'a') APPLY BATCH
@@ -47,10 +47,11 @@ const WRITES: &str = "
     INSERT INTO saved.t (p, \"MARKERSAVED\") VALUES ('MARKERSNAPSHOT', 'a')
     INSERT INTO gone.t (p, \"MARKERGONE\") VALUES ('MARKERDROPPED', 'a')";
 
-const HINTED: &str = "INSERT INTO k.t (p, c, v) VALUES ('MARKERHINT', 'a', 'MARKERUNFLUSHED')";
+pub(crate) const HINTED: &str =
+    "INSERT INTO k.t (p, c, v) VALUES ('MARKERHINT', 'a', 'MARKERUNFLUSHED')";
 
 /// Each finds one row.
-const READS: &str = "
+pub(crate) const READS: &str = "
     SELECT p FROM k.t WHERE p = 'MARKERPARTITION' AND c = 'MARKERCLUSTERING' AND s = 'MARKERSTATIC' AND v = 'MARKERVALUE' AND tags CONTAINS 'MARKERELEMENT' ALLOW FILTERING
     SELECT p FROM k.t WHERE p = 'MARKERBATCH'
     SELECT p FROM k.t WHERE p = 'MARKERHINT' AND v = 'MARKERUNFLUSHED' ALLOW FILTERING
@@ -61,7 +62,7 @@ const READS: &str = "
     SELECT p FROM k.locks WHERE p = 'MARKERLOCK' AND v = 'MARKERPAXOS' ALLOW FILTERING
     SELECT v FROM strong.t WHERE p = 'MARKERSTRONG'";
 
-fn statements(script: &str) -> Vec<String> {
+pub(crate) fn statements(script: &str) -> Vec<String> {
     let vector = [*b"MARK", *b"ERVE", *b"CTOR"].map(f32::from_be_bytes);
     let script = script
         .replace(
@@ -73,7 +74,7 @@ fn statements(script: &str) -> Vec<String> {
     Vec::from_iter(script.trim().lines().map(|line| line.trim().to_owned()))
 }
 
-async fn execute(node: &Node, script: &str) {
+pub(crate) async fn execute(node: &Node, script: &str) {
     for statement in statements(script) {
         let result = request(node, Quorum, &statement).await;
         result.unwrap_or_else(|error| panic!("{statement}: {error}"));

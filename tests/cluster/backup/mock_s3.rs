@@ -1,6 +1,6 @@
 //! An S3 server in memory, whose responses a test can replace. It checks no signatures.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
@@ -62,6 +62,7 @@ pub(super) struct MockS3 {
     listener: TcpListener,
     pub(super) url: String,
     pub(super) objects: RefCell<BTreeMap<String, Object>>,
+    pub(super) is_read_only: Cell<bool>,
     /// Of the latest command.
     pub(super) requests: RefCell<Vec<Request>>,
 }
@@ -73,6 +74,7 @@ impl MockS3 {
             url: format!("http://{}", listener.local_addr().unwrap()),
             listener,
             objects: RefCell::default(),
+            is_read_only: Cell::new(false),
             requests: RefCell::default(),
         }
     }
@@ -167,6 +169,9 @@ impl MockS3 {
     }
 
     fn respond(&self, request: &Request, bytes: Vec<u8>) -> Response {
+        if self.is_read_only.get() && !matches!(&*request.method, "GET" | "HEAD") {
+            return error(403, "AccessDenied");
+        }
         if let Some((_, query)) = request.target.split_once('?') {
             return self.list(query);
         }

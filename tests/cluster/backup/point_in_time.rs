@@ -14,9 +14,13 @@ use super::keys::key_file;
 use super::{POINTS, count, cql, files, inject, messina, refused, single, with_rows};
 use crate::cluster::{OPTIONS, post};
 
-const ALLOWED: &str = "--backup-allowed-locations";
+pub(super) const ALLOWED: &str = "--backup-allowed-locations";
 
-fn folder() -> (TempDir, String) {
+/// It lets a single node restore the keyspaces of a cluster.
+pub(super) const ONE_REPLICA: &str =
+    "--replication {'class':'NetworkTopologyStrategy','replication_factor':1}";
+
+pub(super) fn folder() -> (TempDir, String) {
     let folder = tempfile::tempdir().unwrap();
     let path = format!("{}/backups", folder.path().to_str().unwrap());
     (folder, path)
@@ -36,7 +40,7 @@ async fn back_up(node: &Node, location: &str, archives: bool) {
 }
 
 /// A value of `--at` that is after all writes so far, and before all later ones.
-async fn now() -> String {
+pub(super) async fn now() -> String {
     let seconds = || SystemClock::new().wall_micros() / 1_000_000;
     let time = seconds() + 1;
     while seconds() <= time {

@@ -1,4 +1,5 @@
 //! `messina backup schedule`, and the other commands on the backups of a schedule.
+#![expect(clippy::disallowed_methods, reason = "it removes a real file")]
 
 use std::path::Path;
 use std::process::Command;
