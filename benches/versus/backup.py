@@ -14,7 +14,7 @@ from pathlib import Path
 from harness import cargo, machine
 from harness.process import progress, require, run
 
-from versus import cluster, install
+from versus import backup_targets, cluster, install
 from versus import options as common
 from versus.latte import GRACE_S, Latte
 from versus.scale_out import data, timeline
@@ -24,13 +24,20 @@ from versus.scale_out.options import REPLICAS
 from versus.servers import Messina
 from versus.workloads import Script, Workload
 
-CASES = ("speed", "clients")
+CASES = ("speed", "clients", *backup_targets.CASES)
+# Default, and with `--quick`.
+SIZES_MB = 1000, 30
 COMMAND_TIMEOUT_S = 3600
 
 DESCRIPTION = """\
 Three nodes with RF 3. speed: a backup to a directory, a restore, and the streaming to a fourth
 node, on --server-cpus and --client-cpu. clients: p99 at rest and during backups, whose command
-shares the CPUs of the servers. Sizes count the bytes of keys and values of all replicas."""
+shares the CPUs of the servers. The other cases print their figures beside their targets. schedule:
+a full and an incremental backup by the nodes, and a restore. writes: one node with archiving, and
+with encryption. reads: uncached reads of one node with encryption. loss: the writes that a restore
+lacks after all nodes were destroyed. memory: the peaks of encrypted nodes and of the commands, with
+--size and with a quarter of it. The nodes of reads and memory have 128 MiB.
+Sizes count the bytes of keys and values of all replicas."""
 
 
 @dataclass(frozen=True)
@@ -121,18 +128,25 @@ def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
         prog="benches/versus/run backup", description=DESCRIPTION, allow_abbrev=False
     )
     option = functools.partial(common.add_option, parser, type=common.positive)
-    option("--only", "one case", type=str, choices=CASES)
-    option("--size", "the data", default=1000, metavar="MB")
+    option("--only", "these cases (all)", type=str, choices=CASES, nargs="+")
+    quick = "little data and short runs, to try the set-up"
+    common.add_option(parser, "--quick", quick, action="store_true")
+    option("--size", f"the data ({SIZES_MB[0]}; {SIZES_MB[1]} with --quick)", metavar="MB")
     option("--load", "rate of clients, in percent of the peak", default=50)
     option("--memory", "MiB per node", default=1024)
-    option("--duration", "seconds at the peak rate, and at rest", default=10)
+    option("--duration", "seconds of a measurement, at the peak, and at rest (10; 2 with --quick)")
     option("--api-port", "port for administration", type=common.port, default=10100)
+    option("--metrics-port", "port for metrics", type=common.port, default=9280)
     common.add_placement(parser, cpus)
     given = vars(parser.parse_args(arguments))
     only, size, load, port = (given.pop(name) for name in ("only", "size", "load", "api_port"))
-    options = replace(common.parse([], cpus), workloads=[], nodes=REPLICAS, **given)
+    metrics_port, size = given.pop("metrics_port"), size or SIZES_MB[given["quick"]]
+    defaults = common.parse(["--quick"] if given["quick"] else [], cpus)
+    given["duration"] = given["duration"] or defaults.duration
+    options = replace(defaults, workloads=[], nodes=REPLICAS, api_port=port, **given)
     common.check_placement(parser, replace(options, nodes=REPLICAS + 1), cpus)
-    cluster.check_ports(replace(options, nodes=REPLICAS + 1), ("--api-port", port))
+    ports = ("--api-port", port), ("--metrics-port", metrics_port)
+    cluster.check_ports(replace(options, nodes=REPLICAS + 1), *ports)
     require("taskset", "util-linux")
     binary = cargo.executable(options.binary, "messina", "messina")
     server = Messina(binary, {"api-port": port, "auto-snapshot": "false"})
@@ -140,7 +154,11 @@ def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
     os.sched_setaffinity(0, [options.client_cpu])
 
     print(f"{server.version()}; {machine.hardware()}.", flush=True)
-    for case in [only] if only else CASES:
+    targets = backup_targets.Targets(server, latte, options, size, metrics_port)
+    for case in only or CASES:
+        if measure := backup_targets.CASES.get(case):
+            print("", *backup_targets.table(measure(targets)), sep="\n", flush=True)
+            continue
         shared = sorted({*options.server_cpus, options.client_cpu}) if case == "speed" else []
         with cluster.start(server, options, shared) as nodes:
             bench = Bench(server, Admin(nodes, port), Latte(latte, nodes, options), script)

@@ -22,6 +22,9 @@ class Admin:
     def get(self, node: int, path: str) -> Any:
         return self._request(node, "GET", path)
 
+    def text(self, node: int, path: str) -> str:
+        return self._body(node, "GET", path)
+
     def post(self, node: int, path: str) -> None:
         self._request(node, "POST", path)
 
@@ -70,6 +73,10 @@ class Admin:
         return dict(shares)
 
     def _request(self, node: int, method: str, path: str) -> Any:
+        body = self._body(node, method, path)
+        return json.loads(body) if body else None
+
+    def _body(self, node: int, method: str, path: str) -> str:
         child, address = self.cluster.nodes[node], self.cluster.options.address_of(node)
         connection = http.client.HTTPConnection(address, self.port, timeout=self.timeout_s)
         try:
@@ -81,4 +88,4 @@ class Admin:
             raise child.error(f"did not answer {method} {path}: {error}") from None
         if response.status != 200:
             raise child.error(f"answered {method} {path} with {response.status} {body}")
-        return json.loads(body) if body else None
+        return body
