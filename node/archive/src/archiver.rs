@@ -249,9 +249,10 @@ impl Turns {
             }
         }
         let jobs = parts.into_iter().map(|(_, part)| {
-            let spaces = Arc::clone(spaces);
+            let (spaces, bugs) = (Arc::clone(spaces), self.env.bugs);
             blocking(&self.env, "compress archived writes", move || {
                 let mut packer = Packer::new(&spaces);
+                packer.bugs = bugs;
                 for frames in part {
                     frames.bodies().for_each(|body| packer.add_frame(body));
                 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_cluster::HexId;
+use node_env::injected_bug;
 use serde::{Deserialize, Serialize};
 
 use crate::format::{Blocks, compress, encode};
@@ -292,7 +293,12 @@ impl ChainWriter {
         };
         let from = end.min(newest);
         let times = (from, until.clamp(from, newest), newest);
-        if !self.append(Kind::Gap(cause), times, &[]) {
+        let kind = if injected_bug!(self.shared.bugs, IgnoreArchiveGap) {
+            Kind::Writes
+        } else {
+            Kind::Gap(cause)
+        };
+        if !self.append(kind, times, &[]) {
             return false;
         }
         tracing::info!("writes are archived again; asking for a new base backup");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_cluster::HexId;
-use node_env::{Deadline, Env, Metric, NodeClock, metrics};
+use node_env::{Deadline, Env, InjectedBugs, Metric, NodeClock, metrics};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -38,6 +38,7 @@ pub(crate) struct Shared {
     pub(crate) progress: Mutex<Progress>,
     /// The archiver has work before its next turn.
     pub(crate) woken: Notify,
+    pub(crate) bugs: InjectedBugs,
     clock: Arc<NodeClock>,
 }
 
@@ -57,6 +58,7 @@ impl Archive {
             spool,
             progress: Mutex::default(),
             woken: Notify::new(),
+            bugs: env.bugs,
             clock: Arc::clone(&env.clock),
         }))
     }

@@ -2,7 +2,8 @@
 
 use cql_mutation::{CellRef, CellValue, ColumnRef, Mutation, RowRef};
 use cql_types::Space;
-use node_paxos::state_row;
+use node_env::{InjectedBugs, injected_bug};
+use node_paxos::{ProposerId, state_row};
 use node_replica::batchlog_entry::{LATE, batch_in_entry};
 use node_storage::dated_mutations;
 use system_tables::system::{batchlog_v2, messina_hints};
@@ -26,6 +27,7 @@ pub(crate) struct Packer<'s> {
     spaces: &'s Spaces,
     raw: Vec<u8>,
     packed: Packed,
+    pub(crate) bugs: InjectedBugs,
 }
 
 fn hint_cell<'r>(row: RowRef<'r>, name: &str) -> Option<(CellRef<'r>, &'r [u8])> {
@@ -44,6 +46,7 @@ impl<'s> Packer<'s> {
             spaces,
             raw: Vec::new(),
             packed: Packed::default(),
+            bugs: InjectedBugs::NONE,
         }
     }
 
@@ -68,6 +71,11 @@ impl<'s> Packer<'s> {
         }
         // A companion space has Paxos state, and so values that may never be decided.
         if space.0 < Space::FIRST_DYNAMIC.0 || space != space.primary() {
+            if injected_bug!(self.bugs, ArchiveUncommittedEntry) {
+                self.add_raft_entries(time, mutation);
+            } else if injected_bug!(self.bugs, ArchiveUndecidedValue) {
+                self.add_accepted_value(time, space, mutation);
+            }
             return;
         }
         match self.spaces.get(space).map(|known| known.truncation) {
@@ -116,6 +124,36 @@ impl<'s> Packer<'s> {
         }
     }
 
+    /// For an injected bug. A Raft entry has each mutation behind its length, so the search needs no format of the log.
+    fn add_raft_entries(&mut self, time: i64, mut bytes: &[u8]) {
+        while let Some((length, rest)) = bytes.split_first_chunk::<4>() {
+            if let Some(mutation) = rest.get(..u32::from_le_bytes(*length) as usize)
+                && let Some(id) = table_of(mutation)
+                && let Some(table) = self.spaces.tables.get(&id).copied().flatten()
+                && table.is_strongly_consistent
+                && Mutation::decode(mutation).is_ok()
+            {
+                self.push(time, table.truncation, mutation);
+            }
+            bytes = bytes.get(1..).unwrap_or_default();
+        }
+    }
+
+    /// For an injected bug.
+    fn add_accepted_value(&mut self, time: i64, space: Space, bytes: &[u8]) {
+        let known = self.spaces.get(space.primary());
+        if let Some(truncation) = known.and_then(|known| known.truncation)
+            && let Ok(mut mutation) = Mutation::decode(bytes)
+            && let Some((_, row)) = mutation.update.rows.pop()
+            && let Ok(state) = state_row::parse(row.as_ref(), ProposerId(0))
+            && let Some(value) = state.accepted.and_then(|proposal| proposal.value)
+            && let Ok(update) = value.update()
+        {
+            mutation.update = update;
+            self.push_decoded(time, truncation, &mutation);
+        }
+    }
+
     fn push_decoded(&mut self, time: i64, truncation: i64, mutation: &Mutation) {
         let mut bytes = Vec::with_capacity(mutation.encoded_len());
         mutation.encode(&mut bytes);
@@ -123,8 +161,15 @@ impl<'s> Packer<'s> {
     }
 
     fn push(&mut self, time: i64, truncation: i64, mutation: &[u8]) {
+        let dated = if injected_bug!(self.bugs, ArchiveByWriteTime) {
+            let decoded = Mutation::decode(mutation).ok();
+            let written = decoded.and_then(|one| one.update.min_timestamp());
+            written.map_or(time, |at| at.0)
+        } else {
+            time
+        };
         let record = Record {
-            time,
+            time: dated,
             truncation,
             mutation,
         };

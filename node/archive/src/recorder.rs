@@ -7,7 +7,7 @@ use cql_schema::Schema;
 use cql_types::{ShardId, WriteTime, timeuuid_micros};
 use node_cluster::backups::{BackupJob, BackupState};
 use node_cluster::{ClusterState, HexId, SystemTableCache};
-use node_env::{ClockStatus, Env, Published};
+use node_env::{ClockStatus, Env, Published, injected_bug};
 use node_storage::{LogId, Positions, ShardLogs, Storage};
 use system_tables::Timestamp;
 use system_tables::system::role_permissions;
@@ -100,7 +100,9 @@ impl Recorder {
                 drop(self.logs.capture().switch(true));
                 self.observe(&state, now);
                 if let Some(chain) = &mut self.chain {
-                    add_old_logs(&self.logs, chain);
+                    if !injected_bug!(self.env.bugs, ArchiveWithoutOldLogs) {
+                        add_old_logs(&self.logs, chain);
+                    }
                     chain.end_recovery(self.logs.generation());
                 }
             }

@@ -351,6 +351,16 @@ pub enum InjectedBug {
     IgnorePeerThatSaysOut,
     /// An undecided Paxos value of one tablet takes back the repair times of the others in its session.
     RepairTimeOfOtherTablet,
+    /// The archive takes the writes of a tablet's Raft entry when it is stored, not when it is applied.
+    ArchiveUncommittedEntry,
+    /// It takes a Paxos value when it is accepted, not when it is committed.
+    ArchiveUndecidedValue,
+    /// It dates a write by its timestamp, which a client may have chosen.
+    ArchiveByWriteTime,
+    /// A node that was killed does not archive the rest of its commit logs.
+    ArchiveWithoutOldLogs,
+    /// A node that has given writes up continues its chain without a gap.
+    IgnoreArchiveGap,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.
