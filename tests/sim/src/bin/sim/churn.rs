@@ -445,7 +445,7 @@ impl<'a> Operator<'a> {
         .await;
     }
 
-    async fn replace(&self, host: &Host, rng: &mut SeededRng) {
+    pub(crate) async fn replace(&self, host: &Host, rng: &mut SeededRng) {
         self.lose(host, rng).await;
         self.join(Some(host), rng).await;
         self.wait_until_rebuilt(host).await;

@@ -29,6 +29,7 @@ mod hints;
 mod index;
 mod list;
 mod operations;
+mod point_in_time;
 mod purge;
 mod recovery;
 mod register;
@@ -154,6 +155,9 @@ const STRONG: &str = "strong";
 /// Random features under random faults and procedures of an operator.
 const OPERATIONS: &str = "operations";
 
+/// Restores to random times, after a journalled load under faults.
+const POINT_IN_TIME: &str = "point-in-time";
+
 /// One node, with what only an engine with operands and compaction groups does.
 const STORAGE: &str = "storage";
 
@@ -200,6 +204,11 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         let played = on_large_stack(|| operations::run(&plan, config));
         return played.map_err(|why| report(why, format!("# {plan}")));
     }
+    if workload == POINT_IN_TIME {
+        let plan = point_in_time::Plan::of(*seed);
+        let played = on_large_stack(|| point_in_time::run(&plan, config));
+        return played.map_err(|why| report(why, format!("# {plan:?}")));
+    }
     if workload == STORAGE {
         let played = on_large_stack(|| storage::run(config));
         return played.map_err(|why| report(why, String::new()));
@@ -244,12 +253,16 @@ fn add(counts: &mut Counts, more: Counts) {
     }
 }
 
-/// So many seeds from `first` on; of [`OPERATIONS`], those whose plans have the words.
+/// So many seeds from `first` on; of [`OPERATIONS`] and [`POINT_IN_TIME`], those whose plans have the words.
 fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iterator<Item = u64> {
     /// Some words never meet in a plan, so the search must end.
     const SKIPPED_MAX: u64 = 10_000;
     (first..first.saturating_add(count.saturating_mul(SKIPPED_MAX)))
-        .filter(move |seed| workload != OPERATIONS || Plan::of(*seed).has_all(words))
+        .filter(move |seed| match workload {
+            OPERATIONS => Plan::of(*seed).has_all(words),
+            POINT_IN_TIME => point_in_time::Plan::of(*seed).has_all(words),
+            _ => true,
+        })
         .take(count.try_into().unwrap())
 }
 
@@ -258,11 +271,11 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` takes its nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, STORAGE]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` and `point-in-time` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
-        arg!(--with <WORDS> "Run only those seeds of `operations` whose plans have all of these comma-separated words").value_delimiter(',').value_parser(Plan::vocabulary()),
+        arg!(--with <WORDS> "Run only those seeds of `operations` or `point-in-time` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary()].concat()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report the first seed that detects it"),
     ]).subcommand(scale::command()).get_matches();
@@ -347,6 +360,8 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use rstest::rstest;
 
     use super::*;
@@ -548,6 +563,30 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_restore_has_the_writes_before_its_time_and_none_after_it() {
+        let words = point_in_time::Plan::vocabulary();
+        let first_with = |word: &'static str| seeds_of(POINT_IN_TIME, 0, 1, &[word]).next();
+        let seeds = BTreeSet::from_iter(words.into_iter().filter_map(first_with).chain(0..6));
+        let mut counts = Counts::new();
+        for seed in seeds {
+            let more = run(POINT_IN_TIME, &config_of(POINT_IN_TIME, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        let count = |what: &str| counts.get(what).copied().unwrap_or(0);
+        let (restored, refused) = (point_in_time::RESTORED, point_in_time::REFUSED);
+        assert!(count(restored) > 2 * count(refused), "{counts:?}");
+        for what in [point_in_time::DUE, point_in_time::EXCLUDED] {
+            assert!(count(what) > 20 * count(restored), "{counts:?}");
+        }
+    }
+
+    #[test]
+    fn a_seed_of_restores_replays() {
+        let config = config_of(POINT_IN_TIME, 0);
+        assert_eq!(run(POINT_IN_TIME, &config), run(POINT_IN_TIME, &config));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use messina_sim::engines::Engines;
 use node_env::{FastPaths, InjectedBug, InjectedBugs};
 
 use crate::scenario::ScenarioConfig;
-use crate::{OPERATIONS, STORAGE, config_of, run, seeds_of};
+use crate::{OPERATIONS, POINT_IN_TIME, STORAGE, config_of, run, seeds_of};
 
 /// Rules, each with the workload that misses it and the seed at which its search begins.
 /// Others have scenarios in `node/group0/src/tests`.
@@ -131,6 +131,15 @@ const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
     ),
 ];
 
+/// Rules of the archive of writes, with seeds of [`POINT_IN_TIME`] and words as for those of procedures.
+const POINT_IN_TIME_RULES: [(InjectedBug, u64, &[&str]); 5] = [
+    (InjectedBug::ArchiveUncommittedEntry, 0, &["isolation"]),
+    (InjectedBug::ArchiveUndecidedValue, 0, &["isolation"]),
+    (InjectedBug::ArchiveByWriteTime, 0, &[]),
+    (InjectedBug::ArchiveWithoutOldLogs, 0, &["power-loss"]),
+    (InjectedBug::IgnoreArchiveGap, 0, &["full-spools"]),
+];
+
 /// Seeds that are tried to find a bug, unless more or fewer are asked for.
 pub(crate) const RULE_SEEDS: u64 = 1_000;
 
@@ -192,9 +201,12 @@ pub(crate) fn rules() -> impl Iterator<Item = Rule> {
         .chain(of_storage);
     let of_operations =
         OPERATIONS_RULES.map(|(bug, seed, words)| rule((bug, OPERATIONS, seed), words));
+    let of_restores =
+        POINT_IN_TIME_RULES.map(|(bug, seed, words)| rule((bug, POINT_IN_TIME, seed), words));
     plain
         .map(move |entry| rule(entry, &[]))
         .chain(of_operations)
+        .chain(of_restores)
 }
 
 pub(crate) fn bug_named(name: &str) -> Result<InjectedBug, String> {
@@ -236,5 +248,10 @@ mod tests {
     #[test]
     fn every_injected_bug_of_a_procedure_is_detected() {
         detect(|rule| rule.workload == OPERATIONS, 300);
+    }
+
+    #[test]
+    fn every_injected_bug_of_the_archive_is_detected() {
+        detect(|rule| rule.workload == POINT_IN_TIME, 100);
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
 }
 
 /// A node that leads some tablet, or any.
-fn leader(world: &World, rng: &mut SeededRng) -> usize {
+pub(crate) fn leader(world: &World, rng: &mut SeededRng) -> usize {
     let leads = |node: &usize| {
         world
             .host(*node)

@@ -1,0 +1,217 @@
+//! A cluster archives a journalled load under faults, and is then restored to several times.
+//!
+//! ```text
+//!  plan ─► first backup ─► events, beside clients and a failing location ─► restores, here or in a new cluster
+//!                                            │                                  │
+//!                                            └─► journal, in true time ─────────┴─► what each restore must and may have
+//! ```
+
+mod checks;
+mod clients;
+mod command;
+mod events;
+mod journal;
+mod location;
+mod plan;
+
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use messina_sim::machine::Machine;
+use node_backup_format::restore::time_text;
+use node_env::{
+    Clock as _, Deadline, Files as _, Rng as _, SeededRng, SimClock, SyncPoint, TaskGroup,
+};
+use node_repository::SimStores;
+use tokio::time::sleep;
+
+use crate::churn::Operator;
+use crate::scenario::{ScenarioConfig, catch_violation};
+use crate::world::{Counts, Variant, World, random_duration};
+use checks::Restores;
+#[cfg(test)]
+pub(crate) use checks::{DUE, EXCLUDED, REFUSED, RESTORED};
+use clients::{Clients, until_all_serve};
+use journal::Journal;
+pub(crate) use plan::Plan;
+use plan::{Event, Target};
+
+const TIMES: usize = 3;
+
+/// The destruction of a cluster loses no older writes.
+const LOST_MICROS_MAX: i64 = 60_000_000;
+
+/// After a gap, the span waits for a base backup, which an outage of the location may have failed once or twice.
+const SPAN_TIMEOUT: Duration = Duration::from_secs(600);
+const SPAN_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What the machines of both clusters share.
+struct Site<'a> {
+    plan: &'a Plan,
+    config: &'a ScenarioConfig,
+    /// It has the true time.
+    clock: Arc<SimClock>,
+    stores: SimStores,
+    machines: TaskGroup,
+}
+
+fn give_backup_key(machine: &mut Machine) {
+    const WHY: SyncPoint = SyncPoint("the key of a simulated machine");
+    let path = Path::new("/keys/backups");
+    let (files, directory) = (&machine.sim.files, path.parent().unwrap());
+    files.create_dir_all(directory, WHY).unwrap();
+    let file = files.create(path, 0, WHY).unwrap();
+    let key = "0123456789abcdef".repeat(4);
+    file.write_at(0, key.as_bytes()).unwrap();
+    file.sync_data(WHY).unwrap();
+    files.sync_dir(directory, WHY).unwrap();
+    machine.options.config.options.backup_encryption_key_file = Some(path.to_owned());
+}
+
+impl Site<'_> {
+    fn set_up(&self, mut machine: Machine) -> Machine {
+        let (plan, config) = (self.plan, self.config);
+        (machine.bugs, machine.fast_paths) = (config.bugs, config.fast_paths);
+        machine.choose_engine(config.engines);
+        machine.set_num_tokens(1);
+        machine.uses_pieces = true;
+        machine.options.backup_stores = Some(Arc::new(self.stores.client()));
+        if plan.is_encrypted {
+            machine.choose_keyring(plan.seed);
+            give_backup_key(&mut machine);
+        }
+        let address = machine.options.identity.listen_address;
+        let mut rng = SeededRng::new(plan.seed).fork(&format!("clock of {address}"));
+        let error = plan.skew_micros * [-2, -1, 0, 1, 2][rng.index(5)] / 2;
+        let own = &machine.sim.clock;
+        own.jump_wall_micros(self.clock.wall_micros() + error - own.wall_micros());
+        machine
+    }
+
+    async fn start_cluster(&self, seed: u64, nodes: u8) -> Rc<World> {
+        let variant = Variant {
+            loses_nodes: true,
+            ..Variant::DEFAULT
+        };
+        let set_up = |machine: Machine| self.set_up(machine);
+        let world = World::start(seed, nodes, variant, set_up, &self.machines);
+        until_all_serve(&world).await;
+        world
+    }
+
+    /// Plays the events beside the clients, and returns the first and the last time to restore.
+    async fn archive_load(&self, world: &Rc<World>, journal: &Journal) -> (i64, i64) {
+        let (plan, rng) = (self.plan, SeededRng::new(self.plan.seed));
+        let set_up = |machine: Machine| self.set_up(machine);
+        let operator = Operator::new(world, &self.machines, &set_up);
+        let clients = Clients::new(world, journal, rng.fork("clients"));
+        clients.create_schema(plan.has_view).await;
+        let playing = async {
+            sleep(Duration::from_secs(3)).await;
+            location::set_schedule(world, plan.interval_seconds).await;
+            let first = location::await_first_backup(world).await;
+            let events = async {
+                let mut rng = rng.fork("events");
+                for event in plan.events {
+                    sleep(random_duration(&mut rng, 12_000)).await;
+                    Box::pin(events::play(event, &operator, &clients, &mut rng)).await;
+                }
+                sleep(random_duration(&mut rng, 12_000)).await;
+            };
+            let faults = location::disturb(&self.stores, plan, rng.fork("location"));
+            tokio::join!(events, faults);
+            (first, journal.now())
+        };
+        let (first, last) = clients.beside(Box::pin(playing)).await;
+        clients.find_void_writes().await;
+        let ending = async {
+            let deadline = Deadline::after(SPAN_TIMEOUT);
+            while location::span(world)
+                .await
+                .last()
+                .is_none_or(|one| one.1 <= last)
+            {
+                assert!(!deadline.has_passed(), "the span does not go on");
+                sleep(SPAN_INTERVAL).await;
+            }
+            if plan.target == Target::AfterDestruction {
+                sleep(random_duration(&mut rng.fork("destruction"), 70_000)).await;
+            }
+        };
+        clients.beside(Box::pin(ending)).await;
+        (first, last)
+    }
+
+    async fn drive(&self) -> Counts {
+        let (plan, mut rng) = (self.plan, SeededRng::new(self.plan.seed).fork("restores"));
+        tracing::info!(?plan, "plan");
+        let journal = Journal::new(Arc::clone(&self.clock), plan.skew_micros);
+        let mut world = self.start_cluster(plan.seed, plan.nodes).await;
+        let (first, last) = Box::pin(self.archive_load(&world, &journal)).await;
+        let ended_at = journal.now();
+        if plan.target != Target::SameCluster {
+            let (hosts, counts) = (world.hosts(), world.counts.take());
+            hosts.iter().for_each(|host| world.lose(host));
+            let mut sizes = vec![1_u8, 2, 3, 5];
+            sizes.retain(|size| usize::from(*size) != hosts.len());
+            let (seed, nodes) = (rng.next_u64(), sizes[rng.index(sizes.len())]);
+            world = self.start_cluster(seed, nodes).await;
+            world.counts.replace(counts);
+        }
+        let span = location::span(&world).await;
+        let may_have_gaps = plan.has(Event::Replacement) || plan.has(Event::FullSpools);
+        assert!(
+            may_have_gaps || location::covers(&span, span[0].0, last),
+            "no node has given writes up, but the span has a hole before {last}: {span:?}"
+        );
+        let mut times = Vec::new();
+        for _ in 0..TIMES {
+            times.push(journal.choose_time(first, last, &mut rng));
+        }
+        if plan.target == Target::AfterDestruction {
+            let newest = span.last().unwrap().1 - 1;
+            assert!(
+                newest >= ended_at - LOST_MICROS_MAX,
+                "the cluster was destroyed at {}, and the span ends at {}",
+                time_text(ended_at),
+                time_text(newest)
+            );
+            times[0] = newest;
+            world.count("destroyed clusters");
+        }
+        let restores = Restores {
+            world: &world,
+            journal: &journal,
+            span: &span,
+            plan,
+        };
+        restores.expect_refusal(first - 1, &mut rng).await;
+        for (number, time) in times.into_iter().enumerate() {
+            Box::pin(restores.check_time(number, time, &mut rng)).await;
+        }
+        world.counts.take()
+    }
+}
+
+/// Gives what has happened, or the first thing that went wrong.
+pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String> {
+    catch_violation(|| {
+        node_env::simulation::runtime(plan.seed).block_on(async {
+            let clock = Arc::new(SimClock::follow_tokio(SimClock::START_MICROS));
+            let site = Site {
+                plan,
+                config,
+                stores: SimStores::new(plan.seed, Arc::<SimClock>::clone(&clock)),
+                clock,
+                machines: TaskGroup::new("machines"),
+            };
+            tokio::select! {
+                biased;
+                _ = site.machines.panicked() => Counts::new(),
+                counts = Box::pin(site.drive()) => counts,
+            }
+        })
+    })
+}
