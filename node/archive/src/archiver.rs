@@ -45,6 +45,8 @@ pub struct ArchiveContext {
     pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
+    /// Whether the node was no member of the cluster when this run began.
+    pub is_joining: bool,
     /// Opens the location.
     pub repositories: Repositories,
     /// The most bytes that may wait on the disk.
@@ -92,6 +94,7 @@ impl Archiver {
             published: Arc::clone(&published),
             spool_limit: context.spool_limit,
             describe_schema: context.describe_schema,
+            is_joining: context.is_joining,
             chain: None,
             described: None,
         }));
@@ -199,9 +202,12 @@ impl Turns {
                 spaces = self.observe(states).await;
             }
             if let Some(spaces) = &spaces {
+                let frame_bytes = captured.frames.iter().map(CapturedFrames::bytes).sum();
+                let mut packed = self.pack(captured.frames, spaces).await;
+                packed.extend(self.pack_undelivered(spaces).await);
                 let turn = Turn {
-                    frame_bytes: captured.frames.iter().map(CapturedFrames::bytes).sum(),
-                    packed: self.pack(captured.frames, spaces).await,
+                    frame_bytes,
+                    packed,
                     positions: captured.positions,
                     has_dropped: captured.has_dropped || has_dropped_state,
                     until: later.first().map_or(until, |(_, seen)| until.min(*seen)),
@@ -260,6 +266,23 @@ impl Turns {
             })
         });
         join_all(jobs).await
+    }
+
+    /// All get one time, so a batch is whole or absent.
+    async fn pack_undelivered(&self, spaces: &Arc<Spaces>) -> Option<Packed> {
+        let writes = std::mem::take(&mut *self.shared.undelivered.lock());
+        if writes.is_empty() {
+            return None;
+        }
+        let (spaces, time) = (Arc::clone(spaces), self.shared.now());
+        let pack = move || {
+            let mut packer = Packer::new(&spaces);
+            for (truncation, mutation) in writes {
+                packer.add_undelivered(time, truncation.0, mutation);
+            }
+            packer.finish()
+        };
+        Some(blocking(&self.env, "compress undelivered writes", pack).await)
     }
 
     /// After a gap, only a new base backup makes later times restorable in full.

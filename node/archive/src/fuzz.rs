@@ -50,6 +50,7 @@ pub fn archive(bytes: &[u8]) {
         timeline: id,
         begin: 0,
         end: 0,
+        is_whole: true,
     };
     let merged = Span::of(&[index], &[base], &Scope::default()).merged();
     assert!(merged.iter().all(|one| one.0 < one.1));

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::Mutation;
+use cql_types::WriteTime;
 use node_cluster::HexId;
 use node_env::{Deadline, Env, InjectedBugs, Metric, NodeClock, metrics};
 use parking_lot::Mutex;
@@ -36,6 +38,8 @@ pub(crate) struct Progress {
 pub(crate) struct Shared {
     pub(crate) spool: Spool,
     pub(crate) progress: Mutex<Progress>,
+    /// The writes that the next turn archives again for a base backup, each with the last truncation of its table.
+    pub(crate) undelivered: Mutex<Vec<(WriteTime, Mutation)>>,
     /// The archiver has work before its next turn.
     pub(crate) woken: Notify,
     pub(crate) bugs: InjectedBugs,
@@ -57,6 +61,7 @@ impl Archive {
         Self(Arc::new(Shared {
             spool,
             progress: Mutex::default(),
+            undelivered: Mutex::default(),
             woken: Notify::new(),
             bugs: env.bugs,
             clock: Arc::clone(&env.clock),

@@ -28,6 +28,7 @@ mod span;
 mod spool;
 #[cfg(test)]
 mod tests;
+mod undelivered;
 mod uploader;
 
 pub use archiver::{ArchiveContext, Archiver};
@@ -35,8 +36,10 @@ pub use chain::Gap;
 pub use handle::Archive;
 pub use index::{CHAINS_AT_ONCE, Index, hosts};
 pub use names::{Cause, SKEW_MICROS};
+pub use node_replica::UndeliveredScan;
 pub use prune::{Pruned, prune, timelines};
 pub use reader::{Selection, Unit, UnitReader, node_units, units};
 pub use recorder::SpoolLimit;
 pub use span::{Base, Interval, Scope, Span};
+pub use undelivered::archive_undelivered;
 pub use uploader::ReadMarker;

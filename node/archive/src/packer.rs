@@ -94,15 +94,20 @@ impl<'s> Packer<'s> {
             };
             let truncation = hint_cell(row.as_ref(), "truncation");
             let truncation = truncation.and_then(|(_, value)| <[u8; 8]>::try_from(value).ok());
-            let (Some(truncation), Ok(mut mutation)) = (truncation, Mutation::decode(bytes)) else {
+            let (Some(truncation), Ok(mutation)) = (truncation, Mutation::decode(bytes)) else {
                 self.packed.is_incomplete = true;
                 continue;
             };
-            drop(state_row::take(&mut mutation.update));
-            // A table that is not known any more may be restored to a time before its DROP.
-            if self.spaces.tables.get(&mutation.table) != Some(&None) {
-                self.push_decoded(time, i64::from_be_bytes(truncation), &mutation);
-            }
+            self.add_undelivered(time, i64::from_be_bytes(truncation), mutation);
+        }
+    }
+
+    /// Adds a mutation that this node keeps for its replicas.
+    pub(crate) fn add_undelivered(&mut self, time: i64, truncation: i64, mut mutation: Mutation) {
+        drop(state_row::take(&mut mutation.update));
+        // A table that is not known any more may be restored to a time before its DROP.
+        if self.spaces.tables.get(&mutation.table) != Some(&None) {
+            self.push_decoded(time, truncation, &mutation);
         }
     }
 

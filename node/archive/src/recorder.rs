@@ -48,6 +48,7 @@ pub(crate) struct Recorder {
     pub(crate) published: Arc<Published<ClusterState>>,
     pub(crate) spool_limit: SpoolLimit,
     pub(crate) describe_schema: fn(&ClusterState) -> Vec<u8>,
+    pub(crate) is_joining: bool,
     pub(crate) chain: Option<ChainWriter>,
     /// The sources of the last catalog.
     pub(crate) described: Option<(Schema, Arc<SystemTableCache>)>,
@@ -135,7 +136,9 @@ impl Recorder {
         };
         // This state is from after the switch, so a backup that it does not know gets its snapshot here later.
         let (state, generation) = (self.published.load(), self.logs.generation());
-        let has_no_writes = generation == 1 && positions.values().all(|last| *last == 0);
+        // A run that ends before the node has joined starts no shard. A member with a partial snapshot joins too, but has logs.
+        let is_new = generation == 1 || (self.is_joining && self.logs.old().is_empty());
+        let has_no_writes = is_new && positions.values().all(|last| *last == 0);
         let by_shard = positions.iter().map(|(log, last)| (log.shard.0, *last));
         self.chain = Some(ChainWriter::start(
             Arc::clone(&self.shared),

@@ -18,6 +18,8 @@ pub struct Base {
     pub begin: i64,
     /// All snapshots were taken by then.
     pub end: i64,
+    /// Whether it has all replicas, and the undelivered writes of all nodes.
+    pub is_whole: bool,
 }
 
 impl Base {
@@ -144,12 +146,17 @@ impl Span {
         span
     }
 
-    /// The best way to restore a time: a complete one if there is one, and then that with the least to replay.
+    /// The best way to restore a time: one from a whole backup, then a complete one, and then that with the least to replay.
+    ///
+    /// A gap never costs a write at QUORUM, but the nodes that a backup has left out may.
     #[must_use]
     pub fn choose(&self, time: i64, bases: &[Base]) -> Option<Interval> {
         let all = self.intervals.iter().copied();
         all.filter(|one| (one.from..one.until).contains(&time))
-            .max_by_key(|one| (one.is_complete, bases.get(one.base).map(|base| base.end)))
+            .max_by_key(|one| {
+                let base = bases.get(one.base);
+                base.map(|base| (base.is_whole, one.is_complete, base.end))
+            })
     }
 
     /// The restorable times without overlaps, for display: the first time, the one after the last, and whether it is complete.

@@ -36,6 +36,7 @@ fn base(begin: i64, end: i64) -> Base {
         timeline: TIMELINE,
         begin: begin * SECOND,
         end: end * SECOND,
+        is_whole: true,
     }
 }
 

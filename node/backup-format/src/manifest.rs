@@ -31,6 +31,9 @@ pub struct Root {
     pub nodes: Vec<SavedNode>,
     /// The nodes that have saved nothing.
     pub left_out: Vec<LeftOut>,
+    /// Whether a saved node has failed to archive its hints and batchlog entries again.
+    #[serde(default)]
+    pub lacks_undelivered: bool,
     /// What it lacks, for the operator.
     pub warnings: Vec<String>,
 }
@@ -47,6 +50,12 @@ impl Root {
     #[must_use]
     pub fn has_all_replicas(&self) -> bool {
         self.left_out.is_empty() && self.nodes.iter().all(|node| !node.is_partial)
+    }
+
+    /// Whether a restore to a time finds all earlier writes in it, or in the archive since its beginning.
+    #[must_use]
+    pub fn is_whole(&self) -> bool {
+        self.has_all_replicas() && !self.lacks_undelivered
     }
 
     /// The node with this host ID, unless it was left out.

@@ -108,6 +108,7 @@ impl Fixture {
             tables: 1,
             nodes: vec![node.clone()],
             left_out: Vec::new(),
+            lacks_undelivered: false,
             warnings: Vec::new(),
         };
         let schema = SavedSchema {

@@ -52,8 +52,7 @@ pub(crate) async fn run(
     } else if is_taken {
         upload(leader, read_draft(leader, id).await?).await?
     } else {
-        let mut draft = take_snapshots(leader, id).await?;
-        draft.root.timeline = state.timeline.map(Id::from);
+        let mut draft = take_snapshots(leader, id, state.timeline.map(Id::from)).await?;
         let warning = check_schema(leader, &draft.schema.catalog).await;
         draft.root.warnings.extend(warning);
         choose_bases(leader, &ids, &mut draft).await?;
@@ -143,11 +142,46 @@ async fn settle(leader: &Leader<'_>) -> Result<Option<String>, Stop> {
     }))
 }
 
-async fn take_snapshots(leader: &Leader<'_>, id: BackupId) -> Result<Draft, Stop> {
-    let warning = settle(leader).await?;
+/// Has the nodes archive their hints and batchlog entries again, and returns those that have not.
+///
+/// This comes before all snapshots, so they have each write that is delivered before its node finds it.
+async fn archive_undelivered(
+    leader: &Leader<'_>,
+    timeline: Id,
+    began_at: i64,
+) -> Result<Failures, Stop> {
+    let (live, mut failures) = (describe(leader).await?, Failures::new());
+    for member in live.members.iter().filter(|member| member.is_down) {
+        leave_out(&mut failures, member, "it was down".to_owned());
+    }
+    let members = Vec::from_iter(live.members.iter().filter(|member| !member.is_down));
+    let orders = members
+        .iter()
+        .map(|member| leader.order(member.host, Work::Undelivered(timeline, began_at)));
+    let reports = join_all(orders).await;
+    for (member, report) in members.into_iter().zip(reports) {
+        if let Err(why) = report {
+            leave_out(&mut failures, member, why);
+        }
+    }
+    Ok(failures)
+}
+
+async fn take_snapshots(
+    leader: &Leader<'_>,
+    id: BackupId,
+    timeline: Option<Id>,
+) -> Result<Draft, Stop> {
+    let mut warnings = Vec::from_iter(settle(leader).await?);
+    let archived_at = leader.node.env.clock.request_time().0;
+    let mut unarchived = match timeline {
+        Some(timeline) => archive_undelivered(leader, timeline, archived_at).await?,
+        None => Failures::new(),
+    };
     let (mut failures, mut changed) = (Failures::new(), String::new());
     for attempt in 0..ATTEMPTS {
-        let began_at = leader.node.env.clock.request_time().0;
+        let now = leader.node.env.clock.request_time().0;
+        let began_at = timeline.map_or(now, |_| archived_at.min(now));
         let live = describe(leader).await?;
         let tag = tag_of(id, time_of(leader.claim.owner), attempt);
         let taken = match take_all(leader, &live, &tag, &mut failures).await {
@@ -158,18 +192,29 @@ async fn take_snapshots(leader: &Leader<'_>, id: BackupId) -> Result<Draft, Stop
                 continue;
             }
         };
+        // A node that is left out has a warning of its own.
+        unarchived.retain(|host, _| !failures.contains_key(host));
+        if !unarchived.is_empty() {
+            let nodes = unarchived.values();
+            let nodes = nodes.map(|node| format!("{} ({})", node.address, node.why));
+            warnings.push(format!(
+                "a restore to a time may lack writes at ANY and parts of failed batches that were waiting on node {}",
+                first_few(nodes, ", ")
+            ));
+        }
         let root = Root {
             id,
             cluster: live.cluster,
             began_at,
             ended_at: leader.node.env.clock.request_time().0,
             group0_time: time_of(leader.claim.run),
-            timeline: None,
+            timeline,
             keyspaces: live.catalog.keyspaces.keys().cloned().collect(),
             tables: live.catalog.tables.len(),
             nodes: Vec::new(),
             left_out: failures.into_values().collect(),
-            warnings: Vec::from_iter(warning),
+            lacks_undelivered: !unarchived.is_empty(),
+            warnings,
         };
         let schema = SavedSchema {
             roles: live.roles,
@@ -299,7 +344,9 @@ async fn upload_node(leader: &Leader<'_>, draft: &Draft, node: &Taken) -> Upload
     };
     match leader.order(node.host, Work::Upload(order)).await? {
         Report::Upload(uploaded, unread) => Ok((uploaded, unread)),
-        Report::Snapshot(..) | Report::Verify(_) | Report::Sweep(_) => Err(unexpected_report()),
+        Report::Undelivered | Report::Snapshot(..) | Report::Verify(_) | Report::Sweep(_) => {
+            Err(unexpected_report())
+        }
     }
 }
 

@@ -4,12 +4,14 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use cql_types::ShardId;
+use node_archive::{Archive, UndeliveredScan};
 use node_backup_format::Backups;
 use node_cluster::backups::BackupState;
 use node_env::{Env, Rng as _, SeededRng};
 use node_repository::{Access, Error, Fault, Location, Repositories};
 use node_rpc::{Endpoint, Peers};
 use node_snapshot::{BackupService, Id, StepError};
+use tokio::sync::mpsc;
 
 /// What the jobs of the schedule need of a node.
 #[derive(Clone)]
@@ -22,6 +24,10 @@ pub struct JobContext {
     pub repositories: Repositories,
     /// The node, as others know it.
     pub endpoint: Endpoint,
+    /// Its archive of writes.
+    pub archive: Archive,
+    /// The queue of the shard that reads its hints and batchlog entries.
+    pub scans: mpsc::Sender<UndeliveredScan>,
     /// How many parts an upload reads at once, each on an offload thread.
     pub parts_at_once: usize,
 }
@@ -31,6 +37,8 @@ pub(crate) struct Node {
     pub(crate) env: Env,
     pub(crate) service: Arc<BackupService>,
     pub(crate) peers: Peers,
+    pub(crate) archive: Archive,
+    pub(crate) scans: mpsc::Sender<UndeliveredScan>,
     pub(crate) parts_at_once: usize,
     repositories: Repositories,
     rng: RefCell<SeededRng>,
@@ -43,6 +51,8 @@ impl Node {
             env: context.env,
             service: context.service,
             peers: Peers::new(context.endpoint, ShardId(0)),
+            archive: context.archive,
+            scans: context.scans,
             parts_at_once: context.parts_at_once,
             repositories: context.repositories,
         }

@@ -34,6 +34,8 @@ impl Claim {
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Work {
+    /// Archives its hints and batchlog entries again in this timeline. The time tells it from the order of a former leader.
+    Undelivered(Id, i64),
     /// Takes a snapshot with this tag.
     Snapshot(String),
     Upload(UploadOrder),
@@ -64,6 +66,7 @@ pub(crate) enum Status {
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Report {
+    Undelivered,
     /// With the times at which it began and had ended, in microseconds.
     Snapshot(i64, i64),
     Upload(Uploaded, Vec<Unread>),

@@ -164,6 +164,7 @@ async fn read_bases(backups: &Backups, wanted: &Wanted) -> Result<Vec<(Root, Bas
                 timeline,
                 begin,
                 end,
+                is_whole: root.is_whole(),
             };
             all.push((root, base));
         }

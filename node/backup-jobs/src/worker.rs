@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use node_archive::archive_undelivered;
 use node_backup_format::{BackupId, Backups, Kept, Swept, Verified, sweep, verify, verify_earlier};
 use node_cluster::backups::{BackupState, JobResult, Step as StateStep};
 use node_env::Deadline;
@@ -130,6 +131,7 @@ async fn until_run_ends(node: &Node, claim: Claim) {
 
 async fn run_task(node: &Node, assignment: &Assignment) -> Result<Report, StepError> {
     let description = match assignment.work {
+        Work::Undelivered(..) => "the hints and batchlog entries of a scheduled backup",
         Work::Snapshot(_) => "the snapshot of a scheduled backup",
         Work::Upload(_) => "the upload of a scheduled backup",
         Work::Verify(..) | Work::VerifyEarlier(..) => {
@@ -168,6 +170,7 @@ async fn carry_out(
         opened.map_err(step_error)
     };
     match &assignment.work {
+        Work::Undelivered(timeline, _) => save_undelivered(node, *timeline, progress).await,
         Work::Snapshot(tag) => snapshots::take(node, tag).await,
         Work::Upload(order) => upload::run(node, &open().await?, order, progress).await,
         Work::Verify(id, hosts) => {
@@ -185,6 +188,22 @@ async fn carry_out(
             let swept = sweep_hosts(node, &open().await?, kept, hosts, progress).await;
             swept.map(Report::Sweep).map_err(step_error)
         }
+    }
+}
+
+async fn save_undelivered(
+    node: &Node,
+    timeline: Id,
+    progress: &Progress<'_>,
+) -> Result<Report, StepError> {
+    let pace = |bytes: u64| {
+        progress.count_bytes(bytes);
+        progress.budget.charge(Duration::from_nanos(bytes))
+    };
+    match archive_undelivered(&node.archive, timeline, &node.scans, pace).await {
+        Ok(true) => Ok(Report::Undelivered),
+        Ok(false) => Err(StepError::Permanent("its archive is behind".to_owned())),
+        Err(why) => Err(StepError::Transient(why)),
     }
 }
 

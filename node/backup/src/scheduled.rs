@@ -18,6 +18,7 @@ pub(crate) fn base(root: &Root) -> Option<Base> {
         timeline: root.timeline?,
         begin: root.began_at,
         end: root.ended_at,
+        is_whole: root.is_whole(),
     })
 }
 

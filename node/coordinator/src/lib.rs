@@ -53,6 +53,7 @@ mod shortfall;
 mod strong_write;
 mod system_tables;
 mod trace_store;
+mod undelivered;
 mod unique_ids;
 mod view_check;
 mod views;
@@ -82,6 +83,7 @@ pub use recall::{Recall, measure_recall};
 pub use schema_agreement::SchemaAgreement;
 pub use shortfall::{Levels, Shortfall};
 pub use trace_store::{TraceStore, TracedRequest};
+pub use undelivered::serve_undelivered;
 pub use view_check::{
     CheckCursor, CheckPosition, CheckRange, CheckedTable, RequiredCheck, RequiredChecks, ViewCheck,
     ViewCheckError, ViewCheckReport, prune_view, request_view_check, require_nodes_up,

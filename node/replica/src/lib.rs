@@ -49,6 +49,7 @@ mod trace;
 mod traced_call;
 pub mod truncation;
 mod undecided;
+mod undelivered;
 mod update;
 mod view;
 mod view_updates;
@@ -86,6 +87,7 @@ pub use shard_handle::{
 pub use trace::{Counts, Recording, Step, Trace, Tracer};
 pub use traced_call::TracedCall;
 pub use undecided::Undecided;
+pub use undelivered::{UndeliveredPage, UndeliveredScan};
 pub use update::{Operation, Update, Updated, Vote};
 pub use view::{ReplicationFactors, Route, ShardView};
 pub use view_updates::{

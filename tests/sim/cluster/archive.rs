@@ -8,14 +8,17 @@ use cql_mutation::{ColumnRef, Mutation, PartitionUpdate};
 use cql_types::Consistency::{Any, One, Quorum};
 use cql_types::{Consistency, PartitionKey, Seconds, TableId, WriteTime};
 use node_archive::{Base, Index, Scope, Selection, Span, UnitReader, units};
+use node_backup_format::Backups;
 use node_cluster::backups::{self, BackupChange, BackupState, Schedule};
 use node_env::files::Crash;
+use node_env::injection::Action;
 use node_env::{Clock as _, Rng as _, SeededRng, SimClock};
 use node_group0::NodeOperation;
 use node_repository::{Access, Location, Repository, SimFaults, SimStores};
 use node_snapshot::{Catalog, decode_document};
 use tokio::time::{sleep, timeout};
 
+use super::batchlog_replay::leave_entry;
 use super::{Member, address, cluster_with};
 use crate::machine::{Machine, run};
 
@@ -88,6 +91,7 @@ async fn archiving(seed: u64, nodes: u8) -> (SimStores, Vec<Member>, Base) {
         timeline: timeline.unwrap().into(),
         begin: now(&members[0]),
         end: now(&members[0]),
+        is_whole: true,
     };
     (server, members, base)
 }
@@ -95,6 +99,26 @@ async fn archiving(seed: u64, nodes: u8) -> (SimStores, Vec<Member>, Base) {
 async fn open(member: &Member) -> Repository {
     let (repositories, location) = (&member.node.shared.repositories, Location::new(LOCATION));
     repositories.open(&location, Access::Read).await.unwrap()
+}
+
+/// Takes a backup that replays no write from before this call, and returns all backups once the archive is beyond it.
+async fn later_backup(member: &Member) -> Vec<Base> {
+    let before = now(member);
+    sleep(UPLOADED).await;
+    change(member, BackupChange::Request).await;
+    sleep(UPLOADED * 2).await;
+    let (backups, mut bases) = (Backups::new(open(member).await), Vec::new());
+    for id in backups.ids().await.unwrap() {
+        let root = backups.root(id).await.unwrap();
+        bases.push(Base {
+            timeline: root.timeline.unwrap(),
+            begin: root.began_at,
+            end: root.ended_at,
+            is_whole: root.is_whole(),
+        });
+    }
+    assert!(bases.last().unwrap().replays_from() > before, "{bases:?}");
+    bases
 }
 
 /// What a restore of a table at a time would load. The archive must be complete there.
@@ -332,6 +356,98 @@ fn a_join_and_a_decommission_leave_no_gap() {
             let keys = restored(&repository, base, time, 21).await;
             assert_eq!(keys, BTreeSet::from_iter(0..end));
         }
+    });
+}
+
+#[test]
+fn a_later_backup_has_the_writes_at_any_that_no_replica_has() {
+    const KEYS: i32 = 8;
+    for restarts in [false, true] {
+        run(1, async {
+            let (_server, mut members, _) = archiving(1, 3).await;
+            for definition in [
+                "CREATE KEYSPACE o WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1} AND tablets = {'initial': 8}",
+                "CREATE TABLE o.t (p int PRIMARY KEY)",
+            ] {
+                members[0].request(One, definition).await.unwrap();
+            }
+            sleep(UPLOADED).await;
+            let mut holder = members.remove(0);
+            for member in &members {
+                member.inject("rpc_receive_hints", Action::Fail);
+            }
+            holder.inject("rpc_send_write", Action::Fail);
+            for key in 0..KEYS {
+                holder.insert(Any, "o.t", key).await.unwrap();
+            }
+            holder.end_injections();
+            let delivered = BTreeSet::from_iter(holder.keys("o.t").await);
+            let hinted = &BTreeSet::from_iter(0..KEYS) - &delivered;
+            assert!(!hinted.is_empty());
+            if restarts {
+                holder = holder.crash_and_start(&mut SeededRng::new(1)).await;
+            }
+            let base = later_backup(&holder).await.pop().unwrap();
+            let found = mutations(&open(&holder).await, base, base.end, "o.t").await;
+            assert_eq!(keys_below(&found, KEYS), hinted);
+        });
+    }
+}
+
+#[test]
+fn a_later_backup_has_all_parts_of_a_batch_that_awaits_its_replay() {
+    run(1, async {
+        let (_server, members, _) = archiving(1, 3).await;
+        for member in &members {
+            member.inject("skip_batch_replay", Action::Fail);
+        }
+        leave_entry(&members[0], "k.t", 0..10).await;
+        let base = later_backup(&members[0]).await.pop().unwrap();
+        assert!(base.is_whole && members[0].keys("k.t").await.is_empty());
+        let keys = restored(&open(&members[0]).await, base, base.end, 10).await;
+        assert_eq!(keys, BTreeSet::from_iter(0..10));
+    });
+}
+
+#[test]
+fn a_node_that_joins_at_its_second_start_leaves_no_gap() {
+    run(1, async {
+        let (server, members, base) = archiving(1, 3).await;
+        let first = &members[0].machine;
+        let machine = Machine::in_network(&first.network, 4, 1);
+        let mut machine = machine.joining([address(1)], first.sim.clock.wall_micros());
+        machine.options.backup_stores = Some(Arc::new(server.client()));
+        let identity = &mut machine.options.identity;
+        let name = std::mem::replace(&mut identity.cluster_name, "typo".to_owned());
+        assert!(machine.boot(1).await.is_err());
+        machine.crash(None, Crash::Process, 1).await;
+        machine.options.identity.cluster_name = name;
+        let new = Member::start(4, machine).await;
+        assert!(new.node.shared.storage.for_archive().generation() > 1);
+        sleep(UPLOADED).await;
+        new.insert(One, "k.t", 0).await.unwrap();
+        let time = between_writes(&members[0]).await;
+        sleep(UPLOADED).await;
+        let repository = open(&members[0]).await;
+        assert_eq!(restored(&repository, base, time, 1).await, [0].into());
+    });
+}
+
+#[test]
+fn a_time_is_restored_from_a_whole_backup_before_a_newer_one_without_a_node() {
+    run(1, async {
+        let (_server, mut members, _) = archiving(1, 3).await;
+        let mut down = members.remove(2);
+        down.machine.crash(Some(down.node), Crash::Process, 1).await;
+        let bases = later_backup(&members[0]).await;
+        members.push(Member::start(down.number, down.machine).await);
+        sleep(UPLOADED * 2).await;
+        let newest = *bases.last().unwrap();
+        assert!(!newest.is_whole);
+        let index = Index::load(&open(&members[0]).await, newest.timeline).await;
+        let span = Span::of(&[index.unwrap()], &bases, &Scope::default());
+        let chosen = span.choose(newest.end, &bases).unwrap();
+        assert!(chosen.is_complete && bases[chosen.base].is_whole);
     });
 }
 

@@ -63,6 +63,20 @@ fn a_gap_lasts_until_a_backup_that_begins_after_it() {
 }
 
 #[test]
+fn a_backup_that_left_out_nodes_serves_only_the_times_that_no_whole_one_does() {
+    let mut chains = [chain(400)];
+    chains[0][6].kind = Kind::Gap(Cause::Backlog);
+    let partial = |begin: i64| Base {
+        is_whole: false,
+        ..base(begin, begin + 1)
+    };
+    let bases = [base(40, 50), partial(60), partial(200)];
+    let span = Span::of(&[index(&chains, 0)], &bases, &Scope::default());
+    assert_eq!(span.choose(90 * SECOND, &bases).unwrap().base, 0);
+    assert_eq!(span.choose(300 * SECOND, &bases).unwrap().base, 2);
+}
+
+#[test]
 fn a_removed_node_counts_only_until_its_removal() {
     let mut index = index(&[chain(100), chain(400), chain(400)], 1);
     index.members.push((200 * SECOND, members(&[1, 2], 1)));

@@ -10,7 +10,10 @@ use cql_types::{Consistency, HostId, Seconds, WriteTime};
 use node_env::Deadline;
 use node_replica::batchlog_entry::{VERSION, age};
 use node_replica::truncation::tables_of;
-use node_replica::{AllPinned, Fence, RequestContext, ShardView, WriteCause, WriteError};
+use node_replica::{
+    AllPinned, Fence, RequestContext, ShardView, UndeliveredPage, UndeliveredScan, WriteCause,
+    WriteError,
+};
 use node_strong::Operation;
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
@@ -173,6 +176,47 @@ impl BatchlogManager {
             }
             if command.resume.is_none() {
                 return Ok(stats);
+            }
+        }
+    }
+
+    /// Sends what a replay of all entries would apply, except the writes that count only once a Raft log has committed them.
+    pub(crate) async fn scan_entries(&self, pages: &UndeliveredScan) -> Result<(), ReplayError> {
+        let (table, mut command) = (batchlog_v2::TABLE.schema(), entries_in(ALL_PARTITIONS));
+        loop {
+            let (page, _) = self.tables.read_page(table, &mut command).await?;
+            let mut found = UndeliveredPage::default();
+            for entries in batchlog_v2::scan(&page)? {
+                for row in &entries.rows {
+                    found.read_bytes += row.data.len() as u64;
+                    let batch = mutations_of(&self.local, &entries.key, row).await;
+                    let Some((state, mutations)) = batch else {
+                        continue;
+                    };
+                    // A batch of this node alone holds its tombstones back.
+                    let is_pinned = !is_replicated(&state, &mutations);
+                    let age_s = self.age_at_arrival_s(row.written_at);
+                    let began = Seconds(row.written_at.0 / 1_000);
+                    for one in mutations {
+                        let is_due = state.schema.table_by_id(one.table).is_some_and(|table| {
+                            let is_past_grace = age_s >= u64::from(table.options.gc_grace_seconds);
+                            !table.is_strongly_consistent
+                                && (is_pinned
+                                    || !state.may_have_purged(
+                                        table,
+                                        one.token,
+                                        began,
+                                        is_past_grace,
+                                    ))
+                        });
+                        if is_due {
+                            found.writes.push((state.last_truncation([one.table]), one));
+                        }
+                    }
+                }
+            }
+            if pages.send(Ok(Some(found))).await.is_err() || command.resume.is_none() {
+                return Ok(());
             }
         }
     }

@@ -167,6 +167,23 @@ impl HintBacklog {
         (backlog.unscanned_shards == 0).then_some(oldest)
     }
 
+    /// The queues that may have the only copy of a write at ANY, each with the time up to which it is delivered. It waits until
+    /// those of earlier runs are known.
+    pub(super) async fn queues_with_only_copies(&self) -> Vec<(Queue, WriteTime)> {
+        let mut changes = self.backlog.subscribe();
+        while changes.seen().unscanned_shards > 0 {
+            changes.changed().await;
+        }
+        let backlog = self.backlog.load();
+        let mut queues = Vec::new();
+        for (queue, delivered) in &backlog.delivered_until {
+            if backlog.with_only_copies.contains_key(queue) {
+                queues.push((*queue, *delivered));
+            }
+        }
+        queues
+    }
+
     /// Until it is empty, an open queue may have the only copy of a write at ANY. `began` is set for one that comes late.
     pub(super) fn mark_only_copy(&self, queue: Queue, began: Option<WriteTime>) {
         let began = began.unwrap_or(WriteTime::MAX);

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, RowRef, Slices};
+use cql_schema::Table;
 use cql_types::{HostId, WriteTime};
 use node_env::NodeClock;
 use node_replica::{ShardView, WriteCause, WriteError};
@@ -29,7 +30,16 @@ pub(super) fn retention_of(row: RowRef<'_>) -> Retention {
     }
 }
 
-/// What is to be sent of an only copy, in a state that has passed a read barrier.
+pub(super) fn warn_of_discarded_values(table: &Table) {
+    tracing::warn!(
+        keyspace = %table.keyspace,
+        table = %table.name,
+        "discarding the values of a write at ANY that reached no replica in time, because tombstones of later \
+         deletes may be purged; raise gc_grace_seconds, or use the tombstone_gc mode repair with several replicas"
+    );
+}
+
+/// What is to be sent of an only copy, in a state that has passed a read barrier. It calls `on_discard` if it leaves values out.
 ///
 /// # Errors
 /// That cannot be told yet.
@@ -37,6 +47,7 @@ pub(super) fn to_send(
     state: &ShardView,
     clock: &NodeClock,
     mut hint: Hint,
+    on_discard: fn(&Table),
 ) -> Result<Option<Hint>, WriteError> {
     let (id, token) = (hint.mutation.table, hint.mutation.token);
     let route = state
@@ -72,12 +83,7 @@ pub(super) fn to_send(
     if state.may_have_purged(table, token, began, is_past_grace) {
         let deletions = hint.mutation.update.deletions();
         if deletions != hint.mutation.update {
-            tracing::warn!(
-                keyspace = %table.keyspace,
-                table = %table.name,
-                "discarding the values of a write at ANY that reached no replica in time, because tombstones of later \
-                 deletes may be purged; raise gc_grace_seconds, or use the tombstone_gc mode repair with several replicas"
-            );
+            on_discard(table);
         }
         hint.mutation.update = deletions;
     }

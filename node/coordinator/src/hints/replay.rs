@@ -14,7 +14,7 @@ use node_env::{Deadline, NodeClock, Stopwatch};
 use node_replica::ShardView;
 use node_replica::messages::hints::encode;
 use node_replica::messages::write::WriteRequest;
-use node_replica::{Fence, WriteCause, WriteError};
+use node_replica::{Fence, UndeliveredPage, UndeliveredScan, WriteCause, WriteError};
 use node_rpc::verb;
 use smallvec::{SmallVec, smallvec};
 use system_tables::TableReader as _;
@@ -23,7 +23,7 @@ use tokio::time::{sleep, sleep_until};
 
 use super::backlog::Queue;
 use super::manager::{Hint, HintManager, Retention, lifetime_s, send_timeout_s};
-use super::only_copies::{self, retention_of};
+use super::only_copies::{self, retention_of, warn_of_discarded_values};
 use crate::clock_check::await_checked_clock;
 use crate::remote_replicas::write_result;
 use crate::system_tables::ReplayError;
@@ -352,6 +352,58 @@ impl HintManager {
         write_result(host, response.await)
     }
 
+    /// Sends what a replay of the only copies of all shards would deliver. It reads only the queues that may have one.
+    pub(crate) async fn scan_only_copies(
+        &self,
+        pages: &UndeliveredScan,
+    ) -> Result<(), ReplayError> {
+        // The archive gets later hints from the commit log.
+        let end = self.clock.write_time();
+        let queues = self.queues.backlog.queues_with_only_copies();
+        for (queue, mut after) in Deadline::after(PAGE_TIMEOUT).run(queues).await? {
+            while after < end {
+                let (rows, stamps) = self.read_hints(queue, after, PAGE_HINTS).await?;
+                let Some(last) = rows.last() else { break };
+                after = WriteTime(last.written_at);
+                let page = self.only_copies_in(rows, stamps);
+                if pages.send(Ok(Some(page))).await.is_err() {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn only_copies_in(
+        &self,
+        rows: Vec<messina_hints::Row>,
+        stamps: Vec<(WriteTime, Retention)>,
+    ) -> UndeliveredPage {
+        let (state, mut page) = (self.local.state(), UndeliveredPage::default());
+        for (row, (began, retention)) in rows.into_iter().zip(stamps) {
+            page.read_bytes += row.mutation.len() as u64;
+            if retention != Retention::OnlyCopy {
+                continue;
+            }
+            // The replay reports a hint that it cannot decode.
+            let Ok(mutation) = Mutation::decode(&row.mutation) else {
+                continue;
+            };
+            let hint = Hint {
+                mutation,
+                truncation: WriteTime(row.truncation),
+                began,
+                retention,
+            };
+            // A hint that the replay cannot judge yet counts as it was stored.
+            let judged = only_copies::to_send(&state, &self.clock, hint.clone(), |_| {});
+            let due = judged.unwrap_or(Some(hint));
+            page.writes
+                .extend(due.map(|due| (due.truncation, due.mutation)));
+        }
+        page
+    }
+
     /// The next hints of a queue, each with when its write began and how it is kept.
     async fn read_hints(
         &self,
@@ -412,7 +464,12 @@ impl HintManager {
                 retention,
             };
             if retention == Retention::OnlyCopy {
-                hints.extend(only_copies::to_send(&state, &self.clock, hint)?);
+                hints.extend(only_copies::to_send(
+                    &state,
+                    &self.clock,
+                    hint,
+                    warn_of_discarded_values,
+                )?);
                 continue;
             }
             // One of a clock that was ahead has no age, and counts as the oldest that there can be.

@@ -31,6 +31,7 @@ pub(super) async fn start(
         storage: storage.clone(),
         published: Arc::clone(&group0.published),
         group0: group0.handle.clone(),
+        is_joining: group0.is_joining,
         repositories: repositories.clone(),
         spool_limit: Box::new(move || config.load().options.backup_archive_spool_size.0),
         describe_schema,

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use backend::{Capability, Factory};
+use node_archive::UndeliveredScan;
 use node_backup_jobs::JobContext;
 use node_config::{Authenticator, Config};
-use node_coordinator::Coordinator;
+use node_coordinator::{Coordinator, serve_undelivered};
 use node_env::{Env, Published, TaskGroup};
 use node_maintenance::serve_settlements;
 use node_rpc::{Handlers, Reply, verb};
@@ -60,6 +61,8 @@ pub(super) fn retention(
 pub(super) struct ShardBackups {
     service: Arc<BackupService>,
     settlements: mpsc::Receiver<Settlement>,
+    /// The first shard reads the hints and batchlog entries of all.
+    scans: Option<mpsc::Receiver<UndeliveredScan>>,
 }
 
 /// Gives the node its service and the jobs of the schedule, and returns a part for each shard.
@@ -101,15 +104,20 @@ pub(super) fn start_service(
             Arc::clone(&node.published),
         ),
     });
+    let (scans, requested) = mpsc::channel(1);
+    let mut requested = Some(requested);
     let shards = Vec::from_iter(queues.into_iter().map(|settlements| ShardBackups {
         service: Arc::clone(&service),
         settlements,
+        scans: requested.take(),
     }));
     let context = JobContext {
         env: node.env.clone(),
         service: Arc::clone(&service),
         repositories: node.repositories.clone(),
         endpoint: node.endpoint.clone(),
+        archive: node.archive.clone(),
+        scans,
         parts_at_once: (node.requests.len() / 2).clamp(PARTS_MIN, PARTS_MAX),
     };
     assert!(node.backups.set(service).is_ok(), "a node starts once");
@@ -121,7 +129,7 @@ pub(super) fn start_service(
 }
 
 impl ShardBackups {
-    /// Lets the shard settle Paxos state and Raft logs, and adds the verb for steps.
+    /// Lets the shard settle Paxos state and Raft logs and read undelivered writes, and adds the verb for steps.
     pub(super) fn start(
         self,
         coordinator: &Coordinator,
@@ -131,6 +139,10 @@ impl ShardBackups {
         let service = self.service;
         let settling = serve_settlements(Arc::clone(&service), coordinator, self.settlements);
         spawn_until_stopped(tasks, "Paxos for backups", settling)?;
+        if let Some(scans) = self.scans {
+            let scanning = serve_undelivered(coordinator, scans);
+            spawn_until_stopped(tasks, "undelivered writes for backups", scanning)?;
+        }
         Ok(handlers.with(&verb::BACKUP, move |request| {
             let service = Arc::clone(&service);
             Reply::later(async move { Ok(service.serve(request.body).await) })

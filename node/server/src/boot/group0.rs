@@ -26,6 +26,8 @@ pub(super) struct StartedGroup0 {
     pub(super) running: Group0Task,
     pub(super) handle: Group0Handle,
     pub(super) published: Arc<Published<ClusterState>>,
+    /// Whether the node was no member when this run began.
+    pub(super) is_joining: bool,
 }
 
 pub(super) async fn start(
@@ -57,7 +59,8 @@ pub(super) async fn start(
         .context("start group 0")?;
     on_started(&handle)?;
     // A new one, and one that died while it joined or was given the group 0 tables.
-    if !running.has_joined() && !node_env::injected_bug!(env.bugs, ServeBeforeJoin) {
+    let is_joining = !running.has_joined();
+    if is_joining && !node_env::injected_bug!(env.bugs, ServeBeforeJoin) {
         tracing::info!("joining the cluster");
         running.join().await.context("join the cluster")?;
     } else {
@@ -69,6 +72,7 @@ pub(super) async fn start(
         running,
         handle,
         published,
+        is_joining,
     })
 }
 

@@ -103,6 +103,7 @@ impl Restores<'_> {
         let restored = Restored { time, is_complete };
         let checks_view = self.plan.has_view && lacks("lacks the restored rows");
         for &(keyspace, copy) in names {
+            let mut all = BTreeSet::new();
             for table in TABLES.into_iter().filter(|table| table.0 == keyspace) {
                 if table == COUNTERS {
                     self.check_counters(copy, restored).await;
@@ -116,10 +117,25 @@ impl Restores<'_> {
                     let of_view = positions(world, Quorum, &select).await;
                     assert_eq!(of_view, rows, "the view differs from its base at {at}");
                 }
+                all.extend(rows);
+            }
+            if keyspace == PLAIN.0 {
+                self.check_failed_batches(&all, restored);
             }
             insist(world, One, &format!("DROP KEYSPACE IF EXISTS {copy}")).await;
         }
         true
+    }
+
+    fn check_failed_batches(&self, rows: &BTreeSet<usize>, restored: Restored) {
+        let batches = self.journal.failed_batches.borrow().clone();
+        for batch in batches {
+            if self.journal.is_atomic(batch, restored) {
+                let [one, other] = batch.parts.map(|part| rows.contains(&part));
+                assert_eq!(one, other, "{restored:?} has a part of {batch:?}");
+                self.world.count("failed batches checked");
+            }
+        }
     }
 
     /// What a restore must do with each write of a table, by its position.

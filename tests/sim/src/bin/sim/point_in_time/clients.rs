@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cql_types::Consistency;
-use cql_types::Consistency::{One, Quorum, Serial};
+use cql_types::Consistency::{Any, One, Quorum, Serial};
 use futures_util::future::join_all;
 use node_env::{Deadline, Rng as _, SeededRng};
 use tokio::time::sleep;
 
 use super::journal::{
-    CONDITIONAL, COUNTERS, Journal, PARTITIONS, PLAIN, RECREATED, Request, STRONG, TABLES, Table,
-    Write,
+    CONDITIONAL, COUNTERS, FailedBatch, Journal, PARTITIONS, PLAIN, RECREATED, Request, STRONG,
+    TABLES, Table, Write,
 };
 use crate::strong;
 use crate::world::{Cells, TIMEOUT, World, ints, random_duration, until};
@@ -138,7 +138,10 @@ impl<'a> Clients<'a> {
     }
 
     async fn send_any(&self, node: usize, rng: &mut SeededRng) {
-        let (partition, level) = (rng.index(PARTITIONS), [One, Quorum][rng.index(2)]);
+        let (partition, level) = (
+            rng.index(PARTITIONS),
+            [Any, One, Quorum, Quorum][rng.index(4)],
+        );
         let timestamp = self.journal.now() + [0, 0, -24, 1][rng.index(4)] * HOUR_MICROS;
         let (table, timestamp) = match rng.below(12) {
             0..=2 => (PLAIN, Some(timestamp)),
@@ -206,12 +209,25 @@ impl<'a> Clients<'a> {
         acknowledged.is_some()
     }
 
-    async fn send_batch(&self, node: usize, p: usize, level: Consistency, timestamp: i64) {
+    pub(crate) async fn send_batch(
+        &self,
+        node: usize,
+        p: usize,
+        level: Consistency,
+        timestamp: i64,
+    ) {
         let places = [(PLAIN, p), (RECREATED, (p + 1) % PARTITIONS)];
         let parts = places.map(|place| self.note_write(place, level, Some(timestamp)));
         let [one, other] = parts.map(|(position, write)| insertion(position, &write));
         let batch = format!("BEGIN BATCH {one}; {other}; APPLY BATCH");
         let acknowledged = self.send_once(node, level, &batch).await;
+        if acknowledged.is_none() {
+            let failed = FailedBatch {
+                parts: parts.map(|(position, _)| position),
+                failed_at: self.journal.now(),
+            };
+            self.journal.failed_batches.borrow_mut().push(failed);
+        }
         let mut writes = self.journal.writes.borrow_mut();
         for (position, _) in parts {
             writes[position].request.acknowledged = acknowledged;

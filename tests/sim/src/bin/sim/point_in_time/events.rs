@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use cql_types::Consistency::{One, Quorum};
+use cql_types::Consistency::{Any, One, Quorum};
 use futures_util::future::join_all;
+use node_cluster::backups::BackupChange;
 use node_config::{Bytes, Config};
-use node_env::{Rng as _, SeededRng};
+use node_env::injection::{Action, Parameters, Times};
+use node_env::{Injections, Rng as _, SeededRng};
 use node_rpc::simulation::SimLink;
 use tokio::time::sleep;
 
@@ -60,6 +62,7 @@ pub(crate) async fn play(
         }
         Event::Isolation => isolate(clients, rng).await,
         Event::FullSpools => fill_spools(world, rng).await,
+        Event::Undelivered => leave_undelivered(clients, rng).await,
     }
     until_all_serve(world).await;
 }
@@ -151,4 +154,47 @@ async fn fill_spools(world: &World, rng: &mut SeededRng) {
         node.config.publish(config);
     }
     world.count("full spools");
+}
+
+fn inject(injections: &Injections, point: &str, action: Action) {
+    let enabled = injections.enable(point, action, Times::Always, Parameters::new());
+    enabled.unwrap();
+}
+
+/// Each node logs a batch and takes a write at ANY, and gets neither to another replica until well after a base backup.
+async fn leave_undelivered(clients: &Clients<'_>, rng: &mut SeededRng) {
+    const REPLAYS: [&str; 2] = ["rpc_send_hints", "skip_batch_replay"];
+    let (world, nodes) = (clients.world, clients.world.serving());
+    for node in &nodes {
+        for point in REPLAYS {
+            inject(&node.env.injections, point, Action::Fail);
+        }
+    }
+    for (number, node) in nodes.iter().enumerate() {
+        let (injections, p) = (&node.env.injections, rng.index(PARTITIONS));
+        let timestamp = clients.journal.now();
+        inject(injections, "batch_logged", Action::Delay(SECOND / 2));
+        let cutting = async {
+            sleep(SECOND / 4).await;
+            inject(injections, "rpc_send_write", Action::Fail);
+        };
+        tokio::join!(clients.send_batch(number, p, Quorum, timestamp), cutting);
+        for table in [PLAIN, RECREATED] {
+            clients.send_write(number, (table, p), Any, None).await;
+        }
+        for point in ["batch_logged", "rpc_send_write"] {
+            injections.disable(point).unwrap();
+        }
+    }
+    // A restore replays 10 s before its base, by clocks that may be 4 s apart.
+    sleep(15 * SECOND).await;
+    let (group0, now) = (&nodes[0].group0, nodes[0].env.clock.request_time());
+    drop(group0.change_backups(BackupChange::Request, now).await);
+    sleep(40 * SECOND).await;
+    for node in &nodes {
+        for point in REPLAYS {
+            node.env.injections.disable(point).unwrap();
+        }
+    }
+    world.count("backups with undelivered writes");
 }

@@ -50,6 +50,14 @@ pub(crate) struct Write {
     pub(crate) void_at: Option<i64>,
 }
 
+/// A logged batch that has failed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FailedBatch {
+    /// The positions of its writes.
+    pub(crate) parts: [usize; 2],
+    pub(crate) failed_at: i64,
+}
+
 /// A column of [`PLAIN`], which is named after its position in the journal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Column {
@@ -77,6 +85,7 @@ pub(crate) struct Journal {
     /// A restore is exact to within this.
     bound: i64,
     pub(crate) writes: RefCell<Vec<Write>>,
+    pub(crate) failed_batches: RefCell<Vec<FailedBatch>>,
     /// Each is repeated until it succeeds. A DROP counts as one, together with the CREATE that follows it.
     pub(crate) truncations: RefCell<Vec<(Table, Request)>>,
     pub(crate) columns: RefCell<Vec<Column>>,
@@ -90,6 +99,7 @@ impl Journal {
             clock,
             bound: skew_micros + RESOLUTION_MICROS,
             writes: RefCell::default(),
+            failed_batches: RefCell::default(),
             truncations: RefCell::default(),
             columns: RefCell::default(),
             node_lost_at: Cell::new(None),
@@ -118,11 +128,25 @@ impl Journal {
         acknowledged.is_some_and(|at| at + self.bound < time)
     }
 
+    /// Whether a restore must have the writes that only one node had.
+    fn has_all_nodes(&self, restored: Restored) -> bool {
+        let lost_at = self.node_lost_at.get();
+        restored.is_complete && lost_at.is_none_or(|at| restored.time + self.bound < at)
+    }
+
+    /// Whether a restore must have both parts of a batch or neither. The nodes date its entry and its parts a little apart.
+    pub(crate) fn is_atomic(&self, batch: FailedBatch, restored: Restored) -> bool {
+        let writes = self.writes.borrow();
+        let is_kept = |part: &usize| self.truncations_of(&writes[*part]).is_empty();
+        self.has_all_nodes(restored)
+            && batch.failed_at + self.bound < restored.time
+            && batch.parts.iter().all(is_kept)
+    }
+
     /// Whether a restore must show the effect of a request.
     fn is_due(&self, table: Table, request: Request, restored: Restored) -> bool {
         let Restored { time, is_complete } = restored;
-        let lost_at = self.node_lost_at.get();
-        let has_all_nodes = is_complete && lost_at.is_none_or(|at| time + self.bound < at);
+        let has_all_nodes = self.has_all_nodes(restored);
         let is_late = table == STRONG && !is_complete;
         let time = time - i64::from(is_late) * ELECTION_MICROS;
         (request.is_quorum || has_all_nodes) && self.is_acknowledged_before(request, time)

@@ -49,6 +49,7 @@ async fn read_bases(world: &World) -> (Backups, Vec<Base>) {
             timeline,
             begin: root.began_at,
             end: root.ended_at,
+            is_whole: root.is_whole(),
         }));
     }
     (backups, bases)

@@ -15,9 +15,10 @@ pub(crate) enum Event {
     Replacement,
     Isolation,
     FullSpools,
+    Undelivered,
 }
 
-const EVENTS: [(Event, &str); 10] = [
+const EVENTS: [(Event, &str); 11] = [
     (Event::Columns, "columns"),
     (Event::Truncation, "truncation"),
     (Event::Drop, "drop"),
@@ -28,6 +29,7 @@ const EVENTS: [(Event, &str); 10] = [
     (Event::Replacement, "replacement"),
     (Event::Isolation, "isolation"),
     (Event::FullSpools, "full-spools"),
+    (Event::Undelivered, "undelivered"),
 ];
 
 /// Where the rows are restored.
@@ -57,10 +59,11 @@ impl Plan {
     pub(crate) fn of(seed: u64) -> Self {
         let mut rng = SeededRng::new(seed).fork("point in time");
         let events = [(); 3].map(|()| EVENTS[rng.index(EVENTS.len())].0);
+        // A tablet can move only to a node that lacks it, and only such a node has the only copy of a write in a hint.
+        let needs_spare = events.contains(&Event::Moves) || events.contains(&Event::Undelivered);
         Self {
             seed,
-            // A tablet can move only to a node that lacks it.
-            nodes: 3 + u8::from(rng.one_in(4) || events.contains(&Event::Moves)),
+            nodes: 3 + u8::from(rng.one_in(4) || needs_spare),
             events,
             target: match rng.below(4) {
                 0 => Target::NewCluster,
