@@ -41,6 +41,10 @@ pub struct BackupSettings {
     pub verify_interval: Option<String>,
     /// Whether writes are archived for a point-in-time restore.
     pub archive_writes: bool,
+    /// Whether it takes the location from another cluster or an earlier schedule.
+    pub take_over: bool,
+    /// Whether it is set although nodes cannot use the location now.
+    pub no_check: bool,
 }
 
 /// A schedule as one node sees it.

@@ -38,6 +38,9 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// A backup goes on after waiting so long for the response to a report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A node that sets a schedule first checks its location, in three phases of up to 95 s.
+const LOCATION_CHECK_SECONDS: u32 = 300;
+
 /// A cluster, through one of its nodes.
 pub(crate) struct Cluster<'c> {
     pub(crate) progress: ProgressBar,
@@ -396,14 +399,16 @@ impl<'c> Cluster<'c> {
         remote
     }
 
-    /// Repeats a request of the REST API as a step is repeated.
+    /// Repeats a request of the REST API as a step is repeated. It waits so many seconds for a response.
     async fn request<T>(
         &self,
+        seconds: u32,
         send: impl AsyncFn() -> Result<T, RemoteError>,
     ) -> Result<T, String> {
-        let attempt = async || match self.patience().run(send()).await {
+        let timeout = Duration::from_secs(seconds.into());
+        let attempt = async || match Deadline::after(timeout).run(send()).await {
             Ok(response) => response.map_err(step_error),
-            Err(_) => Err(StepError::stall("a response", self.stall_seconds)),
+            Err(_) => Err(StepError::stall("a response", seconds)),
         };
         let value = self.retry(attempt).await?;
         self.has_responded.set(true);
@@ -412,7 +417,8 @@ impl<'c> Cluster<'c> {
 
     pub(crate) async fn schedule(&self) -> Result<Option<BackupSchedule>, String> {
         let node = self.remote();
-        self.request(async || node.backup_schedule().await).await
+        self.request(self.stall_seconds, async || node.backup_schedule().await)
+            .await
     }
 
     pub(crate) async fn change_schedule(
@@ -420,7 +426,12 @@ impl<'c> Cluster<'c> {
         change: &BackupScheduleRequest,
     ) -> Result<(), String> {
         let node = self.remote();
-        self.request(async || node.change_backup_schedule(change).await)
+        let seconds = if matches!(change, BackupScheduleRequest::Set(_)) {
+            self.stall_seconds.saturating_add(LOCATION_CHECK_SECONDS)
+        } else {
+            self.stall_seconds
+        };
+        self.request(seconds, async || node.change_backup_schedule(change).await)
             .await
     }
 

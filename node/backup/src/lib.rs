@@ -32,7 +32,6 @@ mod restorable;
 mod restore;
 mod restore_command;
 mod reuse;
-mod schedule_check;
 mod schedule_command;
 mod schedule_run;
 mod schedule_status;

@@ -5,9 +5,9 @@ use clap::{ArgMatches, Command, value_parser};
 use node_nodetool::remote::{BackupScheduleRequest, BackupSettings};
 
 use crate::arguments::{flag, location, option, text};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, down};
 use crate::failure::Failure;
-use crate::{schedule_check, schedule_run, schedule_status};
+use crate::{schedule_run, schedule_status};
 
 pub(crate) const NAME: &str = "schedule";
 
@@ -128,15 +128,20 @@ fn settings(given: &ArgMatches) -> BackupSettings {
         keep_for: owned("keep-for"),
         verify_interval: owned("verify-interval"),
         archive_writes: given.get_flag("point-in-time"),
+        take_over: given.get_flag("take-over"),
+        no_check: given.get_flag("no-check"),
     }
 }
 
 async fn set(cluster: &Cluster<'_>, given: &ArgMatches) -> Result<(), String> {
-    let (settings, take_over) = (settings(given), given.get_flag("take-over"));
-    // A node of release 0.4 refuses this more clearly than the check.
+    let settings = settings(given);
     let before = cluster.schedule().await?;
-    if !given.get_flag("no-check") {
-        schedule_check::run(cluster, &settings, take_over).await?;
+    if !settings.no_check {
+        for address in down(&cluster.catch_up().await?) {
+            cluster.warn(&format!(
+                "node {address} is down, so it is not known whether it can use the location"
+            ));
+        }
     }
     let stops_archiving =
         !settings.archive_writes && before.is_some_and(|before| before.timeline.is_some());
@@ -144,10 +149,6 @@ async fn set(cluster: &Cluster<'_>, given: &ArgMatches) -> Result<(), String> {
     cluster.change_schedule(&request).await?;
     if stops_archiving {
         cluster.warn("writes are no longer archived; to archive them again, repeat the command with --point-in-time");
-    }
-    if take_over {
-        let request = BackupScheduleRequest::Resume { take_over };
-        cluster.change_schedule(&request).await?;
     }
     Ok(())
 }

@@ -12,6 +12,11 @@ use node_cluster::backups::{
 use node_config::Ttl;
 use node_group0::Group0Handle;
 use node_membership::from_group0_error;
+use node_snapshot::QueuedStep;
+use tokio::sync::mpsc;
+
+use crate::local_snapshots::SnapshotContext;
+use crate::location_check::check_on_all_nodes;
 
 const DEFAULT_INTERVAL_SECONDS: u32 = 86_400;
 const DEFAULT_VERIFY_SECONDS: u32 = 7 * 86_400;
@@ -74,12 +79,22 @@ fn response(backups: &BackupState, now: WriteTime) -> BackupSchedule {
 }
 
 pub(crate) async fn change(
+    node: SnapshotContext,
+    steps: mpsc::Sender<QueuedStep>,
     group0: Group0Handle,
     request: BackupScheduleRequest,
-    now: WriteTime,
 ) -> Result<(), AdminError> {
     let change = match request {
-        BackupScheduleRequest::Set(settings) => BackupChange::Set(schedule(*settings)?),
+        BackupScheduleRequest::Set(settings) => {
+            let takes_over = settings.take_over;
+            let schedule = checked_schedule(&node, &steps, *settings).await?;
+            if takes_over {
+                commit(&node, &group0, BackupChange::Set(schedule)).await?;
+                BackupChange::Resume { takes_over }
+            } else {
+                BackupChange::Set(schedule)
+            }
+        }
         BackupScheduleRequest::Clear => BackupChange::Clear,
         BackupScheduleRequest::Pause => BackupChange::Pause,
         BackupScheduleRequest::Resume { take_over } => BackupChange::Resume {
@@ -87,8 +102,44 @@ pub(crate) async fn change(
         },
         BackupScheduleRequest::Run => BackupChange::Request,
     };
+    commit(&node, &group0, change).await
+}
+
+async fn commit(
+    node: &SnapshotContext,
+    group0: &Group0Handle,
+    change: BackupChange,
+) -> Result<(), AdminError> {
+    let now = node.env.clock.request_time();
     let changed = group0.change_backups(change, now).await;
     changed.map(drop).map_err(from_group0_error)
+}
+
+/// The settings are checked first, so that a mistake in them creates no location.
+async fn checked_schedule(
+    node: &SnapshotContext,
+    steps: &mpsc::Sender<QueuedStep>,
+    settings: BackupSettings,
+) -> Result<Schedule, AdminError> {
+    let (no_check, takes_over) = (settings.no_check, settings.take_over);
+    let location = node_repository::Location {
+        url: settings.location.clone(),
+        endpoint: settings.endpoint.clone(),
+        is_virtual_hosted: settings.virtual_hosted,
+        region: settings.region.clone(),
+    };
+    if let Err(error) = location.check() {
+        return Err(AdminError::Rejected { why: error.message });
+    }
+    let schedule = schedule(settings)?;
+    if let Err(error) = schedule.validate_settings() {
+        let why = error.to_string();
+        return Err(AdminError::Rejected { why });
+    }
+    if !no_check {
+        check_on_all_nodes(node, steps, location, takes_over).await?;
+    }
+    Ok(schedule)
 }
 
 fn schedule(settings: BackupSettings) -> Result<Schedule, AdminError> {

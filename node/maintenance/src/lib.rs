@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `storage`, `verify`, `indexes`, `master_key` | flush, compact, verify files, rebuild indexes, rotate the master key: [`StorageAdmin`] |
 //! | `snapshots`, `local_snapshots`, `cluster_snapshots` | take, list and clear: [`SnapshotAdmin`] |
-//! | `backup_schedule` | shows and changes the schedule of backups, for [`SnapshotAdmin`] |
+//! | `backup_schedule`, `location_check` | show and change the schedule of backups, for [`SnapshotAdmin`] |
 //! | `backup_keys` | gives the location of scheduled backups a new master key: [`BackupKeys`] |
 //! | `settlements` | applies decided writes before a backup: [`serve_settlements`] |
 //! | `tasks`, `repair` | begin and abort repairs, view checks and topology operations: [`TaskAdmin`] |
@@ -20,6 +20,7 @@ mod cluster_snapshots;
 mod hints;
 mod indexes;
 mod local_snapshots;
+mod location_check;
 mod master_key;
 mod repair;
 mod settlements;

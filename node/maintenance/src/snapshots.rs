@@ -57,8 +57,9 @@ impl SnapshotApi for SnapshotAdmin {
         &self,
         request: BackupScheduleRequest,
     ) -> BoxFuture<'static, Result<(), AdminError>> {
-        let now = self.context.env.clock.request_time();
-        Box::pin(backup_schedule::change(self.group0.clone(), request, now))
+        let (node, steps) = (self.context.clone(), self.backup_steps.clone());
+        let group0 = self.group0.clone();
+        Box::pin(backup_schedule::change(node, steps, group0, request))
     }
 
     fn backup_step(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, AdminError>> {

@@ -180,6 +180,8 @@ fn settings_query(settings: &BackupSettings) -> String {
         ("keep_for", settings.keep_for.clone()),
         ("verify_interval", settings.verify_interval.clone()),
         ("archive_writes", Some(settings.archive_writes.to_string())),
+        ("take_over", Some(settings.take_over.to_string())),
+        ("no_check", Some(settings.no_check.to_string())),
     ];
     let given = parameters
         .into_iter()

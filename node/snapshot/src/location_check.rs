@@ -20,7 +20,7 @@ pub struct LocationCheck {
     pub is_virtual_hosted: bool,
     /// The S3 region.
     pub region: Option<String>,
-    /// A random number, which names the test files.
+    /// The number that names the test files of this check.
     pub unique: u64,
     /// What the node does.
     pub phase: CheckPhase,

@@ -95,6 +95,38 @@ async fn a_location_that_one_node_may_not_use_gets_no_schedule() {
 }
 
 #[tokio::test]
+async fn the_rest_api_checks_the_location_as_the_command_does() {
+    let (node, folder, location) = start().await;
+    let (other, root) = (tempfile::tempdir().unwrap(), folder.path().display());
+    let post = async |query: &str| {
+        let path = format!("/messina/backup/schedule?location={query}");
+        node.api("POST", &path).await.unwrap()
+    };
+    std::fs::File::create(folder.path().join("file")).unwrap();
+    let disallowed = other.path().display().to_string();
+    for (query, why) in [
+        (disallowed.clone(), "backup_allowed_locations"),
+        (format!("{root}/file/backups"), "cannot open the directory"),
+        (format!("{root}/../up&no_check=true"), "without `..`"),
+        (format!("{location}&interval=1"), "between 60 s"),
+    ] {
+        let (status, body) = post(&query).await;
+        assert!(status == 400 && body.contains(why), "{query}: {body}");
+    }
+    assert!(!Path::new(&location).exists());
+    says(&node, "backup schedule show", "no backup schedule").await;
+
+    assert_eq!(post(&location).await.0, 200);
+    says(&node, "backup schedule run", "Saved backup").await;
+    says(&node, "backup schedule clear", "no backup schedule").await;
+    let (status, body) = post(&location).await;
+    assert!(status == 400 && body.contains("take_over=true"), "{body}");
+    assert_eq!(post(&format!("{location}&take_over=true")).await.0, 200);
+    says(&node, "backup schedule run", "Saved backup").await;
+    assert_eq!(post(&format!("{disallowed}&no_check=true")).await.0, 200);
+}
+
+#[tokio::test]
 async fn list_verify_and_prune_take_both_formats() {
     let (node, _folder, location) = start().await;
     let [list, verify] = ["list", "verify"].map(|name| format!("backup {name} {location}"));

@@ -50,7 +50,7 @@ pub trait SnapshotApi {
     /// Changes the schedule of backups. This node has applied the change when it returns.
     ///
     /// # Errors
-    /// [`AdminError::Rejected`]: a setting is invalid, there is no schedule, or some node is not upgraded.
+    /// [`AdminError::Rejected`]: a setting is invalid, a node cannot use the location, there is no schedule, or some node is not upgraded.
     fn change_backup_schedule(
         &self,
         request: BackupScheduleRequest,

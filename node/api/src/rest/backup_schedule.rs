@@ -41,6 +41,14 @@ const SET: &[Parameter] = &[
         "archive_writes",
         "`true` to archive writes for a point-in-time restore",
     ),
+    Parameter::optional(
+        "take_over",
+        "`true` to use a location that another cluster or schedule has used",
+    ),
+    Parameter::optional(
+        "no_check",
+        "`true` to set the schedule although nodes cannot use the location now",
+    ),
 ];
 const RESUME: &[Parameter] = &[Parameter::optional(
     "take_over",
@@ -55,7 +63,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     ),
     Endpoint::post(
         "/messina/backup/schedule",
-        "sets or replaces the whole schedule of backups",
+        "checks that all nodes can use a location, and sets or replaces the whole schedule of backups",
         Handler::LongRunning(|services, arguments| change(services, set(arguments))),
     )
     .with(SET),
@@ -103,6 +111,8 @@ fn set(arguments: &Arguments) -> Result<BackupScheduleRequest, ApiError> {
         keep_for: text("keep_for"),
         verify_interval: text("verify_interval"),
         archive_writes: arguments.parsed("archive_writes", false)?,
+        take_over: arguments.parsed("take_over", false)?,
+        no_check: arguments.parsed("no_check", false)?,
     })))
 }
 
