@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use node_snapshot::{
-    ColumnMap, Description, Id, Member, Names, RestoreMarker, SavedRange, SavedTable, Step, covers,
+    ColumnMap, Description, Member, Names, RestoreMarker, SavedRange, SavedTable, Step, covers,
 };
 
 use crate::cluster::Cluster;
@@ -147,7 +147,6 @@ impl Plan {
             (consent.merges || consent.undoes && target.id == saved.id) && !saved.has_counters();
         if consent.replaces {
             check_columns(saved, target)?;
-            check_replicas(cluster, target)?;
             if source.scheduled_part().is_none() && !has_all_tokens(&saved.ranges) {
                 return Err(format!(
                     "{} lacks some tablets of {name}, whose rows a replacement would discard; use --merge, or another name with --as",
@@ -170,6 +169,7 @@ impl Plan {
         {
             "load the rows into the empty table"
         } else if consent.replaces {
+            check_replicas(cluster, target)?;
             self.replaced.push(name.clone());
             "replace all its rows; a snapshot keeps the present ones, and clients see only a part of the rows until the end"
         } else if may_merge {
@@ -257,22 +257,13 @@ fn has_all_tokens(ranges: &[SavedRange]) -> bool {
     covers(ranges.iter().copied(), i64::MIN, i64::MAX)
 }
 
-/// An absent node without which some tablet has less than half of its replicas. The replicas of a tablet are adjacent.
-fn needed_host(replicas: &[SavedRange], absent: &BTreeSet<Id>) -> Option<Id> {
-    let mut tablets = replicas.chunk_by(|one, next| one.first == next.first);
-    tablets.find_map(|all| {
-        let hosts = all.iter().map(|replica| replica.host);
-        let lacking = Vec::from_iter(hosts.filter(|host| absent.contains(host)));
-        let is_thin = 2 * lacking.len() > all.len();
-        lacking.first().copied().filter(|_| is_thin)
-    })
-}
-
-/// A table must not be emptied if it then cannot take its rows, and if only nodes that are down could keep its snapshot.
+/// A truncation needs all replicas, and one that misses the marker before it may keep no snapshot.
 pub(crate) fn check_replicas(cluster: &Cluster<'_>, table: &SavedTable) -> Result<(), String> {
-    match needed_host(&table.ranges, &cluster.absent()) {
+    let mut hosts = table.ranges.iter().map(|range| range.host);
+    match hosts.find(|host| cluster.is_absent(*host)) {
         Some(host) => Err(format!(
-            "{} cannot be replaced, because a tablet needs half of its replicas; start, replace or remove node {}",
+            "{} cannot be replaced without node {}, which must keep a snapshot of its replicas; \
+             start, replace or remove that node, or use another name with --as",
             table.full_name(),
             cluster.address(host)
         )),
@@ -325,6 +316,8 @@ fn absent_replicas(cluster: &Cluster<'_>, table: &SavedTable) -> Result<Option<S
 
 #[cfg(test)]
 mod tests {
+    use node_snapshot::Id;
+
     use super::*;
 
     fn range(host: u128, first: i64, last: i64) -> SavedRange {
@@ -335,19 +328,6 @@ mod tests {
             space: 0,
             chunks: None,
         }
-    }
-
-    #[test]
-    fn a_replacement_needs_half_of_the_replicas_of_each_tablet() {
-        let replicas = [
-            range(1, i64::MIN, 0),
-            range(2, i64::MIN, 0),
-            range(3, 1, i64::MAX),
-        ];
-        let needed = |absent: &[Id]| needed_host(&replicas, &absent.iter().copied().collect());
-        assert_eq!(needed(&[Id(2)]), None);
-        assert_eq!(needed(&[Id(1), Id(2)]), Some(Id(1)));
-        assert_eq!(needed(&[Id(3)]), Some(Id(3)));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A truncation keeps the table's ID, permissions, views and indexes. The marker that comes before it makes the nodes keep its
 //! snapshot, and tells a later run whether it has happened.
 
-use node_snapshot::{KeptTable, Names, SavedTable, Step};
+use node_snapshot::{Names, SavedTable, Step};
 
 use crate::cluster::Cluster;
 use crate::load::mark;
@@ -29,9 +29,8 @@ pub(crate) async fn empty_tables(
     if marked.is_empty() {
         return Ok(());
     }
-    // This step has each node apply the markers, which it would not see if it applied them together with the truncations.
-    let step = Step::FindAutomatic(Names(plan.replaced.clone()));
-    let applied = cluster.on_present::<Vec<KeptTable>>(&plan.live.members, step);
+    // A node would not see the markers if it applied them together with the truncations.
+    let applied = cluster.on_present::<()>(&plan.live.members, Step::Barrier);
     applied.await?;
     // A node may have failed since the plan was made.
     for (target, _) in &marked {

@@ -144,8 +144,10 @@ impl Router<'_> {
                 "only the Raft leader runs the jobs of the schedule".to_owned(),
             ));
         }
-        if matches!(step, Step::Restore(_) | Step::Truncate { .. })
-            && !state.feature_enabled(ClusterFeature::BackupSchedule)
+        if matches!(
+            step,
+            Step::Restore(_) | Step::Barrier | Step::Truncate { .. }
+        ) && !state.feature_enabled(ClusterFeature::BackupSchedule)
         {
             return Err(StepError::Permanent(
                 "some nodes run a release that cannot read a location; finish the upgrade first"

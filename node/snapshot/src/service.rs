@@ -205,6 +205,7 @@ impl BackupService {
             Step::Record(record) => self.record_restore(record, timeout).await?,
             Step::Job(order) => respond(self.pass_to_jobs(order).await?),
             Step::Restore(text) => respond(self.pass_to_restores(text, limits).await?),
+            Step::Barrier => self.barrier().await.map(respond)?,
             Step::Truncate {
                 table,
                 truncation,

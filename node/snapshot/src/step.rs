@@ -142,6 +142,8 @@ pub enum Step {
     CheckLocation(LocationCheck),
     /// Has the node read a location for a restore. `node/backup-format` defines the text and the response.
     Restore(String),
+    /// Fails unless the node has applied all that group 0 had committed before.
+    Barrier,
     /// Empties a table that a restore replaces, unless that was done.
     Truncate {
         /// The table.

@@ -127,6 +127,36 @@ async fn a_dead_node_stops_no_resumed_backup_no_undo_and_no_backup_after_a_recov
 }
 
 #[tokio::test]
+async fn a_replacement_is_refused_until_every_replica_can_keep_a_snapshot() {
+    let options = [&OPTIONS[..], &["--auto-snapshot=false"]].concat();
+    let mut nodes = cluster(&[1; 3], &options).await;
+    let (directory, address) = (location(&nodes[0]), nodes[2].address().ip());
+    cql(&nodes[0], "INSERT INTO k.t (p) VALUES (1)").await;
+    let backup = format!("backup {directory}");
+    messina(&nodes[0], &backup).await.unwrap();
+    cql(&nodes[0], "INSERT INTO k.t (p) VALUES (2)").await;
+    nodes[2].kill();
+    until_down(&nodes[0], "1").await;
+
+    let line = format!("restore {directory} --only k.t --replace --yes");
+    let skipping = format!("{line} --skip-down-nodes");
+    let why = messina(&nodes[0], &skipping).await.unwrap_err();
+    let cause = format!("cannot be replaced without node {address}");
+    assert!(why.contains(&cause), "{why}");
+    assert!(why.contains("Nothing was changed"), "{why}");
+    assert_eq!(keys(&nodes[0], Quorum).await, [1, 2].into());
+
+    nodes[2].start_again(1).await;
+    until_all_are_up(&nodes).await;
+    messina(&nodes[0], &line).await.unwrap();
+    assert_eq!(keys(&nodes[0], All).await, [1].into());
+    for node in &nodes {
+        let listed = messina(node, "nodetool listsnapshots").await.unwrap();
+        assert!(listed.contains("truncated-"), "{listed}");
+    }
+}
+
+#[tokio::test]
 async fn an_undo_goes_on_without_a_damaged_replica() {
     let (mut nodes, mut rng) = (cluster(&[1; 3], &OPTIONS).await, SeededRng::new(1));
     let rows = String::from_iter((0..60).map(|p| {
