@@ -67,7 +67,7 @@ pub(crate) fn target(given: &ArgMatches) -> Result<Target, String> {
             url: text(given, "location").unwrap_or_default().to_owned(),
             endpoint: text(given, "endpoint").map(str::to_owned),
             is_virtual_hosted: given.get_flag("virtual-hosted"),
-            region: None,
+            region: text(given, "region").map(str::to_owned),
         },
         uses_instance_credentials: given.get_flag("instance-credentials"),
         keys: keys(given)?,

@@ -22,11 +22,12 @@ use crate::{location, maintenance, restore_command, schedule_command};
 
 fn with_common_arguments(command: Command) -> Command {
     with_connection_arguments(command)
-        .after_help("S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and the region from AWS_REGION.")
+        .after_help("S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.")
         .args([
             option("only", "NAMES", "KEYSPACE or KEYSPACE.TABLE, separated by commas; default: all").value_delimiter(',').action(ArgAction::Append),
             option("except", "NAMES", "Keyspaces, tables, views or indexes to leave out, written as for --only").value_delimiter(',').action(ArgAction::Append),
             option("endpoint", "URL", "The S3 server; default: AWS_ENDPOINT_URL, or Amazon S3").global(true),
+            option("region", "REGION", "The region of the bucket; default: that of the credentials, such as AWS_REGION").global(true),
             flag("virtual-hosted", "Put the bucket before the host name of the S3 server, as Alibaba OSS and Tencent COS require").global(true),
             flag("instance-credentials", "Get S3 credentials from the cloud's instance, container or web identity service").global(true),
             option("key-file", "FILE", "The master keys of an encrypted location, one on each line; the first encrypts").global(true),
@@ -259,4 +260,23 @@ async fn run_command(
     let backup = Box::pin(backup::run(&cluster, &repository, &options, &task));
     let backup = task.run(backup);
     heartbeat::alone(&repository, &cluster.progress, IfUnwritable::Fail, backup).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_command_with_a_location_takes_its_region() {
+        for command in ["restore", "backup", "backup list", "backup schedule set"] {
+            let line = format!("messina {command} s3://bucket --region eu-west-1");
+            let matches = parse(&Vec::from_iter(line.split(' ').map(OsString::from))).unwrap();
+            let mut given = &matches;
+            while let Some((_, inner)) = given.subcommand() {
+                given = inner;
+            }
+            let region = target(given).unwrap().location.region;
+            assert_eq!(region.as_deref(), Some("eu-west-1"), "{line}");
+        }
+    }
 }

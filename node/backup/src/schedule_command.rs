@@ -61,11 +61,6 @@ fn set_command() -> Command {
                 "point-in-time",
                 "Also archive all writes, so that any time since the oldest backup can be restored",
             ),
-            option(
-                "region",
-                "REGION",
-                "The region of the bucket; default: that of each node's credentials",
-            ),
             flag(
                 "take-over",
                 "Use the location although another cluster or schedule has used it",
@@ -100,7 +95,7 @@ pub(crate) fn command() -> Command {
 /// `backup` has the flags of that command, and the global ones from anywhere on the line.
 fn check_flags(backup: &ArgMatches, is_setting: bool) -> Result<(), String> {
     let of_location: (&[&str], &str) = (
-        &["endpoint", "virtual-hosted"],
+        &["endpoint", "region", "virtual-hosted"],
         "only `set` takes a location",
     );
     let refused = REFUSED
