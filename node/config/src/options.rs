@@ -332,7 +332,7 @@ options! {
     "Backups" {
         /// Comma-separated directories below which this node may read and write backups, and URLs of further S3 servers to which it may send its credentials.
         /// Backups that pass through the command `messina backup` do not need it.
-        /// See `docs/operations/backup.md`.
+        /// See `docs/operations/scheduled-backups.md`.
         backup_allowed_locations: Option<String> = None, AtStart, default "no directory, and only the S3 server of the node's credentials";
         /// The most bytes of archived writes that wait on this node's disk while the backup location is down or slow.
         /// They also take at most a quarter of the free space. Further writes leave a gap in the archive.
