@@ -1,19 +1,24 @@
 //! What a location has of one timeline.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
 use node_cluster::HexId;
-use node_repository::{Error, Fault, Repository};
+use node_repository::{Error, Fault, Location, Repository};
 
 use crate::chain::{Chain, Gap};
 use crate::format::Blocks;
 use crate::members::Members;
 use crate::names::{self, Document, FOLDER, Item, Kind};
+use crate::runs::{Run, Runs};
 
 /// So many chains are listed at once. Each gains thousands of names a day, and the pages of one listing come one after the other.
-pub const CHAINS_AT_ONCE: usize = 32;
+pub(crate) const CHAINS_AT_ONCE: usize = 32;
+
+/// The listing of a directory sorts up to 14 MB of names at a time.
+const DIRECTORY_CHAINS_AT_ONCE: usize = 4;
 
 /// The summary of a timeline. It grows with the nodes, the gaps and the changes of the schema, and not with the writes.
 #[derive(Clone, Debug)]
@@ -52,10 +57,7 @@ pub(crate) async fn read_members(
 }
 
 /// The nodes that have a chain in a timeline, ascending.
-///
-/// # Errors
-/// The location fails.
-pub async fn hosts(repository: &Repository, timeline: HexId) -> Result<Vec<HexId>, Error> {
+pub(crate) async fn hosts(repository: &Repository, timeline: HexId) -> Result<Vec<HexId>, Error> {
     let folder = format!("{FOLDER}/{timeline}/nodes");
     let (mut objects, mut found) = (repository.list(&folder, None), BTreeSet::new());
     while let Some(object) = objects.try_next().await? {
@@ -68,20 +70,24 @@ pub async fn hosts(repository: &Repository, timeline: HexId) -> Result<Vec<HexId
     Ok(Vec::from_iter(found))
 }
 
-/// What one folder of a timeline has.
+/// What one folder of a timeline has, and its runs with the writes of `times`.
 async fn list_folder(
     repository: &Repository,
     timeline: HexId,
     folder: String,
-) -> Result<Index, Error> {
-    let mut index = Index::new(timeline);
+    times: Option<RangeInclusive<i64>>,
+) -> Result<(Index, Vec<Run>), Error> {
+    let (mut index, mut runs) = (Index::new(timeline), times.map(Runs::new));
     let mut objects = repository.list(&format!("{FOLDER}/{timeline}/{folder}"), None);
     while let Some(object) = objects.try_next().await? {
         if let Some((_, item)) = names::parse(&object.name) {
             index.add(item, object.bytes);
+            if let (Some(runs), Item::Entry(_, entry)) = (runs.as_mut(), item) {
+                runs.add(entry, object.name, object.bytes);
+            }
         }
     }
-    Ok(index)
+    Ok((index, runs.map(Runs::finish).unwrap_or_default()))
 }
 
 impl Index {
@@ -99,18 +105,39 @@ impl Index {
     /// # Errors
     /// The location fails, or such an object is missing or damaged.
     pub async fn load(repository: &Repository, timeline: HexId) -> Result<Self, Error> {
-        let mut index = list_folder(repository, timeline, "members".to_owned()).await?;
-        let all = hosts(repository, timeline).await?;
-        for some in all.chunks(CHAINS_AT_ONCE) {
+        Ok(Self::load_with_runs(repository, timeline, None).await?.0)
+    }
+
+    /// Also returns the objects that have the writes of `times`, as at most a few hundred runs for each node. Both come from one
+    /// listing, so the runs lack no object unless the index shows a gap for it.
+    ///
+    /// # Errors
+    /// As [`Self::load`].
+    pub async fn load_with_runs(
+        repository: &Repository,
+        timeline: HexId,
+        times: Option<RangeInclusive<i64>>,
+    ) -> Result<(Self, Vec<Run>), Error> {
+        let (mut index, _) = list_folder(repository, timeline, "members".to_owned(), None).await?;
+        let (all, mut runs) = (hosts(repository, timeline).await?, Vec::new());
+        let at_once = if Location::new(repository.name()).is_directory() {
+            DIRECTORY_CHAINS_AT_ONCE
+        } else {
+            CHAINS_AT_ONCE
+        };
+        for some in all.chunks(at_once) {
             let mut listings = Vec::new();
             for host in some {
-                listings.push(list_folder(repository, timeline, format!("nodes/{host}")));
+                let folder = format!("nodes/{host}");
+                listings.push(list_folder(repository, timeline, folder, times.clone()));
             }
-            for chain in try_join_all(listings).await? {
+            for (chain, own) in try_join_all(listings).await? {
                 index.absorb(chain);
+                runs.extend(own);
             }
         }
-        index.absorb(list_folder(repository, timeline, "schema".to_owned()).await?);
+        let (schemas, _) = list_folder(repository, timeline, "schema".to_owned(), None).await?;
+        index.absorb(schemas);
         let listed = index.documents.iter();
         let listed = listed.filter(|(key, _)| key.0 == Document::Members);
         let listed = Vec::from_iter(listed.map(|(key, value)| (key.1, value.0, value.1)));
@@ -121,7 +148,7 @@ impl Index {
             index.members.retain(|earlier| earlier.0 < at);
             index.members.push((at, members));
         }
-        Ok(index)
+        Ok((index, runs))
     }
 
     /// Adds the listing of another folder.

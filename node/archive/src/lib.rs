@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! commit logs ─► blocks ─► spool ─► LOCATION/archive/ ─► Index ─► Span: which times can be restored
-//!                                          └───────────► units ─► UnitReader: the mutations up to a time
+//!                                          └───────────► runs ──► UnitReader: the mutations up to a time
 //! ```
 //!
 //! Each node writes one *chain* of numbered objects, whose names say which times they cover. All times are microseconds since 1970
@@ -23,6 +23,7 @@ mod packer;
 mod prune;
 mod reader;
 mod recorder;
+mod runs;
 mod spaces;
 mod span;
 mod spool;
@@ -34,12 +35,13 @@ mod uploader;
 pub use archiver::{ArchiveContext, Archiver};
 pub use chain::Gap;
 pub use handle::Archive;
-pub use index::{CHAINS_AT_ONCE, Index, hosts};
+pub use index::Index;
 pub use names::{Cause, SKEW_MICROS};
 pub use node_replica::UndeliveredScan;
 pub use prune::{Pruned, prune, timelines};
-pub use reader::{Selection, Unit, UnitReader, node_units, units};
+pub use reader::{Selection, Unit, UnitReader, units};
 pub use recorder::SpoolLimit;
+pub use runs::{RUN_OBJECTS, Run};
 pub use span::{Base, Interval, Scope, Span};
 pub use undelivered::archive_undelivered;
 pub use uploader::ReadMarker;

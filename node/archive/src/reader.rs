@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use cql_mutation::Mutation;
 use cql_types::TableId;
 use futures_util::TryStreamExt as _;
-use node_cluster::HexId;
 use node_repository::{Error, Fault, Repository};
 use serde::{Deserialize, Serialize};
 
 use crate::format::{Blocks, Record, table_of};
 use crate::index::hosts;
-use crate::names::{self, Entry, FOLDER, Item, Kind};
+use crate::names::{self, FOLDER, Item};
+use crate::runs::Runs;
 use crate::span::Base;
 
 /// One object, and the times in it that count. Any node can load it, in any order and any number of times.
@@ -30,55 +30,32 @@ pub struct Unit {
 /// The tables to read, each with its last truncation in the schema of the restored time.
 pub type Selection = BTreeMap<TableId, i64>;
 
-/// Lists the work of a restore of `time` from `base`, in the order of the names.
+/// Lists each object of a restore of `time` from `base`, in the order of the names.
 ///
-/// It cannot tell whether the archive has all objects. Load the [`crate::Index`] afterwards, and check the [`crate::Span`] with it
-/// too: it must allow the time both before and after this call.
+/// It cannot tell whether the archive has all objects, and those of a large cluster do not fit into memory. A restore therefore
+/// uses [`crate::Index::load_with_runs`].
 ///
 /// # Errors
 /// The location fails.
 pub async fn units(repository: &Repository, base: &Base, time: i64) -> Result<Vec<Unit>, Error> {
     let mut all = Vec::new();
     for host in hosts(repository, base.timeline).await? {
-        all.extend(node_units(repository, base, host, time).await?);
-    }
-    Ok(all)
-}
-
-/// The part of [`units`] that one of the [`hosts`] has archived. Those of a large cluster do not fit into memory together.
-///
-/// # Errors
-/// The location fails.
-pub async fn node_units(
-    repository: &Repository,
-    base: &Base,
-    host: HexId,
-    time: i64,
-) -> Result<Vec<Unit>, Error> {
-    let mut objects = repository.list(&format!("{FOLDER}/{}/nodes/{host}", base.timeline), None);
-    let (mut units, from, mut last) = (Vec::<Unit>::new(), base.replays_from(), None::<Entry>);
-    while let Some(object) = objects.try_next().await? {
-        let Some((_, Item::Entry(_, entry))) = names::parse(&object.name) else {
-            continue;
-        };
-        if let Some(before) = last.replace(entry)
-            && entry.goes_back_from(&before)
-        {
-            for unit in &mut units {
-                unit.until = unit.until.min(entry.from.saturating_sub(1));
+        let folder = format!("{FOLDER}/{}/nodes/{host}", base.timeline);
+        let mut objects = repository.list(&folder, None);
+        let mut runs = Runs::of_one_object(base.replays_from()..=time);
+        while let Some(object) = objects.try_next().await? {
+            if let Some((_, Item::Entry(_, entry))) = names::parse(&object.name) {
+                runs.add(entry, object.name, object.bytes);
             }
         }
-        if entry.kind == Kind::Writes && entry.newest >= from && entry.from <= time {
-            units.push(Unit {
-                name: object.name,
-                bytes: object.bytes,
-                from,
-                until: time,
-            });
-        }
+        all.extend(runs.finish().into_iter().map(|run| Unit {
+            name: run.first,
+            bytes: run.bytes,
+            from: run.from,
+            until: run.until,
+        }));
     }
-    units.retain(|unit| unit.from <= unit.until);
-    Ok(units)
+    Ok(all)
 }
 
 /// The mutations of a block that count, by table and in the order of their tokens.

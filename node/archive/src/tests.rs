@@ -1,6 +1,7 @@
 //! Tests of the format, the spool, the span, the reader and the prune.
 
 mod location;
+mod runs;
 mod spans;
 mod spooling;
 

@@ -4,21 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use futures_util::future::try_join_all;
-use node_archive::{Base, CHAINS_AT_ONCE, Index, Scope, Span, Unit, hosts, node_units};
+use node_archive::{Base, Index, Run, Scope, Span};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
-use node_repository::{Error, Fault, Repository};
+use node_repository::Fault;
 use node_snapshot::{Catalog, Id, SavedTable, decode_document};
 
 use crate::context::Node;
 use crate::restore_error::{failure, is_bad_object};
-
-/// A task has at most so many archived objects, and about so many bytes, unless this share of its node's is more. The plan of a
-/// large cluster must fit into one response.
-pub(crate) const TASK_OBJECTS: usize = 256;
-const TASK_BYTES: u64 = 64 << 20;
-const NODE_TASKS: usize = 256;
 
 /// Nodes that are well have archived a write after so many microseconds, so a restore waits for a more recent time.
 const LAG_MICROS: i64 = 60_000_000;
@@ -35,6 +28,8 @@ struct Choice {
     scope: Scope,
     span: Span,
     is_complete: bool,
+    /// The archived objects, if the listing has looked for those of this base.
+    runs: Option<Vec<Run>>,
 }
 
 /// The first time, the one after the last, and whether the writes of all nodes are there.
@@ -198,9 +193,14 @@ async fn choose(
         if !seen.insert(timeline) {
             continue;
         }
-        let index = Index::load(repository, timeline).await.map_err(failure)?;
         let own = bases.iter().filter(|base| base.timeline == timeline);
+        // Only a gap makes the span choose another base, so one listing is usually enough.
+        let earlier = own.clone().filter(|base| base.end <= time);
+        let likely = earlier.max_by_key(|base| (base.is_whole, base.end));
         let first = own.map(|base| base.end).min().unwrap_or(time);
+        let times = likely.map(|base| base.replays_from()..=time);
+        let listed = Index::load_with_runs(repository, timeline, times).await;
+        let (index, runs) = listed.map_err(failure)?;
         let indexes = std::slice::from_ref(&index);
         let catalog: Catalog = match index.schema_at(repository, time.max(first)).await {
             Ok(bytes) => decode_document(&bytes)
@@ -227,6 +227,7 @@ async fn choose(
                 scope,
                 span,
                 is_complete: interval.is_complete,
+                runs: (likely == Some(base)).then_some(runs),
             }));
         }
         intervals.extend(span.merged());
@@ -277,19 +278,32 @@ async fn plan_time(
         }
     };
     let (base, bases) = (choice.base, [choice.base]);
-    let writes = list_writes(repository, &base, time).await;
-    let writes = writes.map_err(failure)?;
-    // A prune or a clock that went back may have taken objects away during the listing.
-    let index = Index::load(repository, base.timeline).await;
-    let after = Span::of(&[index.map_err(failure)?], &bases, &choice.scope);
-    let Some(interval) = after.choose(time, &bases) else {
-        return Err(outside(name, time, &after.merged()));
+    let (span, is_complete, runs) = match choice.runs {
+        Some(runs) => (choice.span, choice.is_complete, runs),
+        None => {
+            let times = Some(base.replays_from()..=time);
+            let listed = Index::load_with_runs(repository, base.timeline, times).await;
+            let (index, runs) = listed.map_err(failure)?;
+            // A prune or a clock that went back may have taken objects away since the first listing.
+            let span = Span::of(&[index], &bases, &choice.scope);
+            let Some(interval) = span.choose(time, &bases) else {
+                return Err(outside(name, time, &span.merged()));
+            };
+            (span, interval.is_complete, runs)
+        }
     };
     let mut plan = plan_base(backups, &choice.root, Some(choice.catalog), wanted).await?;
-    plan.tasks.extend(writes.into_iter().map(Task::Writes));
-    if !(choice.is_complete && interval.is_complete) {
-        let gaps = choice.span.gaps_of(&base, time).into_iter();
-        let gaps = gaps.chain(after.gaps_of(&base, time));
+    plan.tasks.extend(runs.into_iter().map(|run| {
+        Task::Writes(Writes {
+            first: run.first,
+            last: run.last,
+            objects: run.objects,
+            from: run.from,
+            until: run.until,
+        })
+    }));
+    if !is_complete {
+        let gaps = span.gaps_of(&base, time).into_iter();
         let nodes = BTreeSet::from_iter(gaps.map(|gap| gap.address.as_str()));
         plan.warnings.push(format!(
             "the archive lacks writes of node {} before that time; every write at QUORUM or LOCAL_QUORUM is restored, but those at lower levels may be missing",
@@ -302,96 +316,4 @@ async fn plan_time(
 /// The folder of an archived object, which is that of its node.
 pub(crate) fn folder_of(name: &str) -> &str {
     name.rsplit_once('/').map_or("", |(folder, _)| folder)
-}
-
-/// The tasks for the archived writes. It holds the objects of only a few nodes at a time.
-async fn list_writes(
-    repository: &Repository,
-    base: &Base,
-    time: i64,
-) -> Result<Vec<Writes>, Error> {
-    let (all, mut writes) = (hosts(repository, base.timeline).await?, Vec::new());
-    for some in all.chunks(CHAINS_AT_ONCE) {
-        let listings = some
-            .iter()
-            .map(|host| node_units(repository, base, *host, time));
-        for units in try_join_all(listings).await? {
-            writes.extend(group(units));
-        }
-    }
-    Ok(writes)
-}
-
-fn group(units: Vec<Unit>) -> Vec<Writes> {
-    let total = (units.iter().map(|unit| unit.bytes)).fold(0, u64::saturating_add);
-    let bytes_max = TASK_BYTES.max(total / NODE_TASKS as u64);
-    let objects_max = TASK_OBJECTS.max(units.len().div_ceil(NODE_TASKS));
-    let (mut all, mut bytes) = (Vec::<Writes>::new(), 0_u64);
-    for unit in units {
-        bytes = bytes.saturating_add(unit.bytes);
-        if let Some(open) = all.last_mut()
-            && (folder_of(&open.first), open.until) == (folder_of(&unit.name), unit.until)
-            && open.objects < objects_max
-            && bytes <= bytes_max
-        {
-            open.objects += 1;
-            open.last = unit.name;
-            continue;
-        }
-        bytes = unit.bytes;
-        all.push(Writes {
-            first: unit.name.clone(),
-            last: unit.name,
-            objects: 1,
-            from: unit.from,
-            until: unit.until,
-        });
-    }
-    all
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_tasks_of_a_node_are_few_however_much_it_has_archived() {
-        for bytes in [1, 8 << 20] {
-            let units = (0..100_000).map(|number| Unit {
-                name: format!("a/{number}"),
-                bytes,
-                from: 0,
-                until: 1,
-            });
-            let tasks = group(units.collect());
-            assert!(tasks.len() <= 2 * NODE_TASKS, "{}", tasks.len());
-            assert_eq!(tasks.iter().map(|one| one.objects).sum::<usize>(), 100_000);
-        }
-    }
-
-    #[test]
-    fn a_task_has_the_objects_of_one_node_that_count_until_the_same_time() {
-        let units = [
-            ("a/1", 1, 5),
-            ("a/2", 1, 9),
-            ("a/3", 1, 9),
-            ("b/1", 1, 9),
-            ("b/2", TASK_BYTES, 9),
-        ];
-        let units = units.map(|(name, bytes, until)| Unit {
-            name: name.to_owned(),
-            bytes,
-            from: 0,
-            until,
-        });
-        let tasks = group(units.to_vec());
-        let shown = tasks.iter().map(|one| {
-            let (first, last) = (&one.first, &one.last);
-            format!("{first} {last} {} {}", one.objects, one.until)
-        });
-        assert_eq!(
-            Vec::from_iter(shown),
-            ["a/1 a/1 1 5", "a/2 a/3 2 9", "b/1 b/1 1 9", "b/2 b/2 1 9"]
-        );
-    }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cql_types::TableId;
 use futures_util::TryStreamExt as _;
-use node_archive::{Selection, Unit, UnitReader};
+use node_archive::{RUN_OBJECTS, Selection, Unit, UnitReader};
 use node_backup_format::restore::{Destination, Failure, Found, Table, Writes};
 use node_backup_format::{Backups, ExtentReader, PartRef, Range};
 use node_cluster::ClusterState;
@@ -19,7 +19,7 @@ use crate::context::Node;
 use crate::range_reader::{RangeReader, ReadError};
 use crate::restore_error::{failure, is_bad_object};
 use crate::restore_import::Importer;
-use crate::restore_plan::{TASK_OBJECTS, folder_of};
+use crate::restore_plan::folder_of;
 
 pub(crate) struct TaskReader<'r> {
     pub(crate) node: &'r Node,
@@ -182,7 +182,7 @@ impl TaskReader<'_> {
         let (mut objects, mut units) = (repository.list(folder, Some(&after)), Vec::new());
         while let Some(object) = objects.try_next().await.map_err(failure)?
             && object.name <= writes.last
-            && units.len() < writes.objects.saturating_add(16 * TASK_OBJECTS)
+            && units.len() < writes.objects.saturating_add(16 * RUN_OBJECTS)
         {
             if object.name.ends_with("-writes") {
                 units.push(Unit {

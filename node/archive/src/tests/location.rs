@@ -8,8 +8,9 @@ use node_repository::{Fault, Repository};
 
 use super::{SECOND, TABLE, TIMELINE, base, encoded, entry, members, mutation, repository};
 use crate::format::{Blocks, Record, compress, encode};
+use crate::index::{CHAINS_AT_ONCE, hosts};
 use crate::names::{Document, Kind};
-use crate::{Base, CHAINS_AT_ONCE, Index, Scope, Selection, Span, UnitReader, hosts, prune, units};
+use crate::{Base, Index, Scope, Selection, Span, UnitReader, prune, units};
 
 async fn put(repository: &Repository, name: &str, raw: &[u8]) {
     let object = Bytes::from(encode(name, &compress(raw)));
@@ -148,6 +149,10 @@ fn each_of_many_chains_is_listed_and_pruned() {
         assert_eq!(span.merged(), [(41 * SECOND, 60 * SECOND, true)]);
         let found = units(&repository, &bases[0], 45 * SECOND).await.unwrap();
         assert_eq!(found.len(), all.len());
+        let times = Some(bases[0].replays_from()..=55 * SECOND);
+        let listed = Index::load_with_runs(&repository, TIMELINE, times).await;
+        let objects = listed.unwrap().1.into_iter().map(|run| run.objects);
+        assert_eq!(Vec::from_iter(objects), vec![2; all.len()]);
     });
 }
 
