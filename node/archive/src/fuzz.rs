@@ -52,6 +52,6 @@ pub fn archive(bytes: &[u8]) {
         end: 0,
         is_whole: true,
     };
-    let merged = Span::of(&[index], &[base], &Scope::default()).merged();
+    let merged = Span::of(&[index], &[base], &Scope::default()).merged(&[base]);
     assert!(merged.iter().all(|one| one.0 < one.1));
 }

@@ -42,6 +42,6 @@ pub use prune::{Pruned, prune, timelines};
 pub use reader::{Selection, Unit, UnitReader, units};
 pub use recorder::SpoolLimit;
 pub use runs::{RUN_OBJECTS, Run};
-pub use span::{Base, Interval, Scope, Span};
+pub use span::{Base, Coverage, Interval, Scope, Span};
 pub use undelivered::archive_undelivered;
 pub use uploader::ReadMarker;

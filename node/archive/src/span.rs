@@ -52,6 +52,23 @@ pub struct Interval {
     pub is_complete: bool,
 }
 
+/// Which writes a restore of a time has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Coverage {
+    /// The position of its base backup, if that is not whole. The restore then lacks what that backup lacks.
+    pub partial_base: Option<usize>,
+    /// Whether the archive has the writes of all nodes since that backup.
+    pub is_complete: bool,
+}
+
+impl Coverage {
+    /// A restore has all writes.
+    pub const ALL: Self = Self {
+        partial_base: None,
+        is_complete: true,
+    };
+}
+
 /// The restorable times of a location.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Span {
@@ -146,34 +163,44 @@ impl Span {
         span
     }
 
-    /// The best way to restore a time: one from a whole backup, then a complete one, and then that with the least to replay.
+    /// The best way to restore a time: one of the newest timeline, then one from a whole backup, then a complete one, and then
+    /// that with the least to replay. `bases` has the oldest first.
     ///
     /// A gap never costs a write at QUORUM, but the nodes that a backup has left out may.
     #[must_use]
     pub fn choose(&self, time: i64, bases: &[Base]) -> Option<Interval> {
+        let mut newest = BTreeMap::new();
+        for (position, base) in bases.iter().enumerate() {
+            newest.insert(base.timeline, position);
+        }
         let all = self.intervals.iter().copied();
         all.filter(|one| (one.from..one.until).contains(&time))
             .max_by_key(|one| {
-                let base = bases.get(one.base);
-                base.map(|base| (base.is_whole, one.is_complete, base.end))
+                let base = bases.get(one.base)?;
+                let timeline = newest.get(&base.timeline).copied();
+                Some((timeline, base.is_whole, one.is_complete, base.end))
             })
     }
 
-    /// The restorable times without overlaps, for display: the first time, the one after the last, and whether it is complete.
+    /// The restorable times without overlaps, for display: the first time, the one after the last, and what the way that
+    /// [`Self::choose`] takes has.
     #[must_use]
-    pub fn merged(&self) -> Vec<(i64, i64, bool)> {
+    pub fn merged(&self, bases: &[Base]) -> Vec<(i64, i64, Coverage)> {
         let bounds = self.intervals.iter().flat_map(|one| [one.from, one.until]);
         let bounds = BTreeSet::from_iter(bounds);
-        let mut merged = Vec::<(i64, i64, bool)>::new();
+        let mut merged = Vec::<(i64, i64, Coverage)>::new();
         for (&from, &until) in bounds.iter().zip(bounds.iter().skip(1)) {
-            let all = self.intervals.iter();
-            let covering = all.filter(|one| (one.from..one.until).contains(&from));
-            let Some(is_complete) = covering.map(|one| one.is_complete).max() else {
+            let Some(chosen) = self.choose(from, bases) else {
                 continue;
             };
+            let is_partial = bases.get(chosen.base).is_some_and(|base| !base.is_whole);
+            let coverage = Coverage {
+                partial_base: is_partial.then_some(chosen.base),
+                is_complete: chosen.is_complete,
+            };
             match merged.last_mut() {
-                Some(last) if last.1 == from && last.2 == is_complete => last.1 = until,
-                Some(_) | None => merged.push((from, until, is_complete)),
+                Some(last) if last.1 == from && last.2 == coverage => last.1 = until,
+                Some(_) | None => merged.push((from, until, coverage)),
             }
         }
         merged

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use node_archive::{Base, Index, Run, Scope, Span};
+use node_archive::{Base, Coverage, Index, Run, Scope, Span};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
 use node_repository::Fault;
@@ -32,8 +32,8 @@ struct Choice {
     runs: Option<Vec<Run>>,
 }
 
-/// The first time, the one after the last, and whether the writes of all nodes are there.
-type Intervals = Vec<(i64, i64, bool)>;
+/// The first time, the one after the last, and which writes a restore has.
+type Intervals = Vec<(i64, i64, Coverage)>;
 
 fn chosen<'c>(catalog: &'c Catalog, wanted: &Wanted) -> Vec<&'c SavedTable> {
     let is_chosen = |table: &&SavedTable| {
@@ -210,7 +210,7 @@ async fn choose(
                 if span.choose(time, &bases).is_some() {
                     return Err(failure(error));
                 }
-                intervals.extend(span.merged());
+                intervals.extend(span.merged(&bases));
                 continue;
             }
             Err(error) => return Err(failure(error)),
@@ -230,13 +230,13 @@ async fn choose(
                 runs: (likely == Some(base)).then_some(runs),
             }));
         }
-        intervals.extend(span.merged());
+        intervals.extend(span.merged(&bases));
     }
     intervals.sort_unstable();
     Ok(Err(intervals))
 }
 
-fn outside(location: &str, time: i64, intervals: &[(i64, i64, bool)]) -> Failure {
+fn outside(location: &str, time: i64, intervals: &[(i64, i64, Coverage)]) -> Failure {
     let start = format!("{location} cannot restore {}", time_text(time));
     if intervals.is_empty() {
         return Failure::Final(format!(
@@ -246,8 +246,10 @@ fn outside(location: &str, time: i64, intervals: &[(i64, i64, bool)]) -> Failure
     let newest = intervals
         .iter()
         .skip(intervals.len().saturating_sub(LISTED_MAX));
-    let lines = String::from_iter(newest.map(|(from, until, is_complete)| {
-        let remark = if *is_complete {
+    let lines = String::from_iter(newest.map(|(from, until, coverage)| {
+        let remark = if coverage.partial_base.is_some() {
+            ", from a backup that lacks some writes"
+        } else if coverage.is_complete {
             ""
         } else {
             ", without the writes of some nodes"
@@ -287,7 +289,7 @@ async fn plan_time(
             // A prune or a clock that went back may have taken objects away since the first listing.
             let span = Span::of(&[index], &bases, &choice.scope);
             let Some(interval) = span.choose(time, &bases) else {
-                return Err(outside(name, time, &span.merged()));
+                return Err(outside(name, time, &span.merged(&bases)));
             };
             (span, interval.is_complete, runs)
         }

@@ -48,7 +48,7 @@ pub(crate) async fn list(repository: &Repository, print: fn(&str)) -> Result<Str
         let read = match scheduled_id {
             None => repository.backup(Some(&id)).await.map(|one| summary(&one)),
             Some(id) => of_nodes.root(id).await.map(|root| {
-                bases.extend(scheduled::base(&root));
+                bases.extend(scheduled::base(&root).map(|base| (id, base)));
                 scheduled::summary(&root)
             }),
         };

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_archive::{Base, Cause, Gap, Index, Scope, Span};
+use node_archive::{Base, Cause, Coverage, Gap, Index, Scope, Span};
+use node_backup_format::BackupId;
 use node_repository::{Error, Repository};
 use node_snapshot::Id;
 
@@ -60,8 +61,21 @@ fn notable_gaps(span: &Span) -> Vec<&Gap> {
     notable.map(|(_, gap)| gap).collect()
 }
 
-fn span_lines(span: &Span) -> Vec<String> {
-    let (merged, gaps) = (span.merged(), notable_gaps(span));
+fn coverage_text(coverage: Coverage, backups: &[(BackupId, Base)]) -> String {
+    let partial = coverage.partial_base.and_then(|base| backups.get(base));
+    match (partial, coverage.is_complete) {
+        (None, true) => "all writes".to_owned(),
+        (None, false) => "at least the writes at QUORUM".to_owned(),
+        (Some((id, _)), true) => format!("without what backup {id} lacks"),
+        (Some((id, _)), false) => {
+            format!("without what backup {id} lacks, and later writes below QUORUM may be missing")
+        }
+    }
+}
+
+fn span_lines(span: &Span, backups: &[(BackupId, Base)]) -> Vec<String> {
+    let bases = Vec::from_iter(backups.iter().map(|(_, base)| *base));
+    let (merged, gaps) = (span.merged(&bases), notable_gaps(span));
     let mut lines = vec![String::new(), "Restorable times:".to_owned()];
     if merged.is_empty() {
         lines.push(
@@ -69,7 +83,7 @@ fn span_lines(span: &Span) -> Vec<String> {
         );
     }
     let mut last_end = None::<i64>;
-    for (from, until, is_complete) in merged {
+    for (from, until, coverage) in merged {
         if let Some(end) = last_end.filter(|end| *end < from) {
             let cause = if gaps.iter().any(|gap| gap.from <= end && end <= gap.until) {
                 "the archive has gaps"
@@ -78,11 +92,7 @@ fn span_lines(span: &Span) -> Vec<String> {
             };
             lines.push(format!("  {}  not restorable: {cause}", period(end, from)));
         }
-        let writes = if is_complete {
-            "all writes"
-        } else {
-            "at least the writes at QUORUM"
-        };
+        let writes = coverage_text(coverage, backups);
         lines.push(format!("  {}  {writes}", period(from, until)));
         last_end = Some(until);
     }
@@ -94,7 +104,11 @@ fn span_lines(span: &Span) -> Vec<String> {
 }
 
 /// Returns no lines if no backup was taken while writes were archived.
-pub(crate) async fn lines(repository: &Repository, bases: &[Base]) -> Result<Vec<String>, Error> {
+pub(crate) async fn lines(
+    repository: &Repository,
+    backups: &[(BackupId, Base)],
+) -> Result<Vec<String>, Error> {
+    let bases = Vec::from_iter(backups.iter().map(|(_, base)| *base));
     if bases.is_empty() {
         return Ok(Vec::new());
     }
@@ -102,7 +116,8 @@ pub(crate) async fn lines(repository: &Repository, bases: &[Base]) -> Result<Vec
     for timeline in BTreeSet::from_iter(bases.iter().map(|base| base.timeline)) {
         indexes.push(Index::load(repository, timeline).await?);
     }
-    Ok(span_lines(&Span::of(&indexes, bases, &Scope::default())))
+    let span = Span::of(&indexes, &bases, &Scope::default());
+    Ok(span_lines(&span, backups))
 }
 
 #[cfg(test)]
@@ -110,6 +125,34 @@ mod tests {
     use node_archive::Interval;
 
     use super::*;
+
+    fn backups(is_whole: bool) -> [(BackupId, Base); 1] {
+        let base = Base {
+            timeline: Id(1),
+            begin: 0,
+            end: 0,
+            is_whole,
+        };
+        [(BackupId::parse("20270104T000000.412Z").unwrap(), base)]
+    }
+
+    #[test]
+    fn a_time_that_only_a_partial_backup_covers_names_that_backup() {
+        let span = Span {
+            intervals: vec![Interval {
+                base: 0,
+                from: 0,
+                until: 1_000_000,
+                is_complete: true,
+            }],
+            gaps: Vec::new(),
+        };
+        let text = span_lines(&span, &backups(false)).join("\n");
+        assert!(
+            text.ends_with("Z  without what backup 20270104T000000.412Z lacks"),
+            "{text}"
+        );
+    }
 
     #[test]
     fn each_gap_has_its_cause_and_a_current_chain_is_none() {
@@ -139,7 +182,9 @@ mod tests {
             ],
         };
         assert_eq!(
-            span_lines(&span).join("\n").replace("1970-01-01T00:", ""),
+            span_lines(&span, &backups(true))
+                .join("\n")
+                .replace("1970-01-01T00:", ""),
             "
 Restorable times:
   00:01.000Z to 00:01.999Z  all writes

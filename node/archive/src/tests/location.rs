@@ -10,7 +10,7 @@ use super::{SECOND, TABLE, TIMELINE, base, encoded, entry, members, mutation, re
 use crate::format::{Blocks, Record, compress, encode};
 use crate::index::{CHAINS_AT_ONCE, hosts};
 use crate::names::{Document, Kind};
-use crate::{Base, Index, Scope, Selection, Span, UnitReader, prune, units};
+use crate::{Base, Coverage, Index, Scope, Selection, Span, UnitReader, prune, units};
 
 async fn put(repository: &Repository, name: &str, raw: &[u8]) {
     let object = Bytes::from(encode(name, &compress(raw)));
@@ -97,8 +97,9 @@ fn a_prune_keeps_what_the_oldest_backup_needs() {
             let schema = index.schema_at(&repository, time * SECOND).await.unwrap();
             assert_eq!(schema, text.as_bytes());
         }
-        let span = Span::of(&[index], &[base(55, 60), bases[0]], &Scope::default());
-        assert_eq!(span.merged(), [(210 * SECOND, 400 * SECOND, true)]);
+        let both = [base(55, 60), bases[0]];
+        let merged = Span::of(&[index], &both, &Scope::default()).merged(&both);
+        assert_eq!(merged, [(210 * SECOND, 400 * SECOND, Coverage::ALL)]);
         let read = keys(&repository, bases[0], 220, 0).await;
         assert_eq!(read, Vec::from_iter(195..=220));
         prune(&repository, i64::MAX, &[].into()).await.unwrap();
@@ -146,7 +147,10 @@ fn each_of_many_chains_is_listed_and_pruned() {
         let schema = index.schema_at(&repository, 45 * SECOND).await.unwrap();
         assert_eq!(schema, b"new");
         let span = Span::of(&[index], &bases, &Scope::default());
-        assert_eq!(span.merged(), [(41 * SECOND, 60 * SECOND, true)]);
+        assert_eq!(
+            span.merged(&bases),
+            [(41 * SECOND, 60 * SECOND, Coverage::ALL)]
+        );
         let found = units(&repository, &bases[0], 45 * SECOND).await.unwrap();
         assert_eq!(found.len(), all.len());
         let times = Some(bases[0].replays_from()..=55 * SECOND);

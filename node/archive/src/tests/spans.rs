@@ -5,7 +5,7 @@ use node_env::{Rng as _, SeededRng};
 
 use super::{SECOND, TIMELINE, base, entry, members};
 use crate::names::{self, Cause, Entry, Item, Kind};
-use crate::{Base, Index, Scope, Span};
+use crate::{Base, Coverage, Index, Scope, Span};
 
 /// A chain from the start, with an object for each 20 s.
 fn chain(until: i64) -> Vec<Entry> {
@@ -29,9 +29,9 @@ fn index(chains: &[Vec<Entry>], spare: usize) -> Index {
 
 fn seconds(index: &Index, bases: &[Base]) -> Vec<(i64, i64, bool)> {
     let span = Span::of(std::slice::from_ref(index), bases, &Scope::default());
-    let merged = span.merged().into_iter();
+    let merged = span.merged(bases).into_iter();
     merged
-        .map(|one| (one.0 / SECOND, one.1 / SECOND, one.2))
+        .map(|one| (one.0 / SECOND, one.1 / SECOND, one.2 == Coverage::ALL))
         .collect()
 }
 
@@ -74,6 +74,43 @@ fn a_backup_that_left_out_nodes_serves_only_the_times_that_no_whole_one_does() {
     let span = Span::of(&[index(&chains, 0)], &bases, &Scope::default());
     assert_eq!(span.choose(90 * SECOND, &bases).unwrap().base, 0);
     assert_eq!(span.choose(300 * SECOND, &bases).unwrap().base, 2);
+    let lacking = Coverage {
+        partial_base: Some(2),
+        is_complete: true,
+    };
+    let expected = [
+        (50 * SECOND, 100 * SECOND, Coverage::ALL),
+        (201 * SECOND, 400 * SECOND, lacking),
+    ];
+    assert_eq!(span.merged(&bases), expected);
+}
+
+#[test]
+fn the_span_shows_the_gaps_of_a_whole_backup_that_a_restore_prefers() {
+    let mut chains = [chain(400), chain(400), chain(400)];
+    chains[0][6].kind = Kind::Gap(Cause::Backlog);
+    let partial = Base {
+        is_whole: false,
+        ..base(200, 210)
+    };
+    assert_eq!(
+        seconds(&index(&chains, 1), &[base(40, 50), partial]),
+        [(50, 100, true), (100, 400, false)]
+    );
+}
+
+#[test]
+fn the_newest_timeline_restores_the_times_that_two_have() {
+    let (older, mut newer) = (index(&[chain(400)], 0), index(&[chain(300)], 0));
+    newer.timeline = HexId(8);
+    let second = Base {
+        timeline: newer.timeline,
+        ..base(40, 50)
+    };
+    let bases = [base(90, 100), second];
+    let span = Span::of(&[older, newer], &bases, &Scope::default());
+    assert_eq!(span.choose(200 * SECOND, &bases).unwrap().base, 1);
+    assert_eq!(span.choose(350 * SECOND, &bases).unwrap().base, 0);
 }
 
 #[test]
@@ -108,7 +145,10 @@ fn an_import_ends_the_span_of_its_table() {
         ..Scope::default()
     };
     let span = Span::of(&[index], &[base(40, 50)], &scope);
-    assert_eq!(span.merged(), [(50 * SECOND, 400 * SECOND, true)]);
+    assert_eq!(
+        span.merged(&[base(40, 50)]),
+        [(50 * SECOND, 400 * SECOND, Coverage::ALL)]
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use node_archive::{Base, Index, Scope, Span};
+use node_archive::{Base, Coverage, Index, Scope, Span};
 use node_backup_format::Backups;
 use node_cluster::backups::{self, BackupChange, BackupState, Schedule};
 use node_env::{Rng as _, SeededRng};
@@ -18,8 +18,8 @@ pub(crate) const URL: &str = "/backups";
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// The first time, the one after the last, and whether the writes of all nodes are there.
-pub(crate) type Interval = (i64, i64, bool);
+/// The first time, the one after the last, and which writes a restore has.
+pub(crate) type Interval = (i64, i64, Coverage);
 
 pub(crate) async fn set_schedule(world: &World, interval_seconds: u32) {
     let schedule = Schedule {
@@ -73,7 +73,7 @@ pub(crate) async fn span(world: &World) -> Vec<Interval> {
     for timeline in BTreeSet::from_iter(bases.iter().map(|base| base.timeline)) {
         indexes.push(Index::load(&backups.repository, timeline).await.unwrap());
     }
-    Span::of(&indexes, &bases, &Scope::default()).merged()
+    Span::of(&indexes, &bases, &Scope::default()).merged(&bases)
 }
 
 /// Whether a span has all times from `first` to `last`.
