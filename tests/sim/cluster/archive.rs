@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{ColumnRef, Mutation, PartitionUpdate};
+use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{Any, One, Quorum};
 use cql_types::{Consistency, PartitionKey, Seconds, TableId, WriteTime};
 use node_archive::{Base, Index, Scope, Selection, Span, UnitReader, units};
@@ -176,6 +177,16 @@ fn counter(mutations: Vec<Mutation>) -> i64 {
     sum
 }
 
+/// Returns whether a write is acknowledged. `Member::request` takes only numbers, and so no result of a conditional one.
+async fn is_acknowledged(member: &Member, level: Consistency, text: &str) -> bool {
+    let shard: usize = text.bytes().map(usize::from).sum();
+    let Ok(mut client) = member.node.connect(shard).await else {
+        return false;
+    };
+    let parameters = OutgoingParameters::new(level);
+    client.query_with(text, &parameters).await.is_ok()
+}
+
 fn statement(key: i32, rng: &mut SeededRng) -> (Consistency, String) {
     let insert = format!("INSERT INTO k.t (p) VALUES ({key})");
     match rng.below(5) {
@@ -210,8 +221,8 @@ async fn run_scenario(seed: u64) {
         }
         let member = &members[rng.index(members.len())];
         let ((level, text), began) = (statement(key, &mut rng), now(member));
-        let response = member.request(level, &text).await;
-        journal.push((key, began, response.map_or(i64::MAX, |_| now(member))));
+        let is_done = is_acknowledged(member, level, &text).await;
+        journal.push((key, began, if is_done { now(member) } else { i64::MAX }));
         sleep(Duration::from_millis(5 + rng.below(1_000))).await;
     }
     server.set_faults(SimFaults::default());
@@ -392,6 +403,41 @@ fn a_later_backup_has_the_writes_at_any_that_no_replica_has() {
             assert_eq!(keys_below(&found, KEYS), hinted);
         });
     }
+}
+
+#[test]
+fn a_conditional_write_at_any_is_acknowledged_only_if_the_archive_gets_it() {
+    const KEYS: i32 = 32;
+    run(1, async {
+        let (_server, members, base) = archiving(1, 3).await;
+        for definition in [
+            "CREATE KEYSPACE o WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 2} AND tablets = {'initial': 8}",
+            "CREATE TABLE o.t (p int PRIMARY KEY)",
+        ] {
+            members[0].request(One, definition).await.unwrap();
+        }
+        sleep(UPLOADED).await;
+        for member in &members {
+            member.inject("rpc_receive_hints", Action::Fail);
+        }
+        // Only the commits of this node's own replicas arrive.
+        members[0].inject("rpc_send_write", Action::Fail);
+        let mut acknowledged = BTreeSet::new();
+        for key in 0..KEYS {
+            let text = format!("INSERT INTO o.t (p) VALUES ({key}) IF NOT EXISTS");
+            if is_acknowledged(&members[0], Any, &text).await {
+                acknowledged.insert(key);
+            }
+        }
+        let time = between_writes(&members[0]).await;
+        for member in &members {
+            member.end_injections();
+        }
+        sleep(UPLOADED).await;
+        let found = mutations(&open(&members[0]).await, base, time, "o.t").await;
+        assert!(!acknowledged.is_empty());
+        assert!(acknowledged.is_subset(&keys_below(&found, KEYS)));
+    });
 }
 
 #[test]

@@ -309,7 +309,7 @@ impl Attempt<'_> {
         let Acceptors {
             state, partition, ..
         } = self.acceptors;
-        // Nobody waits at ANY, so a hint need not count as an acknowledgment.
+        // Only the archive makes a write at ANY wait, and it needs the commit on a replica, so no hint counts.
         let level = if self.options.commit == Consistency::Any {
             Consistency::One
         } else {

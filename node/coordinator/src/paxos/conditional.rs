@@ -162,12 +162,10 @@ impl Paxos {
                 has_newer_cells,
                 commit,
             } => {
-                if options.commit != Consistency::Any {
+                // The archive has only commits, so it would date a write too late that was acknowledged without one.
+                if options.commit != Consistency::Any || self.local.replica().store().is_archived()
+                {
                     commit.await.map_err(CasError::Commit)?;
-                } else if self.local.replica().store().is_archived() {
-                    // The archive has only commits, so one replica should have this one before the client hears of it.
-                    // The value is decided either way.
-                    drop(commit.await);
                 }
                 Ok(ConditionalResult::Applied { has_newer_cells })
             }
