@@ -29,7 +29,7 @@ use std::time::Duration;
 use crate::fail_stop::FailStop;
 
 pub use real::{RealSpawn, RealSpawnOptions, local_runtime};
-pub use share::MinimumShare;
+pub(crate) use share::MinimumShare;
 pub use sim::{SimSpawn, SimSpawnOptions};
 pub use step::StepSpawn;
 pub use wake::{LoopEnd, LoopHandle, Waker};

@@ -12,7 +12,7 @@ use cql_mutation::{
 };
 use cql_schema::ColumnNumber;
 use cql_types::{TableId, WriteTime};
-use node_env::spawn::MinimumShare;
+use node_env::spawn::yield_cpu;
 
 use super::chunk::{CELL, RepairChunk, TOMBSTONE, WHOLE_ROW};
 use crate::cpu_priority::YIELD_BYTES;
@@ -51,7 +51,6 @@ struct ChunkScan<'s> {
     dropped: &'s [(ColumnNumber, WriteTime)],
     start: Vec<u8>,
     bytes_left: usize,
-    share: MinimumShare,
     /// The last partition with a header, and its tombstones.
     deletions: Option<(PartitionPrefix, PartitionUpdate)>,
     chunk: RepairChunk,
@@ -151,7 +150,6 @@ impl<'s> ChunkScan<'s> {
             dropped,
             start: entry_key(read.range.space, &read.from).max(key_bounds(read.range).0),
             bytes_left: read.bytes.max(1),
-            share: MinimumShare::start(),
             deletions: None,
             chunk: RepairChunk::new(read.table, read.range.space, read.seed),
         }
@@ -240,7 +238,7 @@ impl<'s> ChunkScan<'s> {
             .bytes_left
             .saturating_sub(key.len() + position.len() + bytes + RepairChunk::FRAGMENT_BYTES);
         if std::mem::replace(&mut self.bytes_left, left) / YIELD_BYTES != left / YIELD_BYTES {
-            self.share.yield_cpu();
+            yield_cpu();
         }
         true
     }
