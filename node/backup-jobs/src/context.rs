@@ -77,6 +77,10 @@ impl Node {
         BackupState::from_tables(&state.system_cache).ok().flatten()
     }
 
+    pub(crate) async fn refresh_keys(&self) {
+        Box::pin(self.repositories.refresh_keys()).await;
+    }
+
     pub(crate) async fn open_location(
         &self,
         state: &BackupState,

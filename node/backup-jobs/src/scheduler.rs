@@ -137,6 +137,10 @@ async fn run_job(
     state: &BackupState,
     run: &Run,
 ) -> Result<JobResult, Stop> {
+    // Each job gives the location a new first key. Creating a location loads the keys anyway.
+    if !state.may_create() {
+        node.refresh_keys().await;
+    }
     let leader = Leader {
         node,
         claim,

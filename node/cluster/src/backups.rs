@@ -12,7 +12,8 @@
 //! 2. It sends [`Step::RecordAddresses`] whenever [`BackupState::has_current_addresses`] is false.
 //! 3. While the marker is not written, it reads that of the location. If
 //!    [`BackupState::may_replace`] holds, it writes its own and sends [`Step::MarkerWritten`], and
-//!    otherwise it sends [`Step::ForeignMarker`].
+//!    otherwise it sends [`Step::ForeignMarker`]. A location that has lost its marker only fails
+//!    the job, so that backups go on once it is mounted again.
 //! 4. It begins or continues what [`BackupState::due`] says. Each beginning changes the marker, and
 //!    the job touches nothing else in the location before [`BackupState::may_write`] holds.
 //!

@@ -43,6 +43,12 @@ impl Keys {
         }
         Ok(())
     }
+
+    async fn refresh(&self) {
+        if let Err(error) = self.reload().await {
+            tracing::warn!(%error, "failed to reload the master keys of backups");
+        }
+    }
 }
 
 /// Opens locations with the credentials and keys of a node. Clones share the threads.
@@ -100,6 +106,16 @@ impl Repositories {
         keys.is_some_and(|keys| keys.latest.lock().ids().len() > 1)
     }
 
+    /// Loads the keys again. A failure is only logged, so that an outage of the key service does not stop backups.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn refresh_keys(&self) {
+        if let Some(keys) = &self.keys {
+            keys.refresh().await;
+        }
+    }
+
     /// Loads the keys again, and lets the first one open a location. A location in the clear needs nothing.
     ///
     /// # Errors
@@ -138,10 +154,7 @@ impl Repositories {
                     opened => return opened,
                 }
             }
-            // An outage of the key service does not stop backups, which go on with the keys that the node has.
-            if let Err(error) = keys.reload().await {
-                tracing::warn!(%error, "failed to reload the master keys of backups");
-            }
+            keys.refresh().await;
         }
         self.open_once(location, access).await
     }

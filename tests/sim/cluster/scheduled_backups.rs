@@ -309,6 +309,41 @@ fn an_outage_fails_only_the_job() {
 }
 
 #[test]
+fn a_location_that_has_vanished_is_begun_again_only_by_a_take_over() {
+    run(1, async {
+        let (cluster, location) = (Cluster::start(1).await, Location::new(URL));
+        let mut last = cluster.first_backup(schedule()).await;
+        for is_mounted_again in [true, false] {
+            let stored = cluster.stores.contents(&location);
+            for name in stored.keys() {
+                cluster.stores.set(&location, name, None);
+            }
+            cluster.change(BackupChange::Request).await;
+            let state = cluster
+                .until(|state| state.failures_of(BackupJob::Backup) > 0)
+                .await;
+            let error = state.outcomes[&BackupJob::Backup].error.clone().unwrap();
+            assert!(
+                error.contains("mount it") && error.contains("--take-over"),
+                "{error}"
+            );
+            assert!(cluster.stores.contents(&location).is_empty());
+            if is_mounted_again {
+                for (name, bytes) in stored {
+                    cluster.stores.set(&location, &name, Some(bytes));
+                }
+            } else {
+                cluster
+                    .change(BackupChange::Resume { takes_over: true })
+                    .await;
+            }
+            last = cluster.backup_after(Some(&last)).await;
+            cluster.expect_rows(&last, ROWS).await;
+        }
+    });
+}
+
+#[test]
 fn a_backup_uploads_again_what_is_missing_or_a_verification_found_damaged() {
     run(1, async {
         let (cluster, location) = (Cluster::start(1).await, Location::new(URL));

@@ -261,11 +261,19 @@ impl BackupState {
         self.is_marker_written && self.suspension.is_none()
     }
 
+    /// Whether the location may be new, because no marker has been written since it was set or
+    /// taken over. Later, one without a marker is probably a directory that is not mounted.
+    #[must_use]
+    pub const fn may_create(&self) -> bool {
+        // The first marker changes only after it has been written.
+        self.marker.sequence == 0 && !self.is_marker_written
+    }
+
     /// Whether the owner may write its marker over the one that the location has, if any.
     #[must_use]
     pub fn may_replace(&self, found: Option<&Marker>) -> bool {
-        self.suspension.is_none()
-            && (self.is_taking_over || found.is_none_or(|found| self.marker.descends_from(found)))
+        let is_own = found.map_or(self.may_create(), |found| self.marker.descends_from(found));
+        self.suspension.is_none() && (self.is_taking_over || is_own)
     }
 
     /// Whether a timeline, which may have ended, began since the location was set or taken over.

@@ -261,6 +261,22 @@ fn a_copy_at_another_address_is_suspended_until_it_takes_over() {
     assert_eq!(copy.run_for(1, None), [(0, Backup)]);
 }
 
+#[test]
+fn a_location_may_lack_a_marker_only_until_the_first_one_is_written() {
+    let mut cluster = Cluster::new(hourly());
+    for _ in 0..2 {
+        cluster.change(BackupChange::Claim).unwrap();
+        assert!(cluster.state().may_replace(None));
+        cluster.run_for(1, None);
+        assert!(!cluster.state().may_replace(None));
+        cluster.change(BackupChange::Claim).unwrap();
+        assert!(!cluster.state().may_replace(None));
+        cluster
+            .change(BackupChange::Resume { takes_over: true })
+            .unwrap();
+    }
+}
+
 #[rstest]
 fn a_copy_at_the_same_address_finds_a_foreign_marker(#[values(1, 200)] minutes: i64) {
     let mut original = Cluster::new(hourly());
