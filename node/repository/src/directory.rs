@@ -29,6 +29,9 @@ const ABANDONED_SECONDS: i64 = 86_400;
 /// `EPERM`, `ENOSYS` and `EOPNOTSUPP`, with which a file system says that it has no hard links.
 const NO_LINKS: [i32; 3] = [1, 38, 95];
 
+/// A listing can remove each folder on the way to an object once, and no name has so many.
+const WRITE_TRIES: u32 = 10;
+
 /// Runs file operations on the threads that the library uses for its own.
 #[expect(
     clippy::disallowed_methods,
@@ -43,6 +46,17 @@ pub(crate) async fn blocking<T: Send + 'static>(
 
 fn io_failure(error: &io::Error) -> Error {
     Error::new(fault_of(error), error.to_string())
+}
+
+/// Whether a write may have failed because a listing removed an empty folder while the library was creating those below it.
+fn has_lost_folder(error: &object_store::Error) -> bool {
+    let kinds = [
+        io::ErrorKind::NotFound,
+        io::ErrorKind::AlreadyExists,
+        io::ErrorKind::StaleNetworkFileHandle,
+    ];
+    !matches!(error, object_store::Error::AlreadyExists { .. })
+        && cause::<io::Error>(error).is_some_and(|why| kinds.contains(&why.kind()))
 }
 
 /// The library's files are readable by all, and have all data and password hashes. It syncs only the directories that it creates.
@@ -99,6 +113,24 @@ impl Directory {
         blocking(move || create().map_err(|error| io_failure(&error))).await?;
         Ok(path)
     }
+
+    /// The inner result is that of the library.
+    async fn write(
+        &self,
+        name: &str,
+        bytes: Bytes,
+        mode: PutMode,
+    ) -> Result<object_store::Result<()>, Error> {
+        let mut tries = 1;
+        loop {
+            let path = self.prepare(name).await?;
+            let (payload, options) = (bytes.clone().into(), mode.clone().into());
+            match self.files.put_opts(&path, payload, options).await {
+                Err(error) if tries < WRITE_TRIES && has_lost_folder(&error) => tries += 1,
+                written => return Ok(written.map(drop)),
+            }
+        }
+    }
 }
 
 async fn next_page(mut walk: Walk) -> Result<Option<(Vec<Object>, Walk)>, Error> {
@@ -119,15 +151,13 @@ fn listing(walk: Walk) -> Listing {
 #[async_trait]
 impl Store for Directory {
     async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
-        let (path, options) = (self.prepare(name).await?, PutMode::Overwrite.into());
-        let written = self.files.put_opts(&path, bytes.into(), options).await;
-        written.map(drop).map_err(|error| failure(&error))
+        let written = self.write(name, bytes, PutMode::Overwrite).await?;
+        written.map_err(|error| failure(&error))
     }
 
     async fn put_if_absent(&self, name: &str, bytes: Bytes) -> Result<Conditional, Error> {
-        let (path, options) = (self.prepare(name).await?, PutMode::Create.into());
-        match self.files.put_opts(&path, bytes.into(), options).await {
-            Ok(_) => Ok(Conditional::Written),
+        match self.write(name, bytes, PutMode::Create).await? {
+            Ok(()) => Ok(Conditional::Written),
             Err(object_store::Error::AlreadyExists { .. }) => Ok(Conditional::Exists),
             Err(error) => match cause::<io::Error>(&error).and_then(io::Error::raw_os_error) {
                 Some(code) if NO_LINKS.contains(&code) => Ok(Conditional::Unsupported),

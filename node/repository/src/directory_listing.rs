@@ -17,6 +17,8 @@ struct Folder {
     /// The greatest name that an earlier read has found.
     last: Option<String>,
     has_more: bool,
+    /// Whether it is removed after its last name, if it is empty then.
+    is_abandoned: bool,
 }
 
 impl Folder {
@@ -26,6 +28,7 @@ impl Folder {
             names: BTreeSet::new(),
             last: None,
             has_more: true,
+            is_abandoned: false,
         }
     }
 }
@@ -36,7 +39,7 @@ pub(crate) struct Walk {
     /// A folder with more entries is read several times.
     names_max: usize,
     folders: Vec<Folder>,
-    /// Unfinished files that were last written before this second are removed.
+    /// Unfinished files, and empty folders below the listed one, that were last written before this second are removed.
     pub(crate) abandoned_before: Option<i64>,
 }
 
@@ -76,6 +79,20 @@ impl Walk {
             names_max,
             folders: vec![Folder::new(prefix)],
             abandoned_before: None,
+        }
+    }
+
+    /// The age of a folder is taken now, because removing the folders in it makes it look new.
+    fn enter(&self, prefix: String) -> Folder {
+        // A folder at the top has the mode that keeps all below it private.
+        let is_below_top = prefix.trim_end_matches('/').contains('/');
+        let is_old = |second: i64| {
+            std::fs::metadata(self.root.join(&prefix)).is_ok_and(|folder| folder.mtime() < second)
+        };
+        let is_abandoned = is_below_top && self.abandoned_before.is_some_and(is_old);
+        Folder {
+            is_abandoned,
+            ..Folder::new(prefix)
         }
     }
 
@@ -131,11 +148,18 @@ impl Walk {
                 self.read(&mut folder)?;
             }
             let Some(name) = folder.names.pop_first() else {
+                if folder.is_abandoned {
+                    // This fails unless the folder is empty, so it cannot take a file that was just written.
+                    drop(std::fs::remove_dir(self.root.join(&folder.prefix)));
+                }
                 continue;
             };
+            let is_folder = name.ends_with('/');
+            folder.is_abandoned &= is_folder;
             self.folders.push(folder);
-            if name.ends_with('/') {
-                self.folders.push(Folder::new(name));
+            if is_folder {
+                let below = self.enter(name);
+                self.folders.push(below);
                 continue;
             }
             match std::fs::metadata(self.root.join(&name)) {

@@ -177,7 +177,7 @@ impl Repository {
 
     /// The objects at any depth below `folder` whose whole names are greater than `after`, with their lengths before encryption.
     /// `folder` does not end with `/`, and is empty for the whole location. Objects that are written meanwhile may be left out.
-    /// If the location is open for writes, it also removes the temporary files that a crash left in `folder` over a day ago.
+    /// If the location is open for writes, it also removes the temporary files and empty folders in `folder` that are over a day old.
     pub fn list(&self, folder: &str, after: Option<&str>) -> Listing {
         let mut objects = self.objects.list(folder, after);
         if let Some(queue) = self.queue.clone() {

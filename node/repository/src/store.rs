@@ -63,7 +63,7 @@ pub trait Store: Debug + Send + Sync {
     /// The objects at any depth below `folder` whose names are greater than `after`. Nothing happens before the first poll.
     fn list(&self, folder: &str, after: Option<&str>) -> Listing;
 
-    /// As [`Self::list`], and also removes what writes that were interrupted long ago have left on its way.
+    /// As [`Self::list`], and also removes what deletions and interrupted writes have left on its way long ago.
     fn list_and_clean(&self, folder: &str, after: Option<&str>) -> Listing {
         self.list(folder, after)
     }

@@ -13,6 +13,7 @@ use node_env::spawn::local_runtime;
 use node_env::{Rng as _, SeededRng};
 
 use super::names;
+use crate::directory::blocking;
 use crate::directory_listing::Walk;
 use crate::{
     Access, AllowedLocations, Conditional, Credentials, Fault, Location, Repository,
@@ -86,6 +87,48 @@ fn a_writer_removes_the_old_files_of_interrupted_writes() {
         }
     });
     assert!(root.join("foreign#1").exists() && root.join("a/b/running#1").exists());
+}
+
+#[test]
+fn a_writer_removes_old_empty_folders() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    for name in ["a/old/deep", "a/used", "a/new", "top"] {
+        std::fs::create_dir_all(root.join(name)).unwrap();
+    }
+    File::create(root.join("a/used/c")).unwrap();
+    for name in ["a", "a/old", "a/old/deep", "a/used", "top"] {
+        let old = File::open(root.join(name)).unwrap();
+        old.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    }
+    let location = Location::new(root.to_str().unwrap());
+    let store = open_store(&location, &Credentials::default(), &[]).unwrap();
+    local_runtime().unwrap().block_on(async {
+        assert_eq!(names(store.list("", None)).await, ["a/used/c"]);
+        assert!(root.join("a/old/deep").exists());
+        assert_eq!(names(store.list_and_clean("", None)).await, ["a/used/c"]);
+    });
+    let left = ["a/old", "a/used/c", "a/new", "top"].map(|name| root.join(name).exists());
+    assert_eq!(left, [false, true, true, true]);
+}
+
+#[test]
+fn a_put_succeeds_while_its_folders_are_removed() {
+    let folder = tempfile::tempdir().unwrap();
+    let location = Location::new(folder.path().to_str().unwrap());
+    let store = open_store(&location, &Credentials::default(), &[]).unwrap();
+    local_runtime().unwrap().block_on(async {
+        for _ in 0..100 {
+            std::fs::create_dir_all(folder.path().join("a/b/c")).unwrap();
+            let mut walk = Walk::new(folder.path().to_owned(), "a", None, 3);
+            walk.abandoned_before = Some(i64::MAX);
+            let cleaning = blocking(move || Ok(walk.next_page(5).is_ok()));
+            let (put, cleaned) = tokio::join!(store.put("a/b/c/d/e", Bytes::new()), cleaning);
+            assert_eq!((put, cleaned), (Ok(()), Ok(true)));
+            assert_eq!(names(store.list("a", None)).await, ["a/b/c/d/e"]);
+            std::fs::remove_dir_all(folder.path().join("a/b")).unwrap();
+        }
+    });
 }
 
 #[test]
