@@ -5,6 +5,7 @@
 //! encrypted/keyring                the ID of the keyring
 //! encrypted/keys/KEYRING-MASTER    the keyring, wrapped by one master key
 //! encrypted/copies/                a second copy of `keyring` and `keys/`
+//! encrypted/retired/KEYRING-MASTER the tombstone of a master key that must not open it again
 //! encrypted/votes/                 the election of the keyring
 //! encrypted/objects/               all other objects
 //! ```
@@ -23,6 +24,7 @@ use futures_util::TryStreamExt as _;
 
 use crate::election::elect;
 use crate::error::{Error, Fault};
+use crate::retirement::store_unless_retired;
 use crate::store::{Conditional, Store};
 
 pub(crate) const UNENCRYPTED: &str = "unencrypted";
@@ -79,7 +81,7 @@ async fn has_unencrypted_objects(store: &dyn Store) -> Result<bool, Error> {
     is_marked_unencrypted(store).await
 }
 
-fn wrapped_names(keyring: &str, master: &str) -> [String; 2] {
+pub(crate) fn wrapped_names(keyring: &str, master: &str) -> [String; 2] {
     KEY_FOLDERS.map(|folder| format!("{folder}/{keyring}-{master}"))
 }
 
@@ -91,7 +93,7 @@ const fn is_of_file(error: &Error) -> bool {
     )
 }
 
-fn is_id(text: &str) -> bool {
+pub(crate) fn is_id(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
@@ -203,6 +205,7 @@ pub(crate) async fn claim_unencrypted(store: &dyn Store, access: Access) -> Resu
     check_unencrypted(store, access).await
 }
 
+/// Lets the current master key open the keyring, even if that key is retired.
 pub(crate) async fn store_wrapped(
     store: &dyn Store,
     keyring: &Keyring,
@@ -233,35 +236,10 @@ async fn heal(
         match read_wrapped(store, &name, &id, keys, random).await {
             Ok(Some(_)) => {}
             Err(error) if !is_of_file(&error) => return Err(error),
-            Ok(None) | Err(_) => store.put(&name, keyring.wrap(keys).into()).await?,
+            Ok(None) | Err(_) => store_unless_retired(store, &name, keyring, keys).await?,
         }
     }
     Ok(())
-}
-
-/// Removes the copies of the keyring that the master key `retired` opens.
-pub(crate) async fn retire(
-    store: &dyn Store,
-    keyring: &Keyring,
-    keys: &MasterKeys,
-    retired: &str,
-) -> Result<(), Error> {
-    if retired == keys.current_id().to_string() {
-        return Err(Error::refused(format!(
-            "{retired} is the first of the given keys; put the key that stays on the first line"
-        )));
-    }
-    let [name, copy] = wrapped_names(&keyring.id().to_string(), retired);
-    if !is_id(retired) || store.head(&name).await?.is_none() && store.head(&copy).await?.is_none() {
-        // The text is not quoted, because it may be a key that was mistaken for its ID.
-        let why =
-            "the key to retire does not open it; give an ID as `messina backup rekey` prints it";
-        return Err(Error::new(Fault::Missing, why));
-    }
-    store.delete(&name).await?;
-    store.delete(&copy).await?;
-    // If two commands retire each other's keys at once, the last request is still a write.
-    store_wrapped(store, keyring, keys).await
 }
 
 /// Returns the ID of the keyring that all processes use.
@@ -367,7 +345,8 @@ async fn unwrap_keyring(
     Err(Error::new(Fault::WrongKey, why))
 }
 
-/// Returns the keyring of an encrypted location. If `access` writes, the first of the keys opens the location from now on.
+/// Returns the keyring of an encrypted location. If `access` writes, the first of the keys opens the location from now on,
+/// unless it is retired.
 pub(crate) async fn unlock(
     store: &dyn Store,
     keys: Option<&MasterKeys>,
@@ -385,7 +364,9 @@ pub(crate) async fn unlock(
             return Err(not_encrypted(access));
         }
         if master != keys.current_id() {
-            store_wrapped(store, &keyring, keys).await?;
+            for name in wrapped_names(&id, &keys.current_id().to_string()) {
+                store_unless_retired(store, &name, &keyring, keys).await?;
+            }
         }
         // A prune must still be able to open a full location.
         if let Err(error) = heal(store, &keyring, keys, random).await {

@@ -25,6 +25,7 @@ mod objects;
 mod real;
 mod repositories;
 mod repository;
+mod retirement;
 mod s3_error;
 mod sim;
 mod storage_class;

@@ -119,7 +119,7 @@ impl Repositories {
     /// Loads the keys again, and lets the first one open a location. A location in the clear needs nothing.
     ///
     /// # Errors
-    /// The keys cannot be loaded, or as [`Self::open`].
+    /// The keys cannot be loaded, the first one was retired from the location, or as [`Self::open`].
     ///
     /// # Cancel safety
     /// Safe; it may still take effect.
@@ -131,10 +131,19 @@ impl Repositories {
         if let Err(error) = keys.reload().await {
             return Err(Error::refused(error.to_string()));
         }
-        match self.open_once(location, Access::Write).await {
-            Err(error) if error.fault == Fault::NotEncrypted => Ok(()),
-            opened => opened.map(drop),
+        let repository = match self.open_once(location, Access::Write).await {
+            Err(error) if error.fault == Fault::NotEncrypted => return Ok(()),
+            opened => opened?,
+        };
+        // After a success, the operator removes the other keys.
+        let first = keys.latest.lock().current_id().to_string();
+        if repository.has_retired(first.clone()).await? {
+            let why = format!(
+                "the first key, {first}, was retired from it; put another key first, or run `messina backup rekey` with these keys to use it again"
+            );
+            return Err(Error::refused(why).about(location.name()));
         }
+        Ok(())
     }
 
     /// Opens a location, which takes a few requests. Open it again for each job and after an error, because this reads the

@@ -11,6 +11,7 @@ use crate::error::{Error, Fault};
 use crate::keyring::{self, Access};
 use crate::location::Location;
 use crate::objects::Objects;
+use crate::retirement;
 use crate::store::{Conditional, Listing, Object, Store};
 use crate::workers::Queue;
 
@@ -191,8 +192,21 @@ impl Repository {
         objects.map_err(move |error| error.about(&subject)).boxed()
     }
 
+    /// Whether the master key with this ID was retired from the location.
+    pub(crate) async fn has_retired(&self, master: String) -> Result<bool, Error> {
+        let objects = Arc::clone(&self.objects);
+        let request = async move {
+            match &objects.keyring {
+                Some(keyring) => retirement::is_retired(&*objects.store, keyring, &master).await,
+                None => Ok(false),
+            }
+        };
+        self.run("", 0, Box::pin(request)).await
+    }
+
     /// Returns the IDs of the master keys that open the location, after it has stopped the key with the ID `retired` from doing
-    /// so. It is for commands, and `keys` are those with which the location was opened.
+    /// so. It is for commands, and `keys` are those with which the location was opened. The first of them opens it afterwards, even
+    /// if it was retired.
     ///
     /// # Errors
     /// The store fails, the location is not encrypted, or `retired` is the first of `keys` or does not open the location.
@@ -209,8 +223,10 @@ impl Repository {
                 "it is not encrypted",
             )));
         };
+        let reinstated = retirement::reinstate(store, keyring, keys).await;
+        reinstated.map_err(about)?;
         if let Some(retired) = retired {
-            let removed = keyring::retire(store, keyring, keys, retired).await;
+            let removed = retirement::retire(store, keyring, keys, retired).await;
             removed.map_err(about)?;
         }
         let id = keyring.id().to_string();

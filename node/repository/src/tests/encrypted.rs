@@ -132,6 +132,56 @@ fn a_rotation_keeps_all_objects_readable() {
 }
 
 #[test]
+fn writers_that_have_a_retired_key_do_not_bring_it_back() {
+    for seed in 0..30_u64 {
+        run(async {
+            let server = &server(seed);
+            open(server, &[1], Access::Create).await.unwrap();
+            let command = open(server, &[2, 1], Access::Write).await.unwrap();
+            server.set_faults(SimFaults {
+                latency_max: Duration::from_millis(20),
+                ..SimFaults::default()
+            });
+            let writers = (0..8_u64).map(|number| async move {
+                tokio::time::sleep(Duration::from_millis(number * 15)).await;
+                open(server, &[1], Access::Write).await
+            });
+            let (given, old) = (keys(&[2, 1]), keys(&[1]).current_id().to_string());
+            let retiring = command.rekey(&given, Some(old.as_str()));
+            tokio::join!(retiring, join_all(writers)).0.unwrap();
+            open(server, &[1, 2], Access::Write).await.unwrap();
+            let error = open(server, &[1], Access::Read).await.unwrap_err();
+            assert_eq!(error.fault, Fault::WrongKey, "{seed}");
+            open(server, &[2], Access::Read).await.unwrap();
+        });
+    }
+}
+
+#[test]
+fn commands_that_retire_the_keys_of_each_other_leave_one() {
+    for seed in 0..60_u64 {
+        run(async {
+            let server = server(seed);
+            open(&server, &[1], Access::Create).await.unwrap();
+            open(&server, &[2, 1], Access::Write).await.unwrap();
+            server.set_faults(SimFaults {
+                latency_max: Duration::from_millis(20),
+                ..SimFaults::default()
+            });
+            let retire = async |own: u8, other: u8| {
+                let id = keys(&[other]).current_id().to_string();
+                let given = keys(&[own, other]);
+                let command = open(&server, &[own, other], Access::Write).await.ok()?;
+                command.rekey(&given, Some(id.as_str())).await.ok()
+            };
+            let (one, other) = tokio::join!(retire(1, 2), retire(2, 1));
+            assert!(one.is_some() || other.is_some(), "{seed}");
+            open(&server, &[1, 2], Access::Read).await.unwrap();
+        });
+    }
+}
+
+#[test]
 fn one_bad_file_of_the_keyring_loses_nothing_and_a_writer_replaces_it() {
     run(async {
         let (server, location) = (server(1), location());

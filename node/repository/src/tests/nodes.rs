@@ -10,7 +10,7 @@ use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Deadline, Env, KeySource, SimMachine, SyncPoint};
 
-use super::{key_text, location, names, open, server};
+use super::{key_text, keys, location, names, open, server};
 use crate::workers::{Queue, Workers};
 use crate::{Access, Error, Fault, Location, Repositories, Resources, SimFaults, SimStores};
 
@@ -135,5 +135,31 @@ fn a_location_that_was_down_during_a_rotation_still_gets_the_new_key() {
         assert!(node.has_older_keys());
         let reader = open(&server, &[2], Access::Read).await.unwrap();
         assert_eq!(reader.get("a/b", 3).await, Ok(Some(Bytes::from("row"))));
+    });
+}
+
+#[test]
+fn only_a_command_lets_a_retired_key_open_a_location_again() {
+    run(async {
+        let (server, location) = (server(1), location());
+        open(&server, &[1], Access::Create).await.unwrap();
+        let command = open(&server, &[2, 1], Access::Write).await.unwrap();
+        let old = keys(&[1]).current_id().to_string();
+        command
+            .rekey(&keys(&[2, 1]), Some(old.as_str()))
+            .await
+            .unwrap();
+
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let source = KeySource::Command(format!("echo {}echo {}", key_text(1), key_text(2)));
+        let node = node_with(&env, &server, Some(source)).await;
+        let error = node.rekey(&location).await.unwrap_err();
+        assert!(error.message.contains("was retired"), "{error}");
+        open(&server, &[1], Access::Read).await.unwrap_err();
+
+        let command = open(&server, &[1, 2], Access::Write).await.unwrap();
+        command.rekey(&keys(&[1, 2]), None).await.unwrap();
+        node.rekey(&location).await.unwrap();
+        open(&server, &[1], Access::Read).await.unwrap();
     });
 }
