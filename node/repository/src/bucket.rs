@@ -26,6 +26,9 @@ use crate::store::{Conditional, Listing, Object, Store};
 const RETRIES_MAX: usize = 20;
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 
+/// Amazon reserves these endings for the directory buckets of S3 Express and their access points.
+const EXPRESS_ENDINGS: [&str; 2] = ["--x-s3", "--xa-s3"];
+
 pub(crate) struct Bucket {
     plain: Box<dyn ObjectStore>,
     /// The same bucket, with a checksum header on each upload. Object Lock requires that, and some servers refuse it.
@@ -47,6 +50,31 @@ fn redacted(credentials: &Credentials, error: Error) -> Error {
     Error::new(error.fault, credentials.redact(error.message))
 }
 
+fn is_switched_on(builder: &AmazonS3Builder, key: Key) -> bool {
+    let value = builder.get_config_value(&key);
+    value.is_some_and(|value| {
+        ["1", "true", "on", "yes", "y"].contains(&&*value.to_ascii_lowercase())
+    })
+}
+
+/// Prunes decide from the order of a listing what they delete. `last` is the name before that of `object`, and moves on.
+fn check_order(last: &mut String, object: &Object) -> Result<(), Error> {
+    if object.name >= *last {
+        last.clone_from(&object.name);
+        return Ok(());
+    }
+    // Consoles store a folder as an empty object, from whose name the library strips the last `/`.
+    let folder = format!("{}/", object.name);
+    if object.bytes == 0 && folder >= *last {
+        *last = folder;
+        return Ok(());
+    }
+    Err(Error::refused(format!(
+        "the server has listed {} after {last}; backups need a server that lists names in ascending order",
+        object.name
+    )))
+}
+
 /// Puts the bucket into the host name, if that is asked for. The library would leave it out of an endpoint's URLs altogether.
 fn with_style(
     builder: AmazonS3Builder,
@@ -54,11 +82,7 @@ fn with_style(
     bucket: &str,
     has_flag: bool,
 ) -> Result<AmazonS3Builder, String> {
-    let by_variable = builder.get_config_value(&Key::VirtualHostedStyleRequest);
-    let by_variable = by_variable.is_some_and(|value| {
-        ["1", "true", "on", "yes", "y"].contains(&&*value.to_ascii_lowercase())
-    });
-    if !has_flag && !by_variable {
+    if !has_flag && !is_switched_on(&builder, Key::VirtualHostedStyleRequest) {
         return Ok(builder);
     }
     let builder = builder.with_virtual_hosted_style_request(true);
@@ -90,6 +114,11 @@ impl Bucket {
         credentials: &Credentials,
     ) -> Result<Self, String> {
         let mut builder = credentials.builder();
+        if EXPRESS_ENDINGS.into_iter().any(|end| bucket.ends_with(end))
+            || is_switched_on(&builder, Key::S3Express)
+        {
+            return Err("the directory buckets of S3 Express do not list names in order; use a general purpose bucket, and do not set AWS_S3_EXPRESS".to_owned());
+        }
         if let Some(endpoint) = &location.endpoint {
             builder = builder.with_config(Key::S3Endpoint, endpoint.as_str());
         }
@@ -211,14 +240,18 @@ impl Store for Bucket {
             self.prefix.to_string(),
             after.unwrap_or_default().to_owned(),
         );
+        let mut last = String::new();
         let convert = move |file: object_store::Result<ObjectMeta>| {
             future::ready(match file {
                 Ok(file) => {
                     let mut object = library::object(&file);
                     let key = format!("{prefix}/{}", object.name);
                     object.class = classes.get(key.trim_start_matches('/'));
-                    // Not every server knows the offset.
-                    (object.name > after).then_some(Ok(object))
+                    match check_order(&mut last, &object) {
+                        // Not every server knows the offset.
+                        Ok(()) => (object.name > after).then_some(Ok(object)),
+                        Err(error) => Some(Err(error)),
+                    }
                 }
                 Err(error) => Some(Err(redacted(&credentials, failure(&error)))),
             })

@@ -1,5 +1,6 @@
 //! Tests of stores, encryption and the handle of a node.
 
+mod buckets;
 mod encrypted;
 mod nodes;
 mod stores;
