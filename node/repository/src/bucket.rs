@@ -18,6 +18,7 @@ use crate::error::Error;
 use crate::http::Http;
 use crate::library::{self, cause, failure};
 use crate::location::{Location, check_endpoint};
+use crate::renewal::Renewal;
 use crate::s3_error::S3Error;
 use crate::storage_class::ListedClasses;
 use crate::store::{Conditional, Listing, Object, Store};
@@ -36,7 +37,7 @@ pub(crate) struct Bucket {
     needs_checksums: AtomicBool,
     prefix: Path,
     classes: ListedClasses,
-    credentials: Credentials,
+    renewal: Arc<Renewal>,
 }
 
 /// The library's own output would show the key ID.
@@ -44,10 +45,6 @@ impl fmt::Debug for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Bucket({})", self.prefix)
     }
-}
-
-fn redacted(credentials: &Credentials, error: Error) -> Error {
-    Error::new(error.fault, credentials.redact(error.message))
 }
 
 fn is_switched_on(builder: &AmazonS3Builder, key: Key) -> bool {
@@ -131,7 +128,11 @@ impl Bucket {
         if let Some(endpoint) = endpoint {
             check_endpoint(endpoint)?;
         }
-        let (builder, container) = credentials::choose(builder, credentials)?;
+        let (mut builder, container) = credentials::choose(builder, credentials)?;
+        let renewal = Arc::new(Renewal::new(credentials));
+        if credentials.file_of_keys().is_some() {
+            builder = builder.with_credentials(Arc::<Renewal>::clone(&renewal));
+        }
         let (prefix, classes) = (library::path(prefix)?, ListedClasses::default());
         let builder = with_style(builder, endpoint, bucket, location.is_virtual_hosted)?
             .with_bucket_name(bucket)
@@ -160,7 +161,7 @@ impl Bucket {
             needs_checksums: AtomicBool::new(false),
             prefix,
             classes,
-            credentials: credentials.clone(),
+            renewal,
         })
     }
 
@@ -198,7 +199,7 @@ impl Store for Bucket {
     async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
         let path = library::path(name)?;
         let written = self.upload(&path, bytes, PutMode::Overwrite).await;
-        written.map_err(|error| redacted(&self.credentials, failure(&error)))
+        written.map_err(|error| self.renewal.note_failure(failure(&error)))
     }
 
     async fn put_if_absent(&self, name: &str, bytes: Bytes) -> Result<Conditional, Error> {
@@ -210,23 +211,23 @@ impl Store for Bucket {
             Err(error) if cause(&error).is_some_and(S3Error::may_be_unsupported) => {
                 Ok(Conditional::Unsupported)
             }
-            Err(error) => Err(redacted(&self.credentials, failure(&error))),
+            Err(error) => Err(self.renewal.note_failure(failure(&error))),
         }
     }
 
     async fn get(&self, name: &str, bytes_max: usize) -> Result<Option<Bytes>, Error> {
         let read = library::get(&*self.plain, name, bytes_max).await;
-        read.map_err(|error| redacted(&self.credentials, error))
+        read.map_err(|error| self.renewal.note_failure(error))
     }
 
     async fn head(&self, name: &str) -> Result<Option<Object>, Error> {
         let found = library::head(&*self.plain, name).await;
-        found.map_err(|error| redacted(&self.credentials, error))
+        found.map_err(|error| self.renewal.note_failure(error))
     }
 
     async fn delete(&self, name: &str) -> Result<(), Error> {
         let deleted = library::delete(&*self.plain, name).await;
-        deleted.map_err(|error| redacted(&self.credentials, error))
+        deleted.map_err(|error| self.renewal.note_failure(error))
     }
 
     fn list(&self, folder: &str, after: Option<&str>) -> Listing {
@@ -235,7 +236,7 @@ impl Store for Bucket {
             (Ok(folder), Ok(Some(after))) => self.plain.list_with_offset(Some(&folder), &after),
             (Err(error), _) | (_, Err(error)) => return stream::iter([Err(error)]).boxed(),
         };
-        let (classes, credentials) = (self.classes.clone(), self.credentials.clone());
+        let (classes, renewal) = (self.classes.clone(), Arc::clone(&self.renewal));
         let (prefix, after) = (
             self.prefix.to_string(),
             after.unwrap_or_default().to_owned(),
@@ -253,7 +254,7 @@ impl Store for Bucket {
                         Err(error) => Some(Err(error)),
                     }
                 }
-                Err(error) => Some(Err(redacted(&credentials, failure(&error)))),
+                Err(error) => Some(Err(renewal.note_failure(failure(&error)))),
             })
         };
         files.filter_map(convert).boxed()

@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::fs::File;
+use std::io::Read as _;
 use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 
 use http::{HeaderValue, Uri};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 
+use crate::error::Error;
 use crate::location::is_url;
 
-pub(crate) const FILE_BYTES_MAX: usize = 64 << 10;
+const FILE_BYTES_MAX: usize = 64 << 10;
 
 const SECRETS: [&str; 4] = [
     "AWS_SECRET_ACCESS_KEY",
@@ -25,11 +29,13 @@ const SECRET_BYTES_MIN: usize = 8;
 const CONTAINER_AGENTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
 
 /// The AWS variables of a command or a node. `Debug` shows only their names.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Credentials {
     variables: BTreeMap<String, String>,
     uses_instance_credentials: bool,
     is_of_node: bool,
+    /// The file from which they were read.
+    file: Option<PathBuf>,
 }
 
 impl fmt::Debug for Credentials {
@@ -49,6 +55,7 @@ impl Credentials {
             variables: variables.collect(),
             uses_instance_credentials,
             is_of_node: false,
+            file: None,
         }
     }
 
@@ -88,7 +95,30 @@ impl Credentials {
             variables,
             uses_instance_credentials,
             is_of_node: false,
+            file: None,
         })
+    }
+
+    /// Reads the file of a node. It blocks.
+    pub(crate) fn read(path: &Path, uses_instance_credentials: bool) -> Result<Self, Error> {
+        let mut text = Vec::new();
+        let read = File::open(path)
+            .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut text));
+        let parsed = read
+            .map_err(|error| error.to_string())
+            .and_then(|_| Self::parse(&text, uses_instance_credentials))
+            .map_err(|why| Error::refused(format!("cannot use {}: {why}", path.display())))?;
+        Ok(Self {
+            file: Some(path.to_owned()),
+            ..parsed.of_node()
+        })
+    }
+
+    /// The file that has the keys, unless they come from the environment or a service.
+    pub(crate) fn file_of_keys(&self) -> Option<&Path> {
+        self.file
+            .as_deref()
+            .filter(|_| !self.uses_instance_credentials)
     }
 
     /// Makes errors name the options of a node instead of the flags of a command.

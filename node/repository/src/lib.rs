@@ -23,6 +23,7 @@ mod library;
 mod location;
 mod objects;
 mod real;
+mod renewal;
 mod repositories;
 mod repository;
 mod retirement;

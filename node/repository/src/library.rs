@@ -48,7 +48,7 @@ pub(crate) fn failure(error: &object_store::Error) -> Error {
             Error::refused("the bucket does not exist; create it first")
         } else if why.is_archived() {
             Error::new(Fault::Archived, why.to_string())
-        } else if why.is_transient() {
+        } else if why.is_transient() || why.has_expired() {
             Error::new(Fault::Unreachable, why.to_string())
         } else {
             Error::refused(why.to_string())

@@ -1,7 +1,5 @@
 //! Opens real directories and buckets.
 
-use std::fs::File;
-use std::io::Read as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,7 +7,7 @@ use async_trait::async_trait;
 use encryption::{OsRandom, Random};
 
 use crate::bucket::Bucket;
-use crate::credentials::{Credentials, FILE_BYTES_MAX};
+use crate::credentials::Credentials;
 use crate::directory::{Directory, blocking};
 use crate::error::Error;
 use crate::location::{AllowedLocations, Location, Place};
@@ -37,7 +35,8 @@ pub fn open_store(
 /// The stores that the options of a node let it reach.
 #[derive(Clone, Debug, Default)]
 pub struct RealStores {
-    /// A file of AWS variables, which is read each time a bucket is opened. Without it, those of the environment count.
+    /// A file of AWS variables, which is read when a bucket is opened, and then each minute. Without it, those of the
+    /// environment count.
     pub credentials_file: Option<PathBuf>,
     /// Whether the node may ask the cloud's instance, container or web identity service.
     pub uses_instance_credentials: bool,
@@ -55,14 +54,7 @@ impl RealStores {
             let credentials = Credentials::from_environment(self.uses_instance_credentials);
             return Ok(credentials.of_node());
         };
-        let mut text = Vec::new();
-        let read = File::open(path)
-            .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut text));
-        let parsed = read
-            .map_err(|error| error.to_string())
-            .and_then(|_| Credentials::parse(&text, self.uses_instance_credentials));
-        let parsed = parsed.map(Credentials::of_node);
-        parsed.map_err(|why| Error::refused(format!("cannot use {}: {why}", path.display())))
+        Credentials::read(path, self.uses_instance_credentials)
     }
 
     fn open_blocking(&self, location: &Location, creates: bool) -> Result<Arc<dyn Store>, Error> {

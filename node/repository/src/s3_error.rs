@@ -127,6 +127,11 @@ impl S3Error {
             || TRANSIENT.contains(&&*self.code)
     }
 
+    /// Whether a new request may succeed with renewed credentials. The library's retries would repeat the old signature.
+    pub(crate) fn has_expired(&self) -> bool {
+        ["ExpiredToken", "TokenRefreshRequired"].contains(&&*self.code)
+    }
+
     pub(crate) fn is_archived(&self) -> bool {
         self.code == "InvalidObjectState"
     }
@@ -147,6 +152,6 @@ impl S3Error {
 
     /// Whether an upload may have been refused for want of a checksum, as with Object Lock. Servers have no common code for that.
     pub(crate) fn may_want_checksum(&self) -> bool {
-        self.status == StatusCode::BAD_REQUEST && !self.is_transient()
+        self.status == StatusCode::BAD_REQUEST && !self.is_transient() && !self.has_expired()
     }
 }
