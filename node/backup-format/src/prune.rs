@@ -46,8 +46,9 @@ pub struct Swept {
     pub bytes: u64,
 }
 
-/// Deletes the backups for which `is_expired` holds, but not the newest, the newest that has all replicas, or a pinned one. Their
-/// data needs a [`sweep`] of each of [`Backups::hosts`]. Several processes may do this at once.
+/// Deletes the backups for which `is_expired` holds, but not the newest, the newest that has all replicas, one that may be
+/// that but whose root cannot be read, or a pinned one. Their data needs a [`sweep`] of each of [`Backups::hosts`].
+/// Several processes may do this at once.
 ///
 /// # Errors
 /// The repository's.
@@ -64,7 +65,7 @@ pub async fn expire(
     let now = written.map_or(i64::MIN, |root| root.modified);
     let whole = newest_with_all_replicas(backups, &all).await?;
     for id in older {
-        if !is_expired(*id) || whole == Some(*id) || !remove_root(backups, *id, now).await? {
+        if !is_expired(*id) || whole.contains(id) || !remove_root(backups, *id, now).await? {
             ids.push(*id);
         }
     }
@@ -75,19 +76,25 @@ pub async fn expire(
     Ok(kept)
 }
 
-/// The later backups lack the writes that only their missing replicas had.
+/// That backup, and the later ones that may be it because their roots cannot be read. The other later backups lack the writes that
+/// only their missing replicas had.
 async fn newest_with_all_replicas(
     backups: &Backups,
     ids: &[BackupId],
-) -> Result<Option<BackupId>, Error> {
+) -> Result<Vec<BackupId>, Error> {
+    let mut candidates = Vec::new();
     for &id in ids.iter().rev() {
         match backups.root(id).await {
-            Ok(root) if root.has_all_replicas() => return Ok(Some(id)),
+            Ok(root) if root.has_all_replicas() => {
+                candidates.push(id);
+                break;
+            }
             Err(error) if !is_of_object(&error) => return Err(error),
+            Err(error) if error.fault != Fault::Missing => candidates.push(id),
             Ok(_) | Err(_) => {}
         }
     }
-    Ok(None)
+    Ok(candidates)
 }
 
 /// Returns whether the backup is gone.

@@ -177,6 +177,31 @@ fn a_prune_keeps_the_newest_backup_that_has_all_replicas() {
 }
 
 #[test]
+fn a_prune_keeps_a_backup_with_an_unreadable_root_until_a_later_one_has_all_replicas() {
+    runtime(1).block_on(async {
+        let fixture = Fixture::new().await;
+        let backups = &fixture.backups;
+        let [whole, unreadable, partial, next] = [1, 2, 3, 4].map(BackupId::at);
+        for id in [whole, unreadable, partial] {
+            fixture.commit(id, Vec::new()).await;
+        }
+        let mut root = backups.root(partial).await.unwrap();
+        root.nodes.first_mut().unwrap().is_partial = true;
+        backups.write(&names::root(partial), &root).await.unwrap();
+        let garbled = Bytes::from_static(b"garbled");
+        backups
+            .put(&names::root(unreadable), garbled)
+            .await
+            .unwrap();
+        let kept = expire(backups, &|_| true).await.unwrap();
+        assert_eq!(kept.ids(), [whole, unreadable, partial]);
+
+        fixture.commit(next, Vec::new()).await;
+        assert_eq!(expire(backups, &|_| true).await.unwrap().ids(), [next]);
+    });
+}
+
+#[test]
 fn a_prune_stops_at_a_pinned_backup_whose_root_another_prune_has_taken() {
     runtime(1).block_on(async {
         let fixture = Fixture::new().await;

@@ -13,8 +13,11 @@ use crate::s3_error::S3Error;
 use crate::storage_class::StorageClass;
 use crate::store::Object;
 
-/// `EIO`, `EBADMSG` and `EUCLEAN`, with which file systems report a bad block.
-const BAD_BLOCK: [i32; 3] = [5, 74, 117];
+/// `EBADMSG` and `EUCLEAN`, with which file systems report a bad block.
+const BAD_BLOCK: [i32; 2] = [74, 117];
+
+/// A disk reports a bad block with it, and a soft NFS mount an outage.
+const EIO: i32 = 5;
 
 const REFUSALS: [io::ErrorKind; 4] = [
     io::ErrorKind::PermissionDenied,
@@ -67,6 +70,15 @@ pub(crate) fn failure(error: &object_store::Error) -> Error {
     Error::new(fault, why.split("</Message>").next().unwrap_or_default())
 }
 
+/// Only the read of an object takes `EIO` for a fault of that object, so that a restore turns to another replica.
+pub(crate) fn read_failure(error: &object_store::Error) -> Error {
+    let mut failed = failure(error);
+    if cause::<io::Error>(error).and_then(io::Error::raw_os_error) == Some(EIO) {
+        failed.fault = Fault::Unusable;
+    }
+    failed
+}
+
 pub(crate) fn path(name: &str) -> Result<Path, Error> {
     Path::parse(name).map_err(|error| Error::refused(format!("the name is invalid: {error}")))
 }
@@ -90,13 +102,13 @@ pub(crate) async fn get(
     let file = match store.get_opts(&path, options).await {
         Ok(file) => file,
         Err(object_store::Error::NotFound { .. }) => return Ok(None),
-        Err(error) => return Err(failure(&error)),
+        Err(error) => return Err(read_failure(&error)),
     };
     if file.meta.size > bytes_max as u64 {
         return Err(Error::too_long());
     }
     let bytes = file.bytes().await;
-    bytes.map(Some).map_err(|error| failure(&error))
+    bytes.map(Some).map_err(|error| read_failure(&error))
 }
 
 pub(crate) async fn head(store: &dyn ObjectStore, name: &str) -> Result<Option<Object>, Error> {

@@ -15,6 +15,7 @@ use node_env::{Rng as _, SeededRng};
 use super::names;
 use crate::directory::blocking;
 use crate::directory_listing::Walk;
+use crate::library::{failure, read_failure};
 use crate::{
     Access, AllowedLocations, Conditional, Credentials, Fault, Location, Repository,
     fuzz_credentials, open_store,
@@ -155,6 +156,16 @@ fn a_directory_is_listed_in_order_from_any_offset() {
             "{after}"
         );
     }
+}
+
+#[test]
+fn an_io_error_is_an_outage_except_in_the_read_of_an_object() {
+    let error = object_store::Error::Generic {
+        store: "test",
+        source: Box::new(std::io::Error::from_raw_os_error(5)),
+    };
+    assert_eq!(failure(&error).fault, Fault::Unreachable);
+    assert_eq!(read_failure(&error).fault, Fault::Unusable);
 }
 
 #[test]
