@@ -1,9 +1,10 @@
 //! The handle with which a node opens locations.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use encryption::MasterKeys;
-use node_env::{Env, KeySource, KeySourceError};
+use node_env::{Deadline, Env, KeySource, KeySourceError};
 use parking_lot::Mutex;
 
 use crate::error::{Error, Fault};
@@ -12,6 +13,9 @@ use crate::location::Location;
 use crate::repository::Repository;
 use crate::store::Stores;
 use crate::workers::{Queue, Workers};
+
+/// Keys that do not fit make the key command run at most so often, because the archive opens its location every few seconds.
+const COMMAND_PAUSE: Duration = Duration::from_secs(60);
 
 /// What the requests of a node may take.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +31,8 @@ struct Keys {
     env: Env,
     source: KeySource,
     latest: Mutex<Arc<MasterKeys>>,
+    /// When keys that do not fit may be loaded again. It is held meanwhile, so that other callers wait for the new keys.
+    next_refresh: tokio::sync::Mutex<Deadline>,
 }
 
 impl Keys {
@@ -47,6 +53,17 @@ impl Keys {
     async fn refresh(&self) {
         if let Err(error) = self.reload().await {
             tracing::warn!(%error, "failed to reload the master keys of backups");
+        }
+    }
+
+    /// A file costs nothing to read, so a corrected one counts at once.
+    async fn refresh_after_wrong_key(&self) {
+        let mut next = self.next_refresh.lock().await;
+        if next.has_passed() {
+            self.refresh().await;
+            if matches!(self.source, KeySource::Command(_)) {
+                *next = Deadline::after(COMMAND_PAUSE);
+            }
         }
     }
 }
@@ -78,6 +95,7 @@ impl Repositories {
                 env,
                 source,
                 latest,
+                next_refresh: tokio::sync::Mutex::new(Deadline::after(Duration::ZERO)),
             }));
         }
         let spawn = Arc::clone(&env.spawn);
@@ -147,7 +165,8 @@ impl Repositories {
     }
 
     /// Opens a location, which takes a few requests. Open it again for each job and after an error, because this reads the
-    /// credentials. It also reloads the keys for [`Access::Create`], and if those that it has do not fit.
+    /// credentials. It also reloads the keys for [`Access::Create`], and if those that it has do not fit. For the latter
+    /// it runs a key command at most once a minute.
     ///
     /// # Errors
     /// The node may not use the location, the store fails, or the node's keys do not fit.
@@ -157,13 +176,15 @@ impl Repositories {
     pub async fn open(&self, location: &Location, access: Access) -> Result<Repository, Error> {
         location.check()?;
         if let Some(keys) = &self.keys {
-            if access != Access::Create {
+            if access == Access::Create {
+                keys.refresh().await;
+            } else {
                 match self.open_once(location, access).await {
                     Err(error) if error.fault == Fault::WrongKey => {}
                     opened => return opened,
                 }
+                keys.refresh_after_wrong_key().await;
             }
-            keys.refresh().await;
         }
         self.open_once(location, access).await
     }

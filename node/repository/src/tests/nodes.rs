@@ -163,3 +163,23 @@ fn only_a_command_lets_a_retired_key_open_a_location_again() {
         open(&server, &[1], Access::Read).await.unwrap();
     });
 }
+
+#[test]
+fn keys_that_do_not_fit_run_the_key_command_once_a_minute() {
+    run(async {
+        let (server, location) = (server(1), location());
+        open(&server, &[1], Access::Create).await.unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("runs");
+        let command = format!("echo >> '{}'; echo {}", log.display(), key_text(2));
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let node = node_with(&env, &server, Some(KeySource::Command(command))).await;
+        // The first run was at the start.
+        for (seconds, runs) in [(0, 2), (5, 2), (5, 2), (60, 3)] {
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            let error = node.open(&location, Access::Write).await.unwrap_err();
+            assert_eq!(error.fault, Fault::WrongKey);
+            assert_eq!(log.metadata().unwrap().len(), runs);
+        }
+    });
+}
