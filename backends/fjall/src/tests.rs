@@ -107,33 +107,38 @@ fn changed_keys(changes: &dyn Changes) -> u32 {
     count
 }
 
+fn during_an_install<T: Send>(engine: &FjallEngine, read: impl Fn() -> T + Sync) -> Option<T> {
+    let map = engine.state.map().unwrap();
+    let hold = |body: &mut dyn FnMut()| {
+        let _installing = map.keyspace.tree.get_version_history_lock();
+        body();
+    };
+    beside(hold, read)
+}
+
+fn during_a_reopen<T: Send>(engine: &FjallEngine, read: impl Fn() -> T + Sync) -> Option<T> {
+    let map = engine.state.map().unwrap();
+    let hold = |body: &mut dyn FnMut()| {
+        let change = || {
+            body();
+            Ok(())
+        };
+        engine.state.while_closed(map, change).unwrap();
+    };
+    beside(hold, read)
+}
+
 /// Repair asks for both on a shard.
 #[test]
 fn sequence_numbers_and_changes_do_not_wait_for_an_install_or_a_reopen() {
     let (_folder, engine) = filled();
     let ask = || (engine.sequence().unwrap(), engine.changes_since(0).unwrap());
-    let map = engine.state.map().unwrap();
-    let taken = beside(
-        |body| {
-            let _installing = map.keyspace.tree.get_version_history_lock();
-            body();
-        },
-        ask,
-    );
+    let taken = during_an_install(&engine, ask);
     let (sequence, changes) = taken.unwrap();
     assert_eq!(changed_keys(&*changes), KEYS);
     drop(changes);
 
-    let taken = beside(
-        |body| {
-            let change = || {
-                body();
-                Ok(())
-            };
-            engine.state.while_closed(map, change).unwrap();
-        },
-        ask,
-    );
+    let taken = during_a_reopen(&engine, ask);
     let (during_reopen, changes) = taken.unwrap();
     assert_eq!(during_reopen, sequence);
     assert_eq!(changed_keys(&*changes), KEYS);
@@ -148,25 +153,9 @@ fn sequence_numbers_and_changes_do_not_wait_for_an_install_or_a_reopen() {
 fn cached_stats_follow_ingests_and_do_not_wait_for_an_install_or_a_reopen() {
     let (_folder, engine) = filled();
     let ask = || engine.cached_stats().entries;
-    let map = engine.state.map().unwrap();
-    let during_install = beside(
-        |body| {
-            let _installing = map.keyspace.tree.get_version_history_lock();
-            body();
-        },
-        ask,
-    );
+    let during_install = during_an_install(&engine, ask);
     assert_eq!(during_install, Some(u64::from(KEYS)));
-    let during_reopen = beside(
-        |body| {
-            let change = || {
-                body();
-                Ok(())
-            };
-            engine.state.while_closed(map, change).unwrap();
-        },
-        ask,
-    );
+    let during_reopen = during_a_reopen(&engine, ask);
     assert_eq!(during_reopen, during_install);
 }
 
