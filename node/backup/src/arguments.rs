@@ -1,5 +1,6 @@
 //! The arguments that several commands have, and how their values are read.
 
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
@@ -55,6 +56,13 @@ fn keys(given: &ArgMatches) -> Result<Option<MasterKeys>, String> {
     let (file, command) = (text(given, "key-file"), text(given, "key-command"));
     if file.is_some() && command.is_some() {
         return Err("give either --key-file or --key-command".to_owned());
+    }
+    let is_pipe = |path| std::fs::metadata(path).is_ok_and(|found| found.file_type().is_fifo());
+    if file.is_some_and(is_pipe) {
+        return Err(
+            "--key-file names a pipe; give the command that prints the keys as --key-command"
+                .to_owned(),
+        );
     }
     let source = KeySource::of(file.map(PathBuf::from), command.map(str::to_owned));
     let keys = source.map(|source| source.read_keys(&RealFiles));

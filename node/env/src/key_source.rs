@@ -11,7 +11,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use encryption::{KeyTextError, MasterKeys, Zeroizing};
-use rustix::io::retry_on_intr;
+use rustix::io::{ioctl_fionbio, retry_on_intr};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use crate::env::Env;
@@ -19,6 +19,9 @@ use crate::files::{Access, FileError, Files, read_all};
 use crate::spawn::{OffloadError, offload};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The pipe is emptied so often while the command runs.
+const READ_PERIOD: Duration = Duration::from_millis(10);
 
 /// Where master keys come from.
 #[derive(Clone, PartialEq, Eq)]
@@ -120,15 +123,7 @@ fn run(command: &str, timeout: Duration) -> Result<Zeroizing<Vec<u8>>, KeySource
         .spawn()?;
     let pid = Pid::from_child(&child);
     let stdout = child.stdout.take().expect("the output is piped");
-    let (sender, result) = mpsc::sync_channel(1);
-    let reader = std::thread::Builder::new()
-        .name("key command".to_owned())
-        .spawn(move || drop(sender.send(read_until_exit(stdout, pid))));
-    let output = match reader.map(|_| result.recv_timeout(timeout)) {
-        Ok(Ok(Ok(output))) => Ok(output),
-        Ok(Ok(Err(error))) | Err(error) => Err(KeySourceError::Run(error)),
-        Ok(Err(_)) => Err(KeySourceError::TimedOut(timeout)),
-    };
+    let output = read_until_exit(stdout, pid, timeout);
     let has_ended = matches!(&output, Ok(text) if text.len() <= MasterKeys::TEXT_MAX);
     if !has_ended {
         // The child is not reaped yet, so its ID is still its own. The call fails if the group has ended meanwhile.
@@ -141,16 +136,35 @@ fn run(command: &str, timeout: Duration) -> Result<Zeroizing<Vec<u8>>, KeySource
     output
 }
 
-/// Leaves the child for the caller to reap.
-fn read_until_exit(stdout: ChildStdout, pid: Pid) -> io::Result<Zeroizing<Vec<u8>>> {
+/// It does not wait for the end of the output, which an agent that the command has started may keep open.
+/// It leaves the child for the caller to reap.
+fn read_until_exit(
+    mut stdout: ChildStdout,
+    pid: Pid,
+    timeout: Duration,
+) -> Result<Zeroizing<Vec<u8>>, KeySourceError> {
+    ioctl_fionbio(&stdout, true).map_err(io::Error::from)?;
+    let (sender, exit) = mpsc::sync_channel(1);
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+    let wait = move || retry_on_intr(|| waitid(WaitId::Pid(pid), options)).map(drop);
+    std::thread::Builder::new()
+        .name("key command".to_owned())
+        .spawn(move || sender.send(wait()).is_ok())?;
+
     let limit = MasterKeys::TEXT_MAX + 1;
     // The buffer never grows, so it leaves no key behind in freed memory.
     let mut text = Zeroizing::new(Vec::with_capacity(2 * limit));
-    if stdout.take(limit as u64).read_to_end(&mut text)? < limit {
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        retry_on_intr(|| waitid(WaitId::Pid(pid), options))?;
+    for _ in 0..timeout.as_millis() / READ_PERIOD.as_millis() {
+        let exited = exit.recv_timeout(READ_PERIOD).ok().transpose();
+        let has_exited = exited.map_err(io::Error::from)?.is_some();
+        let room = (limit - text.len()) as u64;
+        match stdout.by_ref().take(room).read_to_end(&mut text) {
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error.into()),
+            _ if has_exited || text.len() == limit => return Ok(text),
+            _ => {}
+        }
     }
-    Ok(text)
+    Err(KeySourceError::TimedOut(timeout))
 }
 
 #[cfg(test)]
@@ -168,6 +182,14 @@ mod tests {
     fn a_command_prints_the_keys() {
         let keys = read(&format!("echo noise >&2; echo {KEY} | cat")).unwrap();
         assert_eq!(keys.ids(), MasterKeys::parse(KEY.as_bytes()).unwrap().ids());
+    }
+
+    #[test]
+    fn a_command_may_leave_an_agent_that_holds_its_output() {
+        // The agent ends when the pipe is closed.
+        let agent = "while sleep 1 && echo; do :; done &";
+        let keys = read(&format!("{agent} echo {KEY}")).unwrap();
+        assert_eq!(keys.ids().len(), 1);
     }
 
     #[test]
