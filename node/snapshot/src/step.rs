@@ -88,7 +88,7 @@ pub struct Limits {
     #[serde(default)]
     pub full: Option<Vec<Id>>,
     /// Whether the command encrypts the rows that it stores, or stores none. Otherwise a node with a key exports no backup.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stores_no_plaintext: bool,
 }
 

@@ -18,10 +18,12 @@ const LOGGERS: &[&str] = &[
     "node_env",
     "node_group0",
     "node_liveness",
+    "node_maintenance",
     "node_query",
     "node_raft",
     "node_repair",
     "node_replica",
+    "node_repository",
     "node_rpc",
     "node_snapshot",
     "node_storage",
@@ -196,7 +198,7 @@ mod tests {
                     let name = path.file_name().unwrap().to_string_lossy().into_owned();
                     found.push(match name.as_str() {
                         "server" => "messina".to_owned(),
-                        _ => format!("{prefix}{name}"),
+                        _ => format!("{prefix}{}", name.replace('-', "_")),
                     });
                 }
             }
