@@ -26,6 +26,7 @@
 
 mod allocator;
 mod capture;
+mod capture_queue;
 mod cipher;
 mod directory_id;
 pub mod frame;
@@ -45,7 +46,8 @@ use std::time::Duration;
 use node_env::{FileError, Keyring, SyncPoint};
 
 pub use allocator::{LogDisk, SegmentAllocator};
-pub use capture::{Capture, Captured, CapturedFrames, Positions, TIME_BYTES};
+pub use capture::Capture;
+pub use capture_queue::{Captured, CapturedFrames, Positions, TIME_BYTES};
 pub use directory_id::DirectoryId;
 pub use inventory::count_plain_segments;
 pub use metrics::LogCounters;

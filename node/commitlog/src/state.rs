@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use super::frame::{self, Kind, SharedValue};
 use super::segment::frames_start;
 use super::{LogError, LogLocation, LogOptions, LogPosition};
-use crate::capture::{Capture, TIME_BYTES};
+use crate::capture_queue::{CaptureQueue, TIME_BYTES};
 use crate::metrics::LogCounters;
 
 /// Operators set the level of these lines by this name.
@@ -142,7 +142,7 @@ pub(super) struct State {
 /// The state of a log whose frames are archived.
 #[derive(Debug)]
 struct Capturing {
-    capture: Arc<Capture>,
+    capture: Arc<CaptureQueue>,
     /// The archive needs the frames after this one.
     released: u64,
     /// The time of the first pending frame.
@@ -396,7 +396,7 @@ impl SharedLog {
     }
 
     /// Begins or ends the capture of later frames, and returns the sequence before them.
-    pub(crate) fn set_capture(&self, capture: Option<Arc<Capture>>) -> u64 {
+    pub(crate) fn set_capture(&self, capture: Option<Arc<CaptureQueue>>) -> u64 {
         let state = &mut *self.lock();
         let last = state.next_sequence - 1;
         state.capturing = capture.map(|capture| Capturing {
@@ -414,7 +414,7 @@ impl SharedLog {
         self.lock().capturing.is_some()
     }
 
-    pub(crate) fn capture(&self) -> Option<Arc<Capture>> {
+    pub(crate) fn capture(&self) -> Option<Arc<CaptureQueue>> {
         self.lock().capture()
     }
 
@@ -471,7 +471,7 @@ impl SharedLog {
 
     /// Takes what is pending; `into` is empty and lends its memory to the next batch. Returns whether a sync was requested,
     /// and who wants the frames.
-    pub(super) fn take(&self, into: &mut SyncGroup) -> (bool, Option<Arc<Capture>>) {
+    pub(super) fn take(&self, into: &mut SyncGroup) -> (bool, Option<Arc<CaptureQueue>>) {
         let state = &mut *self.lock();
         if let Some(capturing) = &mut state.capturing {
             capturing.taken_since = capturing.taken_since.or(capturing.pending_since.take());
@@ -597,7 +597,7 @@ impl Open {
 }
 
 impl State {
-    fn capture(&self) -> Option<Arc<Capture>> {
+    fn capture(&self) -> Option<Arc<CaptureQueue>> {
         self.capturing.as_ref().map(|one| Arc::clone(&one.capture))
     }
 

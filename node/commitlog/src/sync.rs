@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use node_env::{FileError, Loop, LoopPoll, NodeClock, Phase};
 
-use super::capture::{Capture, CapturedFrames};
+use super::capture_queue::{CaptureQueue, CapturedFrames};
 use super::cipher::FrameCipher;
 use super::frame;
 use super::state::{Run, Segment, SharedLog, SyncGroup};
@@ -40,7 +40,7 @@ pub struct SyncLoop {
     end: Option<(Arc<Segment>, u64)>,
     last_sync: Duration,
     has_failed: bool,
-    capture: Option<Arc<Capture>>,
+    capture: Option<Arc<CaptureQueue>>,
     /// For it, a copy of the frames that were written and not synced.
     captured: Vec<u8>,
 }
