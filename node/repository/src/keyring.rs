@@ -15,7 +15,6 @@
 //!
 //! Every backup needs the keyring, so either copy of its files is enough, and a writer replaces a copy that is bad.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,23 +25,19 @@ use crate::election::elect;
 use crate::error::{Error, Fault};
 use crate::retirement::store_unless_retired;
 use crate::store::{Conditional, Store};
+use crate::wrapped::{KEYS, is_id, master_ids, store_wrapped, wrapped_names};
 
 pub(crate) const UNENCRYPTED: &str = "unencrypted";
 pub(crate) const ENCRYPTED: &str = "encrypted";
 pub(crate) const OBJECTS: &str = "encrypted/objects";
 const KEYRING: &str = "encrypted/keyring";
-const KEYS: &str = "encrypted/keys";
 const ID_FILES: [&str; 2] = [KEYRING, "encrypted/copies/keyring"];
-const KEY_FOLDERS: [&str; 2] = [KEYS, "encrypted/copies/keys"];
 const VOTES: &str = "encrypted/votes";
 
 /// The folders of the backups that a command takes. Without a key it leaves no other sign that the location is in use.
 pub const FORMAT_1_FOLDERS: [&str; 3] = ["backups", "chunks", "pending"];
 
 const ID_BYTES_MAX: usize = 256;
-
-/// A message names at most so many master keys.
-const NAMED_KEYS_MAX: usize = 32;
 
 /// What a location is opened for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,20 +76,12 @@ async fn has_unencrypted_objects(store: &dyn Store) -> Result<bool, Error> {
     is_marked_unencrypted(store).await
 }
 
-pub(crate) fn wrapped_names(keyring: &str, master: &str) -> [String; 2] {
-    KEY_FOLDERS.map(|folder| format!("{folder}/{keyring}-{master}"))
-}
-
 /// Whether an error is about one file, so that its copy may still be read.
 const fn is_of_file(error: &Error) -> bool {
     matches!(
         error.fault,
         Fault::Damaged | Fault::Unusable | Fault::Archived
     )
-}
-
-pub(crate) fn is_id(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
 async fn read_id(store: &dyn Store, name: &str) -> Result<Option<String>, Error> {
@@ -130,21 +117,6 @@ async fn keyring_id(store: &dyn Store) -> Result<Option<String>, Error> {
         (None, Some(error)) => Err(error),
         (id, _) => Ok(id),
     }
-}
-
-/// The IDs of the master keys that open a keyring.
-pub(crate) async fn master_ids(store: &dyn Store, keyring: &str) -> Result<Vec<String>, Error> {
-    let mut ids = BTreeSet::<String>::new();
-    for folder in KEY_FOLDERS {
-        let (mut objects, prefix) = (store.list(folder, None), format!("{folder}/{keyring}-"));
-        while ids.len() < NAMED_KEYS_MAX
-            && let Some(object) = objects.try_next().await?
-        {
-            let id = object.name.strip_prefix(&prefix).filter(|id| is_id(id));
-            ids.extend(id.map(str::to_owned));
-        }
-    }
-    Ok(Vec::from_iter(ids))
 }
 
 fn not_encrypted(access: Access) -> Error {
@@ -203,18 +175,6 @@ pub(crate) async fn claim_unencrypted(store: &dyn Store, access: Access) -> Resu
     }
     store.put(UNENCRYPTED, Bytes::new()).await?;
     check_unencrypted(store, access).await
-}
-
-/// Lets the current master key open the keyring, even if that key is retired.
-pub(crate) async fn store_wrapped(
-    store: &dyn Store,
-    keyring: &Keyring,
-    keys: &MasterKeys,
-) -> Result<(), Error> {
-    for name in wrapped_names(&keyring.id().to_string(), &keys.current_id().to_string()) {
-        store.put(&name, keyring.wrap(keys).into()).await?;
-    }
-    Ok(())
 }
 
 /// Replaces the copies of the ID, and of the keyring under the current master key, that are missing or cannot be read.

@@ -34,6 +34,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod workers;
+mod wrapped;
 
 pub use credentials::{Credentials, fuzz_credentials};
 pub use error::{Error, Fault};

@@ -11,9 +11,9 @@ use crate::error::{Error, Fault};
 use crate::keyring::{self, Access};
 use crate::location::Location;
 use crate::objects::Objects;
-use crate::retirement;
 use crate::store::{Conditional, Listing, Object, Store};
 use crate::workers::Queue;
+use crate::{retirement, wrapped};
 
 /// A node's thread hands over so many objects of a listing at a time.
 const PAGE_OBJECTS: usize = 1_000;
@@ -230,6 +230,6 @@ impl Repository {
             removed.map_err(about)?;
         }
         let id = keyring.id().to_string();
-        keyring::master_ids(store, &id).await.map_err(about)
+        wrapped::master_ids(store, &id).await.map_err(about)
     }
 }

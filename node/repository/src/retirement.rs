@@ -8,8 +8,8 @@ use bytes::Bytes;
 use encryption::{Keyring, MasterKeys};
 
 use crate::error::{Error, Fault};
-use crate::keyring::{is_id, master_ids, store_wrapped, wrapped_names};
 use crate::store::Store;
+use crate::wrapped::{is_id, master_ids, store_wrapped, wrapped_names};
 
 fn tombstone(keyring: &Keyring, master: &str) -> String {
     format!("encrypted/retired/{}-{master}", keyring.id())
