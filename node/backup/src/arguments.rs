@@ -1,6 +1,5 @@
 //! The arguments that several commands have, and how their values are read.
 
-use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
@@ -57,10 +56,9 @@ fn keys(given: &ArgMatches) -> Result<Option<MasterKeys>, String> {
     if file.is_some() && command.is_some() {
         return Err("give either --key-file or --key-command".to_owned());
     }
-    let is_pipe = |path| std::fs::metadata(path).is_ok_and(|found| found.file_type().is_fifo());
-    if file.is_some_and(is_pipe) {
+    if file.is_some_and(|path| path.starts_with("/dev/fd/") || path == "/dev/stdin") {
         return Err(
-            "--key-file names a pipe; give the command that prints the keys as --key-command"
+            "--key-file cannot read a pipe; give the command that prints the keys as --key-command"
                 .to_owned(),
         );
     }

@@ -54,6 +54,7 @@ async fn an_encrypted_location_needs_its_key_and_outlasts_a_rotation() {
             (secret.clone(), "no key is set"),
             (format!("{secret} --key-file {new}"), "the given keys are"),
             (format!("{plain} --key-file {old}"), "is not encrypted"),
+            (format!("{secret} --key-file /dev/stdin"), "--key-command"),
         ] {
             refused(&node, &format!("{command} {arguments}"), why).await;
         }
