@@ -20,7 +20,7 @@ use node_snapshot::{Catalog, decode_document};
 use tokio::time::{sleep, timeout};
 
 use super::batchlog_replay::leave_entry;
-use super::{Member, address, cluster_with};
+use super::{Member, address, cluster_with, isolate};
 use crate::machine::{Machine, run};
 
 const LOCATION: &str = "s3://bucket/prefix";
@@ -463,11 +463,17 @@ fn a_node_that_joins_at_its_second_start_leaves_no_gap() {
         let machine = Machine::in_network(&first.network, 4, 1);
         let mut machine = machine.joining([address(1)], first.sim.clock.wall_micros());
         machine.options.backup_stores = Some(Arc::new(server.client()));
-        let identity = &mut machine.options.identity;
-        let name = std::mem::replace(&mut identity.cluster_name, "typo".to_owned());
-        assert!(machine.boot(1).await.is_err());
+        let lose_majority = async {
+            let mut states = members[0].node.shared.published.subscribe();
+            while states.load().topology.present().count() < 4 {
+                states.changed().await;
+            }
+            isolate(&first.network, 2);
+            isolate(&first.network, 3);
+        };
+        assert!(tokio::join!(machine.boot(1), lose_majority).0.is_err());
+        first.network.heal();
         machine.crash(None, Crash::Process, 1).await;
-        machine.options.identity.cluster_name = name;
         let new = Member::start(4, machine).await;
         assert!(new.node.shared.storage.for_archive().generation() > 1);
         sleep(UPLOADED).await;

@@ -409,12 +409,9 @@ fn prunes_leave_the_kept_backups_whole_also_beside_a_backup() {
             assert_eq!(backups.ids().await.unwrap(), [third.id]);
             let names = cluster.stores.contents(&Location::new(URL)).into_keys();
             let old = [first.id, second.id].map(|id| id.to_string());
-            assert_eq!(
-                names
-                    .filter(|name| old.iter().any(|id| name.contains(id)))
-                    .count(),
-                0
-            );
+            let left = names.filter(|name| old.iter().any(|id| name.contains(id)));
+            let follows = format!("format-2/cluster/{}/follows/{}", third.id, second.id);
+            assert_eq!(left.collect::<Vec<_>>(), [follows]);
             cluster.expect_rows(&third, ROWS + 20).await;
         });
     }
