@@ -7,6 +7,7 @@ mod deleted_replicas;
 mod faults;
 mod formats;
 mod keys;
+mod latest;
 mod locations;
 mod markers;
 mod mock_s3;

@@ -26,6 +26,7 @@ mod recorder;
 mod runs;
 mod spaces;
 mod span;
+mod span_text;
 mod spool;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,7 @@ pub use prune::{Pruned, prune, timelines};
 pub use reader::{Selection, Unit, UnitReader, units};
 pub use recorder::SpoolLimit;
 pub use runs::{RUN_OBJECTS, Run};
-pub use span::{Base, Coverage, Interval, Scope, Span};
+pub use span::{Base, Coverage, Interval, LATEST, Scope, Span};
+pub use span_text::{span_line, span_period, span_time};
 pub use undelivered::archive_undelivered;
 pub use uploader::ReadMarker;

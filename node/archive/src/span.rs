@@ -9,6 +9,9 @@ use crate::index::Index;
 use crate::members::Members;
 use crate::names::SKEW_MICROS;
 
+/// In the request of a restore, it stands for the last restorable time. No span contains it.
+pub const LATEST: i64 = i64::MAX;
+
 /// A backup whose snapshots can be the start of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Base {
@@ -76,6 +79,18 @@ pub struct Span {
     pub intervals: Vec<Interval>,
     /// The gaps that a base backup meets, each with its timeline. The end of each chain is one.
     pub gaps: Vec<(HexId, Gap)>,
+}
+
+impl Scope {
+    /// The scope without any table, whose span no import ends.
+    #[must_use]
+    pub fn of_no_table() -> Self {
+        // An empty set would stand for all tables, and no table has this ID.
+        Self {
+            keyspaces: BTreeSet::new(),
+            tables: BTreeSet::from([HexId(0)]),
+        }
+    }
 }
 
 fn spare_nodes(members: &Members, scope: &Scope) -> usize {

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use node_archive::{Base, Coverage, Index, Run, Scope, Span};
+use node_archive::{Base, Index, LATEST, Run, Scope, Span, span_line, timelines};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
 use node_repository::Fault;
-use node_snapshot::{Catalog, Id, SavedTable, decode_document};
+use node_snapshot::{Catalog, SavedTable, decode_document};
 
 use crate::context::Node;
 use crate::restore_error::{failure, is_bad_object};
@@ -19,6 +19,9 @@ const LAG_PAUSE: Duration = Duration::from_secs(2);
 
 /// A message lists so many intervals or nodes.
 const LISTED_MAX: usize = 20;
+
+const NEEDS_ARCHIVE: &str =
+    "that needs a schedule that archives writes, and a backup that it has taken since";
 
 /// A way to restore a time.
 struct Choice {
@@ -32,8 +35,14 @@ struct Choice {
     runs: Option<Vec<Run>>,
 }
 
-/// The first time, the one after the last, and which writes a restore has.
-type Intervals = Vec<(i64, i64, Coverage)>;
+/// The first time, the one after the last, and the line for the operator.
+type Intervals = Vec<(i64, i64, String)>;
+
+/// `ids` are those of the `bases`.
+fn intervals_of(span: &Span, bases: &[Base], ids: &[BackupId]) -> Intervals {
+    let merged = span.merged(bases).into_iter();
+    Vec::from_iter(merged.map(|one| (one.0, one.1, span_line(one, ids))))
+}
 
 fn chosen<'c>(catalog: &'c Catalog, wanted: &Wanted) -> Vec<&'c SavedTable> {
     let is_chosen = |table: &&SavedTable| {
@@ -46,6 +55,7 @@ fn chosen<'c>(catalog: &'c Catalog, wanted: &Wanted) -> Vec<&'c SavedTable> {
 
 pub(crate) async fn plan(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure> {
     match wanted.at {
+        Some(LATEST) => Box::pin(plan_latest(backups, wanted)).await,
         Some(time) => Box::pin(plan_time(node, backups, wanted, time)).await,
         None => {
             let id = match wanted.backup {
@@ -53,9 +63,50 @@ pub(crate) async fn plan(node: &Node, backups: &Backups, wanted: &Wanted) -> Res
                 None => newest(backups).await?,
             };
             let root = backups.root(id).await.map_err(failure)?;
-            plan_base(backups, &root, None, wanted).await
+            let mut plan = plan_base(backups, &root, None, wanted).await?;
+            if !wanted.is_named && has_archive(backups, &root).await {
+                plan.warnings.push(format!(
+                    "the writes after backup {id} are archived, and this restore leaves them out; --at latest restores them too"
+                ));
+            }
+            Ok(plan)
         }
     }
+}
+
+/// This takes one request for each timeline, whereas the span would need a listing of the whole archive.
+async fn has_archive(backups: &Backups, root: &Root) -> bool {
+    let Some(timeline) = root.timeline else {
+        return false;
+    };
+    let found = timelines(&backups.repository).await.ok();
+    found.is_none_or(|found| found.contains(&timeline))
+}
+
+/// The only task of this plan is to plan the last restorable time. So the command knows that time before it reads anything.
+async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure> {
+    let refused = choose(backups, wanted, LATEST).await?.err();
+    let end = refused.into_iter().flatten().map(|one| one.1).max();
+    let ids = backups.ids().await.map_err(failure)?;
+    let (Some(end), Some(&backup)) = (end, ids.last()) else {
+        let name = backups.repository.name();
+        return Err(Failure::Final(format!(
+            "{name} can restore no time: {NEEDS_ARCHIVE}. Without --at, the command restores the newest backup"
+        )));
+    };
+    let at_end = Wanted {
+        at: Some(end.saturating_sub(1)),
+        ..wanted.clone()
+    };
+    Ok(Plan {
+        backup,
+        catalog: Catalog::default(),
+        roles: Vec::new(),
+        bases: BTreeMap::new(),
+        tasks: vec![Task::Plan(at_end)],
+        unreadable: Vec::new(),
+        warnings: Vec::new(),
+    })
 }
 
 /// An older backup must not be taken in place of one of format 1.
@@ -168,11 +219,7 @@ async fn read_bases(backups: &Backups, wanted: &Wanted) -> Result<Vec<(Root, Bas
 }
 
 fn scope_of(catalog: &Catalog, wanted: &Wanted) -> Scope {
-    // An empty set would stand for all tables, and no table has this ID.
-    let mut scope = Scope {
-        keyspaces: BTreeSet::new(),
-        tables: BTreeSet::from([Id(0)]),
-    };
+    let mut scope = Scope::of_no_table();
     for table in chosen(catalog, wanted) {
         scope.keyspaces.insert(table.keyspace.clone());
         scope.tables.insert(table.id);
@@ -188,6 +235,7 @@ async fn choose(
 ) -> Result<Result<Choice, Intervals>, Failure> {
     let (repository, all) = (&backups.repository, read_bases(backups, wanted).await?);
     let bases = Vec::from_iter(all.iter().map(|(_, base)| *base));
+    let ids = Vec::from_iter(all.iter().map(|(root, _)| root.id));
     let (mut seen, mut intervals) = (BTreeSet::new(), Intervals::new());
     for timeline in bases.iter().rev().map(|base| base.timeline) {
         if !seen.insert(timeline) {
@@ -210,7 +258,7 @@ async fn choose(
                 if span.choose(time, &bases).is_some() {
                     return Err(failure(error));
                 }
-                intervals.extend(span.merged(&bases));
+                intervals.extend(intervals_of(&span, &bases, &ids));
                 continue;
             }
             Err(error) => return Err(failure(error)),
@@ -230,33 +278,21 @@ async fn choose(
                 runs: (likely == Some(base)).then_some(runs),
             }));
         }
-        intervals.extend(span.merged(&bases));
+        intervals.extend(intervals_of(&span, &bases, &ids));
     }
     intervals.sort_unstable();
     Ok(Err(intervals))
 }
 
-fn outside(location: &str, time: i64, intervals: &[(i64, i64, Coverage)]) -> Failure {
+fn outside(location: &str, time: i64, intervals: &[(i64, i64, String)]) -> Failure {
     let start = format!("{location} cannot restore {}", time_text(time));
     if intervals.is_empty() {
-        return Failure::Final(format!(
-            "{start}, nor any other time: that needs a schedule that archives writes, and a backup that it has taken since"
-        ));
+        return Failure::Final(format!("{start}, nor any other time: {NEEDS_ARCHIVE}"));
     }
     let newest = intervals
         .iter()
         .skip(intervals.len().saturating_sub(LISTED_MAX));
-    let lines = String::from_iter(newest.map(|(from, until, coverage)| {
-        let remark = if coverage.partial_base.is_some() {
-            ", from a backup that lacks some writes"
-        } else if coverage.is_complete {
-            ""
-        } else {
-            ", without the writes of some nodes"
-        };
-        let last = until.saturating_sub(1);
-        format!("\n  {} to {}{remark}", time_text(*from), time_text(last))
-    }));
+    let lines = String::from_iter(newest.map(|(_, _, line)| format!("\n{line}")));
     Failure::Final(format!("{start}. The restorable span is:{lines}"))
 }
 
@@ -289,7 +325,8 @@ async fn plan_time(
             // A prune or a clock that went back may have taken objects away since the first listing.
             let span = Span::of(&[index], &bases, &choice.scope);
             let Some(interval) = span.choose(time, &bases) else {
-                return Err(outside(name, time, &span.merged(&bases)));
+                let all = intervals_of(&span, &bases, &[choice.root.id]);
+                return Err(outside(name, time, &all));
             };
             (span, interval.is_complete, runs)
         }

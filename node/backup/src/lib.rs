@@ -20,6 +20,7 @@ mod dependents;
 mod dispatch;
 mod failure;
 mod heartbeat;
+mod latest;
 mod load;
 mod location;
 mod maintenance;

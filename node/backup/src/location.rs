@@ -4,7 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use encryption::{MasterKeys, OsRandom};
-use node_repository::{Access, Credentials, FORMAT_1_FOLDERS, Location, open_store};
+use node_repository::{
+    Access, Credentials, Error, FORMAT_1_FOLDERS, Fault, Location, has_encrypted_format_1,
+    open_store,
+};
 
 use crate::repository::Repository;
 
@@ -53,6 +56,23 @@ fn check_local(name: &str, creates: bool) -> Result<(), String> {
 /// Fails before any write if the bucket is missing, because opening lists it. Some S3 servers create a bucket with the first write,
 /// which would hide a mistyped name.
 pub(crate) async fn open(target: &Target, access: Access) -> Result<Repository, String> {
+    try_open(target, access).await.map_err(String::from)
+}
+
+/// Whether the command, which has failed to open the location with this error, would find no backup there that it reads itself.
+pub(crate) async fn is_only_for_nodes(target: &Target, error: &Error) -> bool {
+    if error.fault != Fault::WrongKey {
+        return false;
+    }
+    let credentials = Credentials::from_environment(target.uses_instance_credentials);
+    let Ok(store) = open_store(&target.location, &credentials, &[]) else {
+        return false;
+    };
+    has_encrypted_format_1(&*store).await == Ok(false)
+}
+
+/// As [`open`], with the kind of the error.
+pub(crate) async fn try_open(target: &Target, access: Access) -> Result<Repository, Error> {
     let (location, creates) = (&target.location, access == Access::Create);
     let mut resolved = None;
     if location.is_directory() {
@@ -60,9 +80,10 @@ pub(crate) async fn open(target: &Target, access: Access) -> Result<Repository, 
             || location.is_virtual_hosted
             || target.uses_instance_credentials
         {
-            return Err("--endpoint, --instance-credentials and --virtual-hosted need a location of the form s3://BUCKET/PREFIX".to_owned());
+            let why = "--endpoint, --instance-credentials and --virtual-hosted need a location of the form s3://BUCKET/PREFIX";
+            return Err(Error::new(Fault::Refused, why));
         }
-        check_local(&location.url, creates)?;
+        check_local(&location.url, creates).map_err(|why| Error::new(Fault::Refused, why))?;
         if Path::new(&location.url).is_relative() {
             resolved = std::path::absolute(&location.url).ok();
         }
@@ -77,6 +98,12 @@ pub(crate) async fn open(target: &Target, access: Access) -> Result<Repository, 
     let credentials = Credentials::from_environment(target.uses_instance_credentials);
     let store = open_store(location, &credentials, create)?;
     let (keys, random) = (target.keys.as_ref(), Arc::new(OsRandom));
-    let objects = node_repository::Repository::open(store, location, keys, access, random).await?;
+    let opened = node_repository::Repository::open(store, location, keys, access, random).await;
+    let objects = opened.map_err(|mut error| {
+        if error.fault == Fault::WrongKey && keys.is_none() {
+            error.message += "; pass --key-file or --key-command";
+        }
+        error
+    })?;
     Ok(Repository::new(objects, resolved))
 }

@@ -123,8 +123,13 @@ pub(crate) async fn rekey(
     retired: Option<&str>,
 ) -> Result<String, String> {
     let ids = repository.objects.rekey(keys, retired).await?;
+    let remedy = if ids.len() > 1 {
+        "\nEach of them opens later backups too. Once no node or command needs an older key, repeat this command with --retire ID."
+    } else {
+        ""
+    };
     Ok(format!(
-        "The first key, {}, opens all backups in {}. Master keys that open them: {}.",
+        "The first key, {}, opens all backups in {}. Master keys that open them: {}.{remedy}",
         keys.current_id(),
         repository.name,
         ids.join(", ")

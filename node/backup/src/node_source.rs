@@ -18,8 +18,9 @@ use crate::dispatch::{Dispatch, NodeLocation, Reader, Work, no_names, restore_st
 const PLAN_WAIT_MILLIS: u32 = 2_000;
 const PIN_INTERVAL: Duration = Duration::from_secs(3_600);
 
-const REMEDY: &str = "The nodes read a scheduled backup themselves. Give them credentials and keys for it, or mount a directory \
-                      on them under the same path, and name it in their option backup_allowed_locations.";
+const REMEDY: &str = "The nodes read a scheduled backup themselves, so --key-file and the command's credentials do not help. Give the \
+                      nodes credentials and keys for it, or mount a directory on them under the same path, name it in their \
+                      option backup_allowed_locations, and restart them.";
 
 /// Has the node that is asked choose what a restore reads.
 pub(crate) async fn ask_for_plan(

@@ -17,6 +17,8 @@ pub(crate) struct Consent {
     pub(crate) replaces: bool,
     /// Then a truncated table keeps what was written since.
     pub(crate) undoes: bool,
+    /// Whether it may end the unfinished restore of another state. With `--at latest`, the operator may mean to resume that.
+    pub(crate) ends_others: bool,
 }
 
 /// What a restore is going to do.
@@ -81,6 +83,14 @@ impl Plan {
                     "keyspace {name}: create it with the replication {}",
                     replication(saved)
                 ));
+                let (replicas, nodes) =
+                    (replica_count(replication(saved)), self.live.members.len());
+                if replicas > nodes {
+                    self.warnings.push(format!(
+                        "keyspace {name} asks for {replicas} replicas, but the cluster has nodes for only {nodes}; \
+                         add nodes, or choose another replication with --replication"
+                    ));
+                }
                 continue;
             };
             match [saved, live].map(is_strongly_consistent) {
@@ -132,6 +142,8 @@ impl Plan {
             }
             return Ok(());
         };
+        let other = other_restore(source, saved, target, consent)?;
+        self.warnings.extend(other);
         ColumnMap::new(saved, target).map_err(|why| {
             format!("cannot restore into {name}: {why}; use another name with --as")
         })?;
@@ -183,12 +195,6 @@ impl Plan {
             };
             return Err(format!("{name} has rows or tombstones; {remedy}"));
         };
-        let is_foreign = |marker: RestoreMarker| marker != replace_marker(source, saved, target);
-        if target.restore.is_some_and(is_foreign) && !resumes(source, saved, target) {
-            self.warnings.push(format!(
-                "this ends another restore into {name}, which is not complete"
-            ));
-        }
         self.actions.push(format!("{name}: {action}"));
         Ok(())
     }
@@ -232,6 +238,38 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// A warning if the table is in another restore, which this one ends.
+fn other_restore(
+    source: &Source,
+    saved: &SavedTable,
+    target: &SavedTable,
+    consent: &Consent,
+) -> Result<Option<String>, String> {
+    let is_foreign = |marker: RestoreMarker| marker != replace_marker(source, saved, target);
+    let has_other = target.restore.is_some_and(is_foreign) && !resumes(source, saved, target);
+    let name = saved.full_name();
+    if has_other && !consent.ends_others {
+        return Err(format!(
+            "{name} is in an unfinished restore of another state, or with other flags. Repeat the command that began it, \
+             or give --at the time that it has printed; to abandon it, drop the table or reset its comment"
+        ));
+    }
+    Ok(has_other.then(|| format!("this ends another restore into {name}, which is not complete")))
+}
+
+/// The replicas that a replication map asks for in all. It is too low for a `replication_factor` that applies to several data centers.
+fn replica_count(map: &str) -> usize {
+    let (mut default, mut named) = (0_usize, None::<usize>);
+    for (key, value) in map.split(',').filter_map(|entry| entry.rsplit_once(':')) {
+        match value.trim_matches([' ', '\'', '}']).parse::<usize>() {
+            Ok(factor) if key.contains("'replication_factor'") => default = factor,
+            Ok(factor) => named = Some(named.unwrap_or(0).saturating_add(factor)),
+            Err(_) => {}
+        }
+    }
+    named.unwrap_or(default)
 }
 
 /// A table voids the old values of a column that it has dropped, also once it has that column again. A replacement would
@@ -328,6 +366,17 @@ mod tests {
             space: 0,
             chunks: None,
         }
+    }
+
+    #[test]
+    fn the_replicas_of_all_data_centers_count() {
+        let maps = [
+            "{'class': 'NetworkTopologyStrategy', 'east': '3', 'west': '2'}",
+            "{'class':'SimpleStrategy','replication_factor':3}",
+            "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3, 'east': 1}",
+            "{'class': 'EverywhereStrategy'}",
+        ];
+        assert_eq!(maps.map(replica_count), [5, 3, 1, 0]);
     }
 
     #[test]

@@ -48,11 +48,16 @@ pub(crate) async fn empty_tables(
     Ok(())
 }
 
-/// For each table that this run or an earlier one has emptied, a line that says how to get its rows back.
-pub(crate) async fn ways_back(cluster: &Cluster<'_>, plan: &Plan) -> Result<Vec<String>, String> {
+/// For each table that this run or an earlier one has emptied, a line for the summary that says how to get its rows back. It names
+/// the snapshots at once, because the command may be killed before its end.
+pub(crate) async fn ways_back(
+    cluster: &Cluster<'_>,
+    plan: &Plan,
+    address_flags: &str,
+) -> Result<String, String> {
     let names = Names([plan.replaced.as_slice(), plan.resumed.as_slice()].concat());
     if names.0.is_empty() {
-        return Ok(Vec::new());
+        return Ok(String::new());
     }
     let kept = snapshots::kept(cluster, &plan.live.members, &names).await?;
     let way_back = |table: &SavedTable| {
@@ -64,9 +69,12 @@ pub(crate) async fn ways_back(cluster: &Cluster<'_>, plan: &Plan) -> Result<Vec<
         });
         // Of the nodes' tags for the last truncation, the first is that of the statement itself.
         let last = own.min_by_key(|one| std::cmp::Reverse(one.incarnation.1))?;
+        let tag = &last.tag;
+        let note = format!("the snapshot `{tag}` keeps the former rows of {name}");
+        cluster.progress.note(&note);
         Some(format!(
-            "The snapshot `{tag}` has {name} as it was before it was emptied. To take the replacement back, run: messina restore --snapshot {tag} --only {name} --replace",
-            tag = last.tag
+            "\nThe snapshot `{tag}` has {name} as it was before it was emptied. To take the replacement back, add the same credentials \
+             and TLS flags as now, and run: messina restore {address_flags} --snapshot {tag} --only {name} --replace"
         ))
     };
     let tables = plan.live.catalog.tables.iter();

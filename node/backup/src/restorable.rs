@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node_archive::{Base, Cause, Coverage, Gap, Index, Scope, Span};
+use node_archive::{Base, Cause, Gap, Index, Scope, Span, span_line, span_period, span_time};
 use node_backup_format::BackupId;
 use node_repository::{Error, Repository};
 use node_snapshot::Id;
@@ -10,29 +10,14 @@ use node_snapshot::Id;
 /// Nodes upload at different moments, so a chain that ends so shortly before the latest one is not behind.
 const UPLOAD_LAG_MICROS: i64 = 60_000_000;
 
-/// A time in microseconds, rounded down to milliseconds.
-fn time(micros: i64) -> String {
-    jiff::Timestamp::from_millisecond(micros.div_euclid(1_000)).map_or_else(
-        |_| "an unknown time".to_owned(),
-        |time| format!("{time:.3}"),
-    )
-}
-
-/// Both ends of the text lie within the times from `from` to before `until`.
-fn period(from: i64, until: i64) -> String {
-    format!(
-        "{} to {}",
-        time(from.saturating_add(999)),
-        time(until.saturating_sub(1))
-    )
-}
+const AFTER_RESTORE: &str = "not restorable for a table that a restore has loaded; for others, try `restore --at TIME --only NAMES --dry-run`";
 
 fn gap_line(gap: &Gap) -> String {
     let times = match (gap.from, gap.until) {
         (i64::MIN, i64::MAX) => "always".to_owned(),
-        (i64::MIN, until) => format!("until {}", time(until)),
-        (from, i64::MAX) => format!("since {}", time(from)),
-        (from, until) => format!("{} to {}", time(from), time(until)),
+        (i64::MIN, until) => format!("until {}", span_time(until)),
+        (from, i64::MAX) => format!("since {}", span_time(from)),
+        (from, until) => format!("{} to {}", span_time(from), span_time(until)),
     };
     let node = if gap.address.is_empty() {
         gap.host.uuid().to_string()
@@ -61,40 +46,37 @@ fn notable_gaps(span: &Span) -> Vec<&Gap> {
     notable.map(|(_, gap)| gap).collect()
 }
 
-fn coverage_text(coverage: Coverage, backups: &[(BackupId, Base)]) -> String {
-    let partial = coverage.partial_base.and_then(|base| backups.get(base));
-    match (partial, coverage.is_complete) {
-        (None, true) => "all writes".to_owned(),
-        (None, false) => "at least the writes at QUORUM".to_owned(),
-        (Some((id, _)), true) => format!("without what backup {id} lacks"),
-        (Some((id, _)), false) => {
-            format!("without what backup {id} lacks, and later writes below QUORUM may be missing")
-        }
-    }
-}
-
-fn span_lines(span: &Span, backups: &[(BackupId, Base)]) -> Vec<String> {
-    let bases = Vec::from_iter(backups.iter().map(|(_, base)| *base));
+/// `untouched` is the span of the tables that no restore has loaded.
+fn span_lines(span: &Span, untouched: &Span, backups: &[(BackupId, Base)]) -> Vec<String> {
+    let (ids, bases): (Vec<BackupId>, Vec<Base>) = backups.iter().copied().unzip();
     let (merged, gaps) = (span.merged(&bases), notable_gaps(span));
     let mut lines = vec![String::new(), "Restorable times:".to_owned()];
-    if merged.is_empty() {
-        lines.push(
-            "  none yet: the nodes have not archived the writes that follow a backup".to_owned(),
-        );
-    }
     let mut last_end = None::<i64>;
     for (from, until, coverage) in merged {
         if let Some(end) = last_end.filter(|end| *end < from) {
-            let cause = if gaps.iter().any(|gap| gap.from <= end && end <= gap.until) {
-                "the archive has gaps"
+            let cause = if untouched.choose(end, &bases).is_some() {
+                AFTER_RESTORE
+            } else if gaps.iter().any(|gap| gap.from <= end && end <= gap.until) {
+                "not restorable: the archive has gaps"
             } else {
-                "writes were not archived, or a restore, recovery or take-over needed a new backup"
+                "not restorable: writes were not archived, or a recovery or take-over needed a new backup"
             };
-            lines.push(format!("  {}  not restorable: {cause}", period(end, from)));
+            lines.push(format!("  {}  {cause}", span_period(end, from)));
         }
-        let writes = coverage_text(coverage, backups);
-        lines.push(format!("  {}  {writes}", period(from, until)));
+        lines.push(span_line((from, until, coverage), &ids));
         last_end = Some(until);
+    }
+    // Until the backup that follows a restore, the list would stop without a reason.
+    let end = last_end.or_else(|| untouched.intervals.first().map(|one| one.from));
+    let last = untouched.intervals.iter().map(|one| one.until).max();
+    match end.zip(last) {
+        Some((end, last)) if end < last => {
+            lines.push(format!("  {}  {AFTER_RESTORE}", span_period(end, last)));
+        }
+        Some(_) => {}
+        None => lines.push(
+            "  none yet: the nodes have not archived the writes that follow a backup".to_owned(),
+        ),
     }
     if !gaps.is_empty() {
         lines.push("Gaps:".to_owned());
@@ -117,7 +99,8 @@ pub(crate) async fn lines(
         indexes.push(Index::load(repository, timeline).await?);
     }
     let span = Span::of(&indexes, &bases, &Scope::default());
-    Ok(span_lines(&span, backups))
+    let untouched = Span::of(&indexes, &bases, &Scope::of_no_table());
+    Ok(span_lines(&span, &untouched, backups))
 }
 
 #[cfg(test)]
@@ -147,11 +130,30 @@ mod tests {
             }],
             gaps: Vec::new(),
         };
-        let text = span_lines(&span, &backups(false)).join("\n");
+        let text = span_lines(&span, &span, &backups(false)).join("\n");
         assert!(
             text.ends_with("Z  without what backup 20270104T000000.412Z lacks"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn the_times_after_a_restore_are_not_denied_for_other_tables() {
+        let span = |seconds: &[(i64, i64)]| Span {
+            intervals: Vec::from_iter(seconds.iter().map(|&(from, until)| Interval {
+                base: 0,
+                from: from * 1_000_000,
+                until: until * 1_000_000,
+                is_complete: true,
+            })),
+            gaps: Vec::new(),
+        };
+        let lines = span_lines(&span(&[(1, 2), (3, 4)]), &span(&[(1, 9)]), &backups(true));
+        let text = lines.join("\n").replace("1970-01-01T00:", "");
+        for period in ["00:02.000Z to 00:02.999Z", "00:04.000Z to 00:08.999Z"] {
+            let line = format!("{period}  {AFTER_RESTORE}");
+            assert!(text.contains(&line), "{text}");
+        }
     }
 
     #[test]
@@ -182,7 +184,7 @@ mod tests {
             ],
         };
         assert_eq!(
-            span_lines(&span, &backups(true))
+            span_lines(&span, &span, &backups(true))
                 .join("\n")
                 .replace("1970-01-01T00:", ""),
             "

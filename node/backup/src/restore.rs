@@ -8,6 +8,7 @@ use node_snapshot::{Catalog, ColumnMap, Description, Member, Names, Phase, Saved
 use crate::cluster::Cluster;
 use crate::coverage::Gaps;
 use crate::dependents::{self, Failures};
+use crate::latest::Latest;
 use crate::load::{TableLoad, mark};
 use crate::preflight::{Consent, Plan, keyspaces, plan};
 use crate::selection::Selection;
@@ -40,6 +41,10 @@ pub(crate) struct RestoreOptions<'o> {
     pub(crate) grants_on_created: bool,
     /// From [`import_limit`].
     pub(crate) import_bytes: u64,
+    /// With `--at latest`, what that stands for.
+    pub(crate) latest: Option<Latest>,
+    /// `--host` and `--port`, for a command that is printed.
+    pub(crate) address_flags: String,
 }
 
 /// The bytes of an import that all nodes take. Those that do not respond within `timeout` are absent from here on.
@@ -159,15 +164,20 @@ async fn restore(
         ));
     }
     let mut summary = format!("Restored {}: {}.", source.name, source.describe_contents());
-    let mut failures = Failures::new();
+    let (mut failures, mut ways_back) = (Failures::new(), String::new());
     let restored = async {
         if let Some(plan) = plan {
+            if let Some(latest) = &options.latest {
+                let targets = names(&source);
+                latest.record_time(cluster, &plan.live, targets).await?;
+            }
             summary += &take_snapshot(cluster, &plan, options).await?;
             failures.clone_from(&plan.unfit);
             create(cluster, &source, &plan.live, &mut session, options).await?;
             let replaces = options.replaces.is_some();
             if replaces {
-                summary += &empty_tables(cluster, &source, &plan).await?;
+                replace::empty_tables(cluster, &source, &plan).await?;
+                ways_back = replace::ways_back(cluster, &plan, &options.address_flags).await?;
             }
             load(cluster, &source, options.import_bytes).await?;
             dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
@@ -182,7 +192,8 @@ async fn restore(
         restored = restored => restored,
         never = announcing => match never {},
     };
-    restored.map_err(|why| format!("{why}\n{INCOMPLETE}"))?;
+    restored.map_err(|why| format!("{why}{ways_back}\n{INCOMPLETE}"))?;
+    summary += &ways_back;
     let mut ranges = source.catalog.ranges();
     if options.undoes.is_some()
         && !is_loaded
@@ -191,20 +202,6 @@ async fn restore(
         summary += "\nIt has no rows. To undo an earlier statement, find its tag with `nodetool listsnapshots`, and use --snapshot.";
     }
     conclude(cluster, &source, summary, &failures)
-}
-
-/// Returns lines for the summary. It also says them at once, because the restore may not get to its end.
-async fn empty_tables(
-    cluster: &Cluster<'_>,
-    source: &Source,
-    plan: &Plan,
-) -> Result<String, String> {
-    replace::empty_tables(cluster, source, plan).await?;
-    let lines = replace::ways_back(cluster, plan).await?;
-    lines.iter().for_each(|line| cluster.progress.note(line));
-    Ok(String::from_iter(
-        lines.iter().map(|line| format!("\n{line}")),
-    ))
 }
 
 /// Adds what is missing to the summary.
@@ -265,6 +262,7 @@ async fn check(
             merges: options.merges,
             replaces: options.replaces.is_some(),
             undoes: options.undoes.is_some(),
+            ends_others: options.latest.is_none(),
         },
     );
     let lines = |plan: &Plan| {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgGroup, ArgMatches, Command};
+use node_archive::LATEST;
 use node_backup_format::restore::{Wanted, parse_time};
 use node_backup_format::{BackupId, Backups};
 use node_repository::Access;
@@ -12,6 +13,7 @@ use node_repository::Access;
 use crate::arguments::{flag, id, location, number, option, text};
 use crate::cluster::Cluster;
 use crate::dispatch::NodeLocation;
+use crate::latest::Latest;
 use crate::location::Target;
 use crate::repository::Repository;
 use crate::restore::{self, Confirm, RestoreOptions};
@@ -22,6 +24,9 @@ use crate::{location, snapshots, undo};
 /// How long a restore waits for a node that is down from the start, unless `--retry-timeout` is given.
 const START_SECONDS: u32 = 30;
 
+const NO_SCHEDULE: &str = "This cluster has no backup schedule, because a restore brings none. If it replaces the cluster that took \
+                           the backup, set that schedule again with `messina backup schedule set LOCATION --take-over` and its flags.";
+
 pub(crate) fn command() -> Command {
     Command::new("restore")
         .about("Loads a backup, the state at a time or a snapshot into a running cluster, or undoes a DROP or TRUNCATE")
@@ -31,7 +36,7 @@ pub(crate) fn command() -> Command {
             option(
                 "at",
                 "TIME",
-                "The state at this time, from the archived writes; it needs a zone, as in 2027-03-01T14:04:00Z",
+                "The state at this time, from the archived writes: `latest`, or a time with a zone, as in 2027-03-01T14:04:00Z",
             )
             .conflicts_with_all(["snapshot", "undo"]),
             option(
@@ -121,6 +126,32 @@ fn assume_yes(_: &Cluster<'_>, _: &str) -> Result<(), String> {
     Ok(())
 }
 
+fn parse_at(text: &str) -> Result<i64, String> {
+    if text.trim().eq_ignore_ascii_case("latest") {
+        return Ok(LATEST);
+    }
+    parse_time(text).map_err(|why| format!("{why}; `--at latest` takes the last restorable time"))
+}
+
+/// Quotes a word for a shell if it needs that.
+fn shell_word(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
+/// The flags with which a printed command reaches the same cluster. They have no credentials.
+fn address_flags(given: &ArgMatches) -> String {
+    let Some(port) = given.get_one::<u16>("port") else {
+        unreachable!("the port has a default")
+    };
+    let host = shell_word(text(given, "host").unwrap_or_default());
+    format!("--host {host} --port {port}")
+}
+
 /// The backup that is meant, if it is of format 2.
 async fn scheduled_id(
     repository: &Repository,
@@ -144,12 +175,12 @@ async fn open_backup(
     given: &ArgMatches,
     (target, is_local): (&Target, bool),
     selection: &Selection,
-) -> Result<Source, String> {
+) -> Result<(Source, Option<Latest>), String> {
     let (id, mut place) = (text(given, "id"), target.location.clone());
     let mut wanted = Wanted {
         backup: id.and_then(BackupId::parse),
         is_named: id.is_some(),
-        at: text(given, "at").map(parse_time).transpose()?,
+        at: text(given, "at").map(parse_at).transpose()?,
         only: selection.only.clone(),
         except: selection.except.clone(),
     };
@@ -162,20 +193,20 @@ async fn open_backup(
     let must_open = target.keys.is_some() || place.check().is_err();
     let mut own_error = None;
     if is_local && (must_open || wanted.at.is_none()) {
-        match location::open(target, Access::Read).await {
+        match location::try_open(target, Access::Read).await {
             Ok(repository) => {
                 if wanted.at.is_none() {
                     wanted.backup = scheduled_id(&repository, id).await?;
                     if wanted.backup.is_none() {
-                        return Source::backup(repository, id, selection).await;
+                        return Ok((Source::backup(repository, id, selection).await?, None));
                     }
                 }
                 if let Some(path) = &repository.resolved {
                     place.url = path.to_string_lossy().into_owned();
                 }
             }
-            Err(why) if must_open || !is_valid => return Err(why),
-            Err(why) => own_error = Some(why),
+            Err(error) if must_open || !is_valid => return Err(error.message),
+            Err(error) => own_error = Some(error),
         }
     }
     if !is_valid {
@@ -186,13 +217,22 @@ async fn open_backup(
         place,
         is_unencrypted,
     };
-    let source = Source::of_nodes(cluster, of_nodes, wanted, selection).await;
-    source.map_err(|why| match own_error {
-        Some(own) => {
-            format!("{own}\nIn case it has scheduled backups, the cluster was asked too: {why}")
-        }
-        None => why,
-    })
+    let mut latest = None;
+    if wanted.at == Some(LATEST) {
+        let found = Latest::find_time(cluster, &of_nodes, &wanted, text(given, "as")).await?;
+        wanted.at = Some(found.time);
+        latest = Some(found);
+    }
+    let why = match Source::of_nodes(cluster, of_nodes, wanted, selection).await {
+        Ok(source) => return Ok((source, latest)),
+        Err(why) => why,
+    };
+    match own_error {
+        Some(own) if !location::is_only_for_nodes(target, &own).await => Err(format!(
+            "{own}\nIn case it has scheduled backups, the cluster was asked too: {why}"
+        )),
+        Some(_) | None => Err(why),
+    }
 }
 
 pub(crate) async fn run(
@@ -218,12 +258,16 @@ pub(crate) async fn run_with(
     };
     let (undo, rename) = (text(given, "undo"), text(given, "as"));
     selection.only.0.extend(undo.map(str::to_owned));
-    let backup = match text(given, "location") {
-        Some(_) => Some(open_backup(cluster, given, (target, is_local), &selection).await?),
+    let (backup, latest) = match text(given, "location") {
+        Some(_) => {
+            let opening = open_backup(cluster, given, (target, is_local), &selection);
+            let (source, latest) = Box::pin(opening).await?;
+            (Some(source), latest)
+        }
         None if target.keys.is_some() => {
             return Err("--key-file and --key-command need a location; the nodes decrypt their own snapshots".to_owned());
         }
-        None => None,
+        None => (None, None),
     };
     let live = cluster.describe(&selection.only).await?;
     if given.get_flag("skip-down-nodes") {
@@ -260,6 +304,27 @@ pub(crate) async fn run_with(
         replication: text(given, "replication"),
         rename,
         import_bytes,
+        latest,
+        address_flags: address_flags(given),
     };
-    restore::run(cluster, source, &options).await
+    let may_replace_cluster = is_whole && !options.is_dry_run && source.scheduled_part().is_some();
+    let summary = restore::run(cluster, source, &options).await?;
+    // Only a local command has the REST API, which shows the schedule.
+    if may_replace_cluster && is_local && matches!(cluster.schedule().await, Ok(None)) {
+        return Ok(format!("{summary}\n{NO_SCHEDULE}"));
+    }
+    Ok(summary)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_quoted_only_if_a_shell_would_change_it() {
+        assert_eq!(
+            ["db-1.example.com", "::1", "[::1]", "a'b c"].map(shell_word),
+            ["db-1.example.com", "::1", "'[::1]'", r"'a'\''b c'"]
+        );
+    }
 }

@@ -71,6 +71,7 @@ pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
     let point_in_time = match (&schedule.timeline, schedule.base_needed_since) {
         (None, _) => "off".to_owned(),
         (Some(_), None) => "on".to_owned(),
+        (Some(_), Some(_)) if good.is_none() => "on; it begins with the first backup".to_owned(),
         (Some(_), Some(since)) => format!("on, but a new backup is needed since {}", time(since)),
     };
     let running = schedule.running.as_ref().map(|run| {
@@ -123,6 +124,19 @@ pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_schedule_says_that_its_times_begin_with_the_first_backup() {
+        let text = describe(Some(&BackupSchedule {
+            timeline: Some("1".to_owned()),
+            base_needed_since: Some(0),
+            ..BackupSchedule::default()
+        }));
+        assert!(
+            text.contains("on; it begins with the first backup"),
+            "{text}"
+        );
+    }
 
     #[test]
     fn a_suspension_and_failures_are_shown_with_their_causes() {

@@ -190,7 +190,10 @@ impl Statement {
             column_order: self.column_order.clone(),
         };
         let warnings: Vec<String> = cluster.step(step).await?;
-        warnings.iter().for_each(|warning| cluster.warn(warning));
+        // A node's warning speaks of "the table", because its client knows the statement.
+        for warning in warnings {
+            cluster.warn(&format!("{warning} ({})", self.subject));
+        }
         Ok(())
     }
 }

@@ -143,6 +143,16 @@ impl Session {
             tables.map(|saved| format!("{} {} ", origin(source, saved), saved.full_name()));
         let keyspaces = Names(source.catalog.keyspaces.keys().cloned().collect());
         let id = Id::checksum((String::from_iter(tables) + &keyspaces.0.join(" ")).as_bytes());
+        Self::with_id(cluster, id, keyspaces, live).await
+    }
+
+    /// The nodes also send their statements about `keyspaces`, which do not matter here.
+    pub(crate) async fn with_id(
+        cluster: &Cluster<'_>,
+        id: Id,
+        keyspaces: Names,
+        live: &Description,
+    ) -> Result<Self, String> {
         let members = if live.has_journals {
             live.members.clone()
         } else {

@@ -111,10 +111,12 @@ impl<'a> Meter<'a> {
         if sample.left == 0 {
             return "finishing".to_owned();
         }
-        let mut parts = vec![format!(
-            "{} of {} {} left",
-            sample.left, self.total, sample.units
-        )];
+        // Units such as `parts to verify` read as `6 of 6 parts left to verify`.
+        let units = match sample.units.split_once(" to ") {
+            Some((noun, verb)) => format!("{noun} left to {verb}"),
+            None => format!("{} left", sample.units),
+        };
+        let mut parts = vec![format!("{} of {} {units}", sample.left, self.total)];
         if let Some((since, first)) = self.first.as_ref().filter(|(since, _)| *since < now) {
             let elapsed = now.saturating_sub(*since);
             let done = first.left.saturating_sub(sample.left);
@@ -212,6 +214,23 @@ mod tests {
             ),
             "100 of 100 tablets left\nwaiting: n2 is down\n90 of 100 tablets left, 1.00/s, 1.00 MiB/s, ETA 1m30s\nfinishing\n"
         );
+    }
+
+    #[test]
+    fn what_is_to_be_done_follows_the_word_left() {
+        let write = |_: &str| {};
+        let mut meter = Meter::new(Console {
+            write: &write,
+            is_terminal: false,
+        });
+        meter.total = 6;
+        let sample = Sample {
+            units: "parts to verify".to_owned(),
+            left: 4,
+            ..Sample::default()
+        };
+        let text = meter.describe(&sample, Duration::ZERO);
+        assert_eq!(text, "4 of 6 parts left to verify");
     }
 
     #[test]

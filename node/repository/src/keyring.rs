@@ -63,6 +63,17 @@ async fn has_objects(store: &dyn Store, folder: &str) -> Result<bool, Error> {
     Ok(store.list(folder, None).try_next().await?.is_some())
 }
 
+/// Whether a location has an encrypted backup that a command has taken. This needs no key, because names are in the clear.
+///
+/// # Errors
+/// The store fails.
+///
+/// # Cancel safety
+/// Safe.
+pub async fn has_encrypted_format_1(store: &dyn Store) -> Result<bool, Error> {
+    has_objects(store, &format!("{OBJECTS}/backups")).await
+}
+
 async fn is_marked_unencrypted(store: &dyn Store) -> Result<bool, Error> {
     Ok(store.head(UNENCRYPTED).await?.is_some())
 }
@@ -143,7 +154,7 @@ fn lost_keyring() -> Error {
     Error::new(Fault::Missing, why)
 }
 
-/// Fails if a process without keys must not use the location.
+/// Fails if a process without keys must not use the location. The caller adds the remedy, which differs for commands and nodes.
 async fn check_unencrypted(store: &dyn Store, access: Access) -> Result<(), Error> {
     // Release 0.4 does not know about encryption, and what it has put beside encrypted objects stays readable.
     if !has_objects(store, ENCRYPTED).await?
@@ -158,9 +169,7 @@ async fn check_unencrypted(store: &dyn Store, access: Access) -> Result<(), Erro
         ),
         None => String::new(),
     };
-    let why = format!(
-        "it is encrypted{needed}, but no key is set; commands take --key-file, and nodes backup_encryption_key_file"
-    );
+    let why = format!("it is encrypted{needed}, but no key is set");
     Err(Error::new(Fault::WrongKey, why))
 }
 
@@ -297,10 +306,9 @@ async fn unwrap_keyring(
         return Err(lost_keyring());
     }
     let given = Vec::from_iter(keys.ids().iter().map(KeyId::to_string));
+    let (needed, given) = (needed.join(" or "), given.join(", "));
     let why = format!(
-        "it is encrypted with the master key {}, but the given keys are {}; add that key as a further line",
-        needed.join(" or "),
-        given.join(", ")
+        "it is encrypted with the master key {needed}, but the given keys are {given}; add the key {needed} as a further line"
     );
     Err(Error::new(Fault::WrongKey, why))
 }

@@ -38,7 +38,7 @@ mod wrapped;
 
 pub use credentials::{Credentials, fuzz_credentials};
 pub use error::{Error, Fault};
-pub use keyring::{Access, FORMAT_1_FOLDERS};
+pub use keyring::{Access, FORMAT_1_FOLDERS, has_encrypted_format_1};
 pub use location::{AllowedLocations, Location};
 pub use real::{RealStores, open_store};
 pub use repositories::{Repositories, Resources};

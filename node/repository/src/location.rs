@@ -210,7 +210,7 @@ impl AllowedLocations {
             endpoint.as_str()
         };
         Err(Error::refused(format!(
-            "the node may not use {subject}; add it to the option backup_allowed_locations of every node"
+            "the node may not use {subject}; add it to the option backup_allowed_locations of every node, and restart them"
         )))
     }
 }

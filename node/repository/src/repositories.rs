@@ -196,8 +196,23 @@ impl Repositories {
             .as_ref()
             .map(|keys| Arc::clone(&keys.latest.lock()));
         let opening = open_here(Arc::clone(&self.stores), keys, location.clone(), access);
-        let repository = queue.run(0, Box::pin(opening)).await?;
+        let opened = queue.run(0, Box::pin(opening)).await;
+        let repository = opened.map_err(|error| self.with_key_remedy(error, access))?;
         Ok(repository.with_queue(queue))
+    }
+
+    /// An operator reads the error in the output of a command, and must not take it for one of the command's keys.
+    fn with_key_remedy(&self, mut error: Error, access: Access) -> Error {
+        if error.fault == Fault::WrongKey {
+            error.message += if self.keys.is_none() {
+                " on the node; give the nodes that key with the option backup_encryption_key_file, and restart them"
+            } else if access == Access::ReadUnencrypted {
+                " with --unencrypted; leave that flag out"
+            } else {
+                " to the node's keys, which are those of backup_encryption_key_file or _command, or else its master keys"
+            };
+        }
+        error
     }
 }
 

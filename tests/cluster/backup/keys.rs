@@ -51,7 +51,7 @@ async fn an_encrypted_location_needs_its_key_and_outlasts_a_rotation() {
         "restore",
     ] {
         for (arguments, why) in [
-            (secret.clone(), "no key is set"),
+            (secret.clone(), "no key is set; pass --key-file"),
             (format!("{secret} --key-file {new}"), "the given keys are"),
             (format!("{plain} --key-file {old}"), "is not encrypted"),
             (format!("{secret} --key-file /dev/stdin"), "--key-command"),
@@ -61,7 +61,8 @@ async fn an_encrypted_location_needs_its_key_and_outlasts_a_rotation() {
     }
     assert_eq!(files(&secret), stored);
 
-    run(format!("backup rekey {secret} --key-file {both}")).await;
+    let rekeyed = run(format!("backup rekey {secret} --key-file {both}")).await;
+    assert!(rekeyed.contains("--retire ID"), "{rekeyed}");
     run(format!("backup {secret} --key-file {new}")).await;
     // The location has gained two copies of a wrapped keyring and a manifest, and no chunk.
     assert_eq!(files(&secret).len(), stored.len() + 3);

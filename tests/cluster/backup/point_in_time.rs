@@ -27,7 +27,7 @@ pub(super) fn folder() -> (TempDir, String) {
 }
 
 /// Sets a schedule, and waits for its first backup.
-async fn back_up(node: &Node, location: &str, archives: bool) {
+pub(super) async fn back_up(node: &Node, location: &str, archives: bool) {
     let path = format!("/messina/backup/schedule?location={location}&archive_writes={archives}");
     post(node, &path).await;
     loop {
@@ -154,6 +154,7 @@ async fn a_time_has_the_rows_counters_and_schema_of_that_time() {
     for (time, why) in [
         ("2020-01-01T00:00Z", "The restorable span is"),
         ("2100-01-01T00:00Z", "The restorable span is"),
+        ("2100-01-01T00:00Z", "Z  all writes"),
         ("2020-01-01T00:00", "needs a time zone"),
     ] {
         refused(&node, &format!("{line} {time}"), why).await;
@@ -186,8 +187,15 @@ async fn a_replacement_brings_deleted_rows_back_resumes_and_can_be_taken_back() 
     assert_eq!(count(&node, "k.t").await, 41);
     assert_eq!(count(&node, "k.m").await, 41);
 
-    let (_, way_back) = summary.split_once("run: messina ").expect(&summary);
-    let way_back = format!("{} --yes", way_back.lines().next().unwrap());
+    // The helper adds the host and the port by itself.
+    let port = node.api("GET", "/v2/config/api_port").await.unwrap().1;
+    let (start, flags) = summary.split_once(" --snapshot ").expect(&summary);
+    assert!(start.contains("run: messina restore --host "), "{summary}");
+    assert!(
+        start.ends_with(&format!(" --port {}", port.trim())),
+        "{summary}"
+    );
+    let way_back = format!("restore --snapshot {} --yes", flags.lines().next().unwrap());
     messina(&node, &way_back).await.unwrap();
     assert_eq!(count(&node, "k.t").await, 37);
 

@@ -21,7 +21,7 @@ async fn has_keyspace(node: &Node, name: &str) -> bool {
 }
 
 /// Takes the first backup, and then writes a row that only the archive has.
-async fn back_up_and_write(node: &Node, location: &str) {
+pub(super) async fn back_up_and_write(node: &Node, location: &str) {
     let set = format!("backup schedule set {location} --point-in-time --verify-interval 0");
     says(node, &set, "active").await;
     says(node, "backup schedule run", "Saved backup").await;
@@ -30,7 +30,7 @@ async fn back_up_and_write(node: &Node, location: &str) {
 }
 
 /// Returns a time after all writes so far, once the location can restore it.
-async fn archived_time(node: &Node, location: &str) -> String {
+pub(super) async fn archived_time(node: &Node, location: &str) -> String {
     let time = now().await;
     let line = format!("restore {location} --only k --as copy --at {time} --dry-run");
     says(node, &line, "Dry run").await;
@@ -128,6 +128,11 @@ async fn a_missing_or_wrong_key_changes_nothing_and_a_rotated_one_restores_all_t
         }
         assert!(!has_keyspace(node, "k").await);
     }
+    // The command needs no key for a scheduled backup, so it asks for none.
+    let error = messina(&keyless, &restore).await.expect_err(&restore);
+    let remedy = "on the node; give the nodes that key with the option backup_encryption_key_file";
+    assert!(error.contains(remedy), "{error}");
+    assert!(!error.contains("pass --key-file"), "{error}");
     assert!(contents() == stored, "the location has changed");
 
     // The node needs no restart, and no longer the key under which the backup was taken.

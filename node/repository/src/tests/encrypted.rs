@@ -61,6 +61,8 @@ fn keys_that_do_not_fit_change_nothing() {
                 let error = open(&encrypted, numbers, access).await.unwrap_err();
                 assert_eq!(error.fault, Fault::WrongKey);
                 assert!(error.message.contains(&needed), "{error}");
+                let names_key = error.message.contains(&format!("add the key {needed}"));
+                assert_eq!(names_key, !numbers.is_empty(), "{error}");
             }
             let error = open(&plain, &[1], access).await.unwrap_err();
             assert_eq!(error.fault, Fault::NotEncrypted);

@@ -1,0 +1,93 @@
+//! Chooses the time of `--at latest`, and keeps it for a repeated command.
+//!
+//! The archive may grow between two runs, and a table must never get the rows of two times. So the first run records its time
+//! in the nodes' journals before it changes anything, and that time holds while one of its tables has a marker.
+
+use std::collections::BTreeSet;
+
+use node_backup_format::restore::{Task, Wanted, time_text};
+use node_snapshot::{Description, Id, Names, Phase, SavedTable};
+
+use crate::cluster::Cluster;
+use crate::dispatch::{NodeLocation, no_names};
+use crate::node_source::ask_for_plan;
+use crate::session::Session;
+
+/// What `--at latest` stands for.
+pub(crate) struct Latest {
+    /// In microseconds.
+    pub(crate) time: i64,
+    /// The ID of its record, which stands for the tables that the command line chooses, and their new names.
+    record: Id,
+}
+
+/// The time of an earlier run that has not ended.
+async fn unfinished_time(
+    cluster: &Cluster<'_>,
+    record: Id,
+    targets: &Names,
+) -> Result<Option<i64>, String> {
+    let mut live = cluster.describe(targets).await?;
+    let tables = live.catalog.tables.iter();
+    let marked = tables.filter(|table| table.restore.is_some());
+    let marked = BTreeSet::from_iter(marked.map(SavedTable::full_name));
+    if marked.is_empty() {
+        return Ok(None);
+    }
+    // One journal is enough, and the restore decides later how long it waits for these nodes.
+    live.members.retain(|member| !member.is_down);
+    let session = Session::with_id(cluster, record, no_names(), &live).await?;
+    let Some(Phase::Creating(words)) = session.phase() else {
+        return Ok(None);
+    };
+    Ok(match words.split_first() {
+        Some((time, own)) if own.iter().any(|name| marked.contains(name)) => time.parse().ok(),
+        Some(_) | None => None,
+    })
+}
+
+impl Latest {
+    /// `wanted` asks for [`node_archive::LATEST`], and `rename` is the value of `--as`.
+    pub(crate) async fn find_time(
+        cluster: &Cluster<'_>,
+        location: &NodeLocation,
+        wanted: &Wanted,
+        rename: Option<&str>,
+    ) -> Result<Self, String> {
+        let (only, except) = (wanted.only.0.join(","), wanted.except.join(","));
+        let text = format!("latest {only} {except} {}", rename.unwrap_or_default());
+        let record = Id::checksum(text.as_bytes());
+        let targets =
+            rename.map_or_else(|| wanted.only.clone(), |name| Names(vec![name.to_owned()]));
+        if let Some(time) = unfinished_time(cluster, record, &targets).await? {
+            cluster.progress.note(&format!(
+                "an interrupted run has chosen the time, so this is --at {}",
+                time_text(time)
+            ));
+            return Ok(Self { time, record });
+        }
+        let plan = ask_for_plan(cluster, location, wanted.clone()).await?;
+        let Some(&Task::Plan(Wanted { at: Some(time), .. })) = plan.tasks.first() else {
+            return Err("the node has not named the latest time".to_owned());
+        };
+        cluster.progress.note(&format!(
+            "the latest restorable time is --at {}",
+            time_text(time)
+        ));
+        Ok(Self { time, record })
+    }
+
+    /// `targets` are the tables that get the rows.
+    pub(crate) async fn record_time(
+        &self,
+        cluster: &Cluster<'_>,
+        live: &Description,
+        targets: Vec<String>,
+    ) -> Result<(), String> {
+        let mut session = Session::with_id(cluster, self.record, no_names(), live).await?;
+        // Nodes do not interpret the texts of this phase, so it can have the time before the names.
+        let mut words = vec![self.time.to_string()];
+        words.extend(targets);
+        session.record(cluster, Phase::Creating(words)).await
+    }
+}
