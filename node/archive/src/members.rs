@@ -52,7 +52,7 @@ impl Members {
             nodes: nodes.collect(),
             spare: spare.collect(),
             imports: imports
-                .map(|(table, since)| (HexId::from(table.0), since.0.saturating_mul(1_000)))
+                .map(|(table, since)| (HexId::from(table.0), since.0))
                 .collect(),
         }
     }

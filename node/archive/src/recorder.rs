@@ -63,7 +63,7 @@ fn awaits_first_base(state: &ClusterState, timeline: HexId) -> bool {
     let Ok(Some(backups)) = BackupState::from_tables(&state.system_cache) else {
         return false;
     };
-    let began = timeuuid_micros(&timeline.uuid()).map(|micros| Timestamp::from(WriteTime(micros)));
+    let began = timeuuid_micros(&timeline.uuid()).map(WriteTime);
     backups.timeline == Some(timeline.uuid())
         && backups.base_needed_since == began
         && backups.run.is_none_or(|run| run.job != BackupJob::Backup)

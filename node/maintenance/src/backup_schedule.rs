@@ -55,7 +55,7 @@ fn response(backups: &BackupState, now: WriteTime) -> BackupSchedule {
         keep_for_seconds: schedule.keep_seconds,
         verify_interval_seconds: schedule.verify_seconds,
         timeline: backups.timeline.map(|id| id.to_string()),
-        base_needed_since: needs.map(|since| since.0).min(),
+        base_needed_since: needs.map(|since| since.0.div_euclid(1_000)).min(),
         paused: backups.is_paused,
         suspension: backups.suspension.clone(),
         overdue: backups.is_backup_overdue(now.into()),

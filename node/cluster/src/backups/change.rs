@@ -187,7 +187,7 @@ impl BackupChange {
                 state.requested_at = state.requested_at.or(Some(command.now));
             }
             Self::NeedBase => {
-                state.base_needed_since = state.timeline.map(|_| time_of(command.id).into());
+                state.base_needed_since = state.timeline.map(|_| time_of(command.id));
             }
             Self::EndTimeline(timeline) => {
                 if state.timeline == Some(*timeline) {
@@ -254,7 +254,7 @@ fn set(state: &mut BackupState, schedule: &Schedule, command: Uuid) {
 /// Ends the timeline, and begins another if writes are archived.
 fn begin_timeline(state: &mut BackupState, command: Uuid) {
     state.timeline = state.schedule.archives_writes.then_some(command);
-    state.base_needed_since = state.timeline.map(|_| time_of(command).into());
+    state.base_needed_since = state.timeline.map(|_| time_of(command));
     state.imports.clear();
 }
 
@@ -349,7 +349,7 @@ fn end(
             });
             state.is_prune_pending = true;
             // Its snapshots may lack the rows that came after it began.
-            let began = Timestamp::from(time_of(run.id));
+            let began = time_of(run.id);
             state.base_needed_since = state.base_needed_since.filter(|since| *since >= began);
             state.imports.retain(|_, since| *since >= began);
         }
@@ -401,7 +401,7 @@ pub fn table_rows(
                 && !RestoreMarker::is_on(after)
                 && has_timeline(tables) =>
         {
-            let since = Timestamp::from(at);
+            let since = at.0;
             imports::upsert(&key, &imports::Row { table_id, since }, at)
         }
         None if matches!(imports::read_row(tables, &key, &place), Ok(Some(_))) => {

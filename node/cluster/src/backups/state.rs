@@ -53,10 +53,11 @@ pub struct BackupState {
     /// The time-based ID under which writes are archived, if they are. No restore combines a backup
     /// and writes of different timelines.
     pub timeline: Option<Uuid>,
-    /// Since when all tables need a new base backup.
-    pub base_needed_since: Option<Timestamp>,
+    /// Since when all tables need a new base backup. While group 0 is ahead of the clocks, its commands
+    /// are only microseconds apart.
+    pub base_needed_since: Option<WriteTime>,
     /// The tables that need one, and since when.
-    pub imports: BTreeMap<TableId, Timestamp>,
+    pub imports: BTreeMap<TableId, WriteTime>,
 }
 
 /// A job that has begun.
@@ -229,9 +230,9 @@ impl BackupState {
             last_good,
             is_prune_pending: row.is_prune_pending,
             timeline: row.timeline,
-            base_needed_since: row.base_needed_since,
+            base_needed_since: row.base_needed_since.map(WriteTime),
             imports: imported
-                .map(|row| (TableId(row.table_id), row.since))
+                .map(|row| (TableId(row.table_id), WriteTime(row.since)))
                 .collect(),
         }))
     }
@@ -350,7 +351,7 @@ impl BackupState {
         let (schedule, run, good) = (&self.schedule, self.run.as_ref(), self.last_good.as_ref());
         schedules::Row {
             addresses: self.addresses.clone(),
-            base_needed_since: self.base_needed_since,
+            base_needed_since: self.base_needed_since.map(|since| since.0),
             endpoint: schedule.location.endpoint.clone(),
             good_backup_id: good.map(|good| good.id.clone()),
             good_bytes: good.map(|good| i64::try_from(good.bytes).unwrap_or(i64::MAX)),

@@ -63,7 +63,8 @@ impl Cluster {
 
     fn change(&mut self, change: BackupChange) -> Result<(), BackupError> {
         self.commands += 1;
-        let at = WriteTime(self.commands * 1_000);
+        // They are so close while group 0 is ahead of the clocks.
+        let at = WriteTime(self.commands);
         let command = Command {
             id: timeuuid_from(at.0, [self.node; 6], 0),
             now: self.now(),
@@ -235,7 +236,7 @@ fn only_a_backup_that_began_later_is_a_base() {
     assert_eq!(cluster.run_for(10, None), [(1, Backup)]);
     let mut state = cluster.state();
     assert_eq!(state.base_needed_since, None);
-    state.imports.insert(TableId::default(), Timestamp(0));
+    state.imports.insert(TableId::default(), WriteTime(0));
     assert_eq!(state.due(cluster.now()), Due::Begin(Backup));
 }
 

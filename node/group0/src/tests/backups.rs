@@ -105,8 +105,8 @@ fn the_end_of_a_restore_and_a_recovery_need_a_base_backup() {
     marked.options.comment = marker.to_string();
     assert_eq!(with(table_rows(state, plain, Some(&marked), later)), before);
     let restored = with(table_rows(state, &marked, Some(plain), later));
-    assert_eq!(restored.imports.get(&table), Some(&later.into()));
+    assert_eq!(restored.imports.get(&table), Some(&later));
     let recovered = with(recovery_rows(state, id));
     assert_eq!(recovered.timeline, Some(id));
-    assert_eq!(recovered.base_needed_since, Some(later.into()));
+    assert_eq!(recovered.base_needed_since, Some(later));
 }
