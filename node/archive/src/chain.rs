@@ -19,11 +19,16 @@ pub struct Gap {
     pub cause: Cause,
 }
 
-/// It grows with the gaps, and not with the objects.
+/// An object that covers more than this has seen a stop of its node, or a jump of its clock.
+const LONG_MICROS: i64 = 60_000_000;
+
+/// It grows with the gaps and the stops, and not with the objects.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Chain {
     last: Option<Entry>,
     gaps: Vec<(i64, i64, Cause)>,
+    /// The first and the last time of each long object.
+    long: Vec<(i64, i64)>,
 }
 
 impl Chain {
@@ -36,7 +41,9 @@ impl Chain {
             None if entry.from > 0 => self.gaps.push((i64::MIN, entry.from, Cause::NotStarted)),
             None => {}
             Some(last) if entry.goes_back_from(&last) => {
-                let from = entry.from.min(last.until);
+                // If the clock had jumped over the new time, all writes since that jump are dated too late.
+                let jumps = self.long.extract_if(.., |long| long.1 > entry.from);
+                let from = jumps.fold(entry.from.min(last.until), |from, long| from.min(long.0));
                 self.gaps.retain(|gap| gap.0 < from);
                 self.gaps.iter_mut().for_each(|gap| gap.1 = gap.1.min(from));
                 self.gaps.push((from, entry.newest, Cause::Clock));
@@ -47,6 +54,9 @@ impl Chain {
                 self.gaps.push((last.until, entry.newest, Cause::Missing));
             }
             Some(_) => {}
+        }
+        if entry.kind != Kind::Start && entry.newest - entry.from > LONG_MICROS {
+            self.long.push((entry.from, entry.newest));
         }
         if let Kind::Gap(cause) = entry.kind {
             self.gaps.push((entry.from, entry.newest, cause));

@@ -47,6 +47,8 @@ pub(crate) struct Stored {
     pub(crate) newest: i64,
     /// Why all writes since `until` are given up.
     pub(crate) lost: Option<Cause>,
+    /// If the clock has gone back since then, the earliest time that such a write may have.
+    lost_since: Option<i64>,
     needs_base_at: Option<i64>,
     must_end: bool,
     /// The members of the last state.
@@ -131,6 +133,7 @@ impl ChainWriter {
             until: now,
             newest: now,
             lost: None,
+            lost_since: None,
             needs_base_at: (!is_complete).then(|| now.saturating_add(BASE_DELAY_MICROS)),
             must_end: false,
             hosts: BTreeSet::new(),
@@ -268,6 +271,11 @@ impl ChainWriter {
         if is_clock_wrong || has_gone_back || back < self.open_newest {
             self.lose(Cause::Clock);
         }
+        // Writes have come since the clock went back, and go on coming until the gap ends.
+        let earliest = now.saturating_sub(SKEW_MICROS).max(0);
+        if has_gone_back && self.stored.lost_since.is_none_or(|since| earliest < since) {
+            (self.stored.lost_since, self.is_dirty) = (Some(earliest), true);
+        }
         let (end, wanted) = (self.stored.until, self.shared.progress.lock().wanted_until);
         let is_due = until.saturating_sub(end) >= OBJECT_MICROS
             || wanted.is_some_and(|wanted| end <= wanted && wanted < until);
@@ -291,7 +299,9 @@ impl ChainWriter {
         } else {
             now.max(self.stored.newest)
         };
-        let from = end.min(newest);
+        let from = end
+            .min(self.stored.lost_since.unwrap_or(newest))
+            .min(newest);
         let times = (from, until.clamp(from, newest), newest);
         let kind = if injected_bug!(self.shared.bugs, IgnoreArchiveGap) {
             Kind::Writes
@@ -302,7 +312,7 @@ impl ChainWriter {
             return false;
         }
         tracing::info!("writes are archived again; asking for a new base backup");
-        self.stored.lost = None;
+        (self.stored.lost, self.stored.lost_since) = (None, None);
         let mut progress = self.shared.progress.lock();
         progress.lost = None;
         progress.needs_base_at = Some(newest.saturating_add(BASE_DELAY_MICROS));

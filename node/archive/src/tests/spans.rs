@@ -213,3 +213,13 @@ fn names_come_back_and_sort_by_their_numbers() {
         assert!(std::mem::replace(&mut last, name.clone()) < name);
     }
 }
+
+#[test]
+fn the_times_since_a_clock_had_jumped_ahead_are_a_gap_once_it_is_back() {
+    let mut chains = [chain(100)];
+    chains[0].push(entry(6, 100, 9_000, Kind::Writes));
+    chains[0].push(entry(7, 9_000, 9_020, Kind::Writes));
+    chains[0].push(entry(8, 150, 150, Kind::Gap(Cause::Clock)));
+    let span = seconds(&index(&chains, 0), &[base(40, 50)]);
+    assert_eq!(span, [(50, 100, true)]);
+}

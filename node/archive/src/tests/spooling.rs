@@ -16,7 +16,7 @@ use system_tables::system::{batchlog_v2, messina_hints};
 use system_tables::types::BatchStage;
 use system_tables::{Stamp, Timestamp};
 
-use super::{TABLE, TIMELINE, encoded, mutation};
+use super::{SECOND, TABLE, TIMELINE, encoded, mutation};
 use crate::chain_writer::{ChainWriter, Stored};
 use crate::format::{Blocks, Record, encode};
 use crate::handle::Archive;
@@ -204,5 +204,22 @@ fn the_objects_of_an_ended_timeline_outlast_the_start_of_the_next() {
         spool.discard(&spool.ended);
         assert!(spool.read(TIMELINE, &ended[1]).unwrap().is_none());
         assert_eq!(kinds(&archive), [Kind::Start]);
+    });
+}
+
+#[test]
+fn the_gap_of_a_clock_that_went_back_has_the_writes_until_it_is_trusted() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let (mut chain, went_back) = (start(&archive, 1 << 20), archive.0.now());
+        chain.seal(went_back + 3_600 * SECOND);
+        chain.advance(went_back, true);
+        write(&archive, &mut chain, 1).await;
+        chain.commit();
+        let (_, entries) = archive.0.spool.current.oldest(usize::MAX).unwrap();
+        let gap = entries.last().unwrap();
+        assert_eq!(gap.kind, Kind::Gap(Cause::Clock));
+        assert!(gap.from <= went_back && gap.newest == archive.0.now());
     });
 }
