@@ -89,7 +89,7 @@ pub(crate) fn command() -> Command {
             ),
             flag(
                 "roles",
-                "Restore roles, permissions and service levels despite --only or --as",
+                "Restore roles, permissions and service levels despite --only, --as or --replace",
             )
             .conflicts_with_all(["snapshot", "undo"]),
             flag(
@@ -293,8 +293,10 @@ pub(crate) async fn run_with(
         }
     };
     let is_whole = given.contains_id("location") && selection.only.0.is_empty() && rename.is_none();
+    // A replacement goes into a live cluster, whose dropped roles must not come back unasked.
+    let omits_roles = given.get_flag("no-roles") || given.get_flag("replace");
     let options = RestoreOptions {
-        restores_roles: given.get_flag("roles") || is_whole && !given.get_flag("no-roles"),
+        restores_roles: given.get_flag("roles") || is_whole && !omits_roles,
         grants_on_created: !given.get_flag("no-roles"),
         merges: given.get_flag("merge"),
         replaces: given.get_flag("replace").then_some(confirm),
