@@ -29,6 +29,8 @@ pub struct Index {
     documents: BTreeMap<(Document, i64), (i64, Option<u64>)>,
     /// Since when each is in effect, ascending.
     pub(crate) members: Vec<(i64, Members)>,
+    /// Since when each document of the members that cannot be read is in effect, and its error.
+    bad_members: Vec<(i64, Error)>,
 }
 
 /// Reads a shared document whose length the listing has given.
@@ -97,13 +99,14 @@ impl Index {
             chains: BTreeMap::new(),
             documents: BTreeMap::new(),
             members: Vec::new(),
+            bad_members: Vec::new(),
         }
     }
 
     /// Lists a timeline, and reads one small object for each change of its members.
     ///
     /// # Errors
-    /// The location fails, or such an object is missing or damaged.
+    /// The location fails. Such an object that is missing or damaged only ends the span.
     pub async fn load(repository: &Repository, timeline: HexId) -> Result<Self, Error> {
         Ok(Self::load_with_runs(repository, timeline, None).await?.0)
     }
@@ -143,7 +146,14 @@ impl Index {
         let listed = Vec::from_iter(listed.map(|(key, value)| (key.1, value.0, value.1)));
         for (change, at, bytes) in listed {
             let name = Document::Members.name(timeline, change);
-            let members = read_members(repository, &name, bytes).await?;
+            let members = match read_members(repository, &name, bytes).await {
+                Ok(members) => members,
+                Err(error) if error.fault.is_of_object() => {
+                    index.bad_members.push((at, error));
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
             // A later state replaces all before it, also if a clock has dated them later.
             index.members.retain(|earlier| earlier.0 < at);
             index.members.push((at, members));
@@ -194,6 +204,40 @@ impl Index {
             return Err(repository.error(Fault::Missing, &folder, "it has no schema of that time"));
         };
         read_document(repository, &document.name(self.timeline, change), bytes).await
+    }
+
+    /// The errors of the documents of the members that cannot be read.
+    pub fn bad_members(&self) -> impl Iterator<Item = &Error> {
+        self.bad_members.iter().map(|(_, error)| error)
+    }
+
+    /// Reads the schemas too, and returns the errors of all documents that cannot be read.
+    ///
+    /// # Errors
+    /// The location fails.
+    pub async fn verify_documents(&self, repository: &Repository) -> Result<Vec<Error>, Error> {
+        let mut bad = Vec::from_iter(self.bad_members().cloned());
+        let all = self.documents.iter();
+        for (&(document, change), &(_, bytes)) in all.filter(|one| one.0.0 == Document::Schema) {
+            let name = document.name(self.timeline, change);
+            match read_document(repository, &name, bytes).await {
+                Ok(_) => {}
+                Err(error) if error.fault.is_of_object() => bad.push(error),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(bad)
+    }
+
+    /// The first time from `start` on whose members are unknown. Nothing says whose writes and which imports it has.
+    pub(crate) fn members_end(&self, start: i64) -> i64 {
+        let times = self.bad_members.iter().map(|(at, _)| *at);
+        let is_replaced =
+            |at: i64| (self.members.iter()).any(|next| at < next.0 && next.0 <= start);
+        times
+            .filter(|at| !is_replaced(*at))
+            .min()
+            .unwrap_or(i64::MAX)
     }
 
     /// No chain goes beyond this time.

@@ -32,6 +32,7 @@ mod spool;
 mod tests;
 mod undelivered;
 mod uploader;
+mod verify;
 
 pub use archiver::{ArchiveContext, Archiver};
 pub use chain::Gap;
@@ -47,3 +48,4 @@ pub use span::{Base, Coverage, Interval, LATEST, Scope, Span};
 pub use span_text::{span_line, span_period, span_time};
 pub use undelivered::archive_undelivered;
 pub use uploader::ReadMarker;
+pub use verify::{archiving_hosts, verify_writes};

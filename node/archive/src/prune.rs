@@ -118,8 +118,12 @@ pub async fn prune(
             && let Some(kept) = old.pop()
             && document == Document::Members
         {
-            let read = read_members(repository, &kept.name, Some(kept.bytes)).await?;
-            members.insert(timeline, read.nodes);
+            match read_members(repository, &kept.name, Some(kept.bytes)).await {
+                Ok(read) => drop(members.insert(timeline, read.nodes)),
+                // Each chain then keeps its last object.
+                Err(error) if error.fault.is_of_object() => {}
+                Err(error) => return Err(error),
+            }
         }
     }
     let mut referred = BTreeSet::new();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::TryStreamExt as _;
-use node_repository::{Error, Fault, StorageClass};
+use node_repository::{Error, StorageClass};
 use node_snapshot::Id;
 
 use crate::backup_id::BackupId;
@@ -121,7 +121,7 @@ pub async fn audit(
     let reader = ExtentReader::new(backups);
     for extent in &sample {
         if let Err(error) = reader.read(host, extent).await {
-            if !is_of_object(&error) {
+            if !error.fault.is_of_object() {
                 return Err(error);
             }
             // If a small sample has one such object, there are probably many.
@@ -130,12 +130,4 @@ pub async fn audit(
         }
     }
     Ok(is_whole)
-}
-
-/// Whether an error is about one object, so that the others may still be read.
-pub(crate) const fn is_of_object(error: &Error) -> bool {
-    match error.fault {
-        Fault::Missing | Fault::Damaged | Fault::Unusable | Fault::Archived => true,
-        Fault::WrongKey | Fault::NotEncrypted | Fault::Refused | Fault::Unreachable => false,
-    }
 }

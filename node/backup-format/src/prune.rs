@@ -5,7 +5,6 @@ use node_repository::{Error, Fault};
 use node_snapshot::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::audit::is_of_object;
 use crate::backup_id::BackupId;
 use crate::backups::{Backups, ROOT_BYTES_MAX};
 use crate::listing::{Pace, REQUEST_BYTES, Window, report_work};
@@ -89,7 +88,7 @@ async fn newest_with_all_replicas(
                 candidates.push(id);
                 break;
             }
-            Err(error) if !is_of_object(&error) => return Err(error),
+            Err(error) if !error.fault.is_of_object() => return Err(error),
             Err(error) if error.fault != Fault::Missing => candidates.push(id),
             Ok(_) | Err(_) => {}
         }
@@ -105,7 +104,7 @@ async fn remove_root(backups: &Backups, id: BackupId, now: i64) -> Result<bool, 
     let name = names::root(id);
     let root = match backups.get(&name, ROOT_BYTES_MAX).await {
         Ok(root) => Some(root),
-        Err(error) if is_of_object(&error) => None,
+        Err(error) if error.fault.is_of_object() => None,
         Err(error) => return Err(error),
     };
     backups.delete(&name).await?;

@@ -8,7 +8,6 @@ use node_repository::{Error, Fault};
 use node_snapshot::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::audit::is_of_object;
 use crate::backup_id::BackupId;
 use crate::backups::Backups;
 use crate::extents::ExtentReader;
@@ -39,15 +38,21 @@ impl Verified {
         self.examples.truncate(EXAMPLES_MAX);
     }
 
-    fn of_error(error: Error) -> Result<Self, Error> {
-        if !is_of_object(&error) {
-            return Err(error);
-        }
-        Ok(Self {
+    /// The finding that one object is bad.
+    #[must_use]
+    pub fn of_bad_object(error: Error) -> Self {
+        Self {
             bytes: 0,
             bad_objects: 1,
             examples: vec![error.message],
-        })
+        }
+    }
+
+    fn of_error(error: Error) -> Result<Self, Error> {
+        if !error.fault.is_of_object() {
+            return Err(error);
+        }
+        Ok(Self::of_bad_object(error))
     }
 }
 
@@ -82,7 +87,7 @@ pub async fn verify_earlier(
     for id in backups.ids().await?.into_iter().filter(|id| *id < end) {
         let root = match backups.root(id).await {
             Ok(root) => root,
-            Err(error) if is_of_object(&error) => continue,
+            Err(error) if error.fault.is_of_object() => continue,
             Err(error) => return Err(error),
         };
         for node in hosts.iter().filter_map(|host| root.node(*host)) {

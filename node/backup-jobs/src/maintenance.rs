@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
+use node_archive::{Index, archiving_hosts};
 use node_backup_format::{BackupId, Kept, Verified, expire, verify_earlier_documents};
-use node_cluster::backups::{BackupState, JobResult};
+use node_cluster::backups::{BackupChange, BackupState, JobResult};
 use node_repository::Fault;
 use node_snapshot::Id;
 use system_tables::Timestamp;
 
 use crate::backup::snapshot_time;
 use crate::draft::first_few;
-use crate::leader::{Leader, Stop, unexpected_report};
+use crate::leader::{Leader, Stop, change, unexpected_report};
 use crate::order::{Report, Work};
 
 /// The share of a node that fails is given to the others once.
@@ -78,8 +79,12 @@ fn findings(reports: Vec<Report>) -> Result<Verified, Stop> {
     Ok(all)
 }
 
-/// Verifies the last good backup, and then those before it.
-pub(crate) async fn verify(leader: &Leader<'_>, id: BackupId) -> Result<JobResult, Stop> {
+/// Verifies the last good backup, and then those before it and the archive.
+pub(crate) async fn verify(
+    leader: &Leader<'_>,
+    state: &BackupState,
+    id: BackupId,
+) -> Result<JobResult, Stop> {
     let root = leader.backups.root(id).await?;
     leader.backups.schema(id).await?;
     let hosts = root.nodes.iter().map(|node| node.host).collect();
@@ -92,23 +97,52 @@ pub(crate) async fn verify(leader: &Leader<'_>, id: BackupId) -> Result<JobResul
         )));
     }
     tracing::info!(%id, bytes = all.bytes, "verified a scheduled backup");
-    if leader.backups.ids().await?.first() == Some(&id) {
+    let findings = [
+        ("earlier backups have", verify_earlier(leader, id).await?),
+        ("the archive has", verify_archive(leader, state).await?),
+    ];
+    let bad = findings.into_iter().filter(|one| one.1.bad_objects > 0);
+    let damage = Vec::from_iter(bad.map(|(subject, found)| {
+        let examples = first_few(found.examples, "; ");
+        format!("{subject} {} bad objects: {examples}", found.bad_objects)
+    }));
+    if damage.is_empty() {
         return Ok(JobResult::Done);
     }
-    let mut earlier = verify_earlier_documents(&leader.backups, id).await?;
+    let damage = damage.join(". Also, ");
+    tracing::warn!(%damage, "an earlier scheduled backup or the archive is damaged");
+    Ok(JobResult::EarlierDamage(damage))
+}
+
+async fn verify_earlier(leader: &Leader<'_>, id: BackupId) -> Result<Verified, Stop> {
+    if leader.backups.ids().await?.first() == Some(&id) {
+        return Ok(Verified::default());
+    }
+    let mut all = verify_earlier_documents(&leader.backups, id).await?;
     let hosts = leader.backups.hosts().await?;
     let reports = spread(leader, hosts, |hosts| Work::VerifyEarlier(id, hosts)).await?;
-    earlier.absorb(findings(reports)?);
-    if earlier.bad_objects == 0 {
-        return Ok(JobResult::Done);
+    all.absorb(findings(reports)?);
+    Ok(all)
+}
+
+async fn verify_archive(leader: &Leader<'_>, state: &BackupState) -> Result<Verified, Stop> {
+    let (repository, mut all) = (&leader.backups.repository, Verified::default());
+    let timelines = node_archive::timelines(repository).await?;
+    for timeline in &timelines {
+        let index = Box::pin(Index::load(repository, *timeline)).await?;
+        let bad = index.verify_documents(repository).await?;
+        // A document is written once and may stay in effect for ever. A new timeline has new ones, and a new base backup.
+        if !bad.is_empty() && state.timeline == Some(timeline.uuid()) {
+            change(leader.node, BackupChange::EndTimeline(timeline.uuid())).await?;
+        }
+        for error in bad {
+            all.absorb(Verified::of_bad_object(error));
+        }
     }
-    let damage = format!(
-        "earlier backups have {} bad objects: {}",
-        earlier.bad_objects,
-        first_few(earlier.examples, "; ")
-    );
-    tracing::warn!(%damage, "an earlier scheduled backup is damaged");
-    Ok(JobResult::EarlierDamage(damage))
+    let hosts = Vec::from_iter(archiving_hosts(repository, &timelines).await?);
+    let work = |hosts| Work::VerifyArchive(Vec::from_iter(timelines.iter().copied()), hosts);
+    all.absorb(findings(spread(leader, hosts, work).await?)?);
+    Ok(all)
 }
 
 /// When the snapshots of a backup began, and in which timeline.

@@ -43,6 +43,8 @@ pub(crate) enum Work {
     Verify(BackupId, Vec<Id>),
     /// Reads what they have saved in the backups before this one.
     VerifyEarlier(BackupId, Vec<Id>),
+    /// Reads the writes that they have archived in these timelines.
+    VerifyArchive(Vec<Id>, Vec<Id>),
     /// Deletes the unused objects of these nodes.
     Sweep(Kept, Vec<Id>),
 }

@@ -94,6 +94,18 @@ async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
             "{name} can restore no time: {NEEDS_ARCHIVE}. Without --at, the command restores the newest backup"
         )));
     };
+    // The archive may have been switched off or have failed long ago.
+    if wanted.backup.is_none()
+        && backups
+            .root(backup)
+            .await
+            .is_ok_and(|root| root.began_at > end)
+    {
+        return Err(Failure::Final(format!(
+            "backup {backup} is later than the last restorable time; restore it without --at, or pass --at {}",
+            time_text(end.saturating_sub(1))
+        )));
+    }
     let at_end = Wanted {
         at: Some(end.saturating_sub(1)),
         ..wanted.clone()
@@ -277,6 +289,16 @@ async fn choose(
                 is_complete: interval.is_complete,
                 runs: (likely == Some(base)).then_some(runs),
             }));
+        }
+        // Otherwise the latest time would be an earlier one, without a reason.
+        if let Some(error) = index
+            .bad_members()
+            .next()
+            .filter(|_| seen.len() == 1 && time >= first)
+        {
+            return Err(Failure::Final(format!(
+                "{error}; `messina backup list` shows the times that can still be restored"
+            )));
         }
         intervals.extend(intervals_of(&span, &bases, &ids));
     }

@@ -153,7 +153,7 @@ async fn run_job(
             let saving = backup::run(&leader, id?, state, run);
             saving.await.map(JobResult::Saved)
         }
-        BackupJob::Verification => maintenance::verify(&leader, id?).await,
+        BackupJob::Verification => maintenance::verify(&leader, state, id?).await,
         BackupJob::Prune => {
             let pruning = maintenance::prune(&leader, state);
             pruning.await.map(|()| JobResult::Done)

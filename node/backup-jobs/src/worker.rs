@@ -1,11 +1,11 @@
 //! Carries out the leader's orders on one node, one at a time.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use node_archive::archive_undelivered;
+use node_archive::{archive_undelivered, verify_writes};
 use node_backup_format::{BackupId, Backups, Kept, Swept, Verified, sweep, verify, verify_earlier};
 use node_cluster::backups::{BackupState, JobResult, Step as StateStep};
 use node_env::Deadline;
@@ -134,7 +134,7 @@ async fn run_task(node: &Node, assignment: &Assignment) -> Result<Report, StepEr
         Work::Undelivered(..) => "the hints and batchlog entries of a scheduled backup",
         Work::Snapshot(_) => "the snapshot of a scheduled backup",
         Work::Upload(_) => "the upload of a scheduled backup",
-        Work::Verify(..) | Work::VerifyEarlier(..) => {
+        Work::Verify(..) | Work::VerifyEarlier(..) | Work::VerifyArchive(..) => {
             "a part of the verification of a scheduled backup"
         }
         Work::Sweep(..) => "a part of the prune of scheduled backups",
@@ -184,6 +184,12 @@ async fn carry_out(
             node.service.counters.verified_bytes.add(found.bytes);
             Ok(Report::Verify(found))
         }
+        Work::VerifyArchive(timelines, hosts) => {
+            let found = verify_archive(&open().await?, timelines, hosts, progress).await;
+            let found = found.map_err(step_error)?;
+            node.service.counters.verified_bytes.add(found.bytes);
+            Ok(Report::Verify(found))
+        }
         Work::Sweep(kept, hosts) => {
             let swept = sweep_hosts(node, &open().await?, kept, hosts, progress).await;
             swept.map(Report::Sweep).map_err(step_error)
@@ -224,6 +230,32 @@ async fn verify_hosts(
     }
     progress.show("nodes", hosts.len(), hosts.len());
     Ok(all)
+}
+
+async fn verify_archive(
+    backups: &Backups,
+    timelines: &[Id],
+    hosts: &[Id],
+    progress: &Progress<'_>,
+) -> Result<Verified, Error> {
+    let all = RefCell::new(Verified::default());
+    let on_read = |result: Result<u64, Error>| match result {
+        Ok(bytes) => {
+            all.borrow_mut().bytes += bytes;
+            progress.charge_download(bytes)
+        }
+        Err(error) => {
+            all.borrow_mut().absorb(Verified::of_bad_object(error));
+            Duration::ZERO
+        }
+    };
+    for (done, host) in hosts.iter().enumerate() {
+        progress.show("nodes", done, hosts.len());
+        for timeline in timelines {
+            verify_writes(&backups.repository, *timeline, *host, &on_read).await?;
+        }
+    }
+    Ok(all.into_inner())
 }
 
 async fn sweep_hosts(

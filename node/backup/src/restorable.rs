@@ -100,7 +100,10 @@ pub(crate) async fn lines(
     }
     let span = Span::of(&indexes, &bases, &Scope::default());
     let untouched = Span::of(&indexes, &bases, &Scope::of_no_table());
-    Ok(span_lines(&span, &untouched, backups))
+    let mut lines = span_lines(&span, &untouched, backups);
+    let bad = indexes.iter().flat_map(Index::bad_members);
+    lines.extend(bad.map(|error| format!("Not restorable while this file was in effect: {error}")));
+    Ok(lines)
 }
 
 #[cfg(test)]

@@ -21,6 +21,17 @@ pub enum Fault {
     Unreachable,
 }
 
+impl Fault {
+    /// Whether it is about one object, so that others may still be read.
+    #[must_use]
+    pub const fn is_of_object(self) -> bool {
+        match self {
+            Self::Missing | Self::Damaged | Self::Unusable | Self::Archived => true,
+            Self::WrongKey | Self::NotEncrypted | Self::Refused | Self::Unreachable => false,
+        }
+    }
+}
+
 /// A failure, with a message that has no credentials and no keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]

@@ -74,3 +74,29 @@ async fn a_location_without_an_archive_has_no_latest_time_and_no_warning() {
     assert!(!said.contains("--at latest"), "{said}");
     refused(&node, &format!("{line} --at latest"), "can restore no time").await;
 }
+
+#[tokio::test]
+async fn the_latest_time_is_not_taken_in_place_of_a_later_backup() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    back_up_and_write(&node, &location).await;
+    archived_time(&node, &location).await;
+    back_up(&node, &location, false).await;
+    messina(&node, "backup schedule run").await.unwrap();
+    let line = format!("restore {location} --only k --as copy --at latest");
+    refused(&node, &line, "is later than the last restorable time").await;
+}
+
+#[tokio::test]
+async fn a_replacement_brings_no_dropped_role_back_unless_it_is_asked_to() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    cql(&node, "CREATE SERVICE LEVEL gone").await;
+    back_up(&node, &location, false).await;
+    let (line, roles) = (
+        format!("restore {location} --replace --yes --dry-run"),
+        "roles, service levels",
+    );
+    says(&node, &format!("{line} --roles"), roles).await;
+    assert!(!says(&node, &line, "Dry run").await.contains(roles));
+}

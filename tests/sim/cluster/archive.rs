@@ -456,6 +456,31 @@ fn a_later_backup_has_all_parts_of_a_batch_that_awaits_its_replay() {
 }
 
 #[test]
+fn a_verification_reports_a_bad_archive_and_replaces_its_documents() {
+    run(1, async {
+        let (server, members, base) = archiving(1, 3).await;
+        let location = Location::new(LOCATION);
+        for part in ["/schema/", "-writes"] {
+            let mut names = server.contents(&location).into_keys();
+            let name = names.find(|name| name.starts_with("archive/") && name.contains(part));
+            server.set(&location, &name.unwrap(), Some("bad".into()));
+        }
+        let verifying = Schedule {
+            verify_seconds: Some(86_400),
+            ..schedule(LOCATION)
+        };
+        change(&members[0], BackupChange::Set(verifying)).await;
+        sleep(UPLOADED * 3).await;
+        let state = backup_state(&members[0]);
+        let outcome = &state.outcomes[&backups::BackupJob::Verification];
+        let damage = outcome.error.as_ref().unwrap();
+        assert!(damage.contains("the archive has 2 bad objects"), "{damage}");
+        assert_ne!(state.timeline, Some(base.timeline.uuid()));
+        assert_eq!((outcome.failures, state.base_needed_since), (0, None));
+    });
+}
+
+#[test]
 fn a_node_that_joins_at_its_second_start_leaves_no_gap() {
     run(1, async {
         let (server, members, base) = archiving(1, 3).await;

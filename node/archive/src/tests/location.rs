@@ -84,6 +84,25 @@ fn a_missing_or_swapped_object_is_an_error() {
 }
 
 #[test]
+fn a_bad_document_of_the_members_ends_only_the_span_that_meets_it() {
+    run(async {
+        let (repository, bases) = (filled().await, [base(40, 50), base(220, 230)]);
+        let name = |time: i64| Document::Members.name(TIMELINE, time * SECOND);
+        repository.put(&name(100), "bad".into()).await.unwrap();
+        let json = serde_json::to_vec(&members(&[1], 0)).unwrap();
+        put(&repository, &name(200), &json).await;
+        let index = Index::load(&repository, TIMELINE).await.unwrap();
+        let bad = index.verify_documents(&repository).await.unwrap();
+        assert!(matches!(bad.as_slice(), [one] if one.message.contains(&name(100))));
+        let merged = Span::of(&[index], &bases, &Scope::default()).merged(&bases);
+        let seconds = merged.iter().map(|one| (one.0 / SECOND, one.1 / SECOND));
+        assert_eq!(Vec::from_iter(seconds), [(50, 100), (230, 400)]);
+        let pruned = prune(&repository, 150 * SECOND, &[TIMELINE].into()).await;
+        assert!(pruned.unwrap().objects > 0);
+    });
+}
+
+#[test]
 fn a_prune_keeps_what_the_oldest_backup_needs() {
     run(async {
         let (repository, bases) = (filled().await, [base(205, 210)]);

@@ -52,7 +52,7 @@ fn problems(backups: &BackupState, now: Timestamp) -> Vec<String> {
     let verified = backups.outcomes.get(&BackupJob::Verification);
     if verified.is_some_and(|last| last.failures == 0 && last.error.is_some()) {
         problems.push(format!(
-            "Scheduled backups: an earlier backup is damaged; {DETAILS}"
+            "Scheduled backups: an earlier backup or the archive is damaged; {DETAILS}"
         ));
     }
     problems
