@@ -122,6 +122,12 @@ pub(crate) async fn rekey(
     keys: &MasterKeys,
     retired: Option<&str>,
 ) -> Result<String, String> {
+    let first = keys.current_id().to_string();
+    let reinstated = if repository.objects.has_retired(first).await? {
+        "\nThe first key was retired, and is no longer. If you did not mean that, put another key first, and retire it again."
+    } else {
+        ""
+    };
     let ids = repository.objects.rekey(keys, retired).await?;
     let remedy = if ids.len() > 1 {
         "\nEach of them opens later backups too. Once no node or command needs an older key, repeat this command with --retire ID."
@@ -129,7 +135,7 @@ pub(crate) async fn rekey(
         ""
     };
     Ok(format!(
-        "The first key, {}, opens all backups in {}. Master keys that open them: {}.{remedy}",
+        "The first key, {}, opens all backups in {}. Master keys that open them: {}.{reinstated}{remedy}",
         keys.current_id(),
         repository.name,
         ids.join(", ")

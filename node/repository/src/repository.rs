@@ -193,7 +193,10 @@ impl Repository {
     }
 
     /// Whether the master key with this ID was retired from the location.
-    pub(crate) async fn has_retired(&self, master: String) -> Result<bool, Error> {
+    ///
+    /// # Errors
+    /// The store fails.
+    pub async fn has_retired(&self, master: String) -> Result<bool, Error> {
         let objects = Arc::clone(&self.objects);
         let request = async move {
             match &objects.keyring {
@@ -223,6 +226,8 @@ impl Repository {
                 "it is not encrypted",
             )));
         };
+        let checked = retirement::check_retirement(store, keyring, keys, retired).await;
+        checked.map_err(about)?;
         let reinstated = retirement::reinstate(store, keyring, keys).await;
         reinstated.map_err(about)?;
         if let Some(retired) = retired {

@@ -73,13 +73,16 @@ pub(crate) async fn reinstate(
     store_wrapped(store, keyring, keys).await
 }
 
-/// Removes the copies of the keyring that the master key `retired` opens.
-pub(crate) async fn retire(
+/// Refuses to retire the key `retired` before anything is changed.
+pub(crate) async fn check_retirement(
     store: &dyn Store,
     keyring: &Keyring,
     keys: &MasterKeys,
-    retired: &str,
+    retired: Option<&str>,
 ) -> Result<(), Error> {
+    let Some(retired) = retired else {
+        return Ok(());
+    };
     if retired == keys.current_id().to_string() {
         return Err(Error::refused(format!(
             "{retired} is the first of the given keys; put the key that stays on the first line"
@@ -92,6 +95,17 @@ pub(crate) async fn retire(
             "the key to retire does not open it; give an ID as `messina backup rekey` prints it";
         return Err(Error::new(Fault::Missing, why));
     }
+    Ok(())
+}
+
+/// Removes the copies of the keyring that the master key `retired` opens.
+pub(crate) async fn retire(
+    store: &dyn Store,
+    keyring: &Keyring,
+    keys: &MasterKeys,
+    retired: &str,
+) -> Result<(), Error> {
+    let [name, copy] = wrapped_names(&keyring.id().to_string(), retired);
     let mark = tombstone(keyring, retired);
     store.put(&mark, Bytes::new()).await?;
     store.delete(&name).await?;

@@ -158,7 +158,10 @@ fn only_a_command_lets_a_retired_key_open_a_location_again() {
         open(&server, &[1], Access::Read).await.unwrap_err();
 
         let command = open(&server, &[1, 2], Access::Write).await.unwrap();
-        command.rekey(&keys(&[1, 2]), None).await.unwrap();
+        let given = keys(&[1, 2]);
+        command.rekey(&given, Some(&old)).await.unwrap_err();
+        open(&server, &[1], Access::Read).await.unwrap_err();
+        command.rekey(&given, None).await.unwrap();
         node.rekey(&location).await.unwrap();
         open(&server, &[1], Access::Read).await.unwrap();
     });
