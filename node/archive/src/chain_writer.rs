@@ -294,14 +294,12 @@ impl ChainWriter {
         if is_clock_wrong || !can_end {
             return false;
         }
-        let newest = if has_gone_back {
-            now
+        // If the clock was behind only for a while, the writes that were given up all came after the end of the chain.
+        let (from, newest) = if has_gone_back {
+            (self.stored.lost_since.unwrap_or(now).min(end), now)
         } else {
-            now.max(self.stored.newest)
+            (end, now.max(self.stored.newest))
         };
-        let from = end
-            .min(self.stored.lost_since.unwrap_or(newest))
-            .min(newest);
         let times = (from, until.clamp(from, newest), newest);
         let kind = if injected_bug!(self.shared.bugs, IgnoreArchiveGap) {
             Kind::Writes

@@ -223,3 +223,21 @@ fn the_gap_of_a_clock_that_went_back_has_the_writes_until_it_is_trusted() {
         assert!(gap.from <= went_back && gap.newest == archive.0.now());
     });
 }
+
+#[test]
+fn a_clock_that_was_behind_for_a_while_costs_no_earlier_writes() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let mut chain = start(&archive, 1 << 20);
+        let end = archive.0.now() + 60 * SECOND;
+        chain.seal(end);
+        chain.advance(archive.0.now(), true);
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        write(&archive, &mut chain, 1).await;
+        chain.commit();
+        let (_, entries) = archive.0.spool.current.oldest(usize::MAX).unwrap();
+        let gap = entries.last().unwrap();
+        assert_eq!((gap.kind, gap.from), (Kind::Gap(Cause::Clock), end));
+    });
+}
