@@ -211,37 +211,42 @@ impl Index {
         self.bad_members.iter().map(|(_, error)| error)
     }
 
-    /// Reads the schemas too, and returns the errors of all documents that cannot be read.
+    /// Reads all documents, and returns the errors of those that cannot be read, and whether one of these is still in effect.
     ///
     /// # Errors
     /// The location fails.
-    pub async fn verify_documents(&self, repository: &Repository) -> Result<Vec<Error>, Error> {
-        let mut bad = Vec::from_iter(self.bad_members().cloned());
-        let all = self.documents.iter();
-        for (&(document, change), &(_, bytes)) in all.filter(|one| one.0.0 == Document::Schema) {
+    pub async fn verify_documents(
+        &self,
+        repository: &Repository,
+    ) -> Result<(Vec<Error>, bool), Error> {
+        let (mut bad, mut is_last_bad) = (Vec::new(), BTreeMap::new());
+        for (&(document, change), &(_, bytes)) in &self.documents {
             let name = document.name(self.timeline, change);
-            match read_document(repository, &name, bytes).await {
-                Ok(_) => {}
-                Err(error) if error.fault.is_of_object() => bad.push(error),
+            let error = match read_document(repository, &name, bytes).await {
+                Ok(_) => None,
+                // A command has pruned it since the listing.
+                Err(error) if error.fault == Fault::Missing && bytes.is_some() => None,
+                Err(error) if error.fault.is_of_object() => Some(error),
                 Err(error) => return Err(error),
-            }
+            };
+            is_last_bad.insert(document, error.is_some());
+            bad.extend(error);
         }
-        Ok(bad)
+        Ok((bad, is_last_bad.into_values().any(|is_bad| is_bad)))
     }
 
-    /// The first time from `start` on whose members are unknown. Nothing says whose writes and which imports it has.
-    pub(crate) fn members_end(&self, start: i64) -> i64 {
-        let times = self.bad_members.iter().map(|(at, _)| *at);
+    /// The first time from `start` on whose members are unknown, and why. Nothing says whose writes and which imports it has.
+    #[must_use]
+    pub fn members_end(&self, start: i64) -> Option<&(i64, Error)> {
         let is_replaced =
             |at: i64| (self.members.iter()).any(|next| at < next.0 && next.0 <= start);
-        times
-            .filter(|at| !is_replaced(*at))
-            .min()
-            .unwrap_or(i64::MAX)
+        let in_effect = self.bad_members.iter().filter(|one| !is_replaced(one.0));
+        in_effect.min_by_key(|one| one.0)
     }
 
     /// No chain goes beyond this time.
-    pub(crate) fn end(&self) -> i64 {
+    #[must_use]
+    pub fn end(&self) -> i64 {
         let ends = self.chains.values().map(Chain::end);
         ends.max().unwrap_or(i64::MIN)
     }

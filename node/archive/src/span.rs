@@ -154,7 +154,7 @@ impl Span {
                 let met = Vec::from_iter(gaps.iter().filter(|gap| gap.until >= start));
                 let end = quorum_end(index, &met, start, scope)
                     .min(import_end(index, base, scope))
-                    .min(index.members_end(start))
+                    .min(index.members_end(start).map_or(i64::MAX, |bad| bad.0))
                     .min(index.end());
                 let complete_end = met.first().map_or(end, |gap| gap.from.min(end));
                 let parts = [

@@ -128,20 +128,25 @@ async fn verify_earlier(leader: &Leader<'_>, id: BackupId) -> Result<Verified, S
 async fn verify_archive(leader: &Leader<'_>, state: &BackupState) -> Result<Verified, Stop> {
     let (repository, mut all) = (&leader.backups.repository, Verified::default());
     let timelines = node_archive::timelines(repository).await?;
-    for timeline in &timelines {
-        let index = Box::pin(Index::load(repository, *timeline)).await?;
-        let bad = index.verify_documents(repository).await?;
-        // A document is written once and may stay in effect for ever. A new timeline has new ones, and a new base backup.
-        if !bad.is_empty() && state.timeline == Some(timeline.uuid()) {
-            change(leader.node, BackupChange::EndTimeline(timeline.uuid())).await?;
-        }
+    let hosts = Vec::from_iter(archiving_hosts(repository, &timelines).await?);
+    let work = |hosts| Work::VerifyArchive(Vec::from_iter(timelines.iter().copied()), hosts);
+    let writes = findings(spread(leader, hosts, work).await?)?;
+    let mut to_end = None;
+    for timeline in timelines {
+        let index = Box::pin(Index::load(repository, timeline)).await?;
+        let (bad, is_in_effect) = index.verify_documents(repository).await?;
+        to_end = to_end.or(state
+            .timeline
+            .filter(|one| is_in_effect && *one == timeline.uuid()));
         for error in bad {
             all.absorb(Verified::of_bad_object(error));
         }
     }
-    let hosts = Vec::from_iter(archiving_hosts(repository, &timelines).await?);
-    let work = |hosts| Work::VerifyArchive(Vec::from_iter(timelines.iter().copied()), hosts);
-    all.absorb(findings(spread(leader, hosts, work).await?)?);
+    // No node writes a document again, but a new timeline has new ones. That comes last, because its base backup waits for this job.
+    if let Some(timeline) = to_end {
+        change(leader.node, BackupChange::EndTimeline(timeline)).await?;
+    }
+    all.absorb(writes);
     Ok(all)
 }
 

@@ -7,7 +7,6 @@ use futures_util::TryStreamExt as _;
 use node_archive::{Base, Index, LATEST, Run, Scope, Span, span_line, timelines};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
-use node_repository::Fault;
 use node_snapshot::{Catalog, SavedTable, decode_document};
 
 use crate::context::Node;
@@ -37,6 +36,14 @@ struct Choice {
 
 /// The first time, the one after the last, and the line for the operator.
 type Intervals = Vec<(i64, i64, String)>;
+
+/// What a location has instead of a time.
+#[derive(Default)]
+struct Refusal {
+    intervals: Intervals,
+    /// No chain of the newest timeline goes beyond this time.
+    archive_end: i64,
+}
 
 /// `ids` are those of the `bases`.
 fn intervals_of(span: &Span, bases: &[Base], ids: &[BackupId]) -> Intervals {
@@ -86,7 +93,8 @@ async fn has_archive(backups: &Backups, root: &Root) -> bool {
 /// The only task of this plan is to plan the last restorable time. So the command knows that time before it reads anything.
 async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure> {
     let refused = choose(backups, wanted, LATEST).await?.err();
-    let end = refused.into_iter().flatten().map(|one| one.1).max();
+    let refused = refused.unwrap_or_default();
+    let end = refused.intervals.iter().map(|one| one.1).max();
     let ids = backups.ids().await.map_err(failure)?;
     let (Some(end), Some(&backup)) = (end, ids.last()) else {
         let name = backups.repository.name();
@@ -94,18 +102,24 @@ async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
             "{name} can restore no time: {NEEDS_ARCHIVE}. Without --at, the command restores the newest backup"
         )));
     };
+    let last = time_text(end.saturating_sub(1));
     // The archive may have been switched off or have failed long ago.
-    if wanted.backup.is_none()
-        && backups
-            .root(backup)
-            .await
-            .is_ok_and(|root| root.began_at > end)
-    {
+    let root = backups.root(backup).await.ok();
+    let later = match root.filter(|root| root.began_at > end) {
+        Some(root) => Some(root.id),
+        None => later_of_command(backups, Some(BackupId::at(end / 1_000))).await?,
+    };
+    if let Some(id) = later.filter(|_| wanted.backup.is_none()) {
         return Err(Failure::Final(format!(
-            "backup {backup} is later than the last restorable time; restore it without --at, or pass --at {}",
-            time_text(end.saturating_sub(1))
+            "backup {id} is later than the last restorable time; restore it with --id instead of --at, or pass --at {last}"
         )));
     }
+    let ends_early = refused.archive_end.saturating_sub(end) > LAG_MICROS;
+    let warning = ends_early.then(|| format!(
+        "some writes are archived until {}, but a gap or an earlier restore ends the restorable times of these tables before that; \
+         `messina backup list` names the cause, and fewer tables with --only or --except may have a later time",
+        time_text(refused.archive_end)
+    ));
     let at_end = Wanted {
         at: Some(end.saturating_sub(1)),
         ..wanted.clone()
@@ -117,24 +131,31 @@ async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
         bases: BTreeMap::new(),
         tasks: vec![Task::Plan(at_end)],
         unreadable: Vec::new(),
-        warnings: Vec::new(),
+        warnings: Vec::from_iter(warning),
     })
+}
+
+/// A backup of format 1 with a greater ID.
+async fn later_of_command(
+    backups: &Backups,
+    than: Option<BackupId>,
+) -> Result<Option<BackupId>, Failure> {
+    let (mut manifests, mut newest) = (backups.repository.list("backups", None), None);
+    while let Some(object) = manifests.try_next().await.map_err(failure)? {
+        let id = object.name.strip_prefix("backups/");
+        newest = newest.max(id.and_then(BackupId::parse));
+    }
+    Ok(newest.filter(|_| newest > than))
 }
 
 /// An older backup must not be taken in place of one of format 1.
 async fn newest(backups: &Backups) -> Result<BackupId, Failure> {
     let (name, ids) = (backups.repository.name(), backups.ids().await);
     let newest = ids.map_err(failure)?.last().copied();
-    let mut manifests = backups.repository.list("backups", None);
-    while let Some(object) = manifests.try_next().await.map_err(failure)? {
-        let id = object.name.strip_prefix("backups/");
-        if let Some(id) = id.and_then(BackupId::parse)
-            && Some(id) > newest
-        {
-            return Err(Failure::Final(format!(
-                "{name}: `messina backup` has taken the backup {id}, so the command must read it itself"
-            )));
-        }
+    if let Some(id) = later_of_command(backups, newest).await? {
+        return Err(Failure::Final(format!(
+            "{name}: `messina backup` has taken the backup {id}, so the command must read it itself"
+        )));
     }
     newest.ok_or_else(|| Failure::Final(format!("{name} has no complete backup")))
 }
@@ -244,11 +265,12 @@ async fn choose(
     backups: &Backups,
     wanted: &Wanted,
     time: i64,
-) -> Result<Result<Choice, Intervals>, Failure> {
+) -> Result<Result<Choice, Refusal>, Failure> {
     let (repository, all) = (&backups.repository, read_bases(backups, wanted).await?);
     let bases = Vec::from_iter(all.iter().map(|(_, base)| *base));
     let ids = Vec::from_iter(all.iter().map(|(root, _)| root.id));
     let (mut seen, mut intervals) = (BTreeSet::new(), Intervals::new());
+    let mut archive_end = None;
     for timeline in bases.iter().rev().map(|base| base.timeline) {
         if !seen.insert(timeline) {
             continue;
@@ -262,10 +284,11 @@ async fn choose(
         let listed = Index::load_with_runs(repository, timeline, times).await;
         let (index, runs) = listed.map_err(failure)?;
         let indexes = std::slice::from_ref(&index);
+        archive_end.get_or_insert(index.end());
         let catalog: Catalog = match index.schema_at(repository, time.max(first)).await {
             Ok(bytes) => decode_document(&bytes)
                 .map_err(|error| Failure::Final(format!("the archived schema: {error}")))?,
-            Err(error) if error.fault == Fault::Missing => {
+            Err(error) if error.fault.is_of_object() => {
                 let span = Span::of(indexes, &bases, &Scope::default());
                 if span.choose(time, &bases).is_some() {
                     return Err(failure(error));
@@ -291,10 +314,9 @@ async fn choose(
             }));
         }
         // Otherwise the latest time would be an earlier one, without a reason.
-        if let Some(error) = index
-            .bad_members()
-            .next()
-            .filter(|_| seen.len() == 1 && time >= first)
+        if let Some((at, error)) = likely.and_then(|base| index.members_end(base.replays_from()))
+            && seen.len() == 1
+            && *at <= time
         {
             return Err(Failure::Final(format!(
                 "{error}; `messina backup list` shows the times that can still be restored"
@@ -303,7 +325,10 @@ async fn choose(
         intervals.extend(intervals_of(&span, &bases, &ids));
     }
     intervals.sort_unstable();
-    Ok(Err(intervals))
+    Ok(Err(Refusal {
+        intervals,
+        archive_end: archive_end.unwrap_or(0),
+    }))
 }
 
 fn outside(location: &str, time: i64, intervals: &[(i64, i64, String)]) -> Failure {
@@ -331,7 +356,9 @@ async fn plan_time(
         match choose(backups, wanted, time).await? {
             Ok(choice) if choice.is_complete || !is_recent => break choice,
             // Waiting cannot help a time that is before all backups.
-            Err(all) if !is_recent || all.first().is_some_and(|first| time < first.0) => {
+            Err(Refusal { intervals: all, .. })
+                if !is_recent || all.first().is_some_and(|first| time < first.0) =>
+            {
                 return Err(outside(name, time, &all));
             }
             Ok(_) | Err(_) => tokio::time::sleep(LAG_PAUSE).await,

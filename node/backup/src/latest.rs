@@ -70,6 +70,9 @@ impl Latest {
         let Some(&Task::Plan(Wanted { at: Some(time), .. })) = plan.tasks.first() else {
             return Err("the node has not named the latest time".to_owned());
         };
+        for warning in &plan.warnings {
+            cluster.progress.note(&format!("warning: {warning}"));
+        }
         cluster.progress.note(&format!(
             "the latest restorable time is --at {}",
             time_text(time)
@@ -89,5 +92,15 @@ impl Latest {
         let mut words = vec![self.time.to_string()];
         words.extend(targets);
         session.record(cluster, Phase::Creating(words)).await
+    }
+
+    /// Keeps the marker of a later restore from bringing this time back.
+    pub(crate) async fn record_end(
+        &self,
+        cluster: &Cluster<'_>,
+        live: &Description,
+    ) -> Result<(), String> {
+        let mut session = Session::with_id(cluster, self.record, no_names(), live).await?;
+        session.record(cluster, Phase::Ended(Vec::new())).await
     }
 }

@@ -185,6 +185,9 @@ async fn restore(
             dependents::warn_of_missing(cluster, &source.catalog, &live.catalog, &failures);
         }
         remove_markers(cluster, &source, &mut session).await?;
+        if let Some(latest) = &options.latest {
+            latest.record_end(cluster, &live).await?;
+        }
         session.record(cluster, Phase::Ended(undone)).await
     };
     let restored = tokio::select! {

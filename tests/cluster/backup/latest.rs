@@ -2,7 +2,7 @@
 
 use super::point_in_time::{ALLOWED, back_up, folder};
 use super::schedule::says;
-use super::scheduled_sources::{archived_time, back_up_and_write};
+use super::scheduled_sources::{archived_time, back_up_and_write, damage};
 use super::{POINTS, count, cql, inject, messina, refused, single, with_rows};
 
 #[tokio::test]
@@ -99,4 +99,20 @@ async fn a_replacement_brings_no_dropped_role_back_unless_it_is_asked_to() {
     );
     says(&node, &format!("{line} --roles"), roles).await;
     assert!(!says(&node, &line, "Dry run").await.contains(roles));
+}
+
+#[tokio::test]
+async fn a_damaged_schema_of_an_ended_timeline_does_not_stop_the_latest_time() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    back_up_and_write(&node, &location).await;
+    archived_time(&node, &location).await;
+    back_up(&node, &location, false).await;
+    damage(&location, &["/archive/", "/schema/"]);
+    back_up(&node, &location, true).await;
+    messina(&node, "backup schedule run").await.unwrap();
+    archived_time(&node, &location).await;
+    let line = format!("restore {location} --only k --as copy --at latest");
+    messina(&node, &line).await.unwrap();
+    assert_eq!(count(&node, "copy.t").await, 41);
 }

@@ -46,7 +46,7 @@ async fn restore_with_warning(node: &Node, arguments: &str, warning: &str) {
 }
 
 /// Changes a byte in the middle of each file whose path has all of these parts, and returns those files.
-fn damage(location: &str, parts: &[&str]) -> Vec<PathBuf> {
+pub(super) fn damage(location: &str, parts: &[&str]) -> Vec<PathBuf> {
     let mut paths = Vec::from_iter(files(location));
     paths.retain(|path| {
         let name = path.to_str().unwrap();

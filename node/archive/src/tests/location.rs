@@ -92,8 +92,9 @@ fn a_bad_document_of_the_members_ends_only_the_span_that_meets_it() {
         let json = serde_json::to_vec(&members(&[1], 0)).unwrap();
         put(&repository, &name(200), &json).await;
         let index = Index::load(&repository, TIMELINE).await.unwrap();
-        let bad = index.verify_documents(&repository).await.unwrap();
+        let (bad, is_in_effect) = index.verify_documents(&repository).await.unwrap();
         assert!(matches!(bad.as_slice(), [one] if one.message.contains(&name(100))));
+        assert!(!is_in_effect);
         let merged = Span::of(&[index], &bases, &Scope::default()).merged(&bases);
         let seconds = merged.iter().map(|one| (one.0 / SECOND, one.1 / SECOND));
         assert_eq!(Vec::from_iter(seconds), [(50, 100), (230, 400)]);
