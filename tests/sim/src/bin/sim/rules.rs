@@ -133,11 +133,11 @@ const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
 
 /// Rules of the archive of writes, with seeds of [`POINT_IN_TIME`] and words as for those of procedures.
 const POINT_IN_TIME_RULES: [(InjectedBug, u64, &[&str]); 5] = [
-    (InjectedBug::ArchiveUncommittedEntry, 0, &["isolation"]),
-    (InjectedBug::ArchiveUndecidedValue, 0, &["isolation"]),
+    (InjectedBug::ArchiveUncommittedEntry, 12, &["isolation"]),
+    (InjectedBug::ArchiveUndecidedValue, 72, &["isolation"]),
     (InjectedBug::ArchiveByWriteTime, 0, &[]),
     (InjectedBug::ArchiveWithoutOldLogs, 0, &["power-loss"]),
-    (InjectedBug::IgnoreArchiveGap, 0, &["full-spools"]),
+    (InjectedBug::IgnoreArchiveGap, 3, &["full-spools"]),
 ];
 
 /// Seeds that are tried to find a bug, unless more or fewer are asked for.
