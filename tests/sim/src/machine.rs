@@ -334,7 +334,8 @@ impl Machine {
             listener: Some(Box::new(place.listen(options.identity.storage_port))),
             network: Arc::new(place),
         };
-        let (control, seeds) = boot(env, options, factory, transport).await?;
+        // Unoptimised, each caller would copy this large future on its stack.
+        let (control, seeds) = Box::pin(boot(env, options, factory, transport)).await?;
         let Control {
             shared,
             running,
