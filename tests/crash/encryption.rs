@@ -73,16 +73,13 @@ async fn assert_refused(node: &mut Node, cause: &str) {
     assert!(before == files(&node.workdir()), "the files have changed");
 }
 
-#[tokio::test]
-async fn existing_data_is_encrypted_and_then_needs_its_key() {
-    let folder = tempfile::tempdir().unwrap();
-    let keys = folder.path().join("keys");
+async fn plain_node_with_a_row() -> Node {
     let options = [
         "--backend=sstable",
         "--commitlog-segment-size-in-mb=1",
         "--batch-size-fail-threshold-in-kb=256",
     ];
-    let mut node = Node::start(program(), 1, &options).await;
+    let node = Node::start(program(), 1, &options).await;
     for statement in [
         "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
         "CREATE TABLE k.t (id int PRIMARY KEY, v text)",
@@ -90,6 +87,14 @@ async fn existing_data_is_encrypted_and_then_needs_its_key() {
         node.connect().await.query(statement).await.unwrap();
     }
     insert(&node, 1).await;
+    node
+}
+
+#[tokio::test]
+async fn existing_data_is_encrypted_and_then_needs_its_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let keys = folder.path().join("keys");
+    let mut node = plain_node_with_a_row().await;
     node.nodetool(&["flush"]).await.unwrap();
     node.nodetool(&["snapshot", "-t", "plain"]).await.unwrap();
     insert(&node, 2).await;
@@ -162,19 +167,7 @@ fn documents(node: &Node) -> Vec<bool> {
 async fn the_first_start_with_a_key_encrypts_the_journal_and_manifests() {
     let folder = tempfile::tempdir().unwrap();
     let keys = folder.path().join("keys");
-    let options = [
-        "--backend=sstable",
-        "--commitlog-segment-size-in-mb=1",
-        "--batch-size-fail-threshold-in-kb=256",
-    ];
-    let mut node = Node::start(program(), 1, &options).await;
-    for statement in [
-        "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
-        "CREATE TABLE k.t (id int PRIMARY KEY, v text)",
-    ] {
-        node.connect().await.query(statement).await.unwrap();
-    }
-    insert(&node, 1).await;
+    let mut node = plain_node_with_a_row().await;
     node.connect().await.query("DROP TABLE k.t").await.unwrap();
     node.terminate().await;
     assert_eq!(documents(&node), [false; 2]);
