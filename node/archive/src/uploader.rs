@@ -67,21 +67,22 @@ impl Uploader {
     }
 
     async fn drain(&self, queue: &Queue, has_ended: bool) {
-        let (mut open, mut failures, mut patience) = (None, 0_u32, Deadline::after(ENDED_TIMEOUT));
+        let (mut open, mut failures, mut give_up_at) =
+            (None, 0_u32, Deadline::after(ENDED_TIMEOUT));
         loop {
             let Some((timeline, entries)) = queue.oldest(UPLOADS_AT_ONCE) else {
                 queue.added.notified().await;
-                patience = Deadline::after(ENDED_TIMEOUT);
+                give_up_at = Deadline::after(ENDED_TIMEOUT);
                 continue;
             };
-            if has_ended && patience.has_passed() {
+            if has_ended && give_up_at.has_passed() {
                 tracing::error!(
                     "gave up the last writes of an ended timeline, whose location does not take them"
                 );
                 let shared = Arc::clone(&self.shared);
                 let discard = move || shared.spool.discard(&shared.spool.ended);
                 blocking(&self.env, "remove archived objects", discard).await;
-                (failures, patience) = (0, Deadline::after(ENDED_TIMEOUT));
+                (failures, give_up_at) = (0, Deadline::after(ENDED_TIMEOUT));
                 continue;
             }
             let attempt = async {
@@ -103,7 +104,7 @@ impl Uploader {
                     if std::mem::take(&mut failures) > QUIET_FAILURES {
                         tracing::info!("the upload of archived writes has recovered");
                     }
-                    (open, patience) = (Some(opened), Deadline::after(ENDED_TIMEOUT));
+                    (open, give_up_at) = (Some(opened), Deadline::after(ENDED_TIMEOUT));
                 }
                 Err(error) => {
                     if failures == QUIET_FAILURES {

@@ -79,10 +79,12 @@ impl Leader<'_> {
         host: Id,
         step: &Step,
     ) -> Result<T, String> {
-        let patience = Deadline::after(Duration::from_secs(RETRY_SECONDS.into()));
+        let give_up_at = Deadline::after(Duration::from_secs(RETRY_SECONDS.into()));
         loop {
             match self.call_once(host, step.clone()).await {
-                Err(StepError::Transient(_)) if !patience.has_passed() => sleep(RETRY_PAUSE).await,
+                Err(StepError::Transient(_)) if !give_up_at.has_passed() => {
+                    sleep(RETRY_PAUSE).await
+                }
                 result => return result.map_err(String::from),
             }
         }
@@ -92,7 +94,7 @@ impl Leader<'_> {
     pub(crate) async fn order(&self, host: Id, work: Work) -> Result<Report, String> {
         let claim = self.claim;
         let step = Step::Job(to_text(&Order { claim, work }));
-        let (mut patience, mut stall) = (None::<Deadline>, Deadline::after(STALL_TIMEOUT));
+        let (mut give_up_at, mut stall) = (None::<Deadline>, Deadline::after(STALL_TIMEOUT));
         let (mut latest, mut most) = (0, 0);
         loop {
             let response = self.call_once::<String>(host, step.clone()).await;
@@ -104,7 +106,7 @@ impl Leader<'_> {
                     }
                     // A node that always fails at the same place must not be retried for ever.
                     if bytes > most {
-                        (most, patience) = (bytes, None);
+                        (most, give_up_at) = (bytes, None);
                     }
                     if stall.has_passed() {
                         let seconds = STALL_TIMEOUT.as_secs();
@@ -117,7 +119,7 @@ impl Leader<'_> {
                 Err(StepError::Permanent(why)) => return Err(why),
                 Err(StepError::Transient(why)) => {
                     let retry_time = Duration::from_secs(RETRY_SECONDS.into());
-                    if patience
+                    if give_up_at
                         .get_or_insert_with(|| Deadline::after(retry_time))
                         .has_passed()
                     {

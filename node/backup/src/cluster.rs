@@ -388,7 +388,7 @@ impl<'c> Cluster<'c> {
     }
 
     /// When a wait that begins now has lasted for too long.
-    pub(crate) fn patience(&self) -> Deadline {
+    pub(crate) fn retry_deadline(&self) -> Deadline {
         Deadline::after(Duration::from_secs(self.stall_seconds.into()))
     }
 

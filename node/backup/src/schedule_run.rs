@@ -136,7 +136,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, print: fn(&str)) -> Result<String
         return Err(why.to_owned().into());
     };
     cluster.change_schedule(&BackupScheduleRequest::Run).await?;
-    let (earlier, mut idle) = (earlier_starts(&before), cluster.patience());
+    let (earlier, mut idle) = (earlier_starts(&before), cluster.retry_deadline());
     loop {
         sleep(POLL_INTERVAL).await;
         let found = cluster.schedule().await;
@@ -162,7 +162,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, print: fn(&str)) -> Result<String
                     run.job == "backup" && !earlier.contains(&run.started_at),
                 )
                 .await;
-            idle = cluster.patience();
+            idle = cluster.retry_deadline();
         } else if idle.has_passed() {
             let why = "no backup has begun; see `messina nodetool health` and `messina backup schedule show`";
             return Err(why.to_owned().into());
