@@ -9,7 +9,7 @@ use crate::names::{Cause, Entry, Kind};
 pub struct Gap {
     /// The host ID of the node.
     pub host: HexId,
-    /// Its address, or an empty string if it had none.
+    /// The address of the node, or an empty string if it had none.
     pub address: String,
     /// The first time; `i64::MIN` if the gap has no known beginning.
     pub from: i64,

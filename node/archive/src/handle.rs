@@ -113,7 +113,7 @@ impl Archive {
         }
     }
 
-    /// Its metrics.
+    /// The metrics of the archive.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
         let (lag, (_, waiting_bytes)) = (self.lag(), self.0.spool.size());

@@ -15,7 +15,7 @@ pub const SKEW_MICROS: i64 = 10_000_000;
 pub enum Cause {
     /// The node had not begun to archive.
     NotStarted,
-    /// Its chain ends here: it is down, behind, or was removed before it had uploaded the rest.
+    /// The node's chain ends here: it is down, behind, or was removed before it had uploaded the rest.
     Pending,
     /// Objects were deleted or never arrived.
     Missing,
@@ -25,9 +25,9 @@ pub enum Cause {
     Overload,
     /// The spool could not be written or read.
     Disk,
-    /// Its commit log did not have them after a restart.
+    /// The node's commit log did not have the writes after a restart.
     Log,
-    /// Its clock was outvoted, or went back.
+    /// The node's clock was outvoted, or went back.
     Clock,
 }
 

@@ -19,7 +19,7 @@ use crate::span::Base;
 pub struct Unit {
     /// The name of the object.
     pub name: String,
-    /// Its length: about 8 MiB at most, or that of its largest write.
+    /// The length of the object: about 8 MiB at most, or that of its largest write.
     pub bytes: u64,
     /// The first time.
     pub from: i64,

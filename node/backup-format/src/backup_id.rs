@@ -21,7 +21,7 @@ impl BackupId {
         Self(millis.clamp(0, MILLIS_MAX))
     }
 
-    /// Its time, in milliseconds since the epoch.
+    /// The time of the backup, in milliseconds since the epoch.
     #[must_use]
     pub const fn millis(self) -> i64 {
         self.0

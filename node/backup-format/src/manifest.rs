@@ -11,7 +11,7 @@ pub type Position = (Id, i64);
 /// The root manifest. A backup is complete once it has one.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Root {
-    /// Its name.
+    /// The name of the backup.
     pub id: BackupId,
     /// The name of the cluster.
     pub cluster: String,
@@ -68,9 +68,9 @@ impl Root {
 /// What the root manifest has of a node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SavedNode {
-    /// Its host ID.
+    /// The node's host ID.
     pub host: Id,
-    /// Its address, for messages.
+    /// The node's address, for messages.
     pub address: String,
     /// When its snapshot began, in microseconds.
     pub began_at: i64,
@@ -78,7 +78,7 @@ pub struct SavedNode {
     pub ended_at: i64,
     /// Whether it could not read some of its replicas.
     pub is_partial: bool,
-    /// Its manifest and its size.
+    /// The node's manifest, and the size of its data.
     pub uploaded: Uploaded,
 }
 
@@ -91,16 +91,16 @@ pub struct Uploaded {
     pub manifest_bytes: usize,
     /// The bytes of its data.
     pub bytes: u64,
-    /// Those of them that no earlier backup had.
+    /// The bytes that no earlier backup had.
     pub new_bytes: u64,
 }
 
 /// A node whose replicas a backup lacks.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct LeftOut {
-    /// Its host ID.
+    /// The node's host ID.
     pub host: Id,
-    /// Its address, for messages.
+    /// The node's address, for messages.
     pub address: String,
     /// The reason.
     pub why: String,
@@ -118,7 +118,7 @@ pub struct SavedSchema {
 /// The manifest of one node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct NodeManifest {
-    /// Its parts, ascending.
+    /// The parts of the node's data, ascending.
     pub parts: Vec<PartRef>,
 }
 
@@ -141,7 +141,7 @@ pub struct PartRef {
     pub last: Position,
     /// A random number, so that a late write cannot replace another part.
     pub unique: u64,
-    /// Its length.
+    /// The length of the part's manifest.
     pub bytes: usize,
 }
 
@@ -156,9 +156,9 @@ impl PartRef {
 /// Consecutive ranges of one node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Part {
-    /// Those that are saved, ascending.
+    /// The ranges that are saved, ascending.
     pub ranges: Vec<Range>,
-    /// Those that the node could not read.
+    /// The ranges that the node could not read.
     pub unread: Vec<Unread>,
 }
 
@@ -174,11 +174,11 @@ impl Part {
 pub struct Range {
     /// The ID of its table.
     pub table: Id,
-    /// Its first token.
+    /// The first token of the range.
     pub first: i64,
-    /// Its last token.
+    /// The last token of the range.
     pub last: i64,
-    /// Its space on its node.
+    /// The space of the range on its node.
     pub space: u32,
     /// The format of its pieces; `None` if it has chunks of rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -186,7 +186,7 @@ pub struct Range {
     /// The dictionaries with which the rows in its pieces are compressed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dictionaries: Vec<Blob>,
-    /// Its pieces from the oldest on, or its chunks in their order.
+    /// The pieces of the range from the oldest on, or its chunks in their order.
     pub blobs: Vec<Blob>,
 }
 
@@ -209,9 +209,9 @@ impl Range {
 pub struct Unread {
     /// The ID of its table.
     pub table: Id,
-    /// Its first token.
+    /// The first token of the range.
     pub first: i64,
-    /// Its last token.
+    /// The last token of the range.
     pub last: i64,
     /// The reason.
     pub why: String,

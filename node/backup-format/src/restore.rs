@@ -53,7 +53,7 @@ pub struct Order {
 /// A table that is restored.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Table {
-    /// Its last truncation at the restored time.
+    /// The table's last truncation at the restored time.
     pub truncation: i64,
     /// Whether the rows in the backup count.
     pub has_base: bool,
@@ -64,9 +64,9 @@ pub struct Table {
 /// The table that gets the rows, as in `Step::Import`.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Destination {
-    /// Its ID.
+    /// The ID of the table.
     pub table: Id,
-    /// Its last truncation.
+    /// The table's last truncation.
     pub truncation: i64,
     /// The ID in its marker.
     pub restore: Id,
@@ -118,7 +118,7 @@ pub struct Wanted {
     pub at: Option<i64>,
     /// The keyspaces and tables.
     pub only: Names,
-    /// Those that are left out.
+    /// The tables that are left out.
     pub except: Vec<String>,
 }
 

@@ -18,13 +18,13 @@ use tokio::sync::mpsc;
 pub struct JobContext {
     /// The environment interfaces.
     pub env: Env,
-    /// Its snapshots, the state of the cluster, and its steps of backups.
+    /// The node's snapshots, the state of the cluster, and the node's steps of backups.
     pub service: Arc<BackupService>,
     /// Opens locations with its credentials and keys.
     pub repositories: Repositories,
     /// The node, as others know it.
     pub endpoint: Endpoint,
-    /// Its archive of writes.
+    /// The node's archive of writes.
     pub archive: Archive,
     /// The queue of the shard that reads its hints and batchlog entries.
     pub scans: mpsc::Sender<UndeliveredScan>,

@@ -29,7 +29,7 @@ pub(crate) struct Plan {
     pub(crate) warnings: Vec<String>,
     /// The tables with data of their own that get rows.
     pub(crate) merged: Vec<String>,
-    /// Those that are emptied first.
+    /// The tables that are emptied first.
     pub(crate) replaced: Vec<String>,
     /// The tables that an earlier run has begun with.
     pub(crate) resumed: Vec<String>,

@@ -9,7 +9,7 @@ pub enum Fault {
     Damaged,
     /// This object is of no use here, but may be intact: it is of a newer release, or its disk reports an error.
     Unusable,
-    /// Its storage class allows no reads.
+    /// The object's storage class allows no reads.
     Archived,
     /// The location is encrypted, and none of the given keys opens it.
     WrongKey,
@@ -36,7 +36,7 @@ impl Fault {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Error {
-    /// Its kind.
+    /// The kind of the error.
     pub fault: Fault,
     /// The location or the object, the cause, and the remedy if there is one.
     pub message: String,

@@ -78,7 +78,7 @@ impl Location {
         }
     }
 
-    /// Its URL, for messages.
+    /// The URL of the location, for messages.
     #[must_use]
     pub fn name(&self) -> &str {
         self.url.trim_end_matches('/')

@@ -18,9 +18,9 @@ pub const OBJECT_BYTES_MAX: usize = 1 << 30;
 /// What a listing says of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
-    /// Its whole name within the location, such as `chunks/3f/3f01`.
+    /// The whole name of the object within the location, such as `chunks/3f/3f01`.
     pub name: String,
-    /// Its length.
+    /// The length of the object.
     pub bytes: u64,
     /// When it was written, in seconds since the epoch on the clock of the store.
     pub modified: i64,

@@ -25,7 +25,7 @@ pub(crate) struct HttpPort {
     pub(crate) tls: Option<(HttpTls, Renewal)>,
 }
 
-/// Those that are not disabled.
+/// The HTTP ports that are not disabled.
 pub(crate) struct HttpPorts {
     pub(crate) api: Option<HttpPort>,
     pub(crate) metrics: Option<HttpPort>,

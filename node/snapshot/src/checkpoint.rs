@@ -21,7 +21,7 @@ impl Checkpoint {
     /// Opens a snapshot; `None` if it can be read only as rows. Blocks.
     ///
     /// # Errors
-    /// Its files cannot be read.
+    /// The files of the checkpoint cannot be read.
     pub fn open(snapshots: &Snapshots, manifest: &Manifest) -> Result<Option<Self>, StepError> {
         if manifest.content != Content::Checkpoint {
             return Ok(None);

@@ -45,7 +45,7 @@ pub async fn route(service: &BackupService, peers: &Peers, request: Bytes) -> By
 /// Has one node take a step, which may be this node. It stops waiting for a node that is down, or stalls for so many seconds.
 ///
 /// # Errors
-/// Those of the step and of the call, after the name of the node.
+/// The errors of the step and of the call, after the name of the node.
 ///
 /// # Cancel safety
 /// Safe; a step can be repeated.
@@ -72,7 +72,7 @@ pub async fn call_node<T: DeserializeOwned>(
 /// Sends a [`Step::Import`] of chunks that this node has read to their replicas.
 ///
 /// # Errors
-/// Those of the replicas, after their names.
+/// The errors of the replicas, after their names.
 ///
 /// # Cancel safety
 /// Safe; it can be repeated.

@@ -148,7 +148,7 @@ pub enum Step {
     Truncate {
         /// The table.
         table: Id,
-        /// Its last truncation when the restore has found it.
+        /// The table's last truncation when the restore has found it.
         truncation: i64,
         /// The ID in its marker.
         restore: Id,

@@ -31,7 +31,7 @@ pub struct StatusContext {
     pub storage: Storage,
     /// The snapshots of this node.
     pub snapshots: Arc<Snapshots>,
-    /// Its part in backups.
+    /// The node's part in backups.
     pub backups: Arc<BackupService>,
     /// The archive of writes.
     pub archive: Archive,

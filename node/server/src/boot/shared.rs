@@ -45,12 +45,12 @@ pub struct NodeShared {
     pub storage: Storage,
     /// Its snapshots.
     pub snapshots: Arc<Snapshots>,
-    /// Its keyring, if it encrypts its data at rest.
+    /// The node's keyring, if it encrypts its data at rest.
     pub keyring_file: Option<Arc<KeyringFile>>,
     pub(super) unencrypted: Published<UnencryptedData>,
     /// Opens backup locations with its credentials and keys.
     pub repositories: Repositories,
-    /// Its archive of writes.
+    /// The node's archive of writes.
     pub archive: Archive,
     pub(super) backups: Arc<OnceLock<Arc<BackupService>>>,
     /// The newest state of the cluster.
