@@ -241,3 +241,20 @@ fn a_clock_that_was_behind_for_a_while_costs_no_earlier_writes() {
         assert_eq!((gap.kind, gap.from), (Kind::Gap(Cause::Clock), end));
     });
 }
+
+#[test]
+fn an_object_that_waits_from_before_the_clock_went_back_is_reported() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let (mut chain, ahead) = (start(&archive, 1 << 20), archive.0.now() + 3_600 * SECOND);
+        chain.seal(ahead);
+        chain.seal(ahead + SECOND);
+        chain.advance(archive.0.now(), false);
+        chain.commit();
+        for entry in &archive.0.spool.current.oldest(2).unwrap().1 {
+            archive.0.spool.remove(TIMELINE, entry);
+        }
+        assert!(archive.problem().unwrap().contains("behind"));
+    });
+}
