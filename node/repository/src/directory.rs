@@ -23,6 +23,9 @@ const PAGE_OBJECTS: usize = 1_000;
 /// So many names take about 10 MB.
 const FOLDER_NAMES_MAX: usize = 1 << 16;
 
+/// A shorter object stays in the page cache, which saves opening it again.
+const UNCACHED_BYTES: usize = 256 << 10;
+
 /// No write takes so long, and the clock of no file server is so far behind.
 const ABANDONED_SECONDS: i64 = 86_400;
 
@@ -70,6 +73,18 @@ fn create_private(directory: &Path) -> io::Result<()> {
         .mode(0o700)
         .create(directory)?;
     File::open(parent)?.sync_all()
+}
+
+/// Drops a synced file from the page cache. A backup would otherwise push the node's own data out of it, and pay for new pages.
+#[cfg(target_os = "linux")]
+fn evict(path: &Path) -> io::Result<()> {
+    let file = File::open(path)?;
+    rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).map_err(io::Error::from)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn evict(_: &Path) -> io::Result<()> {
+    Ok(())
 }
 
 #[derive(Debug)]
@@ -122,14 +137,20 @@ impl Directory {
         mode: PutMode,
     ) -> Result<object_store::Result<()>, Error> {
         let mut tries = 1;
-        loop {
+        let written = loop {
             let path = self.prepare(name).await?;
             let (payload, options) = (bytes.clone().into(), mode.clone().into());
             match self.files.put_opts(&path, payload, options).await {
                 Err(error) if tries < WRITE_TRIES && has_lost_folder(&error) => tries += 1,
-                written => return Ok(written.map(drop)),
+                written => break written.map(drop),
             }
+        };
+        if written.is_ok() && bytes.len() >= UNCACHED_BYTES {
+            let path = self.root.join(name);
+            // The object is stored, whether or not the system takes this advice.
+            drop(blocking(move || evict(&path).map_err(|error| io_failure(&error))).await);
         }
+        Ok(written)
     }
 }
 

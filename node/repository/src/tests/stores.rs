@@ -235,3 +235,30 @@ fn a_file_of_credentials_is_never_quoted() {
         assert!(!format!("{parsed:?}").contains("hidden"));
     }
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_long_object_does_not_stay_in_the_page_cache() {
+    use rustix::io::{Errno, ReadWriteFlags, preadv2};
+
+    let folder = tempfile::tempdir().unwrap();
+    let is_on_disk_only = |name: &str| {
+        let (file, mut byte) = (File::open(folder.path().join(name)).unwrap(), [0]);
+        let buffers = &mut [std::io::IoSliceMut::new(&mut byte)];
+        preadv2(&file, buffers, 0, ReadWriteFlags::NOWAIT) == Err(Errno::AGAIN)
+    };
+    let location = Location::new(folder.path().to_str().unwrap());
+    let store = open_store(&location, &Credentials::default(), &[""]).unwrap();
+    let bytes = Bytes::from(vec![7; 1 << 20]);
+    let runtime = local_runtime().unwrap();
+    runtime.block_on(async {
+        store.put("a/control", bytes.clone()).await.unwrap();
+        store.put("a/long", bytes.clone()).await.unwrap();
+    });
+    // A file system in memory keeps every page.
+    let control = File::open(folder.path().join("a/control")).unwrap();
+    rustix::fs::fadvise(control, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    assert_eq!(is_on_disk_only("a/long"), is_on_disk_only("a/control"));
+    let read = runtime.block_on(store.get("a/long", bytes.len()));
+    assert_eq!(read, Ok(Some(bytes)));
+}
