@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::blocking::blocking;
 use crate::handle::{Archive, Shared};
 use crate::names::SKEW_MICROS;
-use crate::packer::{BLOCK_BYTES, Packed, Packer};
+use crate::packer::{Packed, Packer};
 use crate::recorder::{Recorder, SpoolLimit, Turn, timeline_of};
 use crate::spaces::Spaces;
 use crate::spool::Spool;
@@ -32,6 +32,9 @@ const STATES_MAX: usize = 1_024;
 
 /// The frames of a turn are compressed in at most so many jobs, side by side.
 const JOBS_MAX: usize = 8;
+
+/// Fewer bytes of frames are not worth a job of their own.
+const JOB_BYTES_MIN: usize = 2 << 20;
 
 const BASE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -243,7 +246,7 @@ impl Turns {
 
     async fn pack(&self, frames: Vec<CapturedFrames>, spaces: &Arc<Spaces>) -> Vec<Packed> {
         let total: usize = frames.iter().map(CapturedFrames::bytes).sum();
-        let share = (total / JOBS_MAX).max(BLOCK_BYTES);
+        let share = (total / JOBS_MAX).max(JOB_BYTES_MIN);
         let mut parts = Vec::<(usize, Vec<CapturedFrames>)>::new();
         for one in frames {
             match parts.last_mut() {

@@ -79,8 +79,9 @@ pub(crate) struct ChainWriter {
     pub(crate) stored: Stored,
     /// The most bytes that may wait in the spool.
     pub(crate) bytes_max: u64,
-    /// The blocks of the next object, and the latest time in them.
-    open: Vec<u8>,
+    /// The blocks of the next object, their length, and the latest time in them.
+    open: Vec<Vec<u8>>,
+    open_bytes: usize,
     open_newest: i64,
     /// By shard, the last frame that has come here.
     pub(crate) received: BTreeMap<u32, u64>,
@@ -105,6 +106,7 @@ impl ChainWriter {
             host,
             bytes_max,
             open: Vec::new(),
+            open_bytes: 0,
             open_newest: 0,
             received: stored.positions.clone(),
             held_bytes: 0,
@@ -149,7 +151,7 @@ impl ChainWriter {
 
     /// Gives up all writes from the end of the chain until [`Self::advance`] finds that it can go on.
     pub(crate) fn lose(&mut self, cause: Cause) {
-        (self.open, self.open_newest) = (Vec::new(), 0);
+        (self.open, self.open_bytes, self.open_newest) = (Vec::new(), 0, 0);
         (self.stored.schema, self.stored.members) = (None, None);
         if self.stored.lost.is_none() {
             tracing::error!(%cause, "writes are not being archived; a restore may need a later base backup");
@@ -183,9 +185,10 @@ impl ChainWriter {
     }
 
     /// Returns whether the object is stored. Otherwise writes are given up.
-    fn append(&mut self, kind: Kind, times: (i64, i64, i64), blocks: &[u8]) -> bool {
+    fn append(&mut self, kind: Kind, times: (i64, i64, i64), blocks: &[Vec<u8>]) -> bool {
         let (count, bytes) = self.waiting();
-        if count >= OBJECTS_MAX || bytes + blocks.len() as u64 > self.bytes_max {
+        let new_bytes: usize = blocks.iter().map(Vec::len).sum();
+        if count >= OBJECTS_MAX || bytes + new_bytes as u64 > self.bytes_max {
             self.lose(Cause::Backlog);
             return false;
         }
@@ -234,7 +237,7 @@ impl ChainWriter {
             at: change.min(seen).max(0),
         };
         let Stored { until, newest, .. } = self.stored;
-        self.append(kind, (until, until, newest), &compress(bytes));
+        self.append(kind, (until, until, newest), &[compress(bytes)]);
     }
 
     pub(crate) fn add(&mut self, packed: Packed) {
@@ -242,13 +245,14 @@ impl ChainWriter {
             self.lose(Cause::Log);
         }
         for block in packed.blocks {
-            if !self.open.is_empty() && self.open.len() + block.len() > OBJECT_BYTES {
+            if !self.open.is_empty() && self.open_bytes + block.len() > OBJECT_BYTES {
                 self.seal(self.stored.until);
             }
             if self.stored.lost.is_some() {
                 return;
             }
-            self.open.extend_from_slice(&block);
+            self.open_bytes += block.len();
+            self.open.push(block);
             self.open_newest = self.open_newest.max(packed.newest);
         }
     }
@@ -256,6 +260,7 @@ impl ChainWriter {
     /// Makes an object of the open blocks. No write before `until` is still to come.
     pub(crate) fn seal(&mut self, until: i64) {
         let (from, open) = (self.stored.until, std::mem::take(&mut self.open));
+        self.open_bytes = 0;
         let until = until.max(from);
         let newest = until.max(self.stored.newest).max(self.open_newest);
         if self.stored.lost.is_none() {
@@ -280,7 +285,7 @@ impl ChainWriter {
         let is_due = until.saturating_sub(end) >= OBJECT_MICROS
             || wanted.is_some_and(|wanted| end <= wanted && wanted < until);
         let Some(cause) = self.stored.lost else {
-            let is_full = self.open.len() >= OBJECT_BYTES / 2 || self.held_bytes >= HELD_BYTES_MAX;
+            let is_full = self.open_bytes >= OBJECT_BYTES / 2 || self.held_bytes >= HELD_BYTES_MAX;
             if is_due || is_full || !self.staged.is_empty() {
                 self.seal_received(until);
             }
@@ -338,7 +343,7 @@ impl ChainWriter {
         }
         self.stored.needs_base_at = needs_base_at;
         let (spool, json) = (&self.shared.spool, to_json(&self.stored));
-        if let Err(error) = spool.write_state(&encode("", &compress(&json))) {
+        if let Err(error) = spool.write_state(&encode("", &[compress(&json)])) {
             tracing::warn!(%error, "failed to save the state of the archive; a restart now would leave a gap");
         }
         spool.publish(std::mem::take(&mut self.staged), self.stored.until);

@@ -11,6 +11,9 @@ const MAGIC: &[u8] = b"MSNAARC";
 const VERSION: u8 = 1;
 const _: () = assert!(cql_mutation::MUTATION_FORMAT == 1);
 
+const CHECKSUM_BYTES: usize = size_of::<u128>();
+const HEADER_BYTES: usize = MAGIC.len() + 1 + CHECKSUM_BYTES;
+
 /// A block may end with the largest mutation.
 const RAW_BYTES_MAX: usize = 272 << 20;
 
@@ -35,12 +38,13 @@ pub(crate) fn compress(raw: &[u8]) -> Vec<u8> {
 }
 
 /// The object that has these blocks under this name.
-pub(crate) fn encode(name: &str, blocks: &[u8]) -> Vec<u8> {
-    let mut object = Vec::with_capacity(MAGIC.len() + 17 + blocks.len());
-    object.extend_from_slice(MAGIC);
-    object.push(VERSION);
-    object.extend(checksum(name, blocks).to_le_bytes());
-    object.extend_from_slice(blocks);
+pub(crate) fn encode(name: &str, blocks: &[Vec<u8>]) -> Vec<u8> {
+    let mut parts = vec![MAGIC, &[VERSION], &[0; CHECKSUM_BYTES]];
+    parts.extend(blocks.iter().map(Vec::as_slice));
+    let mut object = parts.concat();
+    let (header, blocks) = object.split_at_mut(HEADER_BYTES);
+    let (_, stored) = header.split_at_mut(HEADER_BYTES - CHECKSUM_BYTES);
+    stored.copy_from_slice(&checksum(name, blocks).to_le_bytes());
     object
 }
 
@@ -50,7 +54,7 @@ pub(crate) struct Blocks(Bytes);
 
 impl Blocks {
     pub(crate) fn verify(name: &str, mut bytes: Bytes) -> Result<Self, Error> {
-        if !bytes.starts_with(MAGIC) || bytes.len() < MAGIC.len() + 17 {
+        if !bytes.starts_with(MAGIC) || bytes.len() < HEADER_BYTES {
             return Err(damaged("it has no archive header"));
         }
         bytes.advance(MAGIC.len());

@@ -1,5 +1,7 @@
 //! The fuzz target of the archive's names and objects.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use node_cluster::HexId;
 
@@ -20,8 +22,8 @@ pub fn archive(bytes: &[u8]) {
     };
     let objects = [
         bytes.to_vec(),
-        encode("", bytes),
-        encode("", &compress(bytes)),
+        encode("", &[bytes.to_vec()]),
+        encode("", &[compress(bytes)]),
     ];
     for object in objects {
         let Ok(mut blocks) = Blocks::verify("", Bytes::from(object)) else {
@@ -30,7 +32,8 @@ pub fn archive(bytes: &[u8]) {
         while let Ok(Some(block)) = blocks.next_block() {
             let first = Record::take(&mut block.as_slice());
             let table = first.and_then(|one| Some((table_of(one.mutation)?, one.truncation)));
-            drop(select(&block, &unit, &Selection::from_iter(table)));
+            let tables = Selection::from_iter(table);
+            drop(select(&block, &unit, &tables, &mut BTreeMap::new()));
         }
     }
     let (id, mut members) = (HexId(1), Members::default());

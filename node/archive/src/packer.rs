@@ -11,8 +11,8 @@ use system_tables::system::{batchlog_v2, messina_hints};
 use crate::format::{Record, compress, table_of};
 use crate::spaces::Spaces;
 
-/// About the length of a block before compression, which is that of a backup's chunk.
-pub(crate) const BLOCK_BYTES: usize = 2 << 20;
+/// About the length of a block before compression. It fits into the processor's cache, and LZ4 looks back only 64 KiB.
+const BLOCK_BYTES: usize = 120 << 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Packed {

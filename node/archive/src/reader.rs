@@ -14,6 +14,9 @@ use crate::names::{self, FOLDER, Item};
 use crate::runs::Runs;
 use crate::span::Base;
 
+/// A batch takes blocks until its mutations have this length, which is that of a backup's chunk.
+const BATCH_BYTES: usize = 2 << 20;
+
 /// One object, and the times in it that count. Any node can load it, in any order and any number of times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unit {
@@ -58,14 +61,17 @@ pub async fn units(repository: &Repository, base: &Base, time: i64) -> Result<Ve
     Ok(all)
 }
 
-/// The mutations of a block that count, by table and in the order of their tokens.
+type Batch = BTreeMap<TableId, Vec<Mutation>>;
+
+/// Adds the mutations of a block that count, and returns their length.
 pub(crate) fn select(
     mut block: &[u8],
     unit: &Unit,
     tables: &Selection,
-) -> Result<BTreeMap<TableId, Vec<Mutation>>, Error> {
+    found: &mut Batch,
+) -> Result<usize, Error> {
     let damaged = |why: &str| Error::new(Fault::Damaged, format!("it is damaged: {why}"));
-    let mut found = BTreeMap::<TableId, Vec<Mutation>>::new();
+    let mut bytes = 0;
     while !block.is_empty() {
         let record = Record::take(&mut block).ok_or_else(|| damaged("a record is truncated"))?;
         let table = table_of(record.mutation).ok_or_else(|| damaged("a record has no table"))?;
@@ -75,15 +81,13 @@ pub(crate) fn select(
             let mutation = Mutation::decode(record.mutation);
             let mutation = mutation.map_err(|error| damaged(&error.to_string()))?;
             found.entry(table).or_default().push(mutation);
+            bytes += record.mutation.len();
         }
     }
-    for mutations in found.values_mut() {
-        mutations.sort_by_key(|mutation| mutation.token);
-    }
-    Ok(found)
+    Ok(bytes)
 }
 
-/// Yields the mutations of a unit. It holds the object, and one block of about 2 MiB at a time.
+/// Yields the mutations of a unit. It holds the object, and about 2 MiB of its mutations at a time.
 #[derive(Debug)]
 pub struct UnitReader {
     repository: Repository,
@@ -104,7 +108,7 @@ impl UnitReader {
         })
     }
 
-    /// The mutations of the next block that has any, by table and in the order of their tokens; `None` at the end.
+    /// The next mutations that count, by table and in the order of their tokens; `None` at the end.
     /// They have the column numbers of their table. It decompresses and decodes, so call it on an offload thread.
     ///
     /// # Errors
@@ -115,12 +119,15 @@ impl UnitReader {
     ) -> Result<Option<BTreeMap<TableId, Vec<Mutation>>>, Error> {
         let (repository, unit) = (&self.repository, &self.unit);
         let named = |error: Error| repository.error(error.fault, &unit.name, &error);
-        while let Some(block) = self.blocks.next_block().map_err(named)? {
-            let found = select(&block, unit, tables).map_err(named)?;
-            if !found.is_empty() {
-                return Ok(Some(found));
-            }
+        let (mut found, mut bytes) = (Batch::new(), 0);
+        while bytes < BATCH_BYTES
+            && let Some(block) = self.blocks.next_block().map_err(named)?
+        {
+            bytes += select(&block, unit, tables, &mut found).map_err(named)?;
         }
-        Ok(None)
+        for mutations in found.values_mut() {
+            mutations.sort_by_key(|mutation| mutation.token);
+        }
+        Ok((!found.is_empty()).then_some(found))
     }
 }

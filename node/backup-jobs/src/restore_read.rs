@@ -36,7 +36,7 @@ fn range_failure(error: ReadError) -> Failure {
     }
 }
 
-/// The next block of archived writes, as chunks after the saved IDs of their tables. `targets` has the tables that get them.
+/// The next batch of archived writes, as chunks after the saved IDs of their tables. `targets` has the tables that get them.
 /// Each chunk lies in one tablet, or it would be sent to every node.
 fn next_chunks(
     reader: &mut UnitReader,

@@ -13,7 +13,7 @@ use crate::names::{Document, Kind};
 use crate::{Base, Coverage, Index, Scope, Selection, Span, UnitReader, prune, units};
 
 async fn put(repository: &Repository, name: &str, raw: &[u8]) {
-    let object = Bytes::from(encode(name, &compress(raw)));
+    let object = Bytes::from(encode(name, &[compress(raw)]));
     repository.put(name, object).await.unwrap();
 }
 
@@ -54,6 +54,33 @@ async fn keys(repository: &Repository, base: Base, time: i64, truncation: i64) -
         }
     }
     Vec::from_iter((0..400).filter(|key| found.contains(&mutation(*key))))
+}
+
+#[test]
+fn short_blocks_are_read_in_batches_of_a_bounded_length() {
+    run(async {
+        let (repository, bytes) = (repository().await, encoded(&mutation(1)));
+        let (mut raw, per_block) = (Vec::new(), (100 << 10) / bytes.len());
+        let record = Record {
+            time: 1,
+            truncation: 0,
+            mutation: &bytes,
+        };
+        (0..per_block).for_each(|_| record.encode(&mut raw));
+        let object = encode("a/b", &vec![compress(&raw); 30]);
+        let unit = crate::Unit {
+            name: "a/b".to_owned(),
+            bytes: object.len() as u64,
+            from: 0,
+            until: 1,
+        };
+        repository.put(&unit.name, object.into()).await.unwrap();
+        let mut reader = UnitReader::open(&repository, &unit).await.unwrap();
+        let tables = Selection::from([(TABLE, 0)]);
+        let batches = std::iter::from_fn(|| reader.next_batch(&tables).unwrap());
+        let lengths = Vec::from_iter(batches.map(|batch| batch[&TABLE].len()));
+        assert_eq!(lengths, [21 * per_block, 9 * per_block]);
+    });
 }
 
 #[test]
@@ -191,7 +218,7 @@ fn any_changed_byte_is_refused_and_no_bytes_cause_a_panic() {
     record.encode(&mut raw);
     for seed in 0..500 {
         let mut rng = SeededRng::new(seed);
-        let mut all = [encode("", &compress(&raw)), compress(&raw), raw.clone()];
+        let mut all = [encode("", &[compress(&raw)]), compress(&raw), raw.clone()];
         for bytes in &mut all {
             let at = rng.index(bytes.len());
             bytes[at] ^= 1 << rng.below(8);

@@ -29,7 +29,7 @@ const HOST: HexId = HexId(1);
 
 /// The truncation and the mutation of each record.
 fn records(packed: &Packed) -> Vec<(i64, Vec<u8>)> {
-    let object = encode("", &packed.blocks.concat());
+    let object = encode("", &packed.blocks);
     let (mut blocks, mut found) = (Blocks::verify("", object.into()).unwrap(), Vec::new());
     while let Some(block) = blocks.next_block().unwrap() {
         let mut rest = block.as_slice();
