@@ -111,6 +111,15 @@ async fn assert_recovered(nodes: &mut [Node]) {
 }
 
 #[tokio::test]
+async fn an_election_is_not_reported_as_a_lost_quorum() {
+    let mut nodes = cluster(&[1, 1, 1], &[]).await;
+    until_voters(&nodes[1], 3).await;
+    nodes[0].kill();
+    let said = nodes[1].nodetool(&["recover"]).await.unwrap();
+    assert!(said.contains("Group 0 has a quorum"), "{said}");
+}
+
+#[tokio::test]
 async fn nodetool_recovers_from_the_newest_survivor_after_interruptions() {
     let (mut nodes, ids) = without_majority().await;
     let plan = nodes[3].nodetool(&["recover"]).await.unwrap();

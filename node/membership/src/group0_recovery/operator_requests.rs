@@ -47,7 +47,13 @@ pub(super) async fn serve(member: &Member, mut requests: mpsc::Receiver<Request>
 }
 
 async fn status(member: &Member) -> Result<RecoveryStatus, RecoveryError> {
-    let survey = member.survey().await?;
+    let deadline = Deadline::after(SILENCE_TIMEOUT);
+    let mut survey = member.survey().await?;
+    // An election is no lost quorum, and the operator chooses the next step by this answer.
+    while !survey.has_quorum() && survey.can_elect() && !deadline.has_passed() {
+        sleep(POLL_PERIOD).await;
+        survey = member.survey().await?;
+    }
     let missing = survey
         .members
         .keys()
