@@ -114,7 +114,7 @@ await installation
 start drivers optimized tests/drivers/run --binary "$NODE_BINARY"
 start tools with_pytest_skips tests/tools/run --binary "$NODE_BINARY"
 [[ ! -v due[console] ]] || start console with_pytest_skips tests/console/run --binary "$NODE_BINARY"
-step cargo-tests optimized cargo test --workspace --no-fail-fast
+step cargo-tests with_panics optimized cargo test --workspace --no-fail-fast
 await last-release
 [[ -z $release ]] || step rolling-upgrade optimized rolling_upgrade
 [[ ! -v due[s3] ]] || step s3 optimized tests/s3/run "$NODE_BINARY"

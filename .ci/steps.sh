@@ -62,6 +62,15 @@ with_pytest_skips() {
   sed -n 's/^SKIPPED //p' "$output" >>"$SKIPPED_TESTS_FILE"
 }
 
+# with_panics COMMAND...: keeps the messages of failed tests for the summary, since a long log may be cut.
+with_panics() {
+  local output status=0
+  output=$(mktemp -p "$scratch")
+  "$@" | tee "$output" || status=$?
+  ((status == 0)) || { grep -A 4 ') panicked at ' "$output" | cut -c -400 | tail -n 40 >"$scratch/panics" || true; }
+  return "$status"
+}
+
 # A promise of durability must not rest on a test that did not run.
 disk_faults_were_tested() {
   local skipped
@@ -94,6 +103,7 @@ finish() {
   list 'Seconds of each step: elapsed, CPU. Some steps overlap.' "$scratch/times"
   list 'Checks that were not run' "$scratch/not-run"
   list 'Skipped tests' "$SKIPPED_TESTS_FILE"
+  [[ ! -s $scratch/panics ]] || list 'Panics of failed tests' "$scratch/panics"
   rm -rf "$scratch"
   if ((status == 0)); then
     printf '\nPassed in %d min %d s.\n' $((SECONDS / 60)) $((SECONDS % 60))
