@@ -72,8 +72,7 @@ impl Archive {
     #[must_use]
     pub fn lag(&self) -> Option<Duration> {
         let lag = self.0.now().saturating_sub(self.0.spool.uploaded_until()?);
-        // An object that waits from before the clock went back is dated ahead, and must not look up to date.
-        Some(Duration::from_micros(lag.unsigned_abs()))
+        Some(Duration::from_micros(u64::try_from(lag).unwrap_or(0)))
     }
 
     /// Uploads all writes up to now, and returns whether that was done in time. What is left stays for the next start.

@@ -1,6 +1,6 @@
 //! The objects that wait on this node's disk for the location, and the file that says how the chain goes on. Its methods block.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use node_cluster::HexId;
@@ -26,9 +26,25 @@ pub(crate) type Spooled = (Entry, u64);
 struct Waiting {
     timeline: Option<HexId>,
     entries: BTreeMap<u64, Spooled>,
+    /// The first time and the number of each entry. If the clock has gone back, the oldest entry does not have the earliest time.
+    times: BTreeSet<(i64, u64)>,
     bytes: u64,
     /// The end of the chain, with what waits.
     until: i64,
+}
+
+fn time_of(entry: &Entry) -> (i64, u64) {
+    let is_start = entry.kind == Kind::Start;
+    let time = if is_start { entry.until } else { entry.from };
+    (time, entry.sequence)
+}
+
+impl Waiting {
+    fn add(&mut self, (entry, bytes): Spooled) {
+        self.bytes += bytes;
+        self.times.insert(time_of(&entry));
+        self.entries.insert(entry.sequence, (entry, bytes));
+    }
 }
 
 /// The objects of one timeline that may be uploaded.
@@ -60,8 +76,9 @@ impl Queue {
     fn remove(&self, timeline: HexId, entry: &Entry) {
         let mut waiting = self.waiting.lock();
         if waiting.timeline == Some(timeline)
-            && let Some((_, bytes)) = waiting.entries.remove(&entry.sequence)
+            && let Some((removed, bytes)) = waiting.entries.remove(&entry.sequence)
         {
+            waiting.times.remove(&time_of(&removed));
             waiting.bytes -= bytes;
         }
     }
@@ -215,10 +232,7 @@ impl Spool {
                 .as_deref()
                 .and_then(|one| file.name.strip_prefix(one));
             match own.and_then(Entry::parse) {
-                Some(entry) if entry.sequence < next => {
-                    waiting.bytes += file.len;
-                    waiting.entries.insert(entry.sequence, (entry, file.len));
-                }
+                Some(entry) if entry.sequence < next => waiting.add((entry, file.len)),
                 None if file.name == STATE && next > 0 => {}
                 Some(_) | None => self.remove_file(&file.name),
             }
@@ -230,9 +244,8 @@ impl Spool {
     pub(crate) fn publish(&self, objects: Vec<Spooled>, until: i64) {
         let mut waiting = self.current.waiting.lock();
         waiting.until = until;
-        for (entry, bytes) in objects {
-            waiting.bytes += bytes;
-            waiting.entries.insert(entry.sequence, (entry, bytes));
+        for object in objects {
+            waiting.add(object);
         }
         self.current.added.notify_one();
     }
@@ -250,17 +263,10 @@ impl Spool {
         (waiting.entries.len(), waiting.bytes)
     }
 
-    /// The end of the chain in the location; `None` if writes are not archived.
+    /// The time before which no write waits for its upload; `None` if writes are not archived.
     pub(crate) fn uploaded_until(&self) -> Option<i64> {
         let waiting = self.current.waiting.lock();
-        let first = waiting.entries.values().next().map(|one| one.0);
-        let until = first.map_or(waiting.until, |entry| {
-            if entry.kind == Kind::Start {
-                entry.until
-            } else {
-                entry.from
-            }
-        });
+        let until = waiting.times.first().map_or(waiting.until, |first| first.0);
         waiting.timeline.map(|_| until)
     }
 }

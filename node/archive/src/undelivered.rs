@@ -30,7 +30,9 @@ async fn upload(shared: &Shared, timeline: HexId, writes: Vec<(WriteTime, Mutati
                 now = shared.now();
                 shared.progress.lock().wanted_until = Some(now);
             }
-            if spool.uploaded_until().is_some_and(|until| until > now) {
+            // The chain is ahead of a clock that has gone back, even before it has taken these writes.
+            let is_taken = shared.undelivered.lock().is_empty();
+            if is_taken && spool.uploaded_until().is_some_and(|until| until > now) {
                 return true;
             }
             shared.woken.notify_one();

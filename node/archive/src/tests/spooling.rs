@@ -255,6 +255,7 @@ fn an_object_that_waits_from_before_the_clock_went_back_is_reported() {
         for entry in &archive.0.spool.current.oldest(2).unwrap().1 {
             archive.0.spool.remove(TIMELINE, entry);
         }
+        assert!(!archive.finish(Duration::from_secs(120)).await);
         assert!(archive.problem().unwrap().contains("behind"));
     });
 }
