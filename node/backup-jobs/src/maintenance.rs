@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use node_archive::{Index, archiving_hosts};
+use node_archive::{Index, SKEW_MICROS, archiving_hosts};
 use node_backup_format::{BackupId, Kept, Verified, expire, verify_earlier_documents};
 use node_cluster::backups::{BackupChange, BackupState, JobResult};
 use node_repository::Fault;
@@ -131,13 +131,17 @@ async fn verify_archive(leader: &Leader<'_>, state: &BackupState) -> Result<Veri
     let hosts = Vec::from_iter(archiving_hosts(repository, &timelines).await?);
     let work = |hosts| Work::VerifyArchive(Vec::from_iter(timelines.iter().copied()), hosts);
     let writes = findings(spread(leader, hosts, work).await?)?;
+    let good = state.last_good.as_ref();
+    let began = good.map(|good| good.snapshot_time.0.saturating_mul(1_000));
+    let replays_from = began.map_or(i64::MAX, |began| began.saturating_sub(SKEW_MICROS));
     let mut to_end = None;
     for timeline in timelines {
         let index = Box::pin(Index::load(repository, timeline)).await?;
         let (bad, is_in_effect) = index.verify_documents(repository).await?;
-        to_end = to_end.or(state
-            .timeline
-            .filter(|one| is_in_effect && *one == timeline.uuid()));
+        // Unknown members end the span of a backup, even if they were replaced later.
+        let blocks_later_times = is_in_effect || index.members_end(replays_from).is_some();
+        let current = state.timeline.filter(|one| *one == timeline.uuid());
+        to_end = to_end.or(current.filter(|_| blocks_later_times));
         for error in bad {
             all.absorb(Verified::of_bad_object(error));
         }

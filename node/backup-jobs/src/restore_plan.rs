@@ -104,7 +104,7 @@ async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
     };
     let last = time_text(end.saturating_sub(1));
     // The archive may have been switched off or have failed long ago.
-    let root = backups.root(backup).await.ok();
+    let root = newest_root(backups, &ids).await?;
     let later = match root.filter(|root| root.began_at > end) {
         Some(root) => Some(root.id),
         None => later_of_command(backups, Some(BackupId::at(end / 1_000))).await?,
@@ -133,6 +133,18 @@ async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
         unreadable: Vec::new(),
         warnings: Vec::from_iter(warning),
     })
+}
+
+/// The newest root that can be read.
+async fn newest_root(backups: &Backups, ids: &[BackupId]) -> Result<Option<Root>, Failure> {
+    for &id in ids.iter().rev() {
+        match backups.root(id).await {
+            Ok(root) => return Ok(Some(root)),
+            Err(error) if is_bad_object(&error) => {}
+            Err(error) => return Err(failure(error)),
+        }
+    }
+    Ok(None)
 }
 
 /// A backup of format 1 with a greater ID.
@@ -278,6 +290,7 @@ async fn choose(
         let own = bases.iter().filter(|base| base.timeline == timeline);
         // Only a gap makes the span choose another base, so one listing is usually enough.
         let earlier = own.clone().filter(|base| base.end <= time);
+        let newest = earlier.clone().max_by_key(|base| base.end);
         let likely = earlier.max_by_key(|base| (base.is_whole, base.end));
         let first = own.map(|base| base.end).min().unwrap_or(time);
         let times = likely.map(|base| base.replays_from()..=time);
@@ -314,7 +327,7 @@ async fn choose(
             }));
         }
         // Otherwise the latest time would be an earlier one, without a reason.
-        if let Some((at, error)) = likely.and_then(|base| index.members_end(base.replays_from()))
+        if let Some((at, error)) = newest.and_then(|base| index.members_end(base.replays_from()))
             && seen.len() == 1
             && *at <= time
         {

@@ -102,7 +102,11 @@ pub(crate) async fn lines(
     let untouched = Span::of(&indexes, &bases, &Scope::of_no_table());
     let mut lines = span_lines(&span, &untouched, backups);
     let bad = indexes.iter().flat_map(Index::bad_members);
-    lines.extend(bad.map(|error| format!("Not restorable while this file was in effect: {error}")));
+    lines.extend(bad.map(|error| {
+        format!(
+            "Not restorable from this file until the first backup after its replacement: {error}"
+        )
+    }));
     Ok(lines)
 }
 

@@ -85,6 +85,12 @@ async fn the_latest_time_is_not_taken_in_place_of_a_later_backup() {
     messina(&node, "backup schedule run").await.unwrap();
     let line = format!("restore {location} --only k --as copy --at latest");
     refused(&node, &line, "is later than the last restorable time").await;
+    // A newer backup whose root is damaged does not hide it.
+    messina(&node, "backup schedule run").await.unwrap();
+    let roots = std::fs::read_dir(format!("{location}/format-2/backups")).unwrap();
+    let newest = roots.map(|root| root.unwrap().path()).max().unwrap();
+    damage(&location, &[newest.to_str().unwrap()]);
+    refused(&node, &line, "is later than the last restorable time").await;
 }
 
 #[tokio::test]

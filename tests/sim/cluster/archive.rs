@@ -481,6 +481,33 @@ fn a_verification_reports_a_bad_archive_and_replaces_its_documents() {
 }
 
 #[test]
+fn a_verification_takes_a_backup_after_a_bad_list_of_members_that_was_replaced() {
+    run(1, async {
+        let (server, members, base) = archiving(1, 3).await;
+        let (location, first) = (Location::new(LOCATION), &members[0].machine);
+        let mut names = server.contents(&location).into_keys();
+        let replaced = names.rfind(|name| name.contains("/members/")).unwrap();
+        let machine = Machine::in_network(&first.network, 4, 1);
+        let mut machine = machine.joining([address(1)], first.sim.clock.wall_micros());
+        machine.options.backup_stores = Some(Arc::new(server.client()));
+        let _joined = Member::start(4, machine).await;
+        sleep(UPLOADED).await;
+        server.set(&location, &replaced, Some("bad".into()));
+        let timeline = Some(base.timeline.uuid());
+        assert_eq!(backup_state(&members[0]).timeline, timeline);
+        let verifying = Schedule {
+            verify_seconds: Some(86_400),
+            ..schedule(LOCATION)
+        };
+        change(&members[0], BackupChange::Set(verifying)).await;
+        sleep(UPLOADED * 3).await;
+        let state = backup_state(&members[0]);
+        assert_ne!(state.timeline, timeline);
+        assert_eq!(state.base_needed_since, None);
+    });
+}
+
+#[test]
 fn a_node_that_joins_at_its_second_start_leaves_no_gap() {
     run(1, async {
         let (server, members, base) = archiving(1, 3).await;
