@@ -239,13 +239,16 @@ fn a_file_of_credentials_is_never_quoted() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_long_object_does_not_stay_in_the_page_cache() {
-    use rustix::io::{Errno, ReadWriteFlags, preadv2};
-
     let folder = tempfile::tempdir().unwrap();
+    let read_from_disks = || {
+        let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap_or_default();
+        let line = counters.lines().find(|line| line.starts_with("read_bytes"));
+        line.map(str::to_owned)
+    };
     let is_on_disk_only = |name: &str| {
-        let (file, mut byte) = (File::open(folder.path().join(name)).unwrap(), [0]);
-        let buffers = &mut [std::io::IoSliceMut::new(&mut byte)];
-        preadv2(&file, buffers, 0, ReadWriteFlags::NOWAIT) == Err(Errno::AGAIN)
+        let before = read_from_disks();
+        std::fs::read(folder.path().join(name)).unwrap();
+        read_from_disks() != before
     };
     let location = Location::new(folder.path().to_str().unwrap());
     let store = open_store(&location, &Credentials::default(), &[""]).unwrap();
