@@ -49,8 +49,8 @@ pub(crate) struct Stored {
     pub(crate) lost: Option<Cause>,
     /// If the clock has gone back since then, the earliest time that such a write may have.
     lost_since: Option<i64>,
-    /// If the chain was ahead of the other nodes' clocks, the earliest time by those that such a write may have.
-    outvoted_since: Option<i64>,
+    /// The last time at which most nodes had the time of this one; `None` once a gap has the times after it.
+    pub(crate) agreed_until: Option<i64>,
     needs_base_at: Option<i64>,
     must_end: bool,
     /// The members of the last state.
@@ -138,7 +138,7 @@ impl ChainWriter {
             newest: now,
             lost: None,
             lost_since: None,
-            outvoted_since: None,
+            agreed_until: Some(0),
             needs_base_at: (!is_complete).then(|| now.saturating_add(BASE_DELAY_MICROS)),
             must_end: false,
             hosts: BTreeSet::new(),
@@ -165,15 +165,16 @@ impl ChainWriter {
         }
     }
 
-    /// Gives up all writes because other nodes have outvoted the clock, which is `lead` microseconds ahead of theirs.
-    pub(crate) fn lose_to_clock(&mut self, lead: i64) {
+    /// Gives up all writes because other nodes have outvoted the clock.
+    pub(crate) fn lose_to_clock(&mut self) {
         self.lose(Cause::Clock);
-        // The chain may claim times that are still to come, and whose writes are now given up.
-        let agreed = self.shared.now().saturating_sub(lead);
-        if lead > SKEW_MICROS && agreed < self.stored.until && self.stored.outvoted_since.is_none()
+        // A chain that is ahead claims times that are still to come. The gap cannot wait, because the node may never be corrected.
+        let Stored { until, newest, .. } = self.stored;
+        if let Some(agreed) = self.stored.agreed_until
+            && agreed.saturating_add(SKEW_MICROS) < until
+            && self.append(Kind::Gap(Cause::Clock), (agreed, until, newest), &[])
         {
-            let since = agreed.saturating_sub(OBJECT_MICROS).max(0);
-            (self.stored.outvoted_since, self.is_dirty) = (Some(since), true);
+            self.stored.agreed_until = None;
         }
     }
 
@@ -320,7 +321,6 @@ impl ChainWriter {
         } else {
             (end, now.max(self.stored.newest))
         };
-        let from = (self.stored.outvoted_since).map_or(from, |since| since.min(from));
         let times = (from, until.clamp(from, newest), newest);
         let kind = if injected_bug!(self.shared.bugs, IgnoreArchiveGap) {
             Kind::Writes
@@ -332,7 +332,6 @@ impl ChainWriter {
         }
         tracing::info!("writes are archived again; asking for a new base backup");
         (self.stored.lost, self.stored.lost_since) = (None, None);
-        self.stored.outvoted_since = None;
         let mut progress = self.shared.progress.lock();
         progress.lost = None;
         progress.needs_base_at = Some(newest.saturating_add(BASE_DELAY_MICROS));

@@ -206,7 +206,9 @@ impl Recorder {
         // This comes before the frames, which could fill an object with their wrong times.
         let is_clock_wrong = self.env.clock.is_outvoted();
         if is_clock_wrong {
-            chain.lose_to_clock(self.env.clock.lead().unwrap_or(0));
+            chain.lose_to_clock();
+        } else if self.env.clock.status() == ClockStatus::Agreed {
+            chain.stored.agreed_until = Some(turn.until.max(0));
         }
         let has_damaged_file = std::mem::take(&mut self.shared.progress.lock().has_damaged_file);
         if has_damaged_file {

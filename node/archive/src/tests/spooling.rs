@@ -261,21 +261,19 @@ fn an_object_that_waits_from_before_the_clock_went_back_is_reported() {
 }
 
 #[test]
-fn the_gap_of_a_clock_that_was_ahead_begins_by_the_time_of_the_other_nodes() {
+fn an_outvoted_clock_makes_a_gap_of_the_times_that_nobody_agreed_with() {
     run(async {
         let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
         let archive = archive(&env);
-        let mut chain = start(&archive, 1 << 20);
-        write(&archive, &mut chain, 1).await;
-        let (lead, outvoted) = (120 * SECOND, archive.0.now());
-        chain.lose_to_clock(lead);
-        // The clock is corrected only after the others have passed the end of the chain, so it never seems to go back.
-        tokio::time::sleep(Duration::from_secs(80)).await;
-        write(&archive, &mut chain, 2).await;
+        let (mut chain, agreed) = (start(&archive, 1 << 20), archive.0.now());
+        chain.stored.agreed_until = Some(agreed);
+        chain.seal(agreed + 120 * SECOND);
+        chain.lose_to_clock();
+        chain.lose_to_clock();
         chain.commit();
+        let expected = [Kind::Start, Kind::Writes, Kind::Gap(Cause::Clock)];
+        assert_eq!(kinds(&archive), expected);
         let (_, entries) = archive.0.spool.current.oldest(usize::MAX).unwrap();
-        let gap = entries.last().unwrap();
-        assert_eq!(gap.kind, Kind::Gap(Cause::Clock));
-        assert_eq!(gap.from, outvoted - lead - 15 * SECOND);
+        assert_eq!(entries[2].from, agreed);
     });
 }
