@@ -266,7 +266,7 @@ impl Spool {
     /// The time before which no write waits for its upload; `None` if writes are not archived.
     pub(crate) fn uploaded_until(&self) -> Option<i64> {
         let waiting = self.current.waiting.lock();
-        let until = waiting.times.first().map_or(waiting.until, |first| first.0);
-        waiting.timeline.map(|_| until)
+        let first = waiting.times.first().map_or(i64::MAX, |first| first.0);
+        waiting.timeline.map(|_| first.min(waiting.until))
     }
 }

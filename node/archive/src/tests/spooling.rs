@@ -257,6 +257,10 @@ fn an_object_that_waits_from_before_the_clock_went_back_is_reported() {
         }
         assert!(!archive.finish(Duration::from_secs(120)).await);
         assert!(archive.problem().unwrap().contains("behind"));
+        // The short object of the gap may arrive first.
+        let (_, entries) = archive.0.spool.current.oldest(2).unwrap();
+        archive.0.spool.remove(TIMELINE, &entries[1]);
+        assert!(!archive.finish(Duration::from_secs(1)).await);
     });
 }
 
