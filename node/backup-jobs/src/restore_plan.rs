@@ -104,12 +104,9 @@ async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
     };
     let last = time_text(end.saturating_sub(1));
     // The archive may have been switched off or have failed long ago.
-    let root = newest_root(backups, &ids).await?;
-    let later = match root.filter(|root| root.began_at > end) {
-        Some(root) => Some(root.id),
-        None => later_of_command(backups, Some(BackupId::at(end / 1_000))).await?,
-    };
-    if let Some(id) = later.filter(|_| wanted.backup.is_none()) {
+    if wanted.backup.is_none()
+        && let Some(id) = later_backup(backups, &ids, end).await?
+    {
         return Err(Failure::Final(format!(
             "backup {id} is later than the last restorable time; restore it with --id instead of --at, or pass --at {last}"
         )));
@@ -135,16 +132,21 @@ async fn plan_latest(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
     })
 }
 
-/// The newest root that can be read.
-async fn newest_root(backups: &Backups, ids: &[BackupId]) -> Result<Option<Root>, Failure> {
+/// A backup of any format that began after `time`, and whose root can be read.
+async fn later_backup(
+    backups: &Backups,
+    ids: &[BackupId],
+    time: i64,
+) -> Result<Option<BackupId>, Failure> {
     for &id in ids.iter().rev() {
         match backups.root(id).await {
-            Ok(root) => return Ok(Some(root)),
+            Ok(root) if root.began_at > time => return Ok(Some(id)),
+            Ok(_) => break,
             Err(error) if is_bad_object(&error) => {}
             Err(error) => return Err(failure(error)),
         }
     }
-    Ok(None)
+    later_of_command(backups, Some(BackupId::at(time / 1_000))).await
 }
 
 /// A backup of format 1 with a greater ID.
