@@ -3,7 +3,7 @@
 
 use std::fs::{DirBuilder, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
@@ -90,6 +90,8 @@ fn evict(_: &Path) -> io::Result<()> {
 #[derive(Debug)]
 pub(crate) struct Directory {
     root: PathBuf,
+    /// The file system that the root was on when it was opened.
+    device: u64,
     files: LocalFileSystem,
 }
 
@@ -111,18 +113,28 @@ impl Directory {
             create_private(&root.join(folder)).map_err(failed)?;
         }
         std::fs::read_dir(&root).map_err(failed)?;
+        let device = std::fs::metadata(&root).map_err(failed)?.dev();
         let files = LocalFileSystem::new_with_prefix(&root)
             .map_err(|error| Error::refused(message(&error)))?;
         let files = files.with_fsync(true);
-        Ok(Self { root, files })
+        Ok(Self {
+            root,
+            device,
+            files,
+        })
     }
 
     /// Creates the top folder of an object. The library would create a location again that has been unmounted.
     async fn prepare(&self, name: &str) -> Result<object_store::path::Path, Error> {
-        let (path, root) = (library::path(name)?, self.root.clone());
+        let (path, root, device) = (library::path(name)?, self.root.clone(), self.device);
         let top = name.split_once('/').map(|(top, _)| root.join(top));
         let create = move || -> io::Result<()> {
-            std::fs::metadata(&root)?;
+            // A mount point stays behind as an empty directory on the local disk.
+            if std::fs::metadata(&root)?.dev() != device {
+                return Err(io::Error::other(
+                    "the directory has been unmounted or mounted anew; check the mount, and try again",
+                ));
+            }
             top.as_deref().map_or(Ok(()), create_private)
         };
         blocking(move || create().map_err(|error| io_failure(&error))).await?;

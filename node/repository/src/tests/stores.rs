@@ -265,3 +265,21 @@ fn a_long_object_does_not_stay_in_the_page_cache() {
     let read = runtime.block_on(store.get("a/long", bytes.len()));
     assert_eq!(read, Ok(Some(bytes)));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn nothing_is_written_once_the_directory_is_on_another_file_system() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mounted, root) = (folder.path().join("mounted"), folder.path().join("root"));
+    std::fs::create_dir(&mounted).unwrap();
+    std::os::unix::fs::symlink(&mounted, &root).unwrap();
+    let location = Location::new(root.to_str().unwrap());
+    let store = open_store(&location, &Credentials::default(), &[]).unwrap();
+    // A test cannot unmount, so the name leads to the file system of processes instead, which takes no files.
+    std::fs::remove_dir_all(&root).unwrap();
+    std::os::unix::fs::symlink("/proc/self", &root).unwrap();
+    let put = store.put("a", Bytes::new());
+    let error = local_runtime().unwrap().block_on(put).unwrap_err();
+    assert!(error.message.contains("unmounted"), "{error}");
+    assert_eq!(error.fault, Fault::Unreachable);
+}
