@@ -21,6 +21,7 @@ const FOR_TESTS: &[&str] = &[
     "backend-engines",
     "backend-memory",
     "backend-trials",
+    "list-append",
     "node-rpc",
 ];
 

@@ -1,0 +1,127 @@
+//! One attempt of a transaction, up to the point at which its client can be told.
+
+use cql_types::WriteTime;
+use futures_util::future::join_all;
+
+use crate::leaders::{Grant, Leaders, Locked, Vote};
+use crate::recovery::decide;
+use crate::types::{Decision, Partition, Status};
+
+/// How an attempt has ended. `T` is the result for the client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Attempt<T> {
+    /// It has written nothing, and its result is confirmed.
+    Read(T),
+    /// It is committed at this time, and must be [finished](crate::finish).
+    Committed(T, WriteTime),
+    /// It has no effect and no record, so it can be retried under another ID.
+    Failed,
+    /// It can be retried too, but must be [finished](crate::finish), because it may have records.
+    Aborted,
+    /// It may be committed, so it must not be retried. The partitions recover it.
+    Unknown,
+}
+
+type Held = Vec<(Partition, Grant)>;
+
+fn release_all(leaders: &impl Leaders, held: Held) {
+    for (partition, grant) in held {
+        leaders.release(partition, grant.ticket);
+    }
+}
+
+/// Tries all locks at once. From the first that it does not get on, it takes them one by one.
+async fn lock_all<L: Leaders>(
+    leaders: &L,
+    partitions: &[Partition],
+) -> Option<(Held, Vec<L::Rows>)> {
+    let tries = join_all(partitions.iter().map(|one| leaders.lock(*one, false))).await;
+    let (mut held, mut rows) = (Held::new(), Vec::new());
+    for (position, (partition, locked)) in partitions.iter().zip(tries).enumerate() {
+        match locked {
+            Locked::Granted(grant, read) if position == held.len() => {
+                held.push((*partition, grant));
+                rows.push(read);
+            }
+            Locked::Granted(grant, _) => leaders.release(*partition, grant.ticket),
+            Locked::Busy | Locked::Failed => {}
+        }
+    }
+    while let Some(partition) = partitions.get(held.len()) {
+        let Locked::Granted(grant, read) = leaders.lock(*partition, true).await else {
+            release_all(leaders, held);
+            return None;
+        };
+        held.push((*partition, grant));
+        rows.push(read);
+    }
+    Some((held, rows))
+}
+
+/// Returns whether all rows were committed and current at one moment. It releases the locks.
+async fn confirm_all(leaders: &impl Leaders, held: Held) -> bool {
+    // If one partition were released earlier, it could take a write that plain reads see before they see these.
+    let uncommitted = held.iter().filter(|(_, grant)| grant.has_uncommitted);
+    let waits =
+        uncommitted.map(|(partition, grant)| leaders.await_writes(*partition, grant.ticket));
+    if join_all(waits).await.contains(&false) {
+        release_all(leaders, held);
+        return false;
+    }
+    let confirmations = held
+        .iter()
+        .map(|(partition, grant)| leaders.confirm(*partition, grant.ticket));
+    !join_all(confirmations).await.contains(&false)
+}
+
+/// The status of a partition after its vote. Without a vote it asks, and neither resends nor aborts.
+async fn prepare<L: Leaders>(
+    leaders: &L,
+    (partition, grant): (Partition, Grant),
+    write: Option<L::Write>,
+) -> Option<Status> {
+    match leaders.prepare(partition, grant, write).await {
+        Vote::Prepared(time) => Some(Status::Prepared(time)),
+        Vote::Refused => Some(Status::Absent),
+        // The transaction cannot have been committed before the time of its grant.
+        Vote::Unknown => leaders.query(partition, grant.time).await,
+    }
+}
+
+/// Runs a transaction once. `evaluate` gets the rows of each partition, and returns the result and the write for each. An error that
+/// follows from the rows is a result without writes, because it must be confirmed too.
+///
+/// # Panics
+/// If the partitions do not ascend, or `evaluate` returns another number of writes.
+///
+/// # Cancel safety
+/// Safe, but the outcome is then unknown. Leaders release the locks after a while, and recover the records.
+pub async fn attempt<L: Leaders, T>(
+    leaders: &L,
+    partitions: &[Partition],
+    evaluate: impl FnOnce(Vec<L::Rows>) -> (T, Vec<Option<L::Write>>),
+) -> Attempt<T> {
+    assert!(
+        partitions.is_sorted_by(|a, b| a < b),
+        "the partitions of a transaction do not ascend"
+    );
+    let Some((held, rows)) = lock_all(leaders, partitions).await else {
+        return Attempt::Failed;
+    };
+    let (result, writes) = evaluate(rows);
+    assert_eq!(writes.len(), held.len(), "a partition lacks its write");
+    if writes.iter().all(Option::is_none) {
+        if confirm_all(leaders, held).await {
+            return Attempt::Read(result);
+        }
+        return Attempt::Failed;
+    }
+    // A partition that is only read needs a record too, or a new leader would not know of its lock.
+    let prepares = held.into_iter().zip(writes);
+    let answers = join_all(prepares.map(|(lock, write)| prepare(leaders, lock, write))).await;
+    match decide(&answers) {
+        Some(Decision::Commit(time)) => Attempt::Committed(result, time),
+        Some(Decision::Abort) => Attempt::Aborted,
+        None => Attempt::Unknown,
+    }
+}

@@ -1,0 +1,83 @@
+//! The requests about one attempt of a transaction. Each goes to the leader of a partition, and ends after a bounded time.
+
+use cql_types::WriteTime;
+
+use crate::types::{Decision, Partition, Status, Ticket};
+
+/// A lock that was granted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// The proof of the lock.
+    pub ticket: Ticket,
+    /// The leader's next write time.
+    pub time: WriteTime,
+    /// Whether the rows include writes that are not committed yet.
+    pub has_uncommitted: bool,
+}
+
+/// The response to a request for a lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Locked<R> {
+    /// The partition is locked, and has these rows. They may come from a leader that is deposed.
+    Granted(Grant, R),
+    /// The request would have had to wait.
+    Busy,
+    /// The request has failed.
+    Failed,
+}
+
+/// The response to a prepare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Vote {
+    /// The record is committed, with this time.
+    Prepared(WriteTime),
+    /// The record is in no log.
+    Refused,
+    /// The record may be committed, now or later.
+    Unknown,
+}
+
+/// The requests that anybody may send, any number of times.
+pub trait Participants {
+    /// Asks for the [status](crate::Records::status). Returns `None` if there was no response.
+    fn query(&self, partition: Partition, since: WriteTime)
+    -> impl Future<Output = Option<Status>>;
+
+    /// Logs the outcome, and returns whether that entry is known to be committed.
+    fn resolve(&self, partition: Partition, decision: Decision) -> impl Future<Output = bool>;
+
+    /// Logs [`crate::Command::Forget`]. Nobody waits for that.
+    fn forget(&self, partition: Partition, is_known: bool);
+}
+
+/// The requests that only the coordinator sends.
+pub trait Leaders: Participants {
+    /// What the transaction reads of a partition.
+    type Rows;
+    /// What it writes to a partition.
+    type Write;
+
+    /// Locks a partition, and reads it with all writes that are in the leader's log.
+    fn lock(
+        &self,
+        partition: Partition,
+        may_wait: bool,
+    ) -> impl Future<Output = Locked<Self::Rows>>;
+
+    /// Releases a lock. Nobody waits for that.
+    fn release(&self, partition: Partition, ticket: Ticket);
+
+    /// Waits until the leader of the ticket has committed the writes that were read. Returns whether it has.
+    fn await_writes(&self, partition: Partition, ticket: Ticket) -> impl Future<Output = bool>;
+
+    /// Releases a lock after a read barrier, and returns whether the leader has held it until then.
+    fn confirm(&self, partition: Partition, ticket: Ticket) -> impl Future<Output = bool>;
+
+    /// Logs a record, if the lock is still held. It must not be sent again.
+    fn prepare(
+        &self,
+        partition: Partition,
+        grant: Grant,
+        write: Option<Self::Write>,
+    ) -> impl Future<Output = Vote>;
+}

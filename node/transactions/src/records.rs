@@ -1,0 +1,144 @@
+//! The part of a group's state machine that transactions need. It belongs into the Raft snapshot.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use cql_types::{Token, WriteTime};
+
+use crate::types::{Decision, Mode, Partition, Status, TransactionId};
+
+/// A partition's promise to commit if all others do. `W` is a write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Prepared<W> {
+    /// All partitions of the transaction.
+    pub partitions: Arc<[Partition]>,
+    /// The lock that it keeps.
+    pub mode: Mode,
+    /// What it writes to this partition.
+    pub write: Option<W>,
+    /// It is above all write times of the partition, and not below the time of the lock's grant.
+    pub time: WriteTime,
+}
+
+/// What a partition keeps of a transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Record<W> {
+    /// The outcome is open.
+    Prepared(Prepared<W>),
+    /// The write is applied at this time, and one of these partitions may still ask for the outcome.
+    Committed(WriteTime, Arc<[Partition]>),
+}
+
+/// A change of one record, in a Raft entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Command<W> {
+    /// Adds the record.
+    Prepare(Prepared<W>),
+    /// Gives a prepared record its outcome, and changes no other.
+    Resolve(Decision),
+    /// Removes a committed record.
+    Forget {
+        /// Whether the coordinator knows of the commit, and so will not ask.
+        is_known: bool,
+    },
+}
+
+/// The records of one group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Records<W> {
+    records: BTreeMap<(Token, TransactionId), Record<W>>,
+    /// The latest commit that was forgotten although its coordinator may not know of it.
+    forgotten: WriteTime,
+}
+
+impl<W> Default for Records<W> {
+    fn default() -> Self {
+        Self {
+            records: BTreeMap::new(),
+            forgotten: WriteTime::MIN,
+        }
+    }
+}
+
+impl<W> Records<W> {
+    /// Applies a command. Returns the write that it commits, with its time, to which the group must raise its last write time.
+    ///
+    /// # Panics
+    /// If a transaction is prepared twice.
+    pub fn apply(
+        &mut self,
+        token: Token,
+        id: TransactionId,
+        command: Command<W>,
+    ) -> Option<(W, WriteTime)> {
+        let (key, mut committed) = ((token, id), None);
+        let next = match (command, self.records.remove(&key)) {
+            (Command::Prepare(prepared), earlier) => {
+                assert!(earlier.is_none(), "{id:?} is prepared twice at {token:?}");
+                Some(Record::Prepared(prepared))
+            }
+            (Command::Resolve(Decision::Commit(time)), Some(Record::Prepared(prepared))) => {
+                assert!(time >= prepared.time, "{id:?} commits before its record");
+                committed = prepared.write.map(|write| (write, time));
+                Some(Record::Committed(time, prepared.partitions))
+            }
+            (Command::Resolve(Decision::Abort), Some(Record::Prepared(_))) => None,
+            (Command::Forget { is_known }, Some(Record::Committed(time, _))) => {
+                if !is_known {
+                    self.forgotten = self.forgotten.max(time);
+                }
+                None
+            }
+            (Command::Resolve(_) | Command::Forget { .. }, unchanged) => unchanged,
+        };
+        self.records.extend(next.map(|record| (key, record)));
+        committed
+    }
+
+    /// The answer to a query. The leader must first [refuse](crate::Locks::refuse) the transaction, and then apply a new entry of its
+    /// term, so that no prepare is still on its way into the log. Only commits from `since` on count as forgotten.
+    #[must_use]
+    pub fn status(&self, token: Token, id: TransactionId, since: WriteTime) -> Status {
+        match self.records.get(&(token, id)) {
+            Some(Record::Prepared(prepared)) => Status::Prepared(prepared.time),
+            Some(Record::Committed(time, _)) => Status::Committed(*time),
+            None if self.forgotten >= since => Status::Forgotten,
+            None => Status::Absent,
+        }
+    }
+
+    /// All records, in the order of their tokens.
+    pub fn iter(&self) -> impl Iterator<Item = (Token, TransactionId, &Record<W>)> {
+        let records = self.records.iter();
+        records.map(|((token, id), record)| (*token, *id, record))
+    }
+
+    /// The prepared records that write to these tokens. A linearizable read waits for those that it finds after its barrier.
+    pub fn writers(
+        &self,
+        tokens: &RangeInclusive<Token>,
+    ) -> impl Iterator<Item = (Token, TransactionId)> {
+        let first = (*tokens.start(), TransactionId(0));
+        let last = (*tokens.end(), TransactionId(u128::MAX));
+        let records = self.records.range(first..=last);
+        let writes =
+            |record: &Record<W>| matches!(record, Record::Prepared(one) if one.write.is_some());
+        records.filter_map(move |(key, record)| writes(record).then_some(*key))
+    }
+
+    /// Gives away the records from a token on, for a split of the tablet.
+    #[must_use]
+    pub fn split_off(&mut self, first: Token) -> Self {
+        Self {
+            records: self.records.split_off(&(first, TransactionId(0))),
+            forgotten: self.forgotten,
+        }
+    }
+
+    /// Takes over the records of a tablet that is merged with this one.
+    pub fn merge(&mut self, mut other: Self) {
+        self.records.append(&mut other.records);
+        self.forgotten = self.forgotten.max(other.forgotten);
+    }
+}
