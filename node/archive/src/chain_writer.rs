@@ -353,6 +353,8 @@ impl ChainWriter {
 
     /// Stores the state if it has changed, and lets the new objects be uploaded.
     pub(crate) fn commit(&mut self) {
+        // A tablet may come and go before the next object, and a restart must still understand its frames.
+        self.is_dirty |= std::mem::take(&mut self.stored.spaces.has_unstored);
         let needs_base_at = self.shared.progress.lock().needs_base_at;
         if !std::mem::take(&mut self.is_dirty) && needs_base_at == self.stored.needs_base_at {
             return;

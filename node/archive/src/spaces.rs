@@ -30,6 +30,9 @@ pub(crate) struct Spaces {
     /// All tables of the newest state; `None` for views, indexes and system tables.
     #[serde(skip)]
     pub(crate) tables: BTreeMap<TableId, Option<UserTable>>,
+    /// Whether a space has come since these were stored.
+    #[serde(skip)]
+    pub(crate) has_unstored: bool,
 }
 
 impl Spaces {
@@ -43,6 +46,7 @@ impl Spaces {
             truncation,
             dead_since: None,
         };
+        self.has_unstored |= !self.by_number.contains_key(&space.0);
         self.by_number.entry(space.0).or_insert(known);
     }
 

@@ -281,3 +281,17 @@ fn an_outvoted_clock_makes_a_gap_of_the_times_that_nobody_agreed_with() {
         assert_eq!(entries[2].from, agreed);
     });
 }
+
+#[test]
+fn a_new_space_is_stored_before_the_next_object() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let mut chain = start(&archive, 1 << 20);
+        chain.commit();
+        chain.stored.spaces.add(Space::FIRST_DYNAMIC, Some(0));
+        chain.commit();
+        let stored = Stored::decode(archive.0.spool.read_state().unwrap().unwrap());
+        assert!(stored.unwrap().spaces.get(Space::FIRST_DYNAMIC).is_some());
+    });
+}

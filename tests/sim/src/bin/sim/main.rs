@@ -569,7 +569,9 @@ mod tests {
     fn a_restore_has_the_writes_before_its_time_and_none_after_it() {
         let words = point_in_time::Plan::vocabulary();
         let first_with = |word: &'static str| seeds_of(POINT_IN_TIME, 0, 1, &[word]).next();
-        let seeds = BTreeSet::from_iter(words.into_iter().filter_map(first_with).chain(0..6));
+        // In seed 726, a tablet comes and goes just before a loss of power.
+        let fixed = (0..6).chain([726]);
+        let seeds = BTreeSet::from_iter(words.into_iter().filter_map(first_with).chain(fixed));
         let mut counts = Counts::new();
         for seed in seeds {
             let more = run(POINT_IN_TIME, &config_of(POINT_IN_TIME, seed));
