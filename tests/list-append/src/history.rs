@@ -26,7 +26,7 @@ pub struct Transaction {
     pub outcome: Outcome,
     /// The lists that it has returned. They count only if it is committed.
     pub reads: Vec<(Key, Vec<Value>)>,
-    /// Its appends, in their order.
+    /// The transaction's appends, in their order.
     pub appends: Vec<(Key, Value)>,
 }
 

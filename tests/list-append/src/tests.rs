@@ -49,7 +49,8 @@ fn assert_cycle(history: &[Transaction], expected: &[(usize, Dependency)]) {
         panic!("{:?}", check(history))
     };
     let first = cycle.iter().position(|step| *step == expected[0]);
-    cycle.rotate_left(first.unwrap_or(0));
+    let first = first.unwrap_or_else(|| panic!("{cycle:?} lacks {:?}", expected[0]));
+    cycle.rotate_left(first);
     assert_eq!(cycle, expected);
 }
 

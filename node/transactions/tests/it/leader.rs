@@ -61,7 +61,7 @@ pub(crate) struct Leader {
     pub(crate) locks: Locks<oneshot::Sender<Ticket>>,
     /// It goes on taking requests, but commits nothing and passes no barrier.
     pub(crate) is_deposed: bool,
-    /// Its clock stands still at this time, which has nothing to do with that of any other.
+    /// The leader's clock stands still at this time, which has nothing to do with that of any other.
     clock: WriteTime,
 }
 
