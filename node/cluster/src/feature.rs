@@ -124,6 +124,9 @@ cluster_features! {
     TopologyBarrier = "topology_barrier",
     /// Replicas accept traced requests.
     Traces = "traces",
+    /// Strongly consistent tables take transactions, and may have unique indexes and materialized
+    /// views. A table may have a `transactional_mode`.
+    Transactions = "transactions",
     /// Nodes understand requests that name a truncation.
     TruncationFence = "truncation_fence",
     /// Tables may have vector indexes, and replicas search them.

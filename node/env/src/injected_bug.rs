@@ -361,6 +361,42 @@ pub enum InjectedBug {
     ArchiveWithoutOldLogs,
     /// A node that has given writes up continues its chain without a gap.
     IgnoreArchiveGap,
+    /// A leader prepares a transaction whose lock it has not granted in its own term.
+    PrepareInAnotherTerm,
+    /// A partition that a transaction only reads gets no record.
+    NoRecordForReads,
+    /// A linearizable read does not wait for prepared transactions.
+    ReadIgnoresRecords,
+    /// A read-only transaction responds without confirming its locks.
+    UnconfirmedReadOnly,
+    /// It confirms them before the writes that it has seen are committed.
+    ConfirmBeforeCommit,
+    /// A coordinator aborts a transaction when a prepare gets no response.
+    AbortOnTimeout,
+    /// A leader answers a recovery before it has committed an entry.
+    RefuseWithoutEntry,
+    /// A leader that has told a recovery of no record still accepts the prepare.
+    PrepareAfterRefusal,
+    /// A partition forgets a commit while others are still prepared.
+    ForgetCommitEarly,
+    /// A commit does not raise the last write time of its tablet.
+    CommitKeepsWriteTime,
+    /// The Raft snapshot of a tablet lacks the records of transactions.
+    SnapshotWithoutRecords,
+    /// The children of a split lack them.
+    SplitWithoutRecords,
+    /// Tablets are merged although they have such records.
+    MergeWithRecords,
+    /// A new leader does not lock the partitions of prepared transactions.
+    LeadWithoutLocks,
+    /// The barrier of a repair does not wait for prepared transactions.
+    RepairIgnoresRecords,
+    /// A backup takes its snapshots while transactions are in flight.
+    BackupWithoutDraining,
+    /// The archive dates each part of a transaction by itself.
+    ArchiveTransactionInParts,
+    /// A leader takes a write whose coordinator does not know all views of the table.
+    WriteWithoutNewView,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.

@@ -223,6 +223,30 @@ pub enum WriteCause {
         "a logged batch over several partitions of strongly consistent tables cannot change lists by index or by value; use an unlogged batch, or one partition"
     )]
     ListsInLoggedBatch,
+    /// Not all nodes support transactions.
+    #[error("the cluster has not enabled the feature transactions; upgrade all nodes first")]
+    TransactionsDisabled,
+    /// A transaction exceeds this limit, of what the text names.
+    #[error("a transaction is limited to {0} {1}; divide it into several")]
+    TransactionTooLarge(u32, &'static str),
+    /// A transaction has waited for a lock until the time was up.
+    #[error(
+        "timed out waiting for a partition that other transactions have locked; try again later, and see `messina nodetool health`"
+    )]
+    LockTimeout,
+    /// No attempt of a transaction was accepted by all its leaders before the time was up.
+    #[error(
+        "its tablets kept refusing it because of an election, a backup, or a change of schema or topology; try again later"
+    )]
+    TransactionRefused,
+    /// A read has waited for a prepared transaction.
+    #[error(
+        "the partition is locked by a transaction whose outcome is not known yet; see `messina nodetool health`"
+    )]
+    TransactionUndecided,
+    /// The records of transactions take all the memory that a tablet or shard has for them.
+    #[error("too many transactions are in progress on this tablet or shard; try again later")]
+    TooManyTransactions,
     /// An injection point failed it.
     #[error(transparent)]
     Injected(Injected),
@@ -356,10 +380,14 @@ impl WriteError {
     pub fn is_of_raft_group(&self) -> bool {
         matches!(
             self,
-            Self::Unreachable(WriteCause::NoLeader | WriteCause::Frozen)
-                | Self::Unknown(
-                    WriteCause::NotCommitted | WriteCause::LeaderChanged | WriteCause::Call(..)
-                )
+            Self::Unreachable(
+                WriteCause::NoLeader
+                    | WriteCause::Frozen
+                    | WriteCause::LockTimeout
+                    | WriteCause::TransactionRefused
+            ) | Self::Unknown(
+                WriteCause::NotCommitted | WriteCause::LeaderChanged | WriteCause::Call(..)
+            )
         )
     }
 
