@@ -5,7 +5,7 @@ use cql_types::{ComponentOrder, CqlType, UdtType, quoted, to_literal, to_text};
 use crate::column::{Column, ColumnKind};
 use crate::index::{CLASS_NAME, Index, IndexClass, TARGET};
 use crate::keyspace::{Keyspace, KeyspaceKind};
-use crate::options::{OptionMap, RateLimit, TabletOptions, TombstoneGc};
+use crate::options::{OptionMap, RateLimit, TabletOptions, TombstoneGc, TransactionalMode};
 use crate::table::Table;
 use crate::types;
 use crate::view::MaterializedView;
@@ -181,6 +181,14 @@ fn table_or_view(table: &Table, internals: Internals, allows_star: bool) -> Stri
             "{} = {}",
             TombstoneGc::NAME,
             map(&table.options.tombstone_gc.to_map())
+        ));
+    }
+    let mode = table.options.transactional_mode;
+    if mode.is_on() && table.view.is_none() {
+        options.push(format!(
+            "{} = {}",
+            TransactionalMode::NAME,
+            text(mode.as_str())
         ));
     }
     if !table.clustering().is_empty() {

@@ -23,7 +23,7 @@ pub struct Keyspace {
     pub durable_writes: bool,
     /// The `tablets` option; `None` if the statement said nothing.
     pub tablets: Option<Tablets>,
-    /// Whether it was created with `consistency = 'global'`.
+    /// Whether it was created with `consistency = 'global'`. Other keyspaces can have strongly consistent tables too.
     pub is_strongly_consistent: bool,
     /// The data center that the Raft leaders of its tablets should be in.
     pub leader_data_center: Option<Arc<str>>,

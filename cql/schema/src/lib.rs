@@ -68,7 +68,7 @@ pub use mask::Mask;
 pub use names::is_superuser_writable;
 pub use options::{
     MAX_TTL_SECONDS, OptionMap, RateLimit, SpeculativeRetry, TableOptions, TabletOptions,
-    TombstoneGc, TombstoneGcMode,
+    TombstoneGc, TombstoneGcMode, TransactionalMode,
 };
 pub use persistent_map::{MapChange, MapEntries, MapKey, PersistentMap};
 pub use replication::{Replication, ReplicationError};

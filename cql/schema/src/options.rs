@@ -12,6 +12,7 @@ mod speculative;
 mod tablets;
 
 mod tombstone_gc;
+mod transactional_mode;
 mod with;
 
 use cql_spec::options::{self as spec, defaults};
@@ -23,7 +24,8 @@ pub use rate_limit::RateLimit;
 pub use speculative::SpeculativeRetry;
 pub use tablets::TabletOptions;
 pub use tombstone_gc::{TombstoneGc, TombstoneGcMode};
-pub(crate) use with::AlteredOptions;
+pub use transactional_mode::TransactionalMode;
+pub(crate) use with::{AlteredOptions, fast_path_warning};
 
 /// The options of `CREATE TABLE ... WITH`.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,6 +70,8 @@ pub struct TableOptions {
     pub large_data_guardrails_enabled: bool,
     /// How many tablets it has at least.
     pub tablets: TabletOptions,
+    /// Whether it is strongly consistent whatever its keyspace is. It never changes.
+    pub transactional_mode: TransactionalMode,
 }
 
 impl Default for TableOptions {
@@ -109,6 +113,7 @@ impl Default for TableOptions {
             rate_limit: RateLimit::default(),
             large_data_guardrails_enabled: defaults::LARGE_DATA_GUARDRAILS_ENABLED,
             tablets: TabletOptions::default(),
+            transactional_mode: TransactionalMode::Off,
         }
     }
 }

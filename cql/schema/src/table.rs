@@ -37,7 +37,7 @@ pub struct Table {
     pub dependents: Dependents,
     /// How its rows derive from a base table, if it is a materialized view or holds a global index.
     pub view: Option<Arc<View>>,
-    /// Whether its keyspace is, so that each of its tablets has a Raft group.
+    /// Whether each of its tablets has a Raft group, because of its keyspace or its `transactional_mode`.
     pub is_strongly_consistent: bool,
     columns: Vec<Column>,
     partition_len: usize,
@@ -93,7 +93,7 @@ pub struct TableParts {
     pub dependents: Dependents,
     /// How its rows derive from a base table, if they do.
     pub view: Option<Arc<View>>,
-    /// Whether its keyspace is, so that each of its tablets has a Raft group.
+    /// Whether each of its tablets has a Raft group, because of its keyspace or its `transactional_mode`.
     pub is_strongly_consistent: bool,
 }
 

@@ -74,7 +74,7 @@ impl OptionSpec {
 }
 
 /// All options that schema files have, sorted by name.
-pub static OPTIONS: [OptionSpec; 23] = [
+pub static OPTIONS: [OptionSpec; 24] = [
     spec(
         "additional_write_policy",
         OptionKind::Text,
@@ -177,16 +177,25 @@ pub static OPTIONS: [OptionSpec; 23] = [
     ),
     spec("tablets", OptionKind::Map, DefaultValue::Map(&[])),
     spec("tombstone_gc", OptionKind::Map, DefaultValue::Map(&[])),
+    spec(
+        "transactional_mode",
+        OptionKind::Text,
+        DefaultValue::Text(defaults::TRANSACTIONAL_MODE),
+    ),
 ];
 
 /// The further properties that a statement may name: the id, and those that other servers print.
-pub const CQL_ONLY: [&str; 6] = [
+pub const CQL_ONLY: [&str; 10] = [
+    "auto_repair",
     "dclocal_read_repair_chance",
     "extensions",
+    "fast_path",
     "id",
     "in_memory",
     "paxos_grace_seconds",
     "read_repair_chance",
+    "transactional_migration_from",
+    "transactions",
 ];
 
 /// Longest TTL: 20 years in seconds, of tables and of statements.
@@ -194,6 +203,9 @@ pub const MAX_TTL_SECONDS: u32 = 20 * 365 * 24 * 60 * 60;
 
 /// The values of `read_repair`.
 pub const READ_REPAIR_MODES: [&str; 2] = ["BLOCKING", "NONE"];
+
+/// The values of `transactional_mode`.
+pub const TRANSACTIONAL_MODES: [&str; 3] = ["off", "mixed_reads", "full"];
 
 /// The keys of `per_partition_rate_limit`, for reads and for writes.
 pub const RATE_LIMIT_KEYS: [&str; 2] = ["max_reads_per_second", "max_writes_per_second"];

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use cql_mutation::RowSelection;
 use cql_schema::{
     Column, ColumnKind, ColumnNumber, Dependents, DroppedColumn, Index, IndexParts, Keyspace,
-    RateLimit, Table, TableOptions, TableParts, TabletOptions, TombstoneGc, ViewParts, index_table,
+    RateLimit, Table, TableOptions, TableParts, TabletOptions, TombstoneGc, TransactionalMode,
+    ViewParts, index_table,
 };
 use cql_types::{ComponentOrder, Partitioner, TableId, UdtType, Uuid, WriteTime, parse_type};
 use system_tables::types::{ClusteringOrder, ColumnRole};
@@ -44,6 +45,7 @@ pub(crate) fn load_with_dependents(
         .map(|row| load_view(system_cache, keyspace, row))
         .collect::<Result<_, _>>()?;
     dependents.views.extend(views.iter().map(|view| view.id));
+    let is_strongly_consistent = home.is_strongly_consistent || options.transactional_mode.is_on();
     let base = Table::from_parts(TableParts {
         id,
         keyspace: Arc::from(keyspace),
@@ -56,7 +58,7 @@ pub(crate) fn load_with_dependents(
         options,
         dependents,
         view: None,
-        is_strongly_consistent: home.is_strongly_consistent,
+        is_strongly_consistent,
     })
     .map_err(|error| invalid(full(), error))?;
     let mut tables = Vec::from_iter(
@@ -217,6 +219,11 @@ fn load_properties(
         Some(bytes) => TombstoneGc::from_bytes(bytes)
             .ok_or_else(|| invalid(full.clone(), "unknown tombstone_gc"))?,
     };
+    let transactional_mode = match row.extensions.get(TransactionalMode::NAME) {
+        None => default.transactional_mode,
+        Some(bytes) => TransactionalMode::from_bytes(bytes)
+            .ok_or_else(|| invalid(full.clone(), "unknown transactional_mode"))?,
+    };
     let option = |name: &str, value: i32| non_negative(value, || format!("{name} of {full}"));
     Ok(Properties {
         version: version.unwrap_or(row.id),
@@ -226,6 +233,7 @@ fn load_properties(
             default_time_to_live: option("default_time_to_live", row.default_time_to_live)?,
             gc_grace_seconds: option("gc_grace_seconds", row.gc_grace_seconds)?,
             tombstone_gc,
+            transactional_mode,
             bloom_filter_fp_chance: row.bloom_filter_fp_chance,
             caching: row.caching,
             compaction: row.compaction,

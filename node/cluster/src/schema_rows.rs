@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table, TombstoneGc};
+use cql_schema::{
+    Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table, TombstoneGc, TransactionalMode,
+};
 use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime, length_u32};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
@@ -316,6 +318,10 @@ fn options_row(table: &Table) -> system_schema::tables::Row {
             [
                 (RateLimit::NAME, options.rate_limit.to_bytes()),
                 (TombstoneGc::NAME, options.tombstone_gc.to_bytes()),
+                (
+                    TransactionalMode::NAME,
+                    options.transactional_mode.to_bytes(),
+                ),
             ]
             .into_iter()
             .filter_map(|(name, bytes)| Some((name.to_owned(), bytes?))),

@@ -61,14 +61,17 @@ pub(crate) fn plan(
     };
     let mut run = |text: &str| {
         let change = schema_change(&parse(text)?, &schema, &[])?;
+        let after = apply(&change, &schema, &mut trial)?.schema;
         if let Change::CreateTable(create) = &change
             && !is_from_scratch
-            && let Some(keyspace) = schema.keyspace(&create.keyspace)
-            && keyspace.is_strongly_consistent
+            && let Some(keyspace) = after.keyspace(&create.keyspace)
+            && keyspace
+                .table(&create.name)
+                .is_some_and(|table| table.is_strongly_consistent)
         {
             check_live_nodes(state, down, &keyspace.replication)?;
         }
-        schema = apply(&change, &schema, &mut trial)?.schema;
+        schema = after;
         Ok::<_, StepError>(())
     };
     statements

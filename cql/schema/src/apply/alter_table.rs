@@ -338,6 +338,7 @@ fn with(
     if altered.id.is_some() {
         return Err(SchemaError::config("Cannot alter the id of a table").at("id"));
     }
+    altered.check_same_mode(&table.options)?;
     parts.options = altered.options;
     Ok(altered.warnings)
 }

@@ -9,7 +9,7 @@ use crate::delta::{ChangeKind, ChangeTarget, Delta, Diff};
 use crate::error::SchemaError;
 use crate::keyspace::{Keyspace, KeyspaceKind, Tablets};
 use crate::names;
-use crate::options::Reader;
+use crate::options::{Reader, fast_path_warning};
 use crate::replication::Replication;
 
 /// The number of copies to recommend where there are enough nodes.
@@ -56,7 +56,7 @@ pub(super) fn create(
         };
     }
     names::check_keyspace(name)?;
-    let set = read(&create.properties, None, transaction)?;
+    let mut set = read(&create.properties, None, transaction)?;
     let replication = set
         .replication
         .ok_or_else(|| without_replication(SchemaError::invalid, transaction))?;
@@ -73,7 +73,7 @@ pub(super) fn create(
         .help("remove tablets = {'enabled': false}"));
     }
     if let Some(name) = &set.leader_data_center {
-        keyspace.leader_data_center = leader_data_center(name, &keyspace)?;
+        keyspace.leader_data_center = leader_data_center(name, &keyspace, &mut set.warnings)?;
     }
     let version = transaction.proposer.version();
     let mut delta = transaction.put_keyspace(keyspace, version);
@@ -150,7 +150,7 @@ pub(super) fn alter(
         }
     }
     if let Some(name) = &set.leader_data_center {
-        keyspace.leader_data_center = leader_data_center(name, &keyspace)?;
+        keyspace.leader_data_center = leader_data_center(name, &keyspace, &mut set.warnings)?;
     }
     if let Some(durable_writes) = set.durable_writes {
         keyspace.durable_writes = durable_writes;
@@ -242,6 +242,7 @@ fn read(
                     set.warnings.push(warning.to_owned());
                 }
             }
+            "fast_path" => set.warnings.extend(fast_path_warning(property)?),
             "tablets" => set.tablets = Some(tablets(property)?),
             "storage" => match property.map()?.get("type").map(String::as_str) {
                 Some("LOCAL") => {}
@@ -275,15 +276,19 @@ fn is_strongly_consistent(property: Reader<'_>) -> Result<bool, SchemaError> {
 }
 
 /// Checks the data center that a statement names for the leaders of a keyspace.
-fn leader_data_center(name: &str, keyspace: &Keyspace) -> Result<Option<Arc<str>>, SchemaError> {
+fn leader_data_center(
+    name: &str,
+    keyspace: &Keyspace,
+    warnings: &mut Vec<String>,
+) -> Result<Option<Arc<str>>, SchemaError> {
     if name.is_empty() {
         return Ok(None);
     }
     let named = Vec::from_iter(keyspace.replication.named_data_centers());
-    let (message, help) = if !keyspace.is_strongly_consistent {
+    let (message, help) = if keyspace.uses_vnodes() {
         (
-            "Only a strongly consistent keyspace has leaders".to_owned(),
-            "remove the option, or create the keyspace with consistency = 'global'".to_owned(),
+            "A keyspace without tablets has no leaders".to_owned(),
+            "remove the option".to_owned(),
         )
     } else if named.is_empty() {
         (
@@ -299,6 +304,14 @@ fn leader_data_center(name: &str, keyspace: &Keyspace) -> Result<Option<Arc<str>
             ),
         )
     } else {
+        let has_leaders = keyspace.is_strongly_consistent
+            || keyspace
+                .tables
+                .values()
+                .any(|table| table.is_strongly_consistent);
+        if !has_leaders {
+            warnings.push(format!("keyspace {} is eventually consistent, so {LEADER_DATA_CENTER} holds only for tables with transactional_mode = 'full'", keyspace.name));
+        }
         return Ok(Some(Arc::from(name)));
     };
     Err(SchemaError::config(message)

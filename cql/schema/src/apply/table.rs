@@ -12,7 +12,7 @@ use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::mask::Mask;
 use crate::names;
-use crate::options::{TableOptions, TombstoneGc};
+use crate::options::{TableOptions, TombstoneGc, TransactionalMode};
 use crate::table::{Dependents, Table, TableParts};
 use crate::types;
 
@@ -76,6 +76,7 @@ pub(super) fn create(
             column.name
         )
     }));
+    let is_strongly_consistent = is_strongly_consistent(&keyspace, &altered.options)?;
     let id = new_id(altered.id, transaction)?;
     let next_column = columns
         .iter()
@@ -94,7 +95,7 @@ pub(super) fn create(
         options: altered.options,
         dependents: Dependents::default(),
         view: None,
-        is_strongly_consistent: keyspace.is_strongly_consistent,
+        is_strongly_consistent,
     })
     .map_err(|error| table_error(&error))?;
     check_counters(&table)?;
@@ -102,6 +103,23 @@ pub(super) fn create(
     let mut delta = transaction.change_tables(&keyspace, table.version, vec![table.into()]);
     delta.warnings = altered.warnings;
     Ok(delta)
+}
+
+/// Whether the tablets of a new table get Raft groups.
+fn is_strongly_consistent(
+    keyspace: &Keyspace,
+    options: &TableOptions,
+) -> Result<bool, SchemaError> {
+    let is_transactional = options.transactional_mode.is_on();
+    if is_transactional && keyspace.uses_vnodes() {
+        return Err(SchemaError::config(format!(
+            "Transactions need tablets, and keyspace {} uses vnodes",
+            keyspace.name
+        ))
+        .at(TransactionalMode::NAME)
+        .help("create the table in a keyspace without tablets = {'enabled': false}"));
+    }
+    Ok(is_transactional || keyspace.is_strongly_consistent)
 }
 
 /// The id of a new table or view: that of `WITH ID`, or a fresh one.

@@ -1,6 +1,6 @@
 //! Warnings for table options that are stored and shown, but change nothing.
 
-use crate::options::{OptionMap, TableOptions};
+use crate::options::{OptionMap, TableOptions, TransactionalMode};
 
 /// The warnings for the option `name`. With `is_supported`, the engine follows `compaction`, `compression` and
 /// `bloom_filter_fp_chance`, so only some of their sub-options get one.
@@ -23,6 +23,10 @@ pub(super) fn warnings(name: &str, options: &TableOptions, is_supported: bool) -
             of_sub_options(&options.compression, &TableOptions::why_compression_ignores)
         }
         "bloom_filter_fp_chance" if is_supported => Vec::new(),
+        TransactionalMode::NAME if options.transactional_mode == TransactionalMode::MixedReads => {
+            let text = "transactional_mode 'mixed_reads' acts as 'full': reads are linearizable at every consistency level, and need a majority of the replicas";
+            vec![text.to_owned()]
+        }
         _ => Vec::from_iter(warning(name, options)),
     }
 }

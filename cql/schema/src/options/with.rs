@@ -14,7 +14,8 @@ use crate::options::property::{Reader, parse_boolean};
 use crate::options::rate_limit::RateLimit;
 use crate::options::rule::check_all;
 use crate::options::{
-    MAX_TTL_SECONDS, TableOptions, TabletOptions, TombstoneGc, ignored, speculative,
+    MAX_TTL_SECONDS, TableOptions, TabletOptions, TombstoneGc, TransactionalMode, ignored,
+    speculative,
 };
 
 /// Options after a statement's properties were applied.
@@ -56,6 +57,14 @@ impl TableOptions {
             id: None,
             warnings: Vec::new(),
         };
+        let is_named = |option| properties.iter().any(|(name, _)| name == option);
+        if is_named(TransactionalMode::NAME) && is_named(TransactionalMode::ALIAS) {
+            return Err(SchemaError::config(
+                "'transactions' and 'transactional_mode' set the same option",
+            )
+            .at(TransactionalMode::ALIAS)
+            .help("remove one of them"));
+        }
         for property in Reader::all(properties)? {
             altered.apply(property)?;
             altered.warnings.extend(ignored::warnings(
@@ -80,6 +89,16 @@ impl TableOptions {
 }
 
 impl AlteredOptions {
+    /// Tablets get their Raft groups when their table is created, so no other statement may change the mode.
+    pub(crate) fn check_same_mode(&self, before: &TableOptions) -> Result<(), SchemaError> {
+        if self.options.transactional_mode == before.transactional_mode {
+            return Ok(());
+        }
+        Err(SchemaError::invalid("Only CREATE TABLE can set transactional_mode")
+            .at(TransactionalMode::NAME)
+            .help("create another table and copy the rows; views have the mode of their table, and a keyspace with consistency = 'global' takes transactions without it"))
+    }
+
     fn apply(&mut self, property: Reader<'_>) -> Result<(), SchemaError> {
         let options = &mut self.options;
         match property.name {
@@ -116,6 +135,12 @@ impl AlteredOptions {
             RateLimit::NAME => options.rate_limit = rate_limit(property)?,
             TabletOptions::NAME => {
                 options.tablets = TabletOptions::from_map(&property.map()?, &mut self.warnings);
+            }
+            TransactionalMode::NAME => {
+                options.transactional_mode = TransactionalMode::parse(property)?
+            }
+            TransactionalMode::ALIAS => {
+                options.transactional_mode = TransactionalMode::parse_alias(property)?
             }
             "read_repair" => options.read_repair = read_repair(property)?,
             "allow_auto_snapshot" => options.allow_auto_snapshot = property.boolean()?,
@@ -193,6 +218,15 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
         "synchronous_updates" | "in_memory" => !property.boolean()?,
         "paxos_grace_seconds" => property.integer(0, MAX_INT)? == 864_000,
         "dclocal_read_repair_chance" | "read_repair_chance" => share(property)? == 0.0,
+        "transactional_migration_from" => is_without_migration(property)?,
+        "auto_repair" => property
+            .map()?
+            .iter()
+            .all(|(key, value)| match key.as_str() {
+                "priority" => value == "0",
+                _ => key.ends_with("_enabled") && parse_boolean(value) == Some(true),
+            }),
+        "fast_path" => return fast_path_warning(property),
         "cdc" => return reject_unless_off(property, "cdc is not supported yet"),
         unknown => {
             return Err(property
@@ -206,6 +240,36 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
             property.name
         )
     }))
+}
+
+/// Cassandra prints another value than `none` while it changes the mode of a table.
+fn is_without_migration(property: Reader<'_>) -> Result<bool, SchemaError> {
+    let text = property.text()?;
+    let is_none = text.eq_ignore_ascii_case("none");
+    if is_none || TransactionalMode::from_bytes(text.as_bytes()).is_some() {
+        return Ok(is_none);
+    }
+    Err(property
+        .config(format!(
+            "Invalid value {text} for option '{}'",
+            property.name
+        ))
+        .help("remove the option"))
+}
+
+/// Checks the `fast_path` of a table or keyspace, which tunes Cassandra's protocol for transactions.
+pub(crate) fn fast_path_warning(property: Reader<'_>) -> Result<Option<String>, SchemaError> {
+    let word = property.text().ok().map(str::to_ascii_lowercase);
+    match word.as_deref() {
+        Some("keyspace" | "simple") => Ok(None),
+        Some("up") | None => {
+            let warning = "the property 'fast_path' is accepted but has no effect: transactions go through the Raft leaders of their tablets";
+            Ok(Some(warning.to_owned()))
+        }
+        Some(other) => Err(property
+            .config(format!("Invalid value {other} for option 'fast_path'"))
+            .help("remove the option")),
+    }
 }
 
 /// `false`, or a map with `enabled: false`.

@@ -19,6 +19,7 @@ pub const MEMTABLE_FLUSH_PERIOD_IN_MS: u32 = 0;
 pub const MIN_INDEX_INTERVAL: u32 = 128;
 pub const READ_REPAIR: &str = "BLOCKING";
 pub const SPECULATIVE_RETRY: &str = "99p";
+pub const TRANSACTIONAL_MODE: &str = "off";
 
 /// Replaces [`BLOOM_FILTER_FP_CHANCE`] with leveled compaction, as in Cassandra.
 pub const LEVELED_BLOOM_FILTER_FP_CHANCE: f64 = 0.1;

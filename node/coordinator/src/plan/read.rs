@@ -92,10 +92,10 @@ pub struct GlobalIndex<'p> {
 }
 
 impl Replicas {
-    /// The replicas that a level needs of a table.
+    /// The replicas that a level needs of a table. A `transactional_mode` makes every level linearizable.
     #[inline]
     pub(crate) fn of(table: &Table, level: Consistency) -> Self {
-        if needs_one_replica(level) {
+        if needs_one_replica(level) && !table.options.transactional_mode.is_on() {
             Self::Nearest
         } else if table.is_strongly_consistent {
             Self::StronglyConsistent

@@ -579,6 +579,7 @@ fn truncation_rows(
 /// Rejects a schema that some node of an older version could not load, or would ignore.
 fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error> {
     let tables = || delta.tables.iter().filter_map(Diff::after);
+    let keyspaces = || delta.keyspaces.iter().filter_map(Diff::after);
     let columns = tables()
         .flat_map(|table| table.columns())
         .map(|column| &column.ty);
@@ -625,19 +626,18 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
         ),
         (
             ClusterFeature::StronglyConsistentTables,
-            delta
-                .keyspaces
-                .iter()
-                .filter_map(Diff::after)
-                .any(|keyspace| keyspace.is_strongly_consistent),
+            keyspaces().any(|keyspace| keyspace.is_strongly_consistent),
         ),
         (
             ClusterFeature::LeaderDataCenter,
-            delta
-                .keyspaces
-                .iter()
-                .filter_map(Diff::after)
-                .any(|keyspace| keyspace.leader_data_center.is_some()),
+            keyspaces().any(|keyspace| keyspace.leader_data_center.is_some()),
+        ),
+        (
+            ClusterFeature::Transactions,
+            tables().any(|table| table.options.transactional_mode.is_on())
+                || keyspaces().any(|keyspace| {
+                    keyspace.leader_data_center.is_some() && !keyspace.is_strongly_consistent
+                }),
         ),
         (
             ClusterFeature::Counters,

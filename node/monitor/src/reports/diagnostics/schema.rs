@@ -5,7 +5,7 @@ use cql_schema::{Internals, KeyspaceKind, Schema, describe_keyspace};
 use crate::redaction::REDACTED;
 
 /// Options whose values are words of the database, and are checked when they are set.
-const WORDS: [&str; 15] = [
+const WORDS: [&str; 16] = [
     "USING",
     "additional_write_policy",
     "analyzer_class",
@@ -21,6 +21,7 @@ const WORDS: [&str; 15] = [
     "similarity_function",
     "speculative_retry",
     "timestamp_resolution",
+    "transactional_mode",
 ];
 
 /// A SASI index stores any option that it is given, and checks only these.
