@@ -7,7 +7,9 @@ use node_snapshot::{
 };
 
 use crate::cluster::Cluster;
-use crate::schema::{self, is_strongly_consistent, replication};
+use crate::schema::{
+    self, has_raft_groups, has_transactional_mode, is_strongly_consistent, replication,
+};
 use crate::session::{replace_marker, resumes};
 use crate::source::Source;
 
@@ -134,7 +136,7 @@ impl Plan {
             let keyspace = [live, &source.catalog]
                 .into_iter()
                 .find_map(|catalog| catalog.keyspaces.get(&saved.keyspace));
-            if !cluster.absent().is_empty() && keyspace.is_some_and(is_strongly_consistent) {
+            if !cluster.absent().is_empty() && has_raft_groups(keyspace, saved) {
                 self.warnings.push(format!(
                     "{name} is strongly consistent, so tablets that are placed on a node that is down give up that replica. \
                      Stop no other node until new ones are built"
@@ -147,11 +149,13 @@ impl Plan {
         ColumnMap::new(saved, target).map_err(|why| {
             format!("cannot restore into {name}: {why}; use another name with --as")
         })?;
-        if live
-            .keyspaces
-            .get(&saved.keyspace)
-            .is_some_and(is_strongly_consistent)
-        {
+        if has_transactional_mode(saved) && !has_transactional_mode(target) {
+            self.warnings.push(format!(
+                "{name} was saved with a transactional_mode, but exists without one, and stays so. \
+                 To keep the mode, drop the table first, or use another name with --as"
+            ));
+        }
+        if has_raft_groups(live.keyspaces.get(&saved.keyspace), target) {
             self.warnings.extend(absent_replicas(cluster, target)?);
         }
         // Once totals are folded, a saved one would count twice, or one sum would replace the other.

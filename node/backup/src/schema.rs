@@ -107,11 +107,13 @@ pub(crate) fn set_replication(keyspace: &mut SavedKeyspace, map: &str) -> Result
 /// Leaves the option `leader_data_center` out of a statement if a replication map does not name that data center.
 fn without_foreign_leaders(create: String, map: &str) -> String {
     let parts = create.split_once(" AND leader_data_center = ");
-    let parts =
-        parts.and_then(|(before, rest)| Some((before, rest.rsplit_once(" AND consistency")?)));
+    let parts = parts.and_then(|(before, rest)| {
+        let end = rest.rfind(" AND consistency").or_else(|| rest.rfind(';'))?;
+        Some((before, rest.split_at(end)))
+    });
     match parts {
         Some((before, (name, after))) if !map.contains(name) => {
-            format!("{before} AND consistency{after}")
+            format!("{before}{after}")
         }
         Some(_) | None => create,
     }
@@ -129,6 +131,17 @@ pub(crate) fn replication(keyspace: &SavedKeyspace) -> &str {
 
 pub(crate) fn is_strongly_consistent(keyspace: &SavedKeyspace) -> bool {
     keyspace.create.ends_with(" AND consistency = 'global';")
+}
+
+/// Whether a table is strongly consistent in this keyspace, by either's option.
+pub(crate) fn has_raft_groups(keyspace: Option<&SavedKeyspace>, table: &SavedTable) -> bool {
+    keyspace.is_some_and(is_strongly_consistent) || has_transactional_mode(table)
+}
+
+/// DESCRIBE prints the mode on the last line, and only if it is not off.
+pub(crate) fn has_transactional_mode(table: &SavedTable) -> bool {
+    let last = table.create.lines().next_back();
+    last.is_some_and(|line| line.starts_with("    AND transactional_mode = "))
 }
 
 /// The option that gives a table its comment and a marker.
@@ -353,5 +366,18 @@ mod tests {
             assert_eq!(keyspace.create.contains("leader_data_center"), is_kept);
             assert!(is_strongly_consistent(&keyspace), "{}", keyspace.create);
         }
+    }
+
+    #[test]
+    fn a_foreign_data_center_of_leaders_is_also_left_out_as_the_last_option() {
+        let create = "AND durable_writes = true AND leader_data_center = 'east';";
+        assert_eq!(
+            without_foreign_leaders(create.to_owned(), "{'west': 3}"),
+            "AND durable_writes = true;"
+        );
+        assert_eq!(
+            without_foreign_leaders(create.to_owned(), "{'east': 3}"),
+            create
+        );
     }
 }
