@@ -8,6 +8,7 @@ use cql_types::{
 };
 
 use crate::clustering::ClusteringKey;
+use crate::digest::digest_128;
 use crate::terms::{TERM_BYTES_MAX, encode_term};
 
 /// The partition of the entries of one value in a column of type `column`. `values` is that value, element or key, or the key
@@ -42,6 +43,22 @@ pub fn index_partition(
                 found: values.len(),
             });
         }
+    }
+    PartitionKey::from_bytes(Bytes::from(term))
+}
+
+/// The partition of some values in a unique index. Equal values have the same one, however they are spelled.
+///
+/// A long term ends in a hash of the whole. A collision could refuse a value, but never admit a duplicate.
+pub(crate) fn unique_partition<'v>(
+    values: impl IntoIterator<Item = (&'v CqlType, &'v [u8])>,
+) -> Result<PartitionKey, KeyError> {
+    let mut term = Vec::new();
+    for (ty, value) in values {
+        encode_value(ty, value, &mut term)?;
+    }
+    if let Some(start) = term.get(..TERM_BYTES_MAX) {
+        term = [start, &digest_128(&term).to_le_bytes()].concat();
     }
     PartitionKey::from_bytes(Bytes::from(term))
 }

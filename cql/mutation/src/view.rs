@@ -13,6 +13,8 @@
 //! View updates commute. If each base replica gets all writes, in any order, then the merge of what they derive, in any
 //! order, reads as the view of the merged base. It is enough that a view replica gets the assertions of one base replica and
 //! the retractions of all.
+//!
+//! The views of strongly consistent tables need none of this; see [`StrongView`].
 
 mod change;
 mod check;
@@ -21,8 +23,11 @@ mod key;
 pub(crate) mod liveness;
 mod row;
 mod spelling;
+mod strong;
 mod updater;
 
-pub use check::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};
+pub use check::{DerivedRows, Difference, Mismatch, ViewComparer, flat_row};
+pub use key::PrimaryKey;
 pub use row::retraction_of;
+pub use strong::{StrongView, ViewRow, rewrite_cells};
 pub use updater::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates};

@@ -306,8 +306,10 @@ pub struct CreateIndex {
     pub name: Option<String>,
     /// The partition key, if the statement names it to ask for a local index.
     pub partition_key: Option<Vec<String>>,
-    /// The indexed column.
+    /// The indexed column; of a unique index, the first.
     pub column: IndexedColumn,
+    /// For `CREATE UNIQUE INDEX`, all its columns; otherwise none.
+    pub unique: Vec<IndexedColumn>,
     /// `CREATE CUSTOM INDEX` was written.
     pub is_custom: bool,
     /// The class of `USING`.
@@ -336,6 +338,17 @@ pub struct DropIndex {
     pub name: String,
     /// Do nothing if it is missing.
     pub if_exists: bool,
+    /// Set if a node drops a unique index that cannot be built.
+    pub failed_build: Option<FailedBuild>,
+}
+
+/// The build of a unique index has found rows that violate it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FailedBuild {
+    /// The table of the index. A later index with the same name is not dropped.
+    pub table: TableId,
+    /// The message for the user, which may quote rows.
+    pub reason: String,
 }
 
 /// CREATE MATERIALIZED VIEW.

@@ -17,8 +17,18 @@ use crate::view::{MaterializedView, View, ViewKind};
 /// `<table>.<index>`, which no table of a user can be.
 #[must_use]
 pub fn index_table(base: &Table, index: &Index) -> Option<Table> {
-    let (Some(id), ColumnId::Cell(column)) = (index.table, index.column) else {
-        return None;
+    let (id, name) = (index.table?, Arc::clone(&index.name));
+    let kind = match index.column {
+        _ if index.is_unique() => ViewKind::Unique {
+            name,
+            columns: index.unique.clone(),
+        },
+        ColumnId::Cell(column) => ViewKind::Index {
+            name,
+            column,
+            target: index.target,
+        },
+        ColumnId::PartitionKey(_) | ColumnId::Clustering(_) => return None,
     };
     let table = Table::builder(&base.keyspace, &format!("{}.{}", base.name, index.name))
         .id(id)
@@ -35,12 +45,10 @@ pub fn index_table(base: &Table, index: &Index) -> Option<Table> {
         base: base.id,
         hidden: Vec::from_iter((index.target != IndexTarget::Whole).then_some(View::ELEMENTS)),
         synchronous_updates: true,
-        kind: ViewKind::Index {
-            name: Arc::clone(&index.name),
-            column,
-            target: index.target,
-        },
+        kind,
     }));
+    table.is_strongly_consistent = base.is_strongly_consistent;
+    table.options.transactional_mode = base.options.transactional_mode;
     Some(table)
 }
 
@@ -166,10 +174,13 @@ impl ViewParts {
             next_column: numbers.max().map_or(0, |last| last.0.saturating_add(1)),
             columns,
             dropped: Vec::new(),
-            options: self.options,
+            options: TableOptions {
+                transactional_mode: base.options.transactional_mode,
+                ..self.options
+            },
             dependents: Dependents::default(),
             view: Some(Arc::new(view)),
-            is_strongly_consistent: false,
+            is_strongly_consistent: base.is_strongly_consistent,
         })
         .map_err(|error| SchemaError::invalid(error.to_string()))
     }

@@ -120,6 +120,7 @@ pub fn describe_index(table: &Table, index: &Index) -> String {
         quoted(&table.name)
     );
     match options.remove(CLASS_NAME) {
+        None if index.is_unique() => format!("CREATE UNIQUE {subject};"),
         None => format!("CREATE {subject};"),
         Some(class) if options.is_empty() => {
             format!("CREATE CUSTOM {subject} USING {};", text(&class))

@@ -18,16 +18,19 @@ use crate::options::OptionMap;
 
 pub(crate) const TARGET: &str = "target";
 pub(crate) const CLASS_NAME: &str = "class_name";
+pub(crate) const UNIQUE: &str = "unique";
 
-/// A secondary index on one column.
+/// A secondary index. Only a unique one may have several columns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Index {
     /// Unique in its keyspace.
     pub name: Arc<str>,
     /// Identifies it in storage; its table never uses the number again.
     pub number: u32,
-    /// The indexed column.
+    /// The indexed column; of a unique index, the first.
     pub column: ColumnId,
+    /// The columns whose values no two rows may share; none unless the index is unique.
+    pub unique: Vec<ColumnId>,
     /// The indexed part of the column.
     pub target: IndexTarget,
     /// Its class.
@@ -114,11 +117,21 @@ impl Index {
             custom.remove(TARGET).unwrap_or_default(),
             custom.remove(CLASS_NAME),
         );
+        // SASI keeps unknown options, so the option counts only without a class.
+        let is_unique = class.is_none() && custom.contains_key(UNIQUE);
+        let unique = is_unique
+            .then(|| listed_columns(&text, columns))
+            .flatten()
+            .unwrap_or_default();
         let mut targets = columns
             .iter()
             .flat_map(|column| [Whole, Keys, Values, Entries].map(|target| (column, target)));
-        let Some((column, target)) = targets.find(|(column, target)| target.text(column) == text)
-        else {
+        let found = if is_unique {
+            unique.first().map(|column| (*column, Whole))
+        } else {
+            targets.find(|(column, target)| target.text(column) == text)
+        };
+        let Some((column, target)) = found else {
             return Err(SchemaError::invalid(format!(
                 "the target {text} of index {} is no column",
                 parts.name
@@ -139,12 +152,24 @@ impl Index {
             name: parts.name,
             number: parts.number,
             column: column.id(),
+            unique: unique.iter().map(|column| column.id()).collect(),
             target,
             class,
             analysis,
             options: parts.options,
             table: parts.table,
         })
+    }
+
+    /// Whether it refuses two rows with the same values.
+    #[must_use]
+    pub const fn is_unique(&self) -> bool {
+        !self.unique.is_empty()
+    }
+
+    /// All its columns.
+    pub fn columns(&self) -> impl Iterator<Item = ColumnId> {
+        std::iter::once(self.column).chain(self.unique.iter().skip(1).copied())
     }
 
     /// The class as written, if it is a custom index.
@@ -167,4 +192,20 @@ impl Index {
     pub const fn is_attached(&self) -> bool {
         self.table.is_none()
     }
+}
+
+/// The columns in the `target` of a unique index. It is not split at commas, which a quoted name may contain.
+fn listed_columns<'c>(mut text: &str, columns: &'c [Column]) -> Option<Vec<&'c Column>> {
+    let mut listed = Vec::new();
+    while !text.is_empty() {
+        let (column, rest) = columns.iter().find_map(|column| {
+            match text.strip_prefix(&IndexTarget::Whole.text(column))? {
+                "" => Some((column, "")),
+                rest => Some((column, rest.strip_prefix(", ")?)),
+            }
+        })?;
+        listed.push(column);
+        text = rest;
+    }
+    Some(listed)
 }

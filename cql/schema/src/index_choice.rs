@@ -32,12 +32,26 @@ impl Lookup {
 }
 
 impl Index {
+    /// Whether it is a unique index on several columns, and finds the row for which a read has one value of each.
+    #[must_use]
+    pub fn serves_together(&self, has_value: impl Fn(ColumnId) -> bool) -> bool {
+        self.unique.len() > 1
+            && self
+                .columns()
+                .any(|column| matches!(column, ColumnId::Cell(_)))
+            && self.columns().all(has_value)
+    }
+
     /// Whether it finds every row that satisfies a condition.
     #[must_use]
     pub fn serves(&self, column: ColumnId, lookup: Lookup) -> bool {
         let has_values = |target| self.target == target && self.analysis.is_identity();
         let is_ordered = self.is_attached() && self.class != IndexClass::Sasi(SasiMode::Contains);
+        // A global index has no entry for a partition that has only static cells.
+        let is_complete = self.is_attached() || !matches!(column, ColumnId::PartitionKey(_));
         self.column == column
+            && is_complete
+            && self.unique.len() <= 1
             && self.vector().is_none()
             && match lookup {
                 Lookup::Equal(target) => has_values(target),

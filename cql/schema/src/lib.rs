@@ -48,7 +48,8 @@ pub use builder::TableBuilder;
 pub use change::{
     AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, AlterView, Change,
     ColumnDefinition, CreateIndex, CreateKeyspace, CreateTable, CreateType, CreateView, DropIndex,
-    DropKeyspace, DropTable, DropType, DropView, IndexedColumn, Properties, PropertyValue,
+    DropKeyspace, DropTable, DropType, DropView, FailedBuild, IndexedColumn, Properties,
+    PropertyValue,
 };
 pub use column::{Column, ColumnId, ColumnKind, ColumnNumber, DroppedColumn};
 pub use delta::{ChangeKind, ChangeTarget, Delta, Diff, SchemaChange};

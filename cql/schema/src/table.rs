@@ -371,6 +371,12 @@ impl Table {
         &self.dependents.views
     }
 
+    /// Whether its replicas derive view updates. Those of a strongly consistent table are part of each write's transaction.
+    #[must_use]
+    pub fn derives_view_updates(&self) -> bool {
+        !self.views().is_empty() && !self.is_strongly_consistent
+    }
+
     /// Whether any column has a mask.
     #[must_use]
     pub fn has_masks(&self) -> bool {

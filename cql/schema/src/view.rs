@@ -37,6 +37,13 @@ pub enum ViewKind {
         /// The indexed part of it.
         target: IndexTarget,
     },
+    /// The entries of a unique index. They are keyed like those of a global index, and a term has at most one.
+    Unique {
+        /// The name of the index.
+        name: Arc<str>,
+        /// The base columns whose values make the term.
+        columns: Vec<ColumnId>,
+    },
 }
 
 /// The definition of a materialized view.
@@ -69,7 +76,7 @@ impl View {
     pub const fn materialized(&self) -> Option<&MaterializedView> {
         match &self.kind {
             ViewKind::Materialized(view) => Some(view),
-            ViewKind::Index { .. } => None,
+            ViewKind::Index { .. } | ViewKind::Unique { .. } => None,
         }
     }
 
@@ -82,6 +89,8 @@ impl View {
                 ColumnId::PartitionKey(_) | ColumnId::Clustering(_) => None,
             }),
             ViewKind::Index { column, .. } => Some(*column),
+            // Its entries never expire, and need no liveness column.
+            ViewKind::Unique { .. } => None,
         }
     }
 }

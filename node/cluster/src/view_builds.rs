@@ -2,17 +2,21 @@
 //!
 //! Each node reports the base tokens that it has built. A view is built once every replica that is read has reported its
 //! tablet, in the state to which that command is applied. So a tablet that moves before it is built is built by its new replica.
+//! A strongly consistent tablet is built by only one of its replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cql_mutation::digest_128;
 use cql_schema::Table;
 use cql_types::{HostId, TableId, Token, WriteTime};
 use node_env::injected_bug;
+use system_tables::system::messina_indexes;
 use system_tables::system::messina_view_builds::{self, Clustering, Key, Row};
 use system_tables::{Change, Group0};
 
 use crate::state::ClusterState;
+use crate::tablet::Tablet;
 use crate::token_ranges::TokenRanges;
 
 /// The build of a view that is not complete.
@@ -52,6 +56,40 @@ impl ClusterState {
         self.schema.views()
     }
 
+    /// Why the last unique index of a table could not be built, if it could not.
+    #[must_use]
+    pub fn index_build_failure(&self, table: &Table) -> Option<String> {
+        let key = messina_indexes::Key {
+            keyspace_name: table.keyspace.to_string(),
+            table_name: table.name.to_string(),
+        };
+        messina_indexes::extended::read_static(&*self.system_cache, &key)
+            .ok()??
+            .build_failure
+    }
+
+    /// The nodes that must build a base tablet.
+    fn view_builders(&self, tablet: &Tablet) -> impl Iterator<Item = HostId> {
+        let hosts = tablet
+            .replica_sets()
+            .read
+            .iter()
+            .map(|replica| replica.host);
+        // Rendezvous hashing spreads the tablets evenly, and mostly keeps the builder when another replica moves.
+        let weight = |host: &HostId| {
+            let name = host.0.as_u128() ^ u128::from(tablet.last_token.unsigned());
+            (
+                !self.topology.is_excluded(*host),
+                digest_128(&name.to_le_bytes()),
+            )
+        };
+        let only = tablet
+            .raft_group
+            .as_ref()
+            .and_then(|_| hosts.clone().max_by_key(weight));
+        hosts.filter(move |host| only.is_none_or(|only| only == *host))
+    }
+
     /// `None` if the view is built, or gone. It looks at all tablets of the base.
     #[must_use]
     pub fn view_build(&self, view: TableId) -> Option<ViewBuild> {
@@ -70,12 +108,7 @@ impl ClusterState {
             reported: reported.collect(),
         };
         for (first, tablet) in self.tablets.get(base)?.ranges() {
-            for host in tablet
-                .replica_sets()
-                .read
-                .iter()
-                .map(|replica| replica.host)
-            {
+            for host in self.view_builders(tablet) {
                 let is_forgotten = injected_bug!(self.local.bugs, BuildForgetsRange)
                     && build.reported.contains_key(&host);
                 if !self.topology.is_excluded(host) && !is_forgotten {
@@ -104,8 +137,7 @@ impl ClusterState {
         let may_store = !self.topology.is_excluded(host) && !is_forgotten;
         let mut stored = TokenRanges::default();
         for (first, tablet) in self.tablets.get(base)?.ranges() {
-            let mut replicas = tablet.replica_sets().read.iter();
-            if may_store && replicas.any(|replica| replica.host == host) {
+            if may_store && self.view_builders(tablet).any(|one| one == host) {
                 stored.add(first, tablet.last_token);
             }
         }

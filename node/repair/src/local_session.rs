@@ -219,7 +219,7 @@ impl LocalSession {
             .schema
             .table_by_id(self.table)
             .cloned();
-        if table.is_some_and(|table| !table.views().is_empty())
+        if table.is_some_and(|table| table.derives_view_updates())
             && !injected_bug!(self.node.env.bugs, AcknowledgeDeferredDeletion)
         {
             // First, so that one which is no longer pending is in the snapshot.
@@ -660,7 +660,7 @@ impl LocalSession {
             && state
                 .schema
                 .table_by_id(self.table)
-                .is_some_and(|table| !table.views().is_empty())
+                .is_some_and(|table| table.derives_view_updates())
         {
             self.node
                 .coordinator

@@ -10,7 +10,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{Mutation, PartitionUpdate, RowMutation, ViewUpdater};
+use cql_mutation::{DecodeError, Mutation, PartitionUpdate, RowMutation, StrongView, ViewUpdater};
 use cql_schema::{Replication, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
 use node_cluster::{
@@ -65,6 +65,8 @@ pub struct Route {
     ranges: Rc<[SpaceRange]>,
     /// Its materialized views and global indexes.
     views: Vec<ViewUpdater>,
+    /// Those of a strongly consistent table are here instead, so that no replica derives their updates.
+    strong_views: Vec<StrongView>,
     shard_of_views: Option<ShardId>,
     /// The nodes of the data center that its keyspace prefers for Raft leaders, ascending.
     leader_hosts: Vec<HostId>,
@@ -169,6 +171,13 @@ impl Route {
     /// The shard of this node that is the only replica of all those, if one is.
     pub(crate) fn shard_of_views(&self) -> Option<ShardId> {
         self.shard_of_views
+    }
+
+    /// The materialized views and unique indexes of a strongly consistent table.
+    #[must_use]
+    #[inline]
+    pub fn strong_views(&self) -> &[StrongView] {
+        &self.strong_views
     }
 
     /// The nodes that are read for a token.
@@ -440,8 +449,13 @@ impl ShardView {
             None if has_remote_replicas => Rc::default(),
             None => return None,
         };
-        let views = self.view_updaters(table);
+        let (views, strong_views) = if tablets.is_strongly_consistent() {
+            (Vec::new(), self.view_updaters(table, StrongView::new))
+        } else {
+            (self.view_updaters(table, ViewUpdater::new), Vec::new())
+        };
         Some(Route {
+            strong_views,
             leader_hosts: self.leader_hosts(table).unwrap_or_default(),
             shard_of_views: self.sole_shard_of(&views),
             views,
@@ -502,12 +516,16 @@ impl ShardView {
         Some(hosts)
     }
 
-    fn view_updaters(&self, table: TableId) -> Vec<ViewUpdater> {
+    fn view_updaters<U>(
+        &self,
+        table: TableId,
+        new: impl Fn(Arc<Table>, Arc<Table>) -> Result<U, DecodeError>,
+    ) -> Vec<U> {
         let Some(base) = self.schema.table_by_id(table) else {
             return Vec::new();
         };
         let updaters = self.schema.views_of(base).filter_map(|view| {
-            let updater = ViewUpdater::new(Arc::clone(base), Arc::clone(view));
+            let updater = new(Arc::clone(base), Arc::clone(view));
             updater.inspect_err(|error| tracing::error!(view = %view.name, %error, "a view is not updated: its definition is damaged; create it again")).ok()
         });
         updaters.collect()
@@ -534,7 +552,7 @@ impl ShardView {
         first.filter(|_| shards.all(|shard| shard == first))
     }
 
-    /// Whether a table has materialized views or global indexes.
+    /// Whether the replicas of a table derive the updates of materialized views or global indexes.
     #[must_use]
     #[inline]
     pub fn has_views(&self, table: TableId) -> bool {

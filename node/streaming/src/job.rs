@@ -147,7 +147,7 @@ impl StreamJob {
             has_views: state
                 .schema
                 .table_by_id(table)
-                .is_some_and(|table| !table.views().is_empty())
+                .is_some_and(|table| table.derives_view_updates())
                 && !injected_bug!(local.bugs, StreamWithoutViewUpdates),
             is_source: plan.sources.contains(&local.host_id),
             sources,

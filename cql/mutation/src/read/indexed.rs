@@ -5,7 +5,7 @@ use cql_types::PartitionKey;
 
 use super::command::{Order, Partitions, ReadCommand};
 use super::filter::{Comparison, Operator, Predicate};
-use crate::global_index::index_partition;
+use crate::global_index::{index_partition, unique_partition};
 
 /// The comparison that a read starts from, and the index that serves it.
 #[derive(Debug, Clone, Copy)]
@@ -16,6 +16,33 @@ pub struct IndexedCondition<'a> {
     pub comparison: &'a Comparison,
     /// The index.
     pub index: &'a Index,
+    command: &'a ReadCommand,
+}
+
+/// The one value that a read allows in a column.
+fn only_value<'c>(table: &Table, command: &'c ReadCommand, column: ColumnId) -> Option<&'c [u8]> {
+    if let (ColumnId::PartitionKey(at), Partitions::Keys(keys)) = (column, &command.partitions)
+        && let [key] = &keys[..]
+    {
+        return key
+            .components(table.partition_key().len())
+            .ok()?
+            .nth(at.into());
+    }
+    let comparisons = command.filter.comparisons().iter();
+    comparisons
+        .filter(|one| one.column == column)
+        .find_map(|one| {
+            if let Predicate::Compare(Operator::Eq, value) = &one.predicate {
+                Some(&value[..])
+            } else if let Predicate::In(values) = &one.predicate
+                && values.len() == 1
+            {
+                values.first().map(|value| &value[..])
+            } else {
+                None
+            }
+        })
 }
 
 fn lookup(predicate: &Predicate) -> Option<Lookup> {
@@ -79,16 +106,25 @@ impl<'a> IndexedCondition<'a> {
                 && !(is_by_key && is_static(index.column))
         });
         let comparisons = command.filter.comparisons();
-        let (at, index) = choose_index(
-            indexes,
-            comparisons
-                .iter()
-                .map(|one| (one.column, lookup(&one.predicate))),
-        )?;
+        let has_value = |column| only_value(table, command, column).is_some();
+        let composite = indexes
+            .clone()
+            .find(|index| index.serves_together(has_value));
+        let mut lookups = comparisons
+            .iter()
+            .map(|one| (one.column, lookup(&one.predicate)));
+        let (at, index) = match composite {
+            Some(index) => (
+                lookups.position(|(column, _)| index.unique.contains(&column))?,
+                index,
+            ),
+            None => choose_index(indexes, lookups)?,
+        };
         Some(Self {
             position: u16::try_from(at).ok()?,
             comparison: comparisons.get(at)?,
             index,
+            command,
         })
     }
 
@@ -130,6 +166,15 @@ impl<'a> IndexedCondition<'a> {
     /// The partitions of a global index that hold the entries of the rows that satisfy it.
     #[must_use]
     pub fn index_partitions(&self, table: &Table) -> Vec<PartitionKey> {
+        if self.index.unique.len() > 1 {
+            let typed = |id| {
+                Some((
+                    &table.column_by_id(id)?.ty,
+                    only_value(table, self.command, id)?,
+                ))
+            };
+            return Vec::from_iter(unique_partition(self.index.columns().filter_map(typed)).ok());
+        }
         let values: Vec<Vec<&[u8]>> = match &self.comparison.predicate {
             Predicate::Compare(_, value)
             | Predicate::Contains(value)
@@ -148,11 +193,13 @@ impl<'a> IndexedCondition<'a> {
             unreachable!("the column of index {} was dropped", self.index.name)
         };
         // No row has a value that is not of its type.
-        let mut keys = Vec::from_iter(
-            values
-                .iter()
-                .filter_map(|values| index_partition(&column.ty, self.index.target, values).ok()),
-        );
+        let mut keys = Vec::from_iter(values.iter().filter_map(|values| {
+            if self.index.is_unique() {
+                unique_partition(values.iter().map(|value| (&column.ty, *value))).ok()
+            } else {
+                index_partition(&column.ty, self.index.target, values).ok()
+            }
+        }));
         keys.sort_unstable();
         keys.dedup();
         keys

@@ -8,12 +8,14 @@ use std::sync::Arc;
 
 use cql_schema::{Column, ColumnId, ColumnNumber, Table, View};
 use cql_types::{
-    PartitionKey, Seconds, Token, TupleIter, WriteTime, decode_clustering, encode_clustering,
+    PartitionKey, Seconds, TupleIter, WriteTime, decode_clustering, encode_clustering,
 };
 
 use super::change::{find, under};
+use super::key::PrimaryKey;
 use super::liveness::{LIVENESS, generation, marker};
 use super::row::{expiry_bytes, is_void, retraction_of};
+use super::strong::StrongView;
 use super::updater::{ViewUpdater, ViewUpdates};
 use crate::clustering::ClusteringKey;
 use crate::codec::{DecodeError, put_bytes};
@@ -27,17 +29,6 @@ use crate::update::PartitionUpdate;
 
 /// A [`Mismatch`] keeps so many of its cells.
 const MISMATCH_CELLS: usize = 16;
-
-/// The primary key of a row. Keys sort as their table does.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PrimaryKey {
-    /// The token of `partition`.
-    pub token: Token,
-    /// The partition key.
-    pub partition: PartitionKey,
-    /// The encoded clustering key.
-    pub clustering: ClusteringKey,
-}
 
 /// How a replica of a view differs from the base table in one row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +74,8 @@ type LiveCells = BTreeMap<u128, WriteTime>;
 #[derive(Debug)]
 pub struct ViewComparer {
     updater: ViewUpdater,
+    /// Derives the rows instead, if the view is strongly consistent.
+    strong: Option<StrongView>,
     columns: ColumnSet,
     has_liveness: bool,
     now: Seconds,
@@ -94,7 +87,9 @@ impl ViewComparer {
     /// # Errors
     /// As [`ViewUpdater::new`].
     pub fn new(base: Arc<Table>, view: Arc<Table>, now: Seconds) -> Result<Self, DecodeError> {
+        let strong = || StrongView::new(Arc::clone(&base), Arc::clone(&view));
         Ok(Self {
+            strong: view.is_strongly_consistent.then(strong).transpose()?,
             columns: ColumnSet::stored_in(&view),
             has_liveness: view.view.as_deref().is_some_and(View::has_liveness),
             updater: ViewUpdater::new(base, view)?,
@@ -117,6 +112,9 @@ impl ViewComparer {
     /// What the view must have of a base row.
     #[must_use]
     pub fn derive(&self, key: &PrimaryKey, row: RowBuf) -> DerivedRows {
+        if let Some(strong) = &self.strong {
+            return self.derive_strong(strong, key, row.as_ref());
+        }
         let update = PartitionUpdate::of_row(key.clustering.clone(), row);
         let base = Mutation::new(self.base(), key.partition.clone(), update);
         let mut out = ViewUpdates::default();
@@ -138,6 +136,19 @@ impl ViewComparer {
             rows,
             is_skipped: !out.skipped.is_empty(),
         }
+    }
+
+    fn derive_strong(&self, strong: &StrongView, key: &PrimaryKey, row: RowRef<'_>) -> DerivedRows {
+        let (derived, mut out) = (strong.row_of(key, row, self.now), DerivedRows::default());
+        out.is_skipped = derived.is_err();
+        if let Ok(Some(derived)) = derived {
+            // The time tells a difference that lasts from one that another write in flight has caused again.
+            let update = PartitionUpdate::of_row(ClusteringKey::default(), derived.row);
+            let mut dated = update.delayed(row.max_timestamp().map_or(0, |time| time.0));
+            out.rows
+                .extend(dated.rows.pop().map(|(_, row)| (derived.key, row)));
+        }
+        out
     }
 
     /// The base row from which a view row comes; `None` if no base row can have that key.
@@ -208,9 +219,9 @@ impl ViewComparer {
             return None;
         }
         let (wanted, found) = (self.live_cells(derived), self.live_cells(seen));
-        // An index entry may have been repaired with a later write time.
+        // An index entry may have been repaired with a later write time. A strongly consistent view has times of its own.
         let is_same = |wanted: WriteTime, found: WriteTime| {
-            found == wanted || found > wanted && self.view().is_index()
+            found == wanted || found > wanted && self.view().is_index() || self.strong.is_some()
         };
         let lacking = wanted
             .iter()

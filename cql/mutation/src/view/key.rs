@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cql_schema::{ColumnId, IndexTarget, MaterializedView, Table};
 use cql_types::{
-    ClusteringDecoder, CqlType, KeyError, PartitionKey, TupleIter, encode_clustering, is_exact,
-    push_element,
+    ClusteringDecoder, CqlType, KeyError, PartitionKey, Token, TupleIter, encode_clustering,
+    is_exact, push_element,
 };
 use smallvec::SmallVec;
 
@@ -13,6 +13,17 @@ use crate::clustering::ClusteringKey;
 use crate::global_index::{IndexEntry, index_partition};
 
 type Values<'v> = SmallVec<[&'v [u8]; 6]>;
+
+/// The primary key of a row. Keys sort as their table does.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PrimaryKey {
+    /// The token of `partition`.
+    pub token: Token,
+    /// The partition key.
+    pub partition: PartitionKey,
+    /// The encoded clustering key.
+    pub clustering: ClusteringKey,
+}
 
 /// Where a row is in a view.
 pub(super) struct ViewKey {
@@ -95,7 +106,7 @@ pub(super) fn of_view(
 }
 
 /// The clustering values of a base row as they were written.
-fn clustering_values<'v>(
+pub(super) fn clustering_values<'v>(
     base: &Table,
     change: &RowChange<'v>,
     buffer: &'v mut Vec<u8>,

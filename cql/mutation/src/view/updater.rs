@@ -278,7 +278,7 @@ impl ViewUpdater {
                     self.add(key, |_| row, is_retraction, out);
                 });
             }
-            ViewKind::Index { .. } | ViewKind::Materialized(_) => {
+            ViewKind::Index { .. } | ViewKind::Unique { .. } | ViewKind::Materialized(_) => {
                 self.follow_key_cell(column.number, change, now, out)
             }
         }
@@ -389,6 +389,9 @@ impl ViewUpdater {
     fn key(&self, change: &RowChange<'_>, value: &[u8]) -> Result<ViewKey, KeyError> {
         match &self.definition.kind {
             ViewKind::Materialized(view) => of_view((&self.base, &self.view), view, change, value),
+            ViewKind::Unique { name, .. } => {
+                unreachable!("a replica derives the unique index {name}")
+            }
             ViewKind::Index { column, target, .. } => {
                 let Some(column) = self.base.column_by_number(*column) else {
                     unreachable!("the indexed column of {} was dropped", self.view.name)

@@ -290,6 +290,7 @@ fn expected(updater: &ViewUpdater, base: &Store, now: Seconds) -> Seen {
                 }
             })),
             (ViewKind::Materialized(_), Some(_)) => panic!("a collection in the key of a view"),
+            (ViewKind::Unique { .. }, _) => panic!("replicas derive no unique index"),
         };
         seen.extend(
             keys.into_iter()

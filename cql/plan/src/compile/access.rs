@@ -113,10 +113,9 @@ fn analyzed(filter: &FilterTerm, table: &Table, allows_filtering: bool) -> Optio
         _ => return None,
     };
     // As in Cassandra, a plain index wins over an analyzing one, and `=` never means "has this word".
-    if indexes
-        .clone()
-        .any(|index| index.target == target && index.class == IndexClass::Plain)
-    {
+    if indexes.clone().any(|index| {
+        index.target == target && index.class == IndexClass::Plain && !index.is_unique()
+    }) {
         return None;
     }
     let index = indexes.find(|index| {
@@ -188,12 +187,31 @@ fn conditions<'a>(
     )
 }
 
+/// The unique index on several columns that finds the only row of a read.
+fn composite_index<'t>(restrictions: &Restrictions, table: &'t Table) -> Option<&'t Index> {
+    let is_by_key = restrictions.names_partitions();
+    if is_by_key && !restrictions.names_one_partition() {
+        return None;
+    }
+    let has_value = |id| {
+        is_by_key && matches!(id, ColumnId::PartitionKey(_))
+            || conditions(restrictions, table).any(|(column, lookup)| {
+                column.id() == id && lookup == Some(Lookup::Equal(IndexTarget::Whole))
+            })
+    };
+    table
+        .indexes()
+        .iter()
+        .find(|index| index.serves_together(has_value))
+}
+
 /// Whether indexes find the rows without reading many others: one serves the only condition, or those that can be intersected
 /// serve all.
 pub(crate) fn is_served(restrictions: &Restrictions, table: &Table) -> bool {
     let mut conditions = conditions(restrictions, table);
     match conditions.clone().count() {
         0 => false,
+        _ if composite_index(restrictions, table).is_some() => true,
         1 => conditions.all(|(column, lookup)| serving(table, column, lookup).next().is_some()),
         _ => {
             let is_attached = |(column, lookup): &(&Column, _)| {
@@ -234,6 +252,12 @@ pub(crate) fn explain(restrictions: &Restrictions, table: &Table, is_ordered: bo
         && restrictions.clustering.prefix_len() == table.clustering().len()
     {
         return Vec::new();
+    }
+    if let Some(index) = composite_index(restrictions, table).filter(|_| is_ordered) {
+        return vec![format!(
+            "index: {} (unique) serves the equalities on all its columns",
+            index.name
+        )];
     }
     let conditions = Vec::from_iter(conditions(restrictions, table));
     let takes_global =
@@ -286,6 +310,8 @@ pub(crate) fn explain(restrictions: &Restrictions, table: &Table, is_ordered: bo
         |indexes: &[&Index]| Vec::from_iter(indexes.iter().map(|index| &*index.name)).join(", ");
     let placement = if index.is_attached() {
         "attached"
+    } else if index.is_unique() {
+        "unique"
     } else {
         "global"
     };

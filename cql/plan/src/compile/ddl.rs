@@ -95,6 +95,7 @@ fn index_or_view(
     Ok(Some(match statement {
         Kind::CreateIndex(create) => Change::CreateIndex(create_index(create, scope)?),
         Kind::DropIndex(drop) => Change::DropIndex(DropIndex {
+            failed_build: None,
             keyspace: scope.keyspace_of(&drop.name)?,
             name: owned(&drop.name.name),
             if_exists: drop.if_exists,
@@ -146,22 +147,24 @@ fn create_index(create: &ast::CreateIndex, scope: &Scope<'_>) -> Result<CreateIn
         (Some(own), _) => owned(own),
         (None, _) => scope.keyspace_of(&create.table)?,
     };
-    let (partition_key, target) = match create.targets.as_slice() {
-        [Written::Columns(key), target] => (Some(key.iter().map(owned).collect()), target),
-        [target] => (None, target),
-        _ => return refuse("An index has one target column; create one index for each column"),
-    };
-    let (name, target) = match target {
-        Written::Column(name) => (name, None),
-        Written::Keys(name) => (name, Some(IndexTarget::Keys)),
-        Written::Values(name) => (name, Some(IndexTarget::Values)),
-        Written::Entries(name) => (name, Some(IndexTarget::Entries)),
-        Written::Full(name) => (name, Some(IndexTarget::Whole)),
-        Written::Columns(_) => {
+    let (partition_key, targets) = match create.targets.as_slice() {
+        // In YugabyteDB, inner parentheses say how the index is partitioned, and not what is unique.
+        all if create.is_unique => (None, all),
+        [Written::Columns(_)] | [Written::Columns(_), Written::Columns(_)] => {
             return refuse(
                 "A local index names the partition key and then one column: ((key), column)",
             );
         }
+        [Written::Columns(key), target] => (
+            Some(key.iter().map(owned).collect()),
+            std::slice::from_ref(target),
+        ),
+        one @ [_] => (None, one),
+        _ => return refuse("An index has one target column; create one index for each column"),
+    };
+    let columns = Vec::from_iter(targets.iter().flat_map(indexed_columns));
+    let Some(column) = columns.first().cloned() else {
+        return refuse("A unique index needs at least one column");
     };
     Ok(CreateIndex {
         keyspace,
@@ -169,14 +172,32 @@ fn create_index(create: &ast::CreateIndex, scope: &Scope<'_>) -> Result<CreateIn
         name: create.name.as_ref().map(|name| owned(&name.name)),
         partition_key,
         is_custom: create.custom,
-        column: IndexedColumn {
-            name: owned(name),
-            target,
+        column,
+        unique: if create.is_unique {
+            columns
+        } else {
+            Vec::new()
         },
         class: create.using.as_ref().map(|class| class.node.to_string()),
         properties: properties(&create.options),
         if_not_exists: create.if_not_exists,
     })
+}
+
+fn indexed_columns(written: &ast::IndexTarget) -> Vec<IndexedColumn> {
+    use ast::IndexTarget as Written;
+    let column = |name, target| IndexedColumn {
+        name: owned(name),
+        target,
+    };
+    vec![match written {
+        Written::Column(name) => column(name, None),
+        Written::Keys(name) => column(name, Some(IndexTarget::Keys)),
+        Written::Values(name) => column(name, Some(IndexTarget::Values)),
+        Written::Entries(name) => column(name, Some(IndexTarget::Entries)),
+        Written::Full(name) => column(name, Some(IndexTarget::Whole)),
+        Written::Columns(names) => return names.iter().map(|name| column(name, None)).collect(),
+    }]
 }
 
 fn altered_properties(options: &[ast::TableOption]) -> Result<Properties, PlanError> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_types::{UdtType, quoted};
 
-use crate::column::{Column, ColumnKind};
+use crate::column::{Column, ColumnId, ColumnKind};
 use crate::derived::ViewParts;
 use crate::error::SchemaError;
 use crate::schema::Schema;
@@ -71,19 +71,32 @@ pub(super) fn altered_views(
 
 fn check_indexes(before: &Table, after: &Table) -> Result<(), SchemaError> {
     for index in before.indexes() {
-        let Some(column) = before.column_by_id(index.column) else {
-            continue;
-        };
-        let verb = match after.column_by_id(index.column) {
-            Some(new) if new.name == column.name => continue,
-            Some(_) => "rename",
-            None => "drop",
-        };
-        return Err(SchemaError::invalid(format!(
-            "Cannot {verb} column {} because it has dependent secondary indexes ({})",
-            column.name, index.name
-        ))
-        .at(&column.name));
+        if index.is_unique() && after.options.default_time_to_live > 0 {
+            return Err(SchemaError::invalid(format!(
+                "Cannot set default_time_to_live, because the values of the unique index {} cannot expire",
+                index.name
+            ))
+            .at("default_time_to_live"));
+        }
+        // Any regular cell keeps a row alive, and with it the entry of a unique index on key columns.
+        let has_cell = index.columns().any(|id| matches!(id, ColumnId::Cell(_)));
+        let regulars = before
+            .regulars()
+            .iter()
+            .filter(|_| index.is_unique() && !has_cell);
+        let indexed = index.columns().filter_map(|id| before.column_by_id(id));
+        for column in indexed.chain(regulars) {
+            let verb = match after.column_by_id(column.id()) {
+                Some(new) if new.name == column.name => continue,
+                Some(_) => "rename",
+                None => "drop",
+            };
+            return Err(SchemaError::invalid(format!(
+                "Cannot {verb} column {} because it has dependent secondary indexes ({})",
+                column.name, index.name
+            ))
+            .at(&column.name));
+        }
     }
     Ok(())
 }

@@ -11,7 +11,9 @@ use crate::column::{Column, ColumnKind};
 use crate::delta::Delta;
 use crate::derived::index_table;
 use crate::error::SchemaError;
-use crate::index::{CLASS_NAME, Index, IndexClass, IndexParts, IndexTarget, LEGACY_CLASS, TARGET};
+use crate::index::{
+    CLASS_NAME, Index, IndexClass, IndexParts, IndexTarget, LEGACY_CLASS, TARGET, UNIQUE,
+};
 use crate::keyspace::Keyspace;
 use crate::names;
 use crate::options::{OptionMap, Reader};
@@ -19,6 +21,9 @@ use crate::table::Table;
 
 /// Most indexes of a table: each adds work to every write and flush.
 const MAX_INDEXES: usize = 128;
+
+/// Most columns of a unique index.
+const MAX_UNIQUE_COLUMNS: usize = 32;
 
 pub(super) fn create(
     create: &CreateIndex,
@@ -44,13 +49,19 @@ pub(super) fn create(
         return exists(format!("Index '{name}' already exists"));
     }
     check_table(table, create)?;
-    let (column, target) = target(table, &create.column)?;
+    let targets = if create.unique.is_empty() {
+        vec![target(table, &create.column)?]
+    } else {
+        options.insert(UNIQUE.to_owned(), "true".to_owned());
+        unique_targets(table, create)?
+    };
     let name = create
         .name
         .clone()
-        .unwrap_or_else(|| default_name(&keyspace, table, column));
+        .unwrap_or_else(|| default_name(&keyspace, table, &targets));
     names::check_index(&name)?;
-    options.insert(TARGET.to_owned(), target.text(column));
+    let texts = Vec::from_iter(targets.iter().map(|(column, target)| target.text(column)));
+    options.insert(TARGET.to_owned(), texts.join(", "));
     let parts = IndexParts {
         name: Arc::from(name),
         number: table.dependents.next_index,
@@ -85,10 +96,12 @@ pub(super) fn create(
     };
     // The entry of a global index lives as long as one cell of one row, which key and static columns do not have.
     // It would also be eventually consistent.
-    if index.class == IndexClass::Plain
-        && column.kind == ColumnKind::Regular
-        && !table.is_strongly_consistent
-    {
+    let is_global = index.class == IndexClass::Plain
+        && targets
+            .iter()
+            .all(|(column, _)| column.kind == ColumnKind::Regular)
+        && !table.is_strongly_consistent;
+    if is_global || index.is_unique() {
         index.table = Some(transaction.proposer.table_id());
     }
     let entries = index_table(table, &index);
@@ -107,6 +120,13 @@ pub(super) fn create(
 
 /// The class and the options of `WITH OPTIONS`.
 fn custom_options(create: &CreateIndex) -> Result<OptionMap, SchemaError> {
+    let is_plain = create.class.is_none() && create.properties.is_empty();
+    if !create.unique.is_empty() && !is_plain {
+        return Err(
+            SchemaError::invalid("A unique index takes no class and no options")
+                .help("leave USING and WITH out"),
+        );
+    }
     let mut options = OptionMap::new();
     for property in Reader::all(&create.properties)? {
         if property.name != "options" {
@@ -172,6 +192,63 @@ fn check_table(table: &Table, create: &CreateIndex) -> Result<(), SchemaError> {
     }
 }
 
+/// The columns of a unique index.
+fn unique_targets<'t>(
+    table: &'t Table,
+    create: &CreateIndex,
+) -> Result<Vec<(&'t Column, IndexTarget)>, SchemaError> {
+    let refuse =
+        |why: &str, help: &str| Err(SchemaError::invalid(why).at(&create.table).help(help));
+    if !table.is_strongly_consistent {
+        return refuse(
+            "A unique index needs a strongly consistent table",
+            "create the table WITH transactional_mode = 'full'",
+        );
+    }
+    if table.options.default_time_to_live > 0 {
+        return refuse(
+            "The values of a unique index cannot expire, but the table has a default_time_to_live",
+            "set it to 0 first",
+        );
+    }
+    if create.unique.len() > MAX_UNIQUE_COLUMNS {
+        return refuse(
+            &format!("A unique index may have at most {MAX_UNIQUE_COLUMNS} columns"),
+            "name fewer",
+        );
+    }
+    let mut targets: Vec<(&Column, IndexTarget)> = Vec::new();
+    for written in &create.unique {
+        let (column, target) = match table.partition_key() {
+            // Values may be unique within each partition.
+            [only]
+                if *only.name == *written.name
+                    && written.target.is_none()
+                    && create.unique.len() > 1 =>
+            {
+                (only, IndexTarget::Whole)
+            }
+            _ => target(table, written)?,
+        };
+        let why = if column.kind == ColumnKind::Static {
+            "is static"
+        } else if target != IndexTarget::Whole {
+            "is not frozen"
+        } else if targets.contains(&(column, target)) {
+            "is named twice"
+        } else {
+            targets.push((column, target));
+            continue;
+        };
+        let message = format!(
+            "Cannot create a unique index on column {}, which {why}",
+            column.name
+        );
+        return Err(SchemaError::invalid(message).at(&column.name));
+    }
+    Ok(targets)
+}
+
 fn target<'t>(
     table: &'t Table,
     written: &IndexedColumn,
@@ -229,8 +306,9 @@ fn target<'t>(
 }
 
 /// `<table>_<column>_idx`, with a number if that is taken.
-fn default_name(keyspace: &Keyspace, table: &Table, column: &Column) -> String {
-    let mut base = format!("{}_{}_idx", table.name, column.name);
+fn default_name(keyspace: &Keyspace, table: &Table, targets: &[(&Column, IndexTarget)]) -> String {
+    let columns = Vec::from_iter(targets.iter().map(|(column, _)| &*column.name));
+    let mut base = format!("{}_{}_idx", table.name, columns.join("_"));
     base.retain(|letter| letter.is_ascii_alphanumeric() || letter == '_');
     let (mut name, mut number) = (base.clone(), 0);
     while keyspace.index(&name).is_some() {
@@ -259,7 +337,15 @@ pub(super) fn drop_index(
     else {
         return Ok(transaction.nothing());
     };
-    let Some((table, index)) = keyspace.index(&drop.name) else {
+    let is_meant = |index: &Index| {
+        drop.failed_build
+            .as_ref()
+            .is_none_or(|build| index.table == Some(build.table))
+    };
+    let Some((table, index)) = keyspace
+        .index(&drop.name)
+        .filter(|(_, index)| is_meant(index))
+    else {
         if drop.if_exists {
             return Ok(transaction.nothing());
         }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use cql_types::ComponentOrder;
+use cql_types::{ComponentOrder, CqlType};
 
-use super::table::new_id;
+use super::table::{check_tombstone_gc, new_id};
 use super::transaction::{TableChange, Transaction, table_error};
 use crate::change::{AlterView, CreateView, DropView, Properties};
 use crate::column::{Column, ColumnKind};
@@ -40,14 +40,6 @@ pub(super) fn create(
         Some(_) => return Err(SchemaError::table_exists(&create.keyspace, name)),
         None => names::check_table(name)?,
     }
-    if keyspace.is_strongly_consistent {
-        return Err(SchemaError::invalid(format!(
-            "Materialized views are not supported in the strongly consistent keyspace {}",
-            keyspace.name
-        ))
-        .at(name)
-        .help("create an index, or write a second table in a logged batch"));
-    }
     let Some(base) = transaction.schema.table_by_id(create.base).cloned() else {
         return Err(SchemaError::invalid(format!(
             "The base table of '{name}' was dropped"
@@ -82,6 +74,8 @@ pub(super) fn create(
     base_parts.dependents.views.push(parts.id);
     let base = Table::from_parts(base_parts).map_err(|error| table_error(&error))?;
     let view = parts.into_table(&base)?;
+    check_strong_options(&view)?;
+    check_strong_key(&base, &view)?;
     Ok(Delta {
         warnings: altered.warnings,
         ..transaction.change_tables(&keyspace, version, vec![base.into(), view.into()])
@@ -110,6 +104,41 @@ fn check_base(base: &Table, transaction: &Transaction<'_>) -> Result<(), SchemaE
         return Ok(());
     };
     Err(SchemaError::invalid(why).at(&base.name))
+}
+
+fn check_strong_options(view: &Table) -> Result<(), SchemaError> {
+    let is_deferred = view
+        .view
+        .as_ref()
+        .is_some_and(|view| !view.synchronous_updates);
+    if view.is_strongly_consistent && is_deferred {
+        return Err(SchemaError::invalid(
+            "The view of a strongly consistent table is updated in the transaction of each write",
+        )
+        .at(SYNCHRONOUS_UPDATES)
+        .help("leave synchronous_updates out"));
+    }
+    check_tombstone_gc(view)
+}
+
+/// A strongly consistent view has exactly one row for each base row, so both tables must tell the same keys apart.
+fn check_strong_key(base: &Table, view: &Table) -> Result<(), SchemaError> {
+    let has_moved = |column: &&Column| {
+        column.is_key()
+            && column.ty.any(&|part| *part == CqlType::Decimal)
+            && view
+                .column(&column.name)
+                .is_some_and(|own| own.kind != column.kind)
+    };
+    match base.columns().iter().find(has_moved) {
+        Some(column) if view.is_strongly_consistent => Err(SchemaError::invalid(format!(
+            "The view of a strongly consistent table cannot move the decimal column {} between partition key and clustering key: 9.5 and 9.50 are two partition keys, but one clustering key",
+            column.name
+        ))
+        .at(&column.name)
+        .help("keep it in the same part of the key, or create an index")),
+        Some(_) | None => Ok(()),
+    }
 }
 
 fn base_column<'t>(base: &'t Table, name: &str, view: &str) -> Result<&'t Column, SchemaError> {
@@ -242,6 +271,7 @@ fn options(
             .cloned(),
     );
     let altered = before.with(&others, transaction.proposer.supports_table_options())?;
+    altered.check_same_mode(before)?;
     if altered.options.default_time_to_live > 0 {
         return Err(SchemaError::invalid(
             "Cannot set default_time_to_live for a materialized view. Data in a materialized view always expires at the same time as the corresponding data in the base table.",
@@ -318,6 +348,7 @@ pub(super) fn alter(
     parts.options = altered.options;
     parts.synchronous_updates = synchronous_updates.unwrap_or(parts.synchronous_updates);
     let mut after = parts.into_table(&base)?;
+    check_strong_options(&after)?;
     let delta = if after == *view {
         transaction.nothing()
     } else {

@@ -232,6 +232,8 @@ pub enum AlterTypeAction {
 pub struct CreateIndex {
     /// `CREATE CUSTOM INDEX`
     pub custom: bool,
+    /// `CREATE UNIQUE INDEX`
+    pub is_unique: bool,
     /// `IF NOT EXISTS`
     pub if_not_exists: bool,
     /// The index, if it was named.

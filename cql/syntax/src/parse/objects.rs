@@ -25,6 +25,8 @@ use crate::token::Symbol;
 /// `CREATE INDEX`
 pub(super) fn create_index(input: Tokens<'_>) -> Parsed<'_, CreateIndex> {
     let (input, custom) = given([Keyword::Custom])(input)?;
+    let is_unique = !custom && input.keyword_at(0) == Some(Keyword::Unique);
+    let input = if is_unique { input.advance() } else { input };
     let (input, _) = keyword(Keyword::Index)(input)?;
     let (input, if_not_exists) = if_not_exists(input)?;
     let (input, name) = match keyword(Keyword::On)(input) {
@@ -49,6 +51,7 @@ pub(super) fn create_index(input: Tokens<'_>) -> Parsed<'_, CreateIndex> {
     let (input, options) = properties(input)?;
     let create = CreateIndex {
         custom,
+        is_unique,
         if_not_exists,
         name,
         table,

@@ -199,8 +199,9 @@ impl Display for AlterType {
 impl Display for CreateIndex {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let custom = flag(self.custom, "CUSTOM ");
+        let unique = flag(self.is_unique, "UNIQUE ");
         let exists = flag(self.if_not_exists, IF_NOT_EXISTS);
-        write!(f, "CREATE {custom}INDEX {exists}")?;
+        write!(f, "CREATE {custom}{unique}INDEX {exists}")?;
         if let Some(name) = &self.name {
             write!(f, "{name} ")?;
         }

@@ -168,7 +168,11 @@ pub(super) fn propose(
                 downtimes: &author.downtimes,
                 bytes_max: left_for_tablets(state, schema_max).min(COMMAND_MAX.min(frame_max / 2)),
             };
-            let proposal = schema_change(delta, user.as_ref(), state, state_id, spaces, &limits)?;
+            let mut proposal =
+                schema_change(delta, user.as_ref(), state, state_id, spaces, &limits)?;
+            if let Proposal::Change(draft) = &mut proposal {
+                draft.rows.add(build_failure_rows(change, state, at));
+            }
             return truncate_given_id(replication.add_to(proposal), change, state, state_id);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
@@ -541,6 +545,37 @@ fn schema_change(
     Ok(Proposal::Change(draft))
 }
 
+/// Records why a unique index is dropped by its build, until the table gets another one.
+fn build_failure_rows(
+    change: &cql_schema::Change,
+    state: &ClusterState,
+    at: WriteTime,
+) -> Change<Group0> {
+    let key = |keyspace: &str, table: &str| system::messina_indexes::Key {
+        keyspace_name: keyspace.to_owned(),
+        table_name: table.to_owned(),
+    };
+    if let cql_schema::Change::DropIndex(drop) = change
+        && let Some(build) = &drop.failed_build
+        && let Some((table, _)) = state
+            .schema
+            .keyspace(&drop.keyspace)
+            .and_then(|keyspace| keyspace.index(&drop.name))
+    {
+        system::messina_indexes::set_build_failure(
+            &key(&drop.keyspace, &table.name),
+            &build.reason,
+            at,
+        )
+    } else if let cql_schema::Change::CreateIndex(create) = change
+        && !create.unique.is_empty()
+    {
+        system::messina_indexes::clear_build_failure(&key(&create.keyspace, &create.table), at)
+    } else {
+        Change::new()
+    }
+}
+
 /// A command that only prepares a change, which must then be requested again.
 fn partial_draft(rows: Change<Group0>) -> Draft {
     Draft {
@@ -603,6 +638,10 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
             tables().any(|table| {
                 table.has_masks() || table.view.is_some() || !table.indexes().is_empty()
             }),
+        ),
+        (
+            ClusterFeature::Transactions,
+            tables().any(|table| table.is_strongly_consistent && table.view.is_some()),
         ),
         (
             ClusterFeature::VectorSearch,

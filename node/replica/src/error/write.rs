@@ -181,6 +181,20 @@ pub enum WriteCause {
     /// A row would have an invalid key in this view or global index.
     #[error("{} in {}, whose key is made of the values of this row", .0.1, .0.0)]
     ViewKey(Box<(String, KeyError)>),
+    /// Another row has the values in this unique index. Neither is named, since the writer may not be allowed to read them.
+    #[error("Duplicate value disallowed by unique index {0}")]
+    Duplicate(Box<str>),
+    /// A value of this unique index would expire.
+    #[error("the values of the unique index {0} cannot expire; write them without a TTL")]
+    ExpiringUniqueValue(Box<str>),
+    /// A write that changes a strongly consistent view was not sent, because it needs a transaction.
+    #[error("the table has a new view or unique index; try again")]
+    AffectsViews,
+    /// A write with its view updates exceeds this limit of a transaction, of what the text names.
+    #[error(
+        "a write and the updates of its views and unique indexes are one transaction, which is limited to {0} {1}; write or delete fewer rows at a time"
+    )]
+    ViewsTooLarge(u32, &'static str),
     /// All replicas of the partition are excluded.
     #[error("the partition has no replica")]
     NoReplicas,

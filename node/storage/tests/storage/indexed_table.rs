@@ -108,6 +108,7 @@ pub(crate) fn with_new_indexes(table: &Table, mut is_new: impl FnMut(&str) -> bo
             name: format!("{name}_{target:?}").into(),
             number: table.dependents.next_index,
             column: id(&table, name),
+            unique: Vec::new(),
             target,
             class: if name == "words" {
                 IndexClass::Sasi(SasiMode::Contains)

@@ -72,6 +72,7 @@ fn indexed(table: &Table, similarity: Similarity, width: SearchWidth) -> Arc<Tab
             name: name.into(),
             number: table.dependents.next_index,
             column: table.column(name).unwrap().id(),
+            unique: Vec::new(),
             target: IndexTarget::Whole,
             class,
             analysis: Analysis::default(),

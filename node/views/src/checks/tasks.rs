@@ -43,7 +43,7 @@ node_env::counters! {
 /// The name by which operators know a view or the table of an index.
 pub(crate) fn operator_name(table: &Table) -> &str {
     match table.view.as_ref().map(|view| &view.kind) {
-        Some(ViewKind::Index { name, .. }) => name,
+        Some(ViewKind::Index { name, .. } | ViewKind::Unique { name, .. }) => name,
         Some(ViewKind::Materialized(_)) | None => &table.name,
     }
 }
