@@ -51,10 +51,8 @@ impl<'s> Packer<'s> {
     }
 
     pub(crate) fn add_frame(&mut self, body: &[u8]) {
-        if let Some((time, mutations)) = dated_mutations(body) {
-            for (space, mutation) in mutations {
-                self.add(time, space, mutation);
-            }
+        for (time, space, mutation) in dated_mutations(body).into_iter().flatten() {
+            self.add(time, space, mutation);
         }
     }
 

@@ -171,6 +171,10 @@ pub struct SharedLog {
     allocator: Waker,
 }
 
+fn earlier(one: Option<i64>, other: Option<i64>) -> Option<i64> {
+    one.into_iter().chain(other).min()
+}
+
 impl SharedLog {
     /// A log without segments; `allocator` makes them when frames want space.
     pub fn new(
@@ -422,7 +426,17 @@ impl SharedLog {
     pub(crate) fn uncaptured_since(&self) -> Option<i64> {
         let state = self.lock();
         let capturing = state.capturing.as_ref()?;
-        capturing.taken_since.or(capturing.pending_since)
+        earlier(capturing.taken_since, capturing.pending_since)
+    }
+
+    /// The last frame has writes of an earlier time, which the archive must not pass before it has that frame.
+    pub fn backdate(&self, time: i64) {
+        if let Some(capturing) = &mut self.lock().capturing
+            && let Some(since) =
+                (capturing.pending_since.as_mut()).or(capturing.taken_since.as_mut())
+        {
+            *since = time.min(*since);
+        }
     }
 
     /// The capture has got all frames that the sync thread has taken.
@@ -474,7 +488,7 @@ impl SharedLog {
     pub(super) fn take(&self, into: &mut SyncGroup) -> (bool, Option<Arc<CaptureQueue>>) {
         let state = &mut *self.lock();
         if let Some(capturing) = &mut state.capturing {
-            capturing.taken_since = capturing.taken_since.or(capturing.pending_since.take());
+            capturing.taken_since = earlier(capturing.taken_since, capturing.pending_since.take());
         }
         std::mem::swap(&mut state.pending, into);
         // After a round without frames the sync thread sleeps until it is woken, in either mode.

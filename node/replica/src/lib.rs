@@ -70,7 +70,8 @@ pub use local_shards::LocalShards;
 pub use mailbox::{Mailbox, ShardResponse, ShardResult};
 pub use node_storage::watermark::{AllPinned, WatermarkPin};
 pub use node_storage::{
-    DiskState, LogError, LogPosition, UnflushedRows, WriteBatch, keys_of_single_rows,
+    ArchiveTime, DiskState, FlushHold, LogError, LogPosition, UnflushedRows, WriteBatch,
+    keys_of_single_rows,
 };
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use cql_types::{ShardId, Space, TableId, Token};
 use node_env::Metric;
 use node_env::scheduler::Share;
-use node_storage::{SpaceRange, UnflushedRows, UnflushedSize};
+use node_storage::{FlushHold, SpaceRange, UnflushedRows, UnflushedSize};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 use crate::error::{FetchError, NoResponse};
@@ -60,6 +60,8 @@ pub(crate) enum Control {
     Flush(oneshot::Sender<Result<(), FetchError>>),
     /// The same for some ranges.
     FlushRanges(Arc<[SpaceRange]>, oneshot::Sender<Result<(), FetchError>>),
+    /// Begin such a flush, and delay all later ones.
+    SealAndHold(FlushHold, oneshot::Sender<UnflushedRows>),
     /// How the shard's store is doing.
     Stats(oneshot::Sender<ShardStats>),
     /// What its memtables hold of each space.
@@ -233,6 +235,15 @@ impl ShardHandle {
             .control(|reply| Control::FlushRanges(ranges, reply))
             .await;
         flushed.unwrap_or(Err(FetchError::NoResponse(NoResponse::Stopping)))
+    }
+
+    /// As [`node_storage::ShardStore::seal_and_hold`]; `None` when the shard stops.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn seal_and_hold(&self, hold: FlushHold) -> Option<UnflushedRows> {
+        self.control(|reply| Control::SealAndHold(hold, reply))
+            .await
     }
 
     /// How the shard is doing; `None` when it stops.

@@ -15,6 +15,36 @@ const HEADER_BYTES: usize = 12;
 /// The bytes before each mutation: its space and its length.
 const PREFIX_BYTES: usize = 8;
 
+/// The time that the archive of writes gives one mutation, in place of that of its frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ArchiveTime {
+    /// The position of the mutation in its batch.
+    pub mutation: u32,
+    /// Microseconds since 1970.
+    pub time: i64,
+}
+
+impl ArchiveTime {
+    /// The bytes that one takes behind the mutations of a frame.
+    pub const BYTES: usize = 12;
+
+    #[inline]
+    pub(crate) fn encode_all(times: &[Self], out: &mut Vec<u8>) {
+        for one in times {
+            out.extend_from_slice(&one.mutation.to_le_bytes());
+            out.extend_from_slice(&one.time.to_le_bytes());
+        }
+    }
+
+    fn decode(bytes: &[u8; Self::BYTES]) -> Self {
+        let [a, b, c, d, time @ ..] = *bytes;
+        Self {
+            mutation: u32::from_le_bytes([a, b, c, d]),
+            time: i64::from_le_bytes(time),
+        }
+    }
+}
+
 /// Changes that are logged together and become visible together.
 #[derive(Clone, Debug, Default)]
 pub struct WriteBatch {
@@ -193,13 +223,17 @@ impl<'a> BatchReader<'a> {
         })
     }
 
-    /// The time that the log has put behind the mutations, if it was captured.
-    pub(crate) fn accepted_at(mut self) -> Option<i64> {
+    /// The time that the log has put behind the mutations, if it was captured, and the times of single mutations.
+    pub(crate) fn times(mut self) -> Option<(i64, impl Iterator<Item = ArchiveTime>)> {
         while let Some(next) = self.next() {
             next?;
         }
-        let time: [u8; TIME_BYTES] = self.bytes.get(self.at..)?.try_into().ok()?;
-        Some(i64::from_le_bytes(time))
+        let (own, time) = self.bytes.get(self.at..)?.as_chunks();
+        let time: [u8; TIME_BYTES] = time.try_into().ok()?;
+        Some((
+            i64::from_le_bytes(time),
+            own.iter().map(ArchiveTime::decode),
+        ))
     }
 
     /// The next space and the bytes of its mutation; `None` at the end, `Some(None)` if the bytes end too early.

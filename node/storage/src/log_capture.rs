@@ -10,13 +10,23 @@ use crate::commitlog::{Capture, LogId};
 use crate::layout::metadata_keys::RETIRED;
 use crate::node::Node;
 
-/// The time at which a shard accepted the body of a frame, in microseconds, and its encoded mutations with their spaces.
-/// `None` if it has no time, because writes were not archived then.
+/// The encoded mutations in the body of a frame, each with its time in microseconds and its space. That is the time at which
+/// the shard accepted it, unless it has [its own](crate::ArchiveTime). `None` if writes were not archived then.
 #[must_use]
-pub fn dated_mutations(body: &[u8]) -> Option<(i64, impl Iterator<Item = (Space, &[u8])>)> {
-    let time = BatchReader::new(body)?.accepted_at()?;
-    let mut batch = BatchReader::new(body)?;
-    Some((time, std::iter::from_fn(move || batch.next().flatten())))
+pub fn dated_mutations(body: &[u8]) -> Option<impl Iterator<Item = (i64, Space, &[u8])>> {
+    let (accepted_at, own) = BatchReader::new(body)?.times()?;
+    let (mut batch, mut own) = (BatchReader::new(body)?, own.peekable());
+    let mutations = std::iter::from_fn(move || batch.next().flatten());
+    Some(mutations.zip(0..).map(move |((space, bytes), position)| {
+        let own = own.next_if(|one| one.mutation == position);
+        (own.map_or(accepted_at, |one| one.time), space, bytes)
+    }))
+}
+
+/// Whether the body of a frame has an [assigned time](crate::WriteBatch::assigned).
+#[must_use]
+pub fn has_assigned_time(body: &[u8]) -> bool {
+    BatchReader::new(body).is_some_and(|batch| batch.assigned.is_some())
 }
 
 /// The logs of the shards. Cloning shares them.

@@ -42,7 +42,7 @@ use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
 
 use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget, ShardBacklog};
-use crate::batch::WriteBatch;
+use crate::batch::{ArchiveTime, WriteBatch};
 use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, SyncLoop, Waiters};
 use crate::cpu_priority::Urgency;
 use crate::disk::DiskSpace;
@@ -157,6 +157,7 @@ impl ShardStore {
             key_buffer: Cell::default(),
             attached: RefCell::default(),
             flushed: Cell::new(LogPosition::NONE),
+            holds: RefCell::default(),
             must_sync: RefCell::default(),
             waiters: Waiters::default(),
             backlog: ShardBacklog::default(),
@@ -333,11 +334,29 @@ impl ShardStore {
     /// # Errors
     /// [`WriteError::Log`], [`WriteError::NotForData`]: nothing has changed.
     pub fn apply(&self, batch: WriteBatch) -> Result<LogPosition, WriteError> {
-        let applied = self.shard.apply(batch);
+        let applied = self.shard.apply(batch, &[]);
         if applied.is_err() {
             self.shard.counters.rejected.add(1);
         }
         applied
+    }
+
+    /// As [`ShardStore::apply`], for a batch in which some mutations have their own time in the archive of writes.
+    ///
+    /// # Errors
+    /// As [`ShardStore::apply`].
+    pub fn apply_dated(
+        &self,
+        batch: WriteBatch,
+        times: &[ArchiveTime],
+    ) -> Result<LogPosition, WriteError> {
+        debug_assert!(times.is_sorted_by(|a, b| a.mutation < b.mutation));
+        let applied = self.shard.apply(batch, times);
+        let position = applied.inspect_err(|_| self.shard.counters.rejected.add(1))?;
+        if let Some(earliest) = times.iter().map(|one| one.time).min() {
+            self.shard.log.backdate(earliest);
+        }
+        Ok(position)
     }
 
     /// The fast path of [`ShardStore::admit`] and [`ShardStore::apply`] for a mutation of one row.

@@ -317,6 +317,9 @@ impl ShardServer {
                 let flushed = replica.store.flush_ranges(&ranges).await;
                 let _ = reply.send(flushed.map_err(FetchError::from));
             }),
+            Control::SealAndHold(hold, reply) => {
+                drop(reply.send(replica.store.seal_and_hold(hold)))
+            }
             Control::Stats(reply) => drop(reply.send(replica.stats())),
             Control::UnflushedSizes(reply) => drop(reply.send(replica.store.unflushed_sizes())),
         }

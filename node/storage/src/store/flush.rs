@@ -20,6 +20,9 @@ const RETRY: Duration = Duration::from_millis(500);
 /// had to borrow from the reserve.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How often a flush that is held asks again.
+const HOLD_INTERVAL: Duration = Duration::from_millis(10);
+
 impl Shard {
     /// Flushes sealed memtables, oldest first, one at a time.
     pub(super) async fn flush_sealed(self: Rc<Self>) {
@@ -30,6 +33,9 @@ impl Shard {
                 self.to_flush.notified().await;
                 continue;
             };
+            while self.is_held(&oldest.memtable) {
+                tokio::time::sleep(HOLD_INTERVAL).await;
+            }
             oldest.memtable.set_durable(self.log.durable());
             let next_segment = self.log.segment_after(oldest.memtable.last());
             oldest.memtable.set_first_segment(next_segment);

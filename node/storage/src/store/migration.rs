@@ -14,6 +14,7 @@ use node_env::{FastPaths, InjectedBugs};
 use super::ShardStore;
 use crate::commitlog::LogError;
 use crate::error::StorageError;
+use crate::flush_hold::FlushHold;
 use crate::memtable::Memtable;
 use crate::space::SpaceRange;
 
@@ -99,6 +100,23 @@ impl ShardStore {
         Ok(UnflushedRows {
             memtables: memtables.collect(),
         })
+    }
+
+    /// Begins to flush all that was written so far, and returns it. Later writes stay out of the engine while the hold lasts.
+    #[must_use]
+    pub fn seal_and_hold(&self, hold: FlushHold) -> UnflushedRows {
+        let shard = &self.shard;
+        shard.seal();
+        let mut holds = shard.holds.borrow_mut();
+        holds.retain(|(_, earlier)| earlier.delays(true));
+        holds.push((self.status().accepted, hold));
+        let sealed = shard.sealed.borrow();
+        UnflushedRows {
+            memtables: sealed
+                .iter()
+                .map(|one| Arc::downgrade(&one.memtable))
+                .collect(),
+        }
     }
 
     /// Waits until the engine has all that was written to some ranges so far.

@@ -17,15 +17,16 @@ use tokio::sync::Notify;
 
 use super::slice_backoff::SliceBackoff;
 use crate::backpressure::{Admission, MemtableBudget, ShardBacklog};
-use crate::batch::WriteBatch;
+use crate::batch::{ArchiveTime, WriteBatch};
 use crate::commitlog::{LogError, LogId, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::cpu_priority::Urgency;
 use crate::error::{StorageError, WriteError};
+use crate::flush_hold::FlushHold;
 use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::layout::value::decode_number;
-use crate::memtable::{Memtable, large_row_bytes};
+use crate::memtable::{Memtable, Origin, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
 use crate::request_samples::RequestSampler;
 use crate::row_cache::AdmissionSampler;
@@ -66,6 +67,8 @@ pub(super) struct Shard {
     pub(super) attached: RefCell<Vec<Weak<Memtable>>>,
     /// Everything up to here is in the engine.
     pub(super) flushed: Cell<LogPosition>,
+    /// Each delays the flush of what follows its position.
+    pub(super) holds: RefCell<Vec<(LogPosition, FlushHold)>>,
     /// In periodic mode, the positions that must be synced all the same, ascending.
     pub(super) must_sync: RefCell<VecDeque<LogPosition>>,
     pub(super) waiters: Waiters,
@@ -91,7 +94,11 @@ pub(super) fn flushed_position(snapshot: &Reader, log: LogId) -> Result<Option<u
 }
 
 impl Shard {
-    pub(super) fn apply(&self, mut batch: WriteBatch) -> Result<LogPosition, WriteError> {
+    pub(super) fn apply(
+        &self,
+        mut batch: WriteBatch,
+        times: &[ArchiveTime],
+    ) -> Result<LogPosition, WriteError> {
         if let Some((space, _)) = batch
             .mutations
             .iter()
@@ -101,12 +108,16 @@ impl Shard {
         }
         // A frame in the log whose rows are half in memory would be read differently after a restart.
         let _whole = self.node.env.fail_stop.guard("applying a write");
-        let most = batch.encoded_len();
+        let most = batch.encoded_len() + times.len() * ArchiveTime::BYTES;
         let mut long = Vec::new();
         let (position, wake) = match batch.share_long(large_row_bytes(self.node.options.part_bytes))
         {
-            None => self.log.append(most, Vec::new(), |out| batch.encode(out))?,
-            Some(body) => {
+            None => self.log.append(most, Vec::new(), |out| {
+                batch.encode(out);
+                ArchiveTime::encode_all(times, out);
+            })?,
+            Some(mut body) => {
+                ArchiveTime::encode_all(times, &mut body.bytes);
                 long = body.cells;
                 let write = |out: &mut Vec<u8>| out.extend_from_slice(&body.bytes);
                 self.log.append(most, body.shared, write)?
@@ -289,6 +300,14 @@ impl Shard {
         }
         let own_backlog = self.backlog.permille(&self.node.backlog);
         self.budget.admission(unflushed_bytes, own_backlog)
+    }
+
+    /// Whether a [`FlushHold`] delays the flush of a memtable.
+    pub(super) fn is_held(&self, memtable: &Memtable) -> bool {
+        let can_wait = || self.admission() != Admission::Wait && self.log.refusal().is_none();
+        let holds = self.holds.borrow();
+        matches!(memtable.origin(), Origin::Log(_))
+            && (holds.iter()).any(|(last, hold)| *last < memtable.last() && hold.delays(can_wait()))
     }
 
     pub(super) async fn wait_for_flush(&self) {
