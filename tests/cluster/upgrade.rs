@@ -5,6 +5,7 @@
 //! they start with some cluster features suppressed, and in `mixed` with all that they have.
 
 mod mixed;
+mod transactions;
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
     python3 write.py BINARY NODES ENGINE ARCHIVE.tar.gz
 
 The archive has a directory for each node, a backup, and the release's answers to features/content.cql.
-Needs release 0.4 or later, cassandra-driver, and the addresses 127.0.9.1 and up.
+Needs release 0.5 or later, cassandra-driver, and the addresses 127.0.9.1 and up.
 """
 
 import json

@@ -15,3 +15,7 @@ SELECT JSON * FROM kept.documents
 SELECT JSON * FROM kept.large
 SELECT JSON p, body FROM kept.large WHERE body = 'second'
 SELECT JSON * FROM kept.emptied
+SELECT JSON * FROM kept.members
+SELECT JSON id FROM kept.members WHERE email = 'new@example.com'
+SELECT JSON * FROM kept.members_by_credit
+SELECT JSON * FROM strong.payments

@@ -37,3 +37,9 @@ INSERT INTO kept.large (p, c, body) VALUES (3, '$long a', 'first')
 INSERT INTO kept.large (p, c, body) VALUES (3, '$long b', 'second')
 INSERT INTO kept.dropped (id, name) VALUES ($i, 'name $i')
 INSERT INTO kept.emptied (id) VALUES ($i)
+-- From 0.5 on: a table that is strongly consistent by its own option, with a unique index and a view.
+CREATE TABLE kept.members (id int PRIMARY KEY, email text, credit int) WITH transactional_mode = 'full'
+CREATE UNIQUE INDEX ON kept.members (email)
+CREATE MATERIALIZED VIEW kept.members_by_credit AS SELECT * FROM kept.members WHERE credit IS NOT NULL AND id IS NOT NULL PRIMARY KEY (credit, id)
+CREATE TABLE strong.payments (id int PRIMARY KEY, amount int)
+BEGIN TRANSACTION INSERT INTO kept.members (id, email, credit) VALUES ($i, 'm$i@example.com', 100); INSERT INTO strong.payments (id, amount) VALUES ($i, 0); COMMIT TRANSACTION

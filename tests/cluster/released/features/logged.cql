@@ -11,3 +11,5 @@ INSERT INTO kept.dropped (id, name) VALUES (100, 'only logged')
 DROP TABLE kept.dropped
 TRUNCATE kept.emptied
 INSERT INTO kept.emptied (id) VALUES (100)
+UPDATE kept.members SET email = 'new@example.com' WHERE id = 7
+BEGIN TRANSACTION UPDATE kept.members SET credit -= $i WHERE id = $i; UPDATE strong.payments SET amount += $i WHERE id = $i; COMMIT TRANSACTION

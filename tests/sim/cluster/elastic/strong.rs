@@ -325,8 +325,8 @@ fn what_is_unsupported_is_refused_with_its_reason() {
                 "without tablets",
             ),
             (
-                "ALTER KEYSPACE e WITH leader_data_center = 'datacenter1'",
-                "Only a strongly consistent keyspace has leaders",
+                &create("tablets = {'enabled': false} AND leader_data_center = 'datacenter1'"),
+                "has no leaders",
             ),
             (
                 "ALTER KEYSPACE k WITH leader_data_center = 'west'",

@@ -1,0 +1,64 @@
+//! Transactions, and the schemas that need them, wait for the last node.
+
+use cql_types::Consistency::Quorum;
+use messina_tests::node::Node;
+use messina_tests::program;
+
+use super::{INJECTIONS, start_old_cluster, until_features_are_enabled};
+use crate::cluster::{post, request, texts, until_all_are_up};
+
+const NEW: [&str; 7] = [
+    "CREATE TABLE plain.t (p int PRIMARY KEY) WITH transactional_mode = 'full'",
+    "CREATE TABLE strong.u (p int PRIMARY KEY) WITH transactions = {'enabled': true}",
+    "ALTER KEYSPACE plain WITH leader_data_center = 'datacenter1'",
+    "BEGIN TRANSACTION SELECT * FROM strong.t WHERE p = 1; COMMIT TRANSACTION",
+    "BEGIN TRANSACTION UPDATE strong.t SET v += 'x' WHERE p = 1; UPDATE strong.t SET v += 'y' WHERE p = 2; COMMIT TRANSACTION",
+    "CREATE UNIQUE INDEX ON strong.t (v)",
+    "CREATE MATERIALIZED VIEW strong.by_v AS SELECT * FROM strong.t WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)",
+];
+
+#[tokio::test]
+async fn transactions_are_refused_until_all_nodes_support_them() {
+    let suppress = "[{name: suppress_features, value: transactions}]";
+    let mut nodes = start_old_cluster(&[1, 1], &[INJECTIONS, suppress]).await;
+    let replication = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 2}";
+    for statement in [
+        &format!("CREATE KEYSPACE plain WITH replication = {replication}"),
+        &format!(
+            "CREATE KEYSPACE strong WITH replication = {replication} AND consistency = 'global'"
+        ),
+        "CREATE TABLE strong.t (p int PRIMARY KEY, v text)",
+    ] {
+        request(&nodes[0], Quorum, statement).await.unwrap();
+    }
+
+    upgrade(&mut nodes, 1).await;
+    let old = nodes[0].address().ip().to_string();
+    for statement in NEW {
+        let refused = request(&nodes[1], Quorum, statement).await.unwrap_err();
+        assert!(
+            refused.contains("upgrade") && refused.contains(&old),
+            "{statement}: {refused}"
+        );
+    }
+    // A logged batch needs no transaction.
+    let batch = "BEGIN BATCH UPDATE strong.t SET v = 'a' WHERE p = 1; UPDATE strong.t SET v = 'b' WHERE p = 2; APPLY BATCH";
+    request(&nodes[1], Quorum, batch).await.unwrap();
+
+    upgrade(&mut nodes, 0).await;
+    until_features_are_enabled(&nodes).await;
+    for statement in NEW {
+        request(&nodes[0], Quorum, statement).await.unwrap();
+    }
+    let read = "BEGIN TRANSACTION SELECT v FROM strong.t WHERE p IN (1, 2); COMMIT TRANSACTION";
+    assert_eq!(texts(&nodes[0], read).await, [["ax"], ["by"]]);
+}
+
+async fn upgrade(nodes: &mut [Node], number: usize) {
+    assert!(nodes[number].terminate().await.success());
+    nodes[number].set_program(program());
+    nodes[number].forget_option(INJECTIONS);
+    nodes[number].start_again(1).await;
+    until_all_are_up(nodes).await;
+    post(&nodes[number], "/raft/read_barrier").await;
+}
