@@ -13,6 +13,7 @@ mod expr;
 mod name;
 mod property;
 mod select;
+mod transaction;
 mod types;
 
 pub use access::*;
@@ -23,6 +24,7 @@ pub use expr::*;
 pub use name::*;
 pub use property::*;
 pub use select::*;
+pub use transaction::*;
 pub use types::*;
 
 use crate::Span;
@@ -54,6 +56,7 @@ pub enum StatementKind {
     Update(Box<Update>),
     Delete(Box<Delete>),
     Batch(Batch),
+    Transaction(Box<Transaction>),
     Use(Name),
     /// Only `USING TIMEOUT` is accepted.
     Truncate(QualifiedName, Using),
@@ -142,6 +145,7 @@ impl StatementKind {
             Self::Update(_) => "UPDATE",
             Self::Delete(_) => "DELETE",
             Self::Batch(_) => "BATCH",
+            Self::Transaction(_) => "TRANSACTION",
             Self::Use(_) => "USE",
             Self::Truncate(..) => "TRUNCATE",
             Self::CreateKeyspace(_) => "CREATE KEYSPACE",

@@ -217,6 +217,13 @@ keywords! {
     Where "WHERE",
     With "WITH",
     Writetime "WRITETIME",
+    // The digest of a statement hashes the positions in this list, so new words go to its end.
+    Commit "COMMIT",
+    End "END",
+    Let "LET",
+    Then "THEN",
+    Transaction "TRANSACTION",
+    Unique "UNIQUE",
 }
 
 const LENGTH_MAX: usize = 22;

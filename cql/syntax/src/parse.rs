@@ -19,6 +19,7 @@ mod objects;
 mod select;
 mod statement;
 mod tokens;
+mod transaction;
 mod types;
 
 pub use tokens::DEPTH_MAX;

@@ -7,6 +7,7 @@ mod access;
 mod ddl;
 mod dml;
 mod expr;
+mod transaction;
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
@@ -96,6 +97,7 @@ impl Display for StatementKind {
             Self::Update(update) => update.fmt(f),
             Self::Delete(delete) => delete.fmt(f),
             Self::Batch(batch) => batch.fmt(f),
+            Self::Transaction(transaction) => transaction.fmt(f),
             Self::Use(keyspace) => write!(f, "USE {keyspace}"),
             Self::Truncate(table, using) => write!(f, "TRUNCATE {table}{using}"),
             Self::CreateKeyspace(create) => create.fmt(f),

@@ -231,7 +231,7 @@ pub enum BatchKind {
     Counter,
 }
 
-/// A statement in a batch.
+/// A statement in a batch, or a write of a transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BatchStatement {
     /// The statement.

@@ -8,7 +8,7 @@ use crate::{Span, Spanned};
 
 /// A term (in `VALUES`, `SET`, `WHERE`) or a selector (behind `SELECT`).
 ///
-/// One tree for both; the grammar lets columns, elements, slices and fields into selectors only.
+/// One tree for both; the grammar lets columns, elements, slices and fields into selectors and the references of transactions only.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Expr {
     /// The expression without its place.
@@ -83,23 +83,23 @@ pub enum ExprKind {
     },
     /// `-x`, where `x` is not a number or duration (their sign is part of the literal).
     Negate(Box<Expr>),
-    /// A column. Selectors only.
+    /// A column. Selectors and references only.
     Column(Name),
-    /// `a.f`. Selectors only.
+    /// `a.f`. Selectors and references only.
     Field {
         /// A column, or a field of one.
         base: Box<Expr>,
         /// The field's name.
         field: Name,
     },
-    /// `c[k]`. Selectors only.
+    /// `c[k]`. Selectors and references only.
     Element {
         /// The map, set or list.
         base: Box<Expr>,
         /// The key of the element.
         key: Box<Expr>,
     },
-    /// `c[from..to]`, both ends optional and inclusive. Selectors only.
+    /// `c[from..to]`, both ends optional and inclusive. Selectors and references only.
     Slice {
         /// The map, set or list.
         base: Box<Expr>,
@@ -197,40 +197,59 @@ impl ArithmeticOp {
 }
 
 impl Expr {
+    /// Whether it names a column. In the value of a transaction's write or condition, that is a reference.
+    #[must_use]
+    pub fn has_column(&self) -> bool {
+        matches!(self.kind, ExprKind::Column(_))
+            || self.max_of_parts(Self::has_column) == Some(true)
+    }
+
+    /// Whether its outermost operator is `+` or `-`, without parentheses around it.
+    #[must_use]
+    pub fn is_sum(&self) -> bool {
+        matches!(&self.kind, ExprKind::Binary { op, .. } if matches!(op.node, ArithmeticOp::Add | ArithmeticOp::Subtract))
+    }
+
     /// The levels of its tree; costs a look at all of it.
     pub(crate) fn height(&self) -> usize {
-        let below = match &self.kind {
+        self.max_of_parts(Self::height).unwrap_or(0) + 1
+    }
+
+    /// The highest measure among the expressions directly below it.
+    fn max_of_parts<T: Ord>(&self, measure: fn(&Self) -> T) -> Option<T> {
+        match &self.kind {
             ExprKind::Literal(_)
             | ExprKind::Marker(_)
             | ExprKind::CountRows
-            | ExprKind::Column(_) => 0,
+            | ExprKind::Column(_) => None,
             ExprKind::List(items)
             | ExprKind::Set(items)
             | ExprKind::Tuple(items)
             | ExprKind::Token(items)
             | ExprKind::Call {
                 arguments: items, ..
-            } => highest(items),
-            ExprKind::Map(entries) => highest(entries.iter().flat_map(|(key, value)| [key, value])),
-            ExprKind::Udt(fields) => highest(fields.iter().map(|(_, value)| value)),
+            } => items.iter().map(measure).max(),
+            ExprKind::Map(entries) => entries
+                .iter()
+                .map(|(key, value)| measure(key).max(measure(value)))
+                .max(),
+            ExprKind::Udt(fields) => fields.iter().map(|(_, value)| measure(value)).max(),
             ExprKind::CellMetadata { of: only, .. }
             | ExprKind::Cast { value: only, .. }
             | ExprKind::TypeHint { value: only, .. }
             | ExprKind::Negate(only)
-            | ExprKind::Field { base: only, .. } => only.height(),
+            | ExprKind::Field { base: only, .. } => Some(measure(only)),
             ExprKind::Binary { left, right, .. }
             | ExprKind::Element {
                 base: left,
                 key: right,
-            } => left.height().max(right.height()),
-            ExprKind::Slice { base, from, to } => {
-                highest(from.iter().chain(to).chain([base]).map(|part| &**part))
-            }
-        };
-        below + 1
+            } => Some(measure(left).max(measure(right))),
+            ExprKind::Slice { base, from, to } => from
+                .iter()
+                .chain(to)
+                .chain([base])
+                .map(|part| measure(part))
+                .max(),
+        }
     }
-}
-
-fn highest<'e>(parts: impl IntoIterator<Item = &'e Expr>) -> usize {
-    parts.into_iter().map(Expr::height).fold(0, usize::max)
 }

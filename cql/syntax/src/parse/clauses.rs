@@ -85,9 +85,9 @@ fn tested<'a>(start: Tokens<'a>, rest: Tokens<'a>, left: Left) -> Parsed<'a, Rel
     Ok((rest, relation))
 }
 
-fn test(input: Tokens<'_>) -> Parsed<'_, Test> {
-    let token = input.first();
-    let comparison = match token.kind {
+/// The operator that the next token is.
+pub(super) fn comparison(input: Tokens<'_>) -> Option<ComparisonOperator> {
+    match input.first().kind {
         TokenKind::Symbol(Symbol::Equal) => Some(ComparisonOperator::Equal),
         TokenKind::Symbol(Symbol::NotEqual) => Some(ComparisonOperator::NotEqual),
         TokenKind::Symbol(Symbol::Less) => Some(ComparisonOperator::Less),
@@ -95,10 +95,13 @@ fn test(input: Tokens<'_>) -> Parsed<'_, Test> {
         TokenKind::Symbol(Symbol::Greater) => Some(ComparisonOperator::Greater),
         TokenKind::Symbol(Symbol::GreaterOrEqual) => Some(ComparisonOperator::GreaterOrEqual),
         _ => None,
-    };
-    if let Some(comparison) = comparison {
+    }
+}
+
+fn test(input: Tokens<'_>) -> Parsed<'_, Test> {
+    if let Some(comparison) = comparison(input) {
         let (rest, value) = term(input.advance())?;
-        let comparison = Spanned::new(comparison, token.span);
+        let comparison = Spanned::new(comparison, input.first().span);
         return Ok((rest, Test::Compare(comparison, value)));
     }
     word_test(input)

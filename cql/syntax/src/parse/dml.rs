@@ -4,14 +4,15 @@ use nom::Parser as _;
 use nom::combinator::opt;
 
 use super::clauses::{condition, using, where_clause};
-use super::expr::{marker_or, spanned_parens, term};
+use super::expr::{marker_or, spanned_parens, term, term_or_reference};
 use super::tokens::{
     Expected, Parsed, Tokens, and_list, comma_list, given, in_parens, is_name, keyword, name,
     phrase, qualified, symbol,
 };
 use crate::ast::{
     Assignment, AssignmentOp, Batch, BatchKind, BatchStatement, BatchStatementKind, Condition,
-    ConditionKind, Delete, Insert, InsertSource, JsonDefault, Name, Target, Update, UsingKind,
+    ConditionKind, Delete, Expr, ExprKind, Insert, InsertSource, JsonDefault, Name, Target, Update,
+    UsingKind,
 };
 use crate::keyword::Keyword;
 use crate::token::{Symbol, TokenKind};
@@ -39,7 +40,7 @@ pub(super) fn insert(input: Tokens<'_>) -> Parsed<'_, Insert> {
 fn values(input: Tokens<'_>) -> Parsed<'_, InsertSource> {
     let (input, columns) = in_parens(comma_list(name("a column")))(input)?;
     let (input, _) = keyword(Keyword::Values)(input)?;
-    let (input, (values, values_span)) = spanned_parens(input, comma_list(term))?;
+    let (input, (values, values_span)) = spanned_parens(input, comma_list(term_or_reference))?;
     let source = InsertSource::Values {
         columns,
         values,
@@ -92,11 +93,11 @@ fn assignment(input: Tokens<'_>) -> Parsed<'_, Assignment> {
     let (rest, target) = target(input)?;
     let (rest, op, value) = match (&target, rest.first().kind) {
         (Target::Column(_), TokenKind::Symbol(Symbol::PlusEqual)) => {
-            let (rest, value) = term(rest.advance())?;
+            let (rest, value) = term_or_reference(rest.advance())?;
             (rest, AssignmentOp::Add, value)
         }
         (Target::Column(_), TokenKind::Symbol(Symbol::MinusEqual)) => {
-            let (rest, value) = term(rest.advance())?;
+            let (rest, value) = subtrahend(rest.advance())?;
             (rest, AssignmentOp::Subtract, value)
         }
         (Target::Column(column), _) => {
@@ -109,7 +110,7 @@ fn assignment(input: Tokens<'_>) -> Parsed<'_, Assignment> {
         }
         (Target::Element { .. } | Target::Field { .. }, _) => {
             let (rest, _) = symbol(Symbol::Equal)(rest)?;
-            let (rest, value) = term(rest)?;
+            let (rest, value) = term_or_reference(rest)?;
             (rest, AssignmentOp::Set, value)
         }
     };
@@ -122,7 +123,22 @@ fn assignment(input: Tokens<'_>) -> Parsed<'_, Assignment> {
     Ok((rest, assignment))
 }
 
-type RightSide<'a> = (Tokens<'a>, AssignmentOp, crate::ast::Expr);
+/// The value behind `-=`. In a transaction a sum gets parentheses, which tell it from `c = c - a + b`.
+fn subtrahend(input: Tokens<'_>) -> Parsed<'_, Expr> {
+    if !input.allows_references() {
+        return term(input);
+    }
+    let (rest, mut value) = term_or_reference(input.deeper()?)?;
+    if value.is_sum() {
+        value = Expr {
+            span: value.span,
+            kind: ExprKind::Tuple(vec![value]),
+        };
+    }
+    Ok((rest.back_to(input), value))
+}
+
+type RightSide<'a> = (Tokens<'a>, AssignmentOp, Expr);
 
 /// `v`, `column + v`, `column - v` or `v + column`.
 fn right_side<'a>(
@@ -137,11 +153,11 @@ fn right_side<'a>(
         };
         if let Some(op) = op {
             let rest = same_column(input, column)?;
-            let (rest, value) = term(rest.advance())?;
+            let (rest, value) = term_or_reference(rest.advance())?;
             return Ok((rest, op, value));
         }
     }
-    let (rest, value) = term(input)?;
+    let (rest, value) = term_or_reference(input)?;
     let prepends = rest.is_symbol(0, Symbol::Plus) && is_name(rest.advance());
     if !prepends {
         return Ok((rest, AssignmentOp::Set, value));
@@ -245,7 +261,7 @@ pub(super) fn batch(input: Tokens<'_>) -> Parsed<'_, Batch> {
     let (mut input, using) = using(ALL)(input)?;
     let mut statements = Vec::new();
     while input.keyword_at(0) != Some(Keyword::Apply) {
-        let (rest, statement) = batch_statement(input)?;
+        let (rest, statement) = batch_statement(input, Keyword::Apply)?;
         let (rest, _) = opt(symbol(Symbol::Semicolon)).parse(rest)?;
         statements.push(statement);
         input = rest;
@@ -259,7 +275,8 @@ pub(super) fn batch(input: Tokens<'_>) -> Parsed<'_, Batch> {
     Ok((input, batch))
 }
 
-fn batch_statement(input: Tokens<'_>) -> Parsed<'_, BatchStatement> {
+/// A write of a batch or transaction; `closing` is the word that could stand in its place.
+pub(super) fn batch_statement(input: Tokens<'_>, closing: Keyword) -> Parsed<'_, BatchStatement> {
     let rest = input.advance();
     let (rest, kind) = match input.keyword_at(0) {
         Some(Keyword::Insert) => {
@@ -278,7 +295,7 @@ fn batch_statement(input: Tokens<'_>) -> Parsed<'_, BatchStatement> {
             for verb in [Keyword::Insert, Keyword::Update, Keyword::Delete] {
                 input.note(Expected::Keyword(verb));
             }
-            return input.expect(Expected::Keyword(Keyword::Apply));
+            return input.expect(Expected::Keyword(closing));
         }
     };
     let span = input.span_to(rest);

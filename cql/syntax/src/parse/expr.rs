@@ -29,11 +29,38 @@ enum Names {
     Refused,
     /// A column.
     Columns,
+    /// The row of a `LET`, if a point follows.
+    References,
 }
 
 /// A term: what a column can be set to or compared with.
 pub(super) fn term(input: Tokens<'_>) -> Parsed<'_, Expr> {
     sum(input, Names::Refused)
+}
+
+/// A term that may have references, if it stands in a transaction.
+pub(super) fn term_or_reference(input: Tokens<'_>) -> Parsed<'_, Expr> {
+    sum(
+        input,
+        if input.allows_references() {
+            Names::References
+        } else {
+            Names::Refused
+        },
+    )
+}
+
+/// The left side of a transaction's condition, which may be the bare name of a row.
+pub(super) fn row_or_term(input: Tokens<'_>) -> Parsed<'_, Expr> {
+    if is_name(input) && !is_reference(input) && !is_call(input) {
+        let (rest, row) = column(input)?;
+        return Ok((rest, expr(input, rest, row)));
+    }
+    term_or_reference(input)
+}
+
+fn is_reference(input: Tokens<'_>) -> bool {
+    is_name(input) && input.is_symbol(1, Symbol::Dot)
 }
 
 /// A selector without its alias.
@@ -109,7 +136,8 @@ fn factor(input: Tokens<'_>, names: Names) -> Parsed<'_, Expr> {
     if !input.is_symbol(0, Symbol::Minus) {
         let (rest, expr) = value(input, names)?;
         return match names {
-            Names::Refused => Ok((rest, expr)),
+            Names::References if matches!(expr.kind, ExprKind::Column(_)) => suffixes(rest, expr),
+            Names::Refused | Names::References => Ok((rest, expr)),
             Names::Columns => suffixes(rest, expr),
         };
     }
@@ -194,7 +222,8 @@ fn word(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
     match names {
         Names::Columns if is_name(input) => column(input),
         Names::Columns => input.expect(Expected::Name("a selector")),
-        Names::Refused => input.expect(Expected::Kind(VALUE)),
+        Names::References if is_reference(input) => column(input),
+        Names::Refused | Names::References => input.expect(Expected::Kind(VALUE)),
     }
 }
 
@@ -250,7 +279,7 @@ fn cell_metadata(input: Tokens<'_>, metadata: CellMetadata) -> Parsed<'_, ExprKi
 fn plain_call(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
     let (rest, function) = match name("a function")(input) {
         Ok(_) => qualified("a function")(input)?,
-        Err(_) if names == Names::Refused => return input.expect(Expected::Kind(VALUE)),
+        Err(_) if names != Names::Columns => return input.expect(Expected::Kind(VALUE)),
         Err(error) => return Err(error),
     };
     let (rest, _) = symbol(Symbol::LeftParen)(rest)?;
@@ -337,6 +366,14 @@ fn parens(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
 /// Whether what follows `(t)` makes it a type hint.
 /// Among selectors, `(a) - b` and `(a) - 5` are differences, `(a) -5` is not; `(a)[b]` is a part of a column.
 fn starts_hinted_value(input: Tokens<'_>, names: Names, ty: &TypeName) -> bool {
+    // `(x.a)` looks like a user type, which no minus sign can follow.
+    let is_qualified = matches!(&ty.kind, TypeNameKind::Named(name) if name.keyspace.is_some());
+    let names = match names {
+        Names::References if is_reference(input) => return true,
+        Names::References if is_qualified && input.is_symbol(0, Symbol::Minus) => return false,
+        Names::References | Names::Refused => Names::Refused,
+        Names::Columns => Names::Columns,
+    };
     match input.first().kind {
         TokenKind::Symbol(Symbol::Minus) => {
             let next = input.ahead(1);

@@ -66,7 +66,9 @@ impl<'a> TokenContext<'a> {
 
 /// A hint for the token, which stands where `expected` should.
 pub(super) fn help(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
-    sql_dialect_hint(around, expected)
+    transaction_hint(around, expected)
+        .map(str::to_owned)
+        .or_else(|| sql_dialect_hint(around, expected))
         .or_else(|| near_word(around, expected))
         .or_else(|| wrong_kind(around, expected))
         .or_else(|| near_word_before(around, expected))
@@ -82,6 +84,45 @@ fn keywords(expected: &[Expected]) -> impl Iterator<Item = &'static str> {
 fn expects_name(expected: &[Expected]) -> bool {
     let is_name = |item: &Expected| matches!(item, Expected::Name(_));
     expected.iter().any(is_name)
+}
+
+/// What users of interactive transactions and stored procedures write.
+fn transaction_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<&'static str> {
+    let expects = |keyword| expected.contains(&Expected::Keyword(keyword));
+    let is_over = around.is(0, ";") || around.found.kind == TokenKind::End;
+    let is_interactive = match around.at {
+        0 => ["COMMIT", "ROLLBACK", "START"]
+            .iter()
+            .any(|verb| around.is(0, verb)),
+        2 => is_over && expects(Keyword::Let),
+        _ => false,
+    };
+    if is_interactive {
+        return Some(
+            "a transaction is one statement, from BEGIN TRANSACTION to COMMIT TRANSACTION",
+        );
+    }
+    let is_transaction = around.tokens.windows(2).take(3).any(|pair| {
+        let words = [Keyword::Begin, Keyword::Transaction].map(|word| TokenKind::Word(Some(word)));
+        pair.iter().map(|token| token.kind).eq(words)
+    });
+    if !is_transaction {
+        None
+    } else if around.is(0, "ELSE") || (around.is(0, "OR") && expects(Keyword::Then)) {
+        Some("a transaction has no ELSE and no OR; use one transaction for each case")
+    } else if around.is(0, ";") && around.is(-2, "END") && around.is(-1, "IF") {
+        Some("remove the semicolon after END IF")
+    } else if around.is(1, ".") && expected.contains(&Expected::Kind(VALUE)) {
+        Some("a reference cannot be used in WHERE, or as the key of an element")
+    } else if (expects(Keyword::Commit) || expects(Keyword::End))
+        && ["LET", "SELECT", "IF"]
+            .iter()
+            .any(|word| around.is(0, word))
+    {
+        Some("a transaction has its LETs first, then one SELECT, then one IF around all writes")
+    } else {
+        None
+    }
 }
 
 /// What other databases write, and what CQL writes instead.

@@ -6,7 +6,7 @@ use nom::combinator::opt;
 
 use super::clauses::using;
 use super::tokens::{Expected, Parsed, Tokens, keyword, name, qualified};
-use super::{access, ddl, describe, dml, objects, select};
+use super::{access, ddl, describe, dml, objects, select, transaction};
 use crate::ast::{Statement, StatementKind, UsingKind};
 use crate::keyword::Keyword;
 use crate::parse::tokens::given;
@@ -65,7 +65,12 @@ fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
             let (rest, delete) = dml::delete(rest)?;
             Ok((rest, StatementKind::Delete(Box::new(delete))))
         }
-        Some(Keyword::Begin) => dml::batch.map(StatementKind::Batch).parse(rest),
+        Some(Keyword::Begin) => match keyword(Keyword::Transaction)(rest) {
+            Ok((rest, _)) => transaction::transaction
+                .map(|parsed| StatementKind::Transaction(Box::new(parsed)))
+                .parse(rest),
+            Err(_) => dml::batch.map(StatementKind::Batch).parse(rest),
+        },
         Some(Keyword::Use) => name("a keyspace").map(StatementKind::Use).parse(rest),
         Some(Keyword::Truncate) => {
             let (rest, _) = opt(alt((

@@ -149,6 +149,8 @@ pub(super) struct Tokens<'a> {
     markers: u16,
     /// Set while a rule is only tried out.
     muted: bool,
+    /// Set inside a transaction.
+    allows_references: bool,
 }
 
 impl<'a> Tokens<'a> {
@@ -159,6 +161,7 @@ impl<'a> Tokens<'a> {
             depth: 0,
             markers: 0,
             muted: false,
+            allows_references: false,
         }
     }
 
@@ -302,6 +305,19 @@ impl<'a> Tokens<'a> {
             ..rest
         };
         Some((rest, node))
+    }
+
+    /// Whether written values may have references.
+    pub(super) fn allows_references(self) -> bool {
+        self.allows_references
+    }
+
+    /// The same place, at the start or end of a transaction.
+    pub(super) fn with_references(self, allows_references: bool) -> Self {
+        Self {
+            allows_references,
+            ..self
+        }
     }
 
     /// Restarts the count of markers.
