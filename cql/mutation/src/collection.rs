@@ -32,11 +32,11 @@ pub(crate) fn advance_list_path(path: [u8; 16], time: WriteTime) -> [u8; 16] {
     // A clock before 1970 tells no order.
     let distance = u128::from(u64::try_from(time.0).unwrap_or(0)) << 64;
     let path = u128::from_be_bytes(path);
-    let is_appended = path >> 64 >= u128::from(LIST_MIDDLE);
-    let advanced = if is_appended {
-        path.saturating_add(distance)
-    } else {
-        path.saturating_sub(distance)
+    let advanced = match path >> 64 {
+        position if position == u128::from(LIST_MIDDLE) => path.saturating_add(distance),
+        position if position == u128::from(LIST_MIDDLE - 1) => path.saturating_sub(distance),
+        // A transaction also sets and deletes the elements that it has read, which have their time.
+        _ => path,
     };
     advanced.to_be_bytes()
 }

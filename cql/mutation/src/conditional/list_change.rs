@@ -1,6 +1,7 @@
 //! Changes of list elements by index or by value, which take their paths from the rows that the conditions have read.
 
-use std::collections::BTreeSet;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cql_schema::{ColumnNumber, Table};
@@ -8,6 +9,7 @@ use cql_types::{CqlType, ListIter, Seconds, WriteTime, length_u32};
 
 use super::condition::ConditionError;
 use super::retime;
+use crate::collection::LIST_MIDDLE;
 use crate::list_equality::ListEquality;
 use crate::read::RowName;
 use crate::row::{CellRef, ColumnRef, RowBuf, RowBuilder, RowRef};
@@ -53,10 +55,10 @@ pub(super) fn apply<'r>(
         (a.statement, &a.row, a.column) == (b.statement, &b.row, b.column)
     };
     for changes in changes.chunk_by(same_list) {
-        let mut current = changes
-            .first()
-            .and_then(|first| found(&first.row))
-            .map(RowRef::to_buf);
+        let stored = changes.first().and_then(|first| found(&first.row));
+        // Cells without a write time would lose a merge with the stored ones.
+        let is_unassigned = time.0 == 0;
+        let mut current = stored.filter(|_| !is_unassigned).map(RowRef::to_buf);
         let merge = |current: &mut Option<RowBuf>, more: &RowBuf| {
             *current = Some(
                 current
@@ -71,7 +73,14 @@ pub(super) fn apply<'r>(
                     &retime::row(preceding.as_ref(), Some(table), time),
                 );
             }
-            let cells = change.cells(table, current.as_ref().map(RowBuf::as_ref), time, now)?;
+            let row = current.as_ref().map(RowBuf::as_ref);
+            let (stored, unassigned) = if is_unassigned {
+                (stored, row)
+            } else {
+                (row, None)
+            };
+            let list = ListChange::elements(stored, unassigned, change.column, now);
+            let cells = change.cells(table, &list, time, now)?;
             if cells.as_ref().is_empty() {
                 continue;
             }
@@ -86,10 +95,46 @@ pub(super) fn apply<'r>(
 }
 
 impl ListChange {
+    /// The path and value of each live element of a list, in order, after changes that have no write time yet.
+    #[must_use]
+    pub fn elements<'r>(
+        stored: Option<RowRef<'r>>,
+        unassigned: Option<RowRef<'r>>,
+        column: ColumnNumber,
+        now: Seconds,
+    ) -> Vec<(&'r [u8], &'r [u8])> {
+        let list = |row: Option<RowRef<'r>>| match row?.cell(column)? {
+            ColumnRef::Complex(list) => Some(list),
+            ColumnRef::Simple(_) => None,
+        };
+        let live = |(path, cell): (&'r [u8], CellRef<'r>)| Some((path, cell.live_value(now)?));
+        let stored = list(stored).into_iter().flat_map(|list| list.elements());
+        let Some(changes) = list(unassigned) else {
+            return stored.filter_map(live).collect();
+        };
+        let mut elements = BTreeMap::new();
+        for (path, cell) in stored
+            .filter(|_| changes.deletion.is_none())
+            .chain(changes.elements())
+        {
+            // Their write time will move new elements to the ends.
+            let place = match path
+                .first_chunk()
+                .map(|position| u64::from_be_bytes(*position))
+            {
+                Some(LIST_MIDDLE) => Ordering::Greater,
+                Some(position) if position == LIST_MIDDLE - 1 => Ordering::Less,
+                Some(_) | None => Ordering::Equal,
+            };
+            elements.insert((place, path), (path, cell));
+        }
+        elements.into_values().filter_map(live).collect()
+    }
+
     fn cells(
         &self,
         table: &Table,
-        row: Option<RowRef<'_>>,
+        list: &[(&[u8], &[u8])],
         time: WriteTime,
         now: Seconds,
     ) -> Result<RowBuf, ConditionError> {
@@ -97,13 +142,6 @@ impl ListChange {
             table.column_by_number(self.column).map(|column| &column.ty)
         else {
             return Err(ConditionError::DroppedColumn);
-        };
-        let list: Vec<(&[u8], &[u8])> = match row.and_then(|row| row.cell(self.column)) {
-            Some(ColumnRef::Complex(list)) => list
-                .elements()
-                .filter_map(|(path, cell)| Some((path, cell.live_value(now)?)))
-                .collect(),
-            Some(ColumnRef::Simple(_)) | None => Vec::new(),
         };
         let path_at = |index: i32, if_null: ConditionError| match usize::try_from(index)
             .ok()
