@@ -17,6 +17,7 @@ mod single_row;
 mod slices;
 mod timeout;
 mod token;
+mod transaction;
 mod write;
 
 pub use applied::{APPLIED, FailureResult, FailureRows};
@@ -27,3 +28,4 @@ pub use read::Paging;
 pub use read_before_write::{ListUpdates, ReadBeforeWrite, Writes};
 pub use row_sink::RowSink;
 pub(crate) use timeout::literal_timeout;
+pub use transaction::{BoundTransaction, TransactionKeys};

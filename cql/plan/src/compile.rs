@@ -19,12 +19,14 @@ mod modify;
 mod nearest;
 mod parameterize;
 mod prepare;
+mod reference;
 mod relation;
 mod resolve;
 mod restriction_kind;
 mod select;
 mod selector;
 mod token;
+mod transaction;
 mod view;
 
 pub use counter::BatchContents;

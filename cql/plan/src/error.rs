@@ -77,6 +77,8 @@ diagnostic_codes! {
     Write = "write",
     /// What a batch may hold.
     Batch = "batch",
+    /// What a transaction may hold.
+    Transaction = "transaction",
     /// CREATE, ALTER or DROP.
     Ddl = "definition",
     /// The statement asks for more than is allowed at once.

@@ -20,8 +20,9 @@ mod expr;
 mod plan;
 
 pub use bind::{
-    APPLIED, BoundConditional, ConditionalBinder, DescribedObject, FailureResult, FailureRows,
-    Groups, ListUpdates, Paging, PlainRows, ReadBeforeWrite, RowContext, RowSink, Writes,
+    APPLIED, BoundConditional, BoundTransaction, ConditionalBinder, DescribedObject, FailureResult,
+    FailureRows, Groups, ListUpdates, Paging, PlainRows, ReadBeforeWrite, RowContext, RowSink,
+    TransactionKeys, Writes,
 };
 pub use compile::{BatchContents, PlanSummary, prepare, prepare_parameterized};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
@@ -30,5 +31,5 @@ pub use expr::{
 };
 pub use plan::{
     BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, Projection, ReadPlan,
-    ResultColumn, WritePlan,
+    ResultColumn, TransactionPlan, WritePlan,
 };

@@ -6,12 +6,14 @@ mod prepared;
 mod projection;
 mod read;
 mod restrictions;
+mod transaction;
 mod write;
 
 pub use prepared::{DescribePlan, ExplainPlan, Prepared, PreparedKind};
 pub use projection::{Projection, ResultColumn};
 pub(crate) use read::NearestTerm;
 pub use read::ReadPlan;
+pub use transaction::TransactionPlan;
 pub use write::{BatchPlan, WritePlan};
 
 pub(crate) use condition::{ConditionTerm, ConditionTest, Conditions};
@@ -20,5 +22,8 @@ pub(crate) use projection::{Aggregated, Grouping, Item, PLAIN_CLUSTERING_MAX, Pl
 pub(crate) use restrictions::{
     ClusteringRestriction, FilterTerm, FilterTest, Like, PrefixPart, RangeBound, RangeOp,
     Restrictions, TOKEN_NAME, TermsTest, TokenBound, TokenTerm,
+};
+pub(crate) use transaction::{
+    LetPlan, ReferenceTest, Selected, TransactionResult, TransactionWrite,
 };
 pub(crate) use write::{Action, Index, JsonRow, ListEnd, Operation, Target};

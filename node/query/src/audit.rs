@@ -12,7 +12,7 @@ use node_coordinator::{AuditRecord, Coordinator};
 use parking_lot::Mutex;
 
 use crate::policy::Audit;
-use crate::statement::{Statement, described, redacted};
+use crate::statement::{Statement, StatementKind, described, redacted};
 
 /// The name of a client that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
@@ -43,8 +43,11 @@ impl AuditTrail {
         level: Option<Consistency>,
         is_denied: bool,
     ) {
+        let also_reads = matches!(&statement.kind, StatementKind::Transaction(one) if one.plan.reads().next().is_some());
         let category = match statement.kind.category() {
             _ if level.is_none() => "PREPARE",
+            // A write must not hide the reads of its transaction.
+            "DML" if also_reads && !self.wants("DML") && self.wants("QUERY") => "QUERY",
             category if is_denied && !self.wants(category) => "AUTH",
             category => category,
         };

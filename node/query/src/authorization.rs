@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_plan::ReadBeforeWrite;
+use cql_plan::{ReadBeforeWrite, ReadPlan, TransactionPlan, WritePlan};
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::Table;
 use cql_syntax::Permission;
@@ -129,6 +129,17 @@ impl Caller {
         result.map_err(|error| failure::access(&error, sent.unwrap_or(&statement.text)))
     }
 
+    /// Authorizes what an admitted statement does in addition if its batch has conditions.
+    pub(crate) fn admit_to_conditional_batch(
+        &self,
+        plan: &WritePlan,
+        text: &str,
+    ) -> Result<(), ErrorBody> {
+        self.check_write(plan, true)
+            .map_err(|error| failure::access(&error, text))
+            .inspect_err(|error| self.audit_denial(text, error))
+    }
+
     /// Preparing needs no permission: it tells no more than the schema, which all may read.
     pub(crate) fn admit_prepare(&self, statement: &Statement) -> Result<(), ErrorBody> {
         if let Some(trail) = &self.trail {
@@ -186,26 +197,15 @@ impl Caller {
                 }
                 Ok(())
             }
-            StatementKind::Read(select) => {
-                let table = select.plan.table();
-                self.check_table(Permission::Select, table)?;
-                self.check(|user| {
-                    user.check_masked_tests(
-                        table,
-                        select.plan.restricted_masks().iter().map(|name| &**name),
-                    )
-                })
+            StatementKind::Read(select) => self.check_read(&select.plan),
+            StatementKind::Write(write) => {
+                let is_conditional = write.is_conditional();
+                write
+                    .plans()
+                    .iter()
+                    .try_for_each(|plan| self.check_write(plan, is_conditional))
             }
-            StatementKind::Write(write) => write.plans().iter().try_for_each(|plan| {
-                self.check_table(Permission::Modify, plan.table())?;
-                // Its result shows the row.
-                if plan.is_conditional() {
-                    self.check_table(Permission::Select, plan.table())?;
-                    self.check(|user| user.check_masked_tests(plan.table(), plan.tested_masks()))
-                } else {
-                    Ok(())
-                }
-            }),
+            StatementKind::Transaction(transaction) => self.check_transaction(&transaction.plan),
             StatementKind::Explain(explain) => self.authorize(&explain.explained, state),
             StatementKind::Use(_) => self.check(User::check_login),
             StatementKind::Utility(utility) => match &utility.kind {
@@ -225,6 +225,36 @@ impl Caller {
                 UtilityKind::Nothing | UtilityKind::Describe(..) => self.check(User::check_login),
             },
         }
+    }
+
+    fn check_read(&self, plan: &ReadPlan) -> Result<(), AccessError> {
+        self.check_table(Permission::Select, plan.table())?;
+        let tested = plan.restricted_masks().iter().map(|name| &**name);
+        self.check(|user| user.check_masked_tests(plan.table(), tested))
+    }
+
+    /// The result of a condition shows the row. With `discloses_reads`, errors also tell of the cells that the write reads.
+    fn check_write(&self, plan: &WritePlan, discloses_reads: bool) -> Result<(), AccessError> {
+        self.check_table(Permission::Modify, plan.table())?;
+        if plan.is_conditional() || (discloses_reads && plan.needs_read()) {
+            self.check_table(Permission::Select, plan.table())?;
+            self.check(|user| user.check_masked_tests(plan.table(), plan.tested_masks()))?;
+        }
+        Ok(())
+    }
+
+    fn check_transaction(&self, plan: &TransactionPlan) -> Result<(), AccessError> {
+        plan.reads().try_for_each(|read| self.check_read(read))?;
+        plan.writes()
+            .try_for_each(|write| self.check_write(write, true))?;
+        self.check(|user| {
+            for (table, column) in plan.tested_masks() {
+                user.check_masked_tests(table, [&*column.name].into_iter())?;
+            }
+            // A copy has no mask, and a copy of the masked value would silently be wrong.
+            plan.copied_masks()
+                .try_for_each(|(table, _)| user.check_table(Permission::Unmask, table))
+        })
     }
 
     fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AccessError> {

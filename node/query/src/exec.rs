@@ -6,7 +6,7 @@
 //!                                                └─ DDL, many shards or pages, writes that read ─► a future
 //! ```
 //!
-//! `executor` dispatches to the file of each kind of statement: `read`, `write`, `conditional`, `batch`, `ddl`, `prune`, `describe`, `list`, `explain`.
+//! `executor` dispatches to the file of each kind of statement: `read`, `write`, `conditional`, `batch`, `transaction`, `ddl`, `prune`, `describe`, `list`, `explain`.
 //! What this shard can do by itself runs inline and costs no task and no queue; what another shard can do costs an entry in
 //! its queue; only the rest becomes a future.
 //! The context of a response is one value, a `RowsReply` or a `WriteReply`, whether it is sent now or later.
@@ -18,6 +18,7 @@ mod batch_limits;
 mod bound;
 mod completion;
 mod conditional;
+mod conditional_batch;
 mod ddl;
 mod ddl_log;
 mod describe;
@@ -37,6 +38,7 @@ mod read_reply;
 mod retry;
 mod schema_sync;
 mod trace;
+mod transaction;
 mod write;
 mod write_reply;
 

@@ -132,6 +132,30 @@ pub(crate) fn cas(error: &CasError, serial: Consistency, commit: Consistency) ->
     ErrorBody::new(kind, error.to_string())
 }
 
+/// For a transaction. As in Cassandra, one that writes nothing times out as a read.
+#[cold]
+pub(crate) fn transaction(error: &CasError, level: Consistency, is_read_only: bool) -> ErrorBody {
+    let mut body = cas(error, level, level);
+    body.message = body
+        .message
+        .replacen("the conditional write", "the transaction", 1);
+    match body.kind {
+        ErrorKind::WriteTimeout { .. } | ErrorKind::CasWriteUnknown { .. } if is_read_only => {
+            let kind = ErrorKind::ReadTimeout {
+                consistency: level,
+                received: 0,
+                block_for: 1,
+                data_present: false,
+            };
+            ErrorBody::new(kind, body.message)
+        }
+        ErrorKind::WriteFailure { .. } if is_read_only => {
+            failed_read(body.message, Failures::UNKNOWN, level)
+        }
+        _ => body,
+    }
+}
+
 /// A write of which nobody knows whether it will be there: the code on which clients do not retry blindly.
 fn unknown_write(message: String, consistency: Consistency, write_type: WriteType) -> ErrorBody {
     let kind = ErrorKind::WriteTimeout {

@@ -41,6 +41,7 @@ impl KeyMarkers {
             StatementKind::Read(select) => select.plan.table(),
             StatementKind::Write(WriteStatement::One(plan)) => plan.table(),
             StatementKind::Write(WriteStatement::Batch(_))
+            | StatementKind::Transaction(_)
             | StatementKind::Use(_)
             | StatementKind::Explain(_)
             | StatementKind::Utility(_) => return None,

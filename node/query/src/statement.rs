@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_plan::{
     BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, LiteralTypes, PlanSummary, Prepared,
-    PreparedKind, ReadPlan, ResultColumn, Variable, WritePlan,
+    PreparedKind, ReadPlan, ResultColumn, TransactionPlan, Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Schema, Table};
@@ -59,6 +59,8 @@ pub(crate) enum StatementKind {
     Read(Arc<Select>),
     /// INSERT, UPDATE, DELETE and BATCH.
     Write(WriteStatement),
+    /// BEGIN TRANSACTION.
+    Transaction(Arc<Transaction>),
     /// USE of this keyspace.
     Use(Arc<str>),
     /// EXPLAIN.
@@ -78,6 +80,14 @@ pub(crate) struct Select {
     pub(crate) columns: ColumnsMetadata,
     /// The same for roles without UNMASK, if the table has masks.
     pub(crate) masked: Option<Arc<Self>>,
+}
+
+/// A transaction: shared by its executions.
+#[derive(Debug)]
+pub(crate) struct Transaction {
+    pub(crate) plan: Arc<TransactionPlan>,
+    /// The columns of the result, if the plan has one.
+    pub(crate) columns: ColumnsMetadata,
 }
 
 /// An EXPLAIN; see [`ExplainPlan`].
@@ -233,8 +243,16 @@ impl Statement {
         let columns = columns.as_deref().unwrap_or_default();
         // The node may have forgotten the statement since, by a restart for one. Columns that it names stay as they are.
         let is_user_type = |ty: &CqlType| matches!(ty, CqlType::Udt { .. });
-        let has_changed = matches!(&kind, PreparedKind::Read(plan) if plan.table().may_be_altered()
- && (columns.len() == plan.table().columns().len() || columns.iter().any(|column| column.ty.any(&is_user_type))));
+        let may_differ = |read: &ReadPlan| {
+            read.table().may_be_altered()
+                && (columns.len() == read.table().columns().len()
+                    || columns.iter().any(|column| column.ty.any(&is_user_type)))
+        };
+        let has_changed = match &kind {
+            PreparedKind::Read(plan) => may_differ(plan),
+            PreparedKind::Transaction(plan) => plan.reads().any(may_differ),
+            _ => false,
+        };
         let items = columns.len() + markers.len();
         let columns = result_metadata(columns);
         let metadata_bytes = variables.encoded_bytes() + columns.encoded_bytes();
@@ -244,6 +262,9 @@ impl Statement {
         let subject = match &kind {
             PreparedKind::Read(plan) => Some((plan.table(), RequestClass::Read)),
             PreparedKind::Write(plan) => Some((plan.table(), RequestClass::Write)),
+            PreparedKind::Transaction(plan) => {
+                Some((plan.first_table(), RequestClass::Transaction))
+            }
             PreparedKind::Batch(batch) => batch
                 .statements
                 .first()
@@ -287,6 +308,10 @@ impl Statement {
         };
         let (table, plan) = match (&self.kind, first_write) {
             (StatementKind::Read(read), _) => (read.plan.table(), PlanSummary::of_read(&read.plan)),
+            (StatementKind::Transaction(one), _) => (
+                one.plan.first_table(),
+                PlanSummary::of_transaction(&one.plan),
+            ),
             (_, Some(write)) => (write.table(), PlanSummary::of_write(write)),
             (_, None) => unreachable!("only reads and writes have a subject"),
         };
@@ -301,7 +326,13 @@ impl Statement {
             partition_key: &self.partition_key,
             result: self.kind.columns(),
             // Drivers then choose the first replica, which leads a strongly consistent tablet.
-            is_lwt: matches!(&self.kind, StatementKind::Write(write) if write.is_conditional() || write.plans().iter().any(|plan| plan.table().is_strongly_consistent)),
+            is_lwt: match &self.kind {
+                StatementKind::Write(write) => write
+                    .plans()
+                    .iter()
+                    .any(|plan| plan.is_conditional() || plan.table().is_strongly_consistent),
+                other => matches!(other, StatementKind::Transaction(_)),
+            },
         }
     }
 
@@ -344,6 +375,9 @@ impl StatementKind {
             }
             PreparedKind::Write(plan) => return Self::Write(WriteStatement::One(plan)),
             PreparedKind::Batch(plan) => return Self::Write(WriteStatement::Batch(plan)),
+            PreparedKind::Transaction(plan) => {
+                return Self::Transaction(Arc::new(Transaction { plan, columns }));
+            }
             PreparedKind::Use(keyspace) => return Self::Use(keyspace),
             PreparedKind::Schema(change) => UtilityKind::Group0(Group0Statement::Schema(change)),
             PreparedKind::Truncate(table, timeout) => {
@@ -401,7 +435,8 @@ impl StatementKind {
             {
                 "ADMIN"
             }
-            Self::Write(_) => "DML",
+            Self::Transaction(one) if one.plan.is_read_only() => "QUERY",
+            Self::Write(_) | Self::Transaction(_) => "DML",
             Self::Explain(explain) if explain.analyzes => explain.explained.category(),
             Self::Use(_) | Self::Explain(_) => "OTHER",
             Self::Utility(utility) => match &utility.kind {
@@ -430,6 +465,7 @@ impl StatementKind {
             Self::Write(write) => {
                 return write.plans().iter().map(|plan| of(plan.table())).collect();
             }
+            Self::Transaction(one) => return one.plan.tables().map(|table| of(table)).collect(),
             Self::Explain(explain) => return explain.explained.subjects(),
             Self::Use(keyspace) => (Some(&**keyspace), None),
             Self::Utility(utility) => match &utility.kind {
@@ -448,6 +484,7 @@ impl StatementKind {
         match self {
             Self::Read(select) => Some(&select.columns),
             Self::Explain(explain) => Some(&explain.columns),
+            Self::Transaction(one) => one.plan.has_result().then_some(&one.columns),
             Self::Write(_) | Self::Use(_) => None,
             Self::Utility(utility) => match &utility.kind {
                 UtilityKind::Describe(columns, _) => Some(columns),

@@ -18,7 +18,7 @@ use crate::plan::{Conditions, Item, Projection, ResultColumn, WritePlan};
 pub const APPLIED: &str = "[applied]";
 
 /// What decides the result of a conditional statement that is not applied.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct FailureResult {
     /// Those that have conditions.
     pub(super) statements: Vec<Arc<WritePlan>>,

@@ -3,17 +3,19 @@
 //! The path of a list element is a time and a serial number, so that elements appended later sort behind the older ones and
 //! prepended ones before.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use cql_mutation::{
-    CellRef, ConditionalUpdate, Deletion, LIST_MIDDLE, ListChange, Liveness, RowBuilder, RowName,
-    RowRef, element_cells, field_path,
+    CellRef, ColumnRef, ConditionalUpdate, Deletion, LIST_MIDDLE, ListChange, Liveness, ReadResult,
+    RowBuilder, RowName, RowRef, element_cells, field_path,
 };
+use cql_syntax::ArithmeticOp;
 use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, WriteTime};
 
 use crate::error::{DiagnosticCode, PlanError};
-use crate::expr::{BindContext, BindValues, Term, mix};
+use crate::expr::{BindContext, BindValues, Invocation, Term, mix, operator};
 use crate::plan::{Action, ListEnd, Operation};
 
 /// Write time and time to live, which all cells of a statement share.
@@ -21,6 +23,8 @@ pub(crate) struct CellStamp {
     /// Whether Paxos or a Raft leader adds the write time later.
     pub(crate) is_unassigned: bool,
     pub(crate) timestamp: WriteTime,
+    /// The write time of deletions.
+    pub(crate) deletion_time: WriteTime,
     pub(crate) ttl: u32,
     pub(crate) now: Seconds,
 }
@@ -36,13 +40,13 @@ impl CellStamp {
 
     /// A deleted cell.
     pub(crate) fn tombstone(&self) -> CellRef<'static> {
-        CellRef::tombstone(self.timestamp, self.now)
+        CellRef::tombstone(self.deletion_time, self.now)
     }
 
     /// A deletion of everything up to this statement.
     pub(crate) fn deletion(&self) -> Deletion {
         Deletion {
-            timestamp: self.timestamp,
+            timestamp: self.deletion_time,
             deleted_at: self.now,
         }
     }
@@ -86,6 +90,22 @@ pub(crate) struct PriorCells<'r> {
     pub(crate) disclosure: Disclosure,
     /// In a conditional update nothing is read yet, and what needs the cells is noted here.
     pub(crate) deferred: Option<&'r RefCell<DeferredLists>>,
+    pub(crate) is_in_transaction: bool,
+}
+
+impl<'r> PriorCells<'r> {
+    /// For a write of a transaction, with what was read of its partition.
+    pub(crate) fn of_transaction(found: Option<&'r ReadResult>) -> Self {
+        let mut prior = Self {
+            is_in_transaction: true,
+            ..Self::default()
+        };
+        for row in found.into_iter().flatten() {
+            prior.static_row = row.partition.static_row;
+            prior.rows.extend(row.clustering.zip(row.row));
+        }
+        prior
+    }
 }
 
 /// The changes of lists that wait for the read of a conditional update.
@@ -164,7 +184,7 @@ impl Operation {
     /// How long the value is that it sets, as far as that is known before it is made.
     pub(crate) fn value_len<V: BindValues + ?Sized>(&self, values: &V) -> usize {
         match &self.action {
-            Action::Set(term) => term.known_len(values),
+            Action::Set(term) | Action::Calculate(_, term) => term.known_len(values),
             // With the length of the elements, the header, the path and its length.
             Action::Increment(_) | Action::Decrement(_) => 4 + 1 + 5 + size_of::<i64>(),
             Action::Add(..)
@@ -264,6 +284,7 @@ impl Operation {
             }
             Action::Increment(term) => self.increment(term, false, values, cells, row),
             Action::Decrement(term) => self.increment(term, true, values, cells, row),
+            Action::Calculate(op, term) => self.calculate(*op, term, values, cells, row),
             Action::Delete => {
                 if self.ty.is_multi_cell() || matches!(self.ty, CqlType::Counter) {
                     row.collection_deletion(self.number, cells.stamp.deletion());
@@ -273,6 +294,38 @@ impl Operation {
                 Ok(())
             }
         }
+    }
+
+    /// Sets a cell to the result of an operator on its value. As in Cassandra, nothing changes if an operand is null.
+    #[inline(never)]
+    fn calculate<V: BindValues + ?Sized>(
+        &self,
+        op: ArithmeticOp,
+        term: &Term,
+        values: &V,
+        cells: &Cells<'_>,
+        row: &mut RowBuilder,
+    ) -> Result<(), PlanError> {
+        let (Bound::Value(operand), Some(ColumnRef::Simple(cell))) = (
+            term.evaluate(values, cells.ctx)?,
+            cells.before.and_then(|before| before.cell(self.number)),
+        ) else {
+            return Ok(());
+        };
+        let operands = Invocation {
+            values: &[
+                cell.live_value(cells.ctx.now).map(Cow::Borrowed),
+                Some(operand),
+            ],
+            types: &[self.ty.clone(), self.ty.clone()],
+            returns: &self.ty,
+            ctx: cells.ctx,
+            serial: 0,
+        };
+        if let Some(result) = operator(op).call(&operands)? {
+            row.cell(self.number, cells.stamp.live(&result));
+        }
+        Ok(())
     }
 
     /// Adds an increment as a `CounterUpdate` has it: under a path of its own, so that those of a batch add up.

@@ -21,7 +21,9 @@ use crate::bind::slices::full_key;
 use crate::bind::timeout::timeout;
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{BatchPlan, Conditions, PrefixPart, Target, ValueSet, WritePlan};
+use crate::plan::{
+    BatchPlan, Conditions, PrefixPart, Target, TransactionPlan, ValueSet, WritePlan,
+};
 
 /// The most bytes that the statements of a batch may bind; the commit log has a limit of its own.
 const UPDATE_BYTES_MAX: usize = 32 << 20;
@@ -39,6 +41,8 @@ pub struct BoundConditional {
     pub timeout: Option<Duration>,
     /// Whether a statement without a condition has `USING TIMESTAMP`, which the transaction's write time overrides.
     pub ignores_timestamp: bool,
+    /// The further partitions of a logged batch of strongly consistent tables, which is then a transaction.
+    pub others: Vec<Self>,
 }
 
 /// Binds the statements of a conditional batch one by one.
@@ -56,6 +60,9 @@ pub struct ConditionalBinder {
     updates_static_row: bool,
     timeout: Option<Duration>,
     ignores_timestamp: bool,
+    is_logged: bool,
+    /// One for each further partition, in the order of the statements.
+    others: Vec<Self>,
 }
 
 fn invalid(message: &str) -> PlanError {
@@ -88,7 +95,7 @@ impl BatchPlan {
         values: &dyn BindValues,
         ctx: &BindContext,
     ) -> Result<BoundConditional, PlanError> {
-        let mut binder = ConditionalBinder::for_batch();
+        let mut binder = ConditionalBinder::for_batch(self.logged);
         binder.allow(self.timeout.as_ref(), values, ctx)?;
         for (index, statement) in self.statements.iter().enumerate() {
             binder.add(statement, values, &ctx.of_statement(index)?)?;
@@ -100,8 +107,11 @@ impl BatchPlan {
 impl ConditionalBinder {
     /// For a batch, whose result also has the primary key.
     #[must_use]
-    pub fn for_batch() -> Self {
-        let mut binder = Self::default();
+    pub fn for_batch(is_logged: bool) -> Self {
+        let mut binder = Self {
+            is_logged,
+            ..Self::default()
+        };
         binder.failure.is_batch = true;
         binder
     }
@@ -109,7 +119,7 @@ impl ConditionalBinder {
     /// Adds a statement, with or without conditions.
     ///
     /// # Errors
-    /// `INVALID` as for any write; and if it names another table or partition, or its conditions contradict those before.
+    /// `INVALID` as for any write; and if it names another partition but is no transaction, or its conditions contradict those before.
     pub fn add(
         &mut self,
         plan: &Arc<WritePlan>,
@@ -142,6 +152,10 @@ impl ConditionalBinder {
         ctx: &BindContext,
     ) -> Result<(), PlanError> {
         check_in(plan)?;
+        self.ignores_timestamp |= plan.has_timestamp();
+        if self.is_logged && plan.table.is_strongly_consistent {
+            return self.add_to_each_partition(plan, values, ctx);
+        }
         let key = only_key(plan, values, ctx)?;
         match &self.partition {
             None => self.partition = Some((Arc::clone(&plan.table), key)),
@@ -152,6 +166,63 @@ impl ConditionalBinder {
             Some((_, first)) if *first != key => return Err(several_partitions()),
             Some(_) => {}
         }
+        self.add_to_partition(plan, values, ctx)
+    }
+
+    fn add_to_each_partition(
+        &mut self,
+        plan: &Arc<WritePlan>,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
+        for key in partition_keys(plan.partition.iter(), &plan.table, values, ctx)? {
+            self.of_partition(&plan.table, key)?
+                .add_to_partition(plan, values, ctx)?;
+            let bytes = |binder: &Self| binder.bytes + binder.lists.borrow().bytes;
+            if !self.others.is_empty()
+                && bytes(self) + self.others.iter().map(bytes).sum::<usize>()
+                    > TransactionPlan::BYTES_MAX
+            {
+                return Err(TransactionPlan::too_many_bytes());
+            }
+        }
+        Ok(())
+    }
+
+    fn of_partition(
+        &mut self,
+        table: &Arc<Table>,
+        key: PartitionKey,
+    ) -> Result<&mut Self, PlanError> {
+        let fits = |binder: &Self| {
+            binder
+                .partition
+                .as_ref()
+                .is_none_or(|own| own.0.id == table.id && own.1 == key)
+        };
+        let binder = if fits(self) {
+            self
+        } else {
+            if self.others.len() + 1 < TransactionPlan::PARTITIONS_MAX
+                && !self.others.iter().any(fits)
+            {
+                self.others.push(Self::for_batch(true));
+            }
+            let other = self.others.iter_mut().find(|other| fits(other));
+            other.ok_or_else(TransactionPlan::too_many_partitions)?
+        };
+        binder
+            .partition
+            .get_or_insert_with(|| (Arc::clone(table), key));
+        Ok(binder)
+    }
+
+    fn add_to_partition(
+        &mut self,
+        plan: &Arc<WritePlan>,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
         if let Some(conditions) = &plan.conditions {
             self.add_conditions(plan, conditions, values, ctx)?;
             self.failure.statements.push(Arc::clone(plan));
@@ -159,7 +230,6 @@ impl ConditionalBinder {
         }
         self.failure.updates_regular_rows |=
             plan.table.clustering().is_empty() || !plan.clustering.is_empty();
-        self.ignores_timestamp |= plan.has_timestamp();
         self.add_changes(plan, values, ctx)
     }
 
@@ -255,6 +325,11 @@ impl ConditionalBinder {
             failure: self.failure,
             timeout: self.timeout,
             ignores_timestamp: self.ignores_timestamp,
+            others: self
+                .others
+                .into_iter()
+                .map(|other| other.finish(now))
+                .collect(),
         }
     }
 

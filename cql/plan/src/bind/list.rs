@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use cql_mutation::{ColumnRef, ListEquality, ListOperation, RowBuf, RowBuilder, RowRef};
+use cql_mutation::{ListEquality, ListOperation, RowBuf, RowBuilder, RowRef};
 use cql_types::{Bound, CqlType, ListIter, Seconds};
 
 use crate::bind::cells::{Cells, Disclosure};
@@ -205,6 +205,8 @@ enum Current<'r> {
     Before(Option<RowRef<'r>>),
     /// With what the statement has done to the list so far.
     Changed(RowBuf),
+    /// As it was read, and what the statement has done without a write time.
+    Unassigned(Option<RowRef<'r>>, RowBuf),
 }
 
 impl<'r> Current<'r> {
@@ -214,6 +216,9 @@ impl<'r> Current<'r> {
             return Self::Before(cells.before);
         }
         let done = row.clone().finish();
+        if cells.stamp.is_unassigned {
+            return Self::Unassigned(cells.before, done);
+        }
         Self::Changed(match cells.before {
             None => done,
             Some(before) => before.to_buf().merged(&done),
@@ -222,16 +227,11 @@ impl<'r> Current<'r> {
 
     /// The live elements of the list.
     fn list(&self, operation: &Operation, now: Seconds) -> List<'_> {
-        let row = match self {
-            Self::Before(row) => *row,
-            Self::Changed(row) => Some(row.as_ref()),
+        let (row, unassigned) = match self {
+            Self::Before(row) => (*row, None),
+            Self::Changed(row) => (Some(row.as_ref()), None),
+            Self::Unassigned(row, changes) => (*row, Some(changes.as_ref())),
         };
-        match row.and_then(|row| row.cell(operation.number)) {
-            Some(ColumnRef::Complex(list)) => list
-                .elements()
-                .filter_map(|(path, cell)| Some((path, cell.live_value(now)?)))
-                .collect(),
-            Some(ColumnRef::Simple(_)) | None => Vec::new(),
-        }
+        cql_mutation::ListChange::elements(row, unassigned, operation.number, now)
     }
 }

@@ -210,6 +210,7 @@ impl WritePlan {
         Ok(CellStamp {
             is_unassigned,
             timestamp,
+            deletion_time: timestamp,
             ttl,
             now: ctx.now,
         })
@@ -221,7 +222,12 @@ impl WritePlan {
         ctx: &BindContext,
         found: &PriorCells<'_>,
     ) -> Result<PartitionUpdate, PlanError> {
-        let stamp = &self.stamp(values, ctx, found.deferred.is_some())?;
+        let mut stamp = self.stamp(values, ctx, found.deferred.is_some())?;
+        // As in Cassandra, what a transaction writes survives all of its deletions.
+        if found.is_in_transaction {
+            stamp.deletion_time = stamp.timestamp.previous();
+        }
+        let stamp = &stamp;
         let mut builder = PartitionUpdateBuilder::new();
         // As in Cassandra, what a conditional batch writes survives its deletions of ranges and of the partition.
         let deletion = || match found.deferred {

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::Span;
-use cql_syntax::{AssignmentOp, Expr, Target as AstTarget};
+use cql_syntax::{ArithmeticOp, AssignmentOp, Expr, Target as AstTarget};
 use cql_types::CqlType;
 
 use crate::compile::resolve::column;
 use crate::error::{DiagnosticCode, PlanError};
-use crate::expr::{Receiver, Term, Variables};
+use crate::expr::{Receiver, Term, Variables, result_of};
 use crate::plan::{Action, Index, ListEnd};
 
 /// The column as what a term is assigned to.
@@ -44,6 +44,23 @@ pub(crate) fn assignment_action(
 ) -> Result<Action, PlanError> {
     if let (AstTarget::Column(name), CqlType::Counter) = (target, &column.ty) {
         return counter_action(column, name.span, op, value, variables);
+    }
+    if variables.is_in_transaction()
+        && let Some(operator) = calculation(column, op)
+    {
+        // The grammar takes all behind the first sign for one operand, so `c - a - b` would add `b`.
+        if operator == ArithmeticOp::Subtract && value.is_sum() {
+            return Err(
+                PlanError::invalid(format!("Ambiguous subtraction from {}", column.name))
+                    .at(value.span)
+                    .help(format!(
+                        "put all that is subtracted in parentheses, as in {0} = {0} - (a + b)",
+                        column.name
+                    )),
+            );
+        }
+        return Term::compile(value, receiver(column), variables)
+            .map(|term| Action::Calculate(operator, term));
     }
     match (target, op) {
         (AstTarget::Column(_), AssignmentOp::Set) => {
@@ -133,6 +150,16 @@ pub(crate) fn assignment_action(
             target.column().span,
         )),
     }
+}
+
+/// The operator of `+=` or `-=`, if the column is a number or a text that has it.
+fn calculation(column: &Column, op: AssignmentOp) -> Option<ArithmeticOp> {
+    let operator = match op {
+        AssignmentOp::Add => ArithmeticOp::Add,
+        AssignmentOp::Subtract => ArithmeticOp::Subtract,
+        AssignmentOp::Set | AssignmentOp::Prepend => return None,
+    };
+    result_of(operator, &column.ty, &column.ty).map(|_| operator)
 }
 
 fn counter_action(

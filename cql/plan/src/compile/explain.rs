@@ -10,7 +10,7 @@ use crate::compile::access;
 use crate::error::PlanError;
 use crate::plan::{
     Action, ClusteringRestriction, Conditions, ExplainPlan, PrefixPart, PreparedKind, ReadPlan,
-    ResultColumn, Target, TupleSet, ValueSet, WritePlan,
+    ResultColumn, Target, TransactionPlan, TupleSet, ValueSet, WritePlan,
 };
 
 const FULL_SCAN: &str = "partitions: all (full scan)";
@@ -38,6 +38,12 @@ impl PlanSummary {
     #[must_use]
     pub fn of_write(plan: &WritePlan) -> Self {
         Self::new(write(plan))
+    }
+
+    /// Of a transaction.
+    #[must_use]
+    pub fn of_transaction(plan: &TransactionPlan) -> Self {
+        Self::new(transaction(plan))
     }
 
     fn new(lines: Vec<String>) -> Self {
@@ -73,7 +79,10 @@ pub(crate) fn explain(
     if analyzes
         && !matches!(
             explained,
-            PreparedKind::Read(_) | PreparedKind::Write(_) | PreparedKind::Batch(_)
+            PreparedKind::Read(_)
+                | PreparedKind::Write(_)
+                | PreparedKind::Batch(_)
+                | PreparedKind::Transaction(_)
         )
     {
         return Err(PlanError::invalid(
@@ -106,6 +115,7 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
             }
             lines
         }
+        PreparedKind::Transaction(plan) => transaction(plan),
         PreparedKind::Truncate(table, _) => vec![format!("drop all rows of {}", name(table))],
         PreparedKind::PruneView(plan) => vec![format!(
             "delete the rows of {} that have no base row",
@@ -122,7 +132,47 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
     }
 }
 
+fn transaction(plan: &TransactionPlan) -> Vec<String> {
+    let kind = if plan.is_read_only() {
+        "read-only transaction"
+    } else {
+        "transaction"
+    };
+    let mut lines = vec![kind.to_owned()];
+    let mut add = |title: String, part: Vec<String>| {
+        lines.push(format!("  {title}"));
+        lines.extend(part.iter().map(|line| format!("    {line}")));
+    };
+    for row in &plan.lets {
+        add(format!("let {}", row.name), rows_read(&row.read));
+    }
+    if let Some(select) = plan.select() {
+        add("select".to_owned(), rows_read(select));
+    }
+    let title = if plan.conditions.is_empty() {
+        "write"
+    } else {
+        "write, if the conditions hold"
+    };
+    for write in plan.writes() {
+        let mut part = rows_written(write);
+        part.extend(write.needs_read().then(|| read_before_write(write)));
+        add(title.to_owned(), part);
+    }
+    lines
+}
+
 fn read(plan: &ReadPlan) -> Vec<String> {
+    let mut lines = rows_read(plan);
+    if plan.table.options.transactional_mode.is_on() {
+        lines.push("strongly consistent: at any level, one replica reads after a Raft read barrier for each tablet".to_owned());
+    } else if plan.table.is_strongly_consistent {
+        lines.push("strongly consistent: above ONE, one replica reads after a Raft read barrier for each tablet; at ONE it may be stale".to_owned());
+    }
+    lines
+}
+
+fn rows_read(plan: &ReadPlan) -> Vec<String> {
     let table = &*plan.table;
     let restrictions = &plan.restrictions;
     let mut lines = vec![format!("read {}", name(table))];
@@ -201,9 +251,6 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     if plan.per_partition_limit.is_some() {
         lines.push("skips to the next partition at PER PARTITION LIMIT".to_owned());
     }
-    if table.is_strongly_consistent {
-        lines.push("strongly consistent: above ONE, one replica reads after a Raft read barrier for each tablet; at ONE it may be stale".to_owned());
-    }
     lines
 }
 
@@ -225,7 +272,7 @@ fn read_columns(plan: &ReadPlan) -> String {
     }
 }
 
-fn write(plan: &WritePlan) -> Vec<String> {
+fn rows_written(plan: &WritePlan) -> Vec<String> {
     let table = &*plan.table;
     let (verb, rows_matter) = match plan.target {
         Target::Insert => ("insert a row into", true),
@@ -243,6 +290,11 @@ fn write(plan: &WritePlan) -> Vec<String> {
     if rows_matter && !table.clustering().is_empty() {
         lines.push(format!("rows: {}", rows(&plan.clustering, table)));
     }
+    lines
+}
+
+fn write(plan: &WritePlan) -> Vec<String> {
+    let (table, mut lines) = (&*plan.table, rows_written(plan));
     if let Some(conditions) = &plan.conditions {
         let columns = Vec::from_iter(conditions.terms().iter().map(|term| &*term.column.name));
         lines.push(match conditions {
@@ -281,19 +333,23 @@ fn write(plan: &WritePlan) -> Vec<String> {
         );
         return lines;
     }
+    lines.push(read_before_write(plan));
+    lines
+}
+
+fn read_before_write(plan: &WritePlan) -> String {
     let lists: Vec<&str> = plan
         .lists
         .iter()
         .flat_map(ColumnSet::iter)
-        .filter_map(|number| table.column_by_number(number))
+        .filter_map(|number| plan.table.column_by_number(number))
         .map(|column| &*column.name)
         .collect();
-    lines.push(if lists.is_empty() {
+    if lists.is_empty() {
         "no read-before-write".to_owned()
     } else {
         format!("read-before-write of {}", lists.join(", "))
-    });
-    lines
+    }
 }
 
 fn name(table: &Table) -> String {

@@ -27,15 +27,18 @@ impl Index {
     }
 }
 
-/// The lists that some of these operations must know; none if they know enough.
+/// The columns that some of these operations must know; none if they know enough.
 pub(crate) fn lists_read(
     operations: &[Operation],
     span: Span,
 ) -> Result<Option<ColumnSet>, PlanError> {
     let reading = || operations.iter().filter(|operation| operation.needs_read());
-    match reading().count() {
-        0 => Ok(None),
-        1..=CHANGES_MAX => Ok(Some(reading().map(|operation| operation.number).collect())),
+    match reading()
+        .filter(|operation| operation.ty.is_multi_cell())
+        .count()
+    {
+        0 if reading().next().is_none() => Ok(None),
+        0..=CHANGES_MAX => Ok(Some(reading().map(|operation| operation.number).collect())),
         count => Err(PlanError::invalid(format!(
             "{count} list element updates in one statement, at most {CHANGES_MAX} are allowed"
         ))

@@ -222,7 +222,9 @@ pub(crate) fn update(
         let is_first = changed.insert(column.number);
         let conflict = set.contains(&(column.number, None))
             || match action {
-                Action::Set(_) => !(set.insert((column.number, None)) && is_first),
+                Action::Set(_) | Action::Calculate(..) => {
+                    !(set.insert((column.number, None)) && is_first)
+                }
                 Action::SetField(field, _) => !set.insert((column.number, Some(field))),
                 _ => false,
             };
@@ -392,7 +394,14 @@ pub(crate) fn batch(
         statements.push(Arc::new(plan));
     }
     let is_conditional = statements.iter().any(|plan| plan.is_conditional());
-    if is_conditional && !statements.is_sorted_by(|a, b| a.table.id == b.table.id) {
+    let may_be_transaction = batch.kind == BatchKind::Logged
+        && statements
+            .iter()
+            .all(|plan| plan.table.is_strongly_consistent);
+    if is_conditional
+        && !may_be_transaction
+        && !statements.is_sorted_by(|a, b| a.table.id == b.table.id)
+    {
         return Err(
             PlanError::invalid("Batch with conditions cannot span multiple tables")
                 .with_code(DiagnosticCode::Condition)

@@ -6,9 +6,9 @@
 
 use cql_schema::Schema;
 use cql_syntax::{
-    BatchStatementKind, Condition, ConditionKind, Delete, Expr, ExprKind, InValues, Insert,
-    InsertSource, Left, LiteralToken, Marker, OrderBy, Relation, Select, Statement, StatementKind,
-    Target, Test, Update, Using,
+    BatchStatement, BatchStatementKind, Condition, ConditionKind, Delete, Expr, ExprKind, InValues,
+    Insert, InsertSource, Left, LiteralToken, Marker, OrderBy, Relation, Select, Statement,
+    StatementKind, Target, Test, Transaction, TransactionSelect, TransactionTest, Update, Using,
 };
 use cql_types::CqlType;
 
@@ -87,18 +87,39 @@ impl<'s> Operands<'s> {
             StatementKind::Delete(delete) => operands.delete(delete),
             StatementKind::Batch(batch) => {
                 operands.using(&mut batch.using);
-                for statement in &mut batch.statements {
-                    match &mut statement.kind {
-                        BatchStatementKind::Insert(insert) => operands.insert(insert),
-                        BatchStatementKind::Update(update) => operands.update(update),
-                        BatchStatementKind::Delete(delete) => operands.delete(delete),
-                    }
-                }
+                operands.writes(&mut batch.statements);
             }
+            StatementKind::Transaction(transaction) => operands.transaction(transaction),
             _ => return None,
         }
         operands.0.sort_by_key(|expr| expr.span);
         Some(operands.0)
+    }
+
+    fn transaction(&mut self, transaction: &'s mut Transaction) {
+        for row in &mut transaction.lets {
+            self.select(&mut row.select);
+        }
+        if let Some(TransactionSelect::Rows(select)) = &mut transaction.select {
+            self.select(select);
+        }
+        for condition in &mut transaction.conditions {
+            if let TransactionTest::Compare(_, right) = &mut condition.test {
+                self.term(&mut condition.left);
+                self.term(right);
+            }
+        }
+        self.writes(&mut transaction.writes);
+    }
+
+    fn writes(&mut self, statements: &'s mut [BatchStatement]) {
+        for statement in statements {
+            match &mut statement.kind {
+                BatchStatementKind::Insert(insert) => self.insert(insert),
+                BatchStatementKind::Update(update) => self.update(update),
+                BatchStatementKind::Delete(delete) => self.delete(delete),
+            }
+        }
     }
 
     fn select(&mut self, select: &'s mut Select) {

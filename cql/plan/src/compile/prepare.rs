@@ -9,7 +9,7 @@ use cql_types::{CqlType, TableId, Uuid};
 use crate::bind::literal_timeout;
 use crate::compile::drop_unsupported::drops_nothing;
 use crate::compile::resolve::Scope;
-use crate::compile::{ddl, describe, explain, modify, select};
+use crate::compile::{ddl, describe, explain, modify, select, transaction};
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::Variables;
 use crate::plan::{Prepared, PreparedKind, ResultColumn};
@@ -119,6 +119,11 @@ fn plan(
         StatementKind::Batch(one) => PreparedKind::Batch(
             modify::batch(one, scope, variables).with_code(DiagnosticCode::Batch)?,
         ),
+        StatementKind::Transaction(one) => {
+            let (plan, result) = transaction::transaction(one, scope, variables)
+                .with_code(DiagnosticCode::Transaction)?;
+            return Ok((PreparedKind::Transaction(Arc::new(plan)), result));
+        }
         StatementKind::Select(one) => {
             let (plan, result) =
                 select::select(one, scope, variables).with_code(DiagnosticCode::Selection)?;
@@ -164,6 +169,7 @@ fn tables(kind: &PreparedKind, schema: &Schema) -> Vec<(TableId, Uuid)> {
     let tables: Vec<&Arc<Table>> = match kind {
         PreparedKind::Write(plan) => vec![&plan.table],
         PreparedKind::Batch(batch) => batch.statements.iter().map(|one| &one.table).collect(),
+        PreparedKind::Transaction(plan) => plan.tables().collect(),
         PreparedKind::Read(plan) => vec![&plan.table],
         PreparedKind::PruneView(plan) => vec![&plan.table],
         PreparedKind::Truncate(table, _) => vec![table],

@@ -70,7 +70,7 @@ pub(crate) fn pruned_rows(
     Ok(plan(rows, source, variables, Masks::Ignore)?.0)
 }
 
-fn plan(
+pub(super) fn plan(
     select: &Select,
     (keyspace, table): (&Arc<Keyspace>, &Arc<Table>),
     variables: &mut Variables,
@@ -164,7 +164,7 @@ fn plan(
     Ok((plan, result))
 }
 
-fn read_columns(
+pub(super) fn read_columns(
     projection: &Projection,
     restrictions: &Restrictions,
     ranked: Option<&Column>,

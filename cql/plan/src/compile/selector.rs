@@ -11,9 +11,9 @@ use crate::compile::group::grouping;
 use crate::compile::resolve::column;
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{
-    Aggregate, Compiler, ELEMENT, FIELD, Function, JSON_ROW, LIST, Labels, Names, Receiver, SLICE,
-    Term, Typed, Variables, aggregate_signature, call, cast, default_type, is_constant, is_open,
-    label, named_call, token_by, token_signature,
+    Aggregate, Compiler, ELEMENT, Function, JSON_ROW, LIST, Labels, Names, Receiver, SLICE, Term,
+    Typed, Variables, aggregate_signature, call, cast, default_type, field_of, is_constant,
+    is_open, label, named_call, token_by, token_signature,
 };
 use crate::plan::{Item, Projection, Restrictions, Source};
 
@@ -302,40 +302,6 @@ fn untyped(expr: &Expr) -> PlanError {
     ))
     .at(expr.span)
     .help("add a type hint, such as (int) 5")
-}
-
-fn field_of(
-    compiler: &mut SelectorCompiler<'_, '_>,
-    base: &Expr,
-    field: &cql_syntax::Name,
-    span: Span,
-) -> Result<TypedSelector, PlanError> {
-    let whole = compiler.typed(base)?;
-    let name = label(base);
-    let CqlType::Udt { def, .. } = &whole.ty else {
-        return Err(PlanError::invalid(format!(
-            "Invalid field selection: {name} of type {} is not a user type",
-            whole.ty
-        ))
-        .at(span));
-    };
-    let found = def
-        .field(field.as_str())
-        .and_then(|(index, ty)| Some((i32::try_from(index).ok()?, ty.clone())));
-    let Some((index, ty)) = found else {
-        return Err(PlanError::invalid(format!(
-            "{name} of type {} has no field {}",
-            def.name,
-            field.as_str()
-        ))
-        .at(field.span)
-        .did_you_mean(field.as_str(), def.fields.iter().map(|(name, _)| &**name)));
-    };
-    let index = Typed {
-        term: Term::Constant(Arc::from(index.to_be_bytes())),
-        ty: CqlType::Int,
-    };
-    Ok(call(&FIELD, vec![whole, index], ty, span))
 }
 
 fn token(

@@ -15,7 +15,7 @@ use crate::expr::typed::Typed;
 
 impl<N: Names> Compiler<'_, N> {
     /// Compiles an operator with its operands. Constants and markers become what is `wanted`, if they can.
-    pub(super) fn arithmetic(
+    pub(crate) fn arithmetic(
         &mut self,
         expr: &Expr,
         wanted: Option<&CqlType>,

@@ -10,8 +10,8 @@ use cql_types::{CqlType, UdtType, parse_type};
 
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::constant::{constant, default_type, is_open, without_parentheses};
-use crate::expr::functions::{CAST, TO_JSON, can_cast};
-use crate::expr::label::label;
+use crate::expr::functions::{CAST, ELEMENT, FIELD, TO_JSON, can_cast};
+use crate::expr::label::{label, reference_name};
 use crate::expr::markers::{Receiver, Variables};
 use crate::expr::overload::{self, Argument};
 use crate::expr::term::{NoRow, Term, serialize};
@@ -74,6 +74,20 @@ impl Names for NoRow {
                 return compiler
                     .typed_or_default(without_parentheses(expr), &Self::argument("", 0));
             }
+            ExprKind::Field { base, field } if compiler.variables.is_in_transaction() => {
+                return match &base.kind {
+                    ExprKind::Column(row) => compiler.variables.references().column(row, field),
+                    _ => field_of(compiler, base, field, expr.span),
+                };
+            }
+            ExprKind::Element { base, key } => {
+                return referenced_element(compiler, base, key, expr.span);
+            }
+            ExprKind::Column(name) if compiler.variables.is_in_transaction() => {
+                PlanError::invalid(format!("the row {name} cannot be used as a value"))
+                    .at(expr.span)
+                    .help(format!("name one of its columns, as {name}.column"))
+            }
             ExprKind::Column(name) => PlanError::invalid(format!(
                 "the column {} cannot be used as a value here",
                 name.as_str()
@@ -91,6 +105,73 @@ impl Names for NoRow {
     fn user_type(&self, _: &str) -> Option<Arc<UdtType>> {
         None
     }
+}
+
+/// Compiles `base.field`.
+pub(crate) fn field_of<N: Names>(
+    compiler: &mut Compiler<'_, N>,
+    base: &Expr,
+    field: &cql_syntax::Name,
+    span: Span,
+) -> Result<Typed<N::Column>, PlanError> {
+    let whole = compiler.typed(base)?;
+    let name = label(base);
+    let CqlType::Udt { def, .. } = &whole.ty else {
+        return Err(PlanError::invalid(format!(
+            "Invalid field selection: {name} of type {} is not a user type",
+            whole.ty
+        ))
+        .at(span));
+    };
+    let found = def
+        .field(field.as_str())
+        .and_then(|(index, ty)| Some((i32::try_from(index).ok()?, ty.clone())));
+    let Some((index, ty)) = found else {
+        return Err(PlanError::invalid(format!(
+            "{name} of type {} has no field {}",
+            def.name,
+            field.as_str()
+        ))
+        .at(field.span)
+        .did_you_mean(field.as_str(), def.fields.iter().map(|(name, _)| &**name)));
+    };
+    let index = Typed {
+        term: Term::Constant(Arc::from(index.to_be_bytes())),
+        ty: CqlType::Int,
+    };
+    Ok(overload::call(&FIELD, vec![whole, index], ty, span))
+}
+
+/// Compiles `base[key]` of a reference.
+fn referenced_element(
+    compiler: &mut Compiler<'_, NoRow>,
+    base: &Expr,
+    key: &Expr,
+    span: Span,
+) -> Result<Typed<Infallible>, PlanError> {
+    let whole = compiler.typed(base)?;
+    let (role, ty, element) = match &whole.ty {
+        CqlType::Map { key, value, .. } => ("key", CqlType::clone(key), value),
+        CqlType::Set { element, .. } => ("value", CqlType::clone(element), element),
+        CqlType::List { element, .. } => ("idx", CqlType::Int, element),
+        ty => {
+            return Err(
+                PlanError::invalid(format!("{} of type {ty} has no elements", label(base)))
+                    .at(span),
+            );
+        }
+    };
+    let (name, returns) = (
+        &format!("{role}({})", reference_name(base)),
+        CqlType::clone(element),
+    );
+    let term = compiler.receive(key, Receiver { name, ty: &ty })?;
+    Ok(overload::call(
+        &ELEMENT,
+        vec![whole, Typed { term, ty }],
+        returns,
+        span,
+    ))
 }
 
 /// Compiles the call of a native function.

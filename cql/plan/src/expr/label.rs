@@ -84,3 +84,15 @@ pub(crate) fn is_constant(expr: &Expr) -> bool {
         _ => false,
     }
 }
+
+/// The name that drivers see for a marker which is compared with a reference.
+pub(crate) fn reference_name(expr: &Expr) -> String {
+    match &expr.kind {
+        ExprKind::Field { base, field } if matches!(base.kind, ExprKind::Column(_)) => {
+            field.as_str().to_owned()
+        }
+        ExprKind::Field { base, field } => format!("{}.{}", reference_name(base), field.as_str()),
+        ExprKind::Element { base, .. } => format!("value({})", reference_name(base)),
+        _ => label(expr),
+    }
+}

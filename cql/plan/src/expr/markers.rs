@@ -7,6 +7,7 @@ use cql_syntax::Marker;
 use cql_types::CqlType;
 
 use crate::error::{DiagnosticCode, PlanError};
+use crate::expr::references::References;
 use crate::expr::term::Term;
 
 /// The column, argument or clause that a term is for.
@@ -56,6 +57,8 @@ pub(crate) struct Variables {
     keys: Vec<Option<u16>>,
     /// Statements of a batch may be about several tables; then no key is told.
     has_several_tables: bool,
+    /// Only a transaction has these.
+    references: Option<Box<References>>,
 }
 
 impl Variables {
@@ -66,6 +69,7 @@ impl Variables {
             table: None,
             keys: Vec::new(),
             has_several_tables: false,
+            references: None,
         }
     }
 
@@ -76,6 +80,35 @@ impl Variables {
             None => self.keys = vec![None; table.partition_key().len()],
         }
         self.table = Some(Arc::clone(table));
+    }
+
+    /// The references of the statement, which is a transaction.
+    pub(crate) fn references(&mut self) -> &mut References {
+        self.references.get_or_insert_default()
+    }
+
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.references.is_some()
+    }
+
+    /// Begins a statement of a transaction, which has a partition key of its own.
+    pub(crate) fn begin_key(&mut self, table: &Table) {
+        self.keys = vec![None; table.partition_key().len()];
+    }
+
+    /// The markers of the partition key so far.
+    pub(crate) fn key(&self) -> Vec<Option<u16>> {
+        self.keys.clone()
+    }
+
+    /// Tells drivers this partition key, if all markers belong to its table.
+    pub(crate) fn route_by(&mut self, key: Vec<Option<u16>>) {
+        let tables = self
+            .slots
+            .iter()
+            .flatten()
+            .map(|one| (&one.keyspace, &one.table));
+        (self.keys, self.has_several_tables) = (key, !tables.is_sorted_by(|a, b| a == b));
     }
 
     /// Notes the type of a marker and gives its term.

@@ -10,6 +10,7 @@ use cql_types::{TableId, Uuid};
 use crate::expr::Variable;
 use crate::plan::projection::ResultColumn;
 use crate::plan::read::ReadPlan;
+use crate::plan::transaction::TransactionPlan;
 use crate::plan::write::{BatchPlan, WritePlan};
 
 /// A statement that was resolved against a schema.
@@ -39,6 +40,8 @@ pub enum PreparedKind {
     Write(Arc<WritePlan>),
     /// BATCH as a statement.
     Batch(BatchPlan),
+    /// BEGIN TRANSACTION.
+    Transaction(Arc<TransactionPlan>),
     /// SELECT.
     Read(ReadPlan),
     /// A schema change.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_mutation::ColumnSet;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table, VectorIndex};
-use cql_syntax::{JsonDefault, Span};
+use cql_syntax::{ArithmeticOp, JsonDefault, Span};
 use cql_types::CqlType;
 
 use crate::expr::Term;
@@ -23,7 +23,7 @@ pub struct WritePlan {
     pub(crate) static_operations: Vec<Operation>,
     /// Changes of regular columns, by number.
     pub(crate) operations: Vec<Operation>,
-    /// The lists that must be read before anything can be written.
+    /// The lists, and in a transaction the operands of `+=`, that must be read before anything can be written.
     pub(crate) lists: Option<ColumnSet>,
     pub(crate) timestamp: Option<Term>,
     pub(crate) timeout: Option<Term>,
@@ -86,6 +86,16 @@ impl WritePlan {
     #[inline]
     pub fn is_conditional(&self) -> bool {
         self.conditions.is_some()
+    }
+
+    /// Whether it changes a column by what that holds.
+    #[must_use]
+    pub fn needs_read(&self) -> bool {
+        self.lists.is_some()
+    }
+
+    pub(crate) fn all_operations(&self) -> impl Iterator<Item = &Operation> {
+        self.static_operations.iter().chain(&self.operations)
     }
 
     /// Whether the statement brings its own write time.
@@ -151,8 +161,29 @@ pub(crate) enum Action {
     Increment(Term),
     /// `-= term` of a counter.
     Decrement(Term),
+    /// `+= term` or `-= term` of a number or text, in a transaction.
+    Calculate(ArithmeticOp, Term),
     /// Deletes the column.
     Delete,
+}
+
+impl Action {
+    /// The right side of its assignment.
+    pub(crate) fn value(&self) -> Option<&Term> {
+        match self {
+            Self::Set(term)
+            | Self::Add(term, _)
+            | Self::Remove(term)
+            | Self::SetElement(_, term)
+            | Self::SetIndex(_, term)
+            | Self::RemoveEqual(term)
+            | Self::SetField(_, term)
+            | Self::Increment(term)
+            | Self::Decrement(term)
+            | Self::Calculate(_, term) => Some(term),
+            Self::DeleteElement(_) | Self::DeleteIndex(_) | Self::Delete => None,
+        }
+    }
 }
 
 /// Where elements are added to a list.
@@ -174,10 +205,13 @@ impl Operation {
         }
     }
 
-    /// Whether it must know the elements of its list.
+    /// Whether it must know what its column holds.
     pub(crate) fn needs_read(&self) -> bool {
         match self.action {
-            Action::SetIndex(..) | Action::DeleteIndex(_) | Action::RemoveEqual(_) => true,
+            Action::SetIndex(..)
+            | Action::DeleteIndex(_)
+            | Action::RemoveEqual(_)
+            | Action::Calculate(..) => true,
             Action::Set(_)
             | Action::Add(..)
             | Action::Remove(_)

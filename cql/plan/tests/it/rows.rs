@@ -137,6 +137,7 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
             };
         }
         PreparedKind::Schema(_)
+        | PreparedKind::Transaction(_)
         | PreparedKind::PruneView(_)
         | PreparedKind::Use(_)
         | PreparedKind::Truncate(..)

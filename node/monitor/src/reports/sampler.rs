@@ -36,6 +36,7 @@ impl Requests {
                 RequestClass::Write
                 | RequestClass::Batch
                 | RequestClass::Lwt
+                | RequestClass::Transaction
                 | RequestClass::Counter => all.writes.merge(&stats.latency),
                 RequestClass::Other => all.others += stats.latency.count(),
             }

@@ -215,10 +215,11 @@ impl BatchBinder {
             )
             .map_err(failed)?;
         if plan.is_conditional() && self.conditional.is_none() {
-            self.conditional = Some(Box::new(ConditionalBinder::for_batch()));
+            self.conditional = Some(Box::new(ConditionalBinder::for_batch(
+                self.kind == BatchKind::Logged,
+            )));
             (self.writes, self.drafts) = Default::default();
             (self.admitted, self.writing.reply.options.timeout) = (index + 1, caller.timeout);
-            self.writing.reply.is_masked = caller.sees_masks(plan.table());
             return Ok(Added::Restart);
         }
         let values = match parameterized {
@@ -230,7 +231,12 @@ impl BatchBinder {
             &mut self.writes,
         );
         let bound = match &mut self.conditional {
-            Some(binder) => binder.add(plan, &values, context),
+            Some(binder) => {
+                caller.admit_to_conditional_batch(plan, &statement.text)?;
+                self.writing.reply.is_masked |=
+                    plan.is_conditional() && caller.sees_masks(plan.table());
+                binder.add(plan, &values, context)
+            }
             None => plan.bind(&values, context, writes),
         };
         if let Err(error) = bound {
@@ -238,7 +244,7 @@ impl BatchBinder {
                 return Err(failed(error));
             }
             if let Some(binder) = &mut self.conditional {
-                **binder = ConditionalBinder::for_batch();
+                **binder = ConditionalBinder::for_batch(self.kind == BatchKind::Logged);
             }
             (self.writes, self.drafts) = Default::default();
             (self.admitted, self.bypasses_plans) = (self.admitted.max(index + 1), true);

@@ -65,7 +65,9 @@ pub(super) fn check_batch(
                 names()
             ));
         }
-    } else if let Some(table) = tables().find(|table| table.options.gc_grace_seconds == 0) {
+    } else if kind != WriteType::Cas
+        && let Some(table) = tables().find(|table| table.options.gc_grace_seconds == 0)
+    {
         warnings.push(format!(
             "Executing a LOGGED BATCH on table {}.{}, whose gc_grace_seconds is 0: no other node can replay it",
             table.keyspace, table.name

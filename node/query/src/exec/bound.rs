@@ -9,6 +9,7 @@ use cql_protocol::{Consistency, ErrorBody};
 use super::describe::Page;
 use super::execution::Execution;
 use super::read_reply::RowsReply;
+use super::transaction::TransactionRequest;
 use super::write_reply::WriteReply;
 use crate::authorization::Requester;
 use crate::failure;
@@ -21,6 +22,7 @@ pub(super) enum Bound {
     Write(Arc<str>, WriteReply, Writes),
     /// With the serial consistency.
     Conditional(WriteReply, Box<BoundConditional>, Option<Consistency>),
+    Transaction(WriteReply, Box<TransactionRequest>),
     Utility(Arc<Utility>, Requester, Page),
     Explain(Arc<Explain>, Option<Box<Bound>>),
 }
@@ -47,6 +49,10 @@ impl Execution<'_> {
             StatementKind::Write(write) => {
                 let (reply, writes) = self.writes(write, false)?;
                 Bound::Write(Arc::clone(&self.statement.text), reply, writes)
+            }
+            StatementKind::Transaction(transaction) => {
+                let (reply, request) = TransactionRequest::bind(self, transaction)?;
+                Bound::Transaction(reply, Box::new(request))
             }
             StatementKind::Explain(explain) => Bound::Explain(
                 Arc::clone(explain),

@@ -12,8 +12,9 @@ use cql_protocol::{
 };
 use cql_schema::Table;
 use cql_types::{CqlType, Uuid};
-use node_coordinator::{CasError, CasOptions, CasOutcome, LogPosition};
+use node_coordinator::{CasError, CasOptions, CasOutcome, LogPosition, TransactionOptions};
 
+use super::conditional_batch;
 use super::outcome::Outcome;
 use super::read_reply::{Sink, finish};
 use super::write::WriteExecution;
@@ -79,14 +80,18 @@ pub(super) fn run(
     shared: &Rc<Conditionals>,
     out: &mut BytesMut,
 ) -> Result<Outcome, ErrorBody> {
+    writing.recorder.classify(RequestClass::Lwt);
+    if !bound.others.is_empty() {
+        return run_transaction(writing, bound, serial, shared);
+    }
     let BoundConditional {
         table,
         update,
         failure,
         timeout,
         ignores_timestamp,
+        ..
     } = bound;
-    writing.recorder.classify(RequestClass::Lwt);
     writing
         .recorder
         .keys()
@@ -150,6 +155,53 @@ pub(super) fn run(
         }))),
         Err(error) => Err(reply.error(&error)),
     }
+}
+
+/// Runs a conditional batch over several partitions.
+#[inline(never)]
+fn run_transaction(
+    mut writing: WriteExecution,
+    mut first: BoundConditional,
+    serial: Option<Consistency>,
+    shared: &Rc<Conditionals>,
+) -> Result<Outcome, ErrorBody> {
+    let options = TransactionOptions {
+        level: serial.unwrap_or(Consistency::Serial),
+        timeout: first.timeout.or(writing.reply.options.timeout),
+        awaits_apply: true,
+    };
+    let others = std::mem::take(&mut first.others);
+    let parts = Rc::<[_]>::from_iter([first].into_iter().chain(others));
+    conditional_batch::admit(&mut writing, &parts)?;
+    let (locks, evaluated) = (conditional_batch::locks(&parts), Rc::clone(&parts));
+    let evaluate = move |found| conditional_batch::evaluate(&evaluated, found);
+    let running = writing
+        .coordinator
+        .transact(&writing.state, locks, options, evaluate);
+    let (reply, shared) = (writing.reply, Rc::clone(shared));
+    Ok(Outcome::Later(Box::pin(async move {
+        let decision = running
+            .await
+            .and_then(|decision| decision.map_err(CasError::Refused));
+        let Some(shown) = parts.get(decision.as_ref().map_or(0, |(index, _)| *index)) else {
+            unreachable!("a condition has failed outside of its batch")
+        };
+        let reply = ConditionalReply {
+            reply,
+            serial: options.level,
+            table: Arc::clone(&shown.table),
+            update: Arc::new(shown.update.clone()),
+            failure: shown.failure.clone(),
+            shared,
+        };
+        let mut bytes = BytesMut::new();
+        let sync = reply.write(
+            decision.map(|(_, result)| result),
+            LogPosition::NONE,
+            &mut bytes,
+        );
+        Response::new(bytes, sync)
+    })))
 }
 
 impl ConditionalReply {

@@ -1,7 +1,7 @@
 //! One execution of a statement, as a value.
 
-use cql_plan::{BindContext, Paging};
-use cql_protocol::{ErrorBody, QueryParameters};
+use cql_plan::{BindContext, Paging, PlanError};
+use cql_protocol::{ColumnsMetadata, Described, ErrorBody, QueryParameters};
 use cql_types::{Seconds, WriteTime};
 use node_cluster::ClusterState;
 
@@ -9,7 +9,7 @@ use crate::authorization::Caller;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
-use crate::statement::Statement;
+use crate::statement::{Statement, StatementKind};
 use crate::values::MarkerValues;
 
 /// The statement, parameters and values of a QUERY or an EXECUTE.
@@ -45,6 +45,16 @@ impl<'r> Execution<'r> {
         }
     }
 
+    /// Whether the response describes these columns.
+    #[inline]
+    pub(super) fn described(&self, columns: &ColumnsMetadata) -> Described {
+        match self.parameters.metadata_id {
+            Some(id) if id != columns.id() => Described::AsChanged,
+            _ if self.parameters.skip_metadata => Described::No,
+            _ => Described::Yes,
+        }
+    }
+
     /// An execution with the node's clock and RNG.
     ///
     /// # Errors
@@ -60,7 +70,7 @@ impl<'r> Execution<'r> {
     ) -> Result<Self, ErrorBody> {
         caller.admit(statement, None, parameters.consistency, state)?;
         let values = MarkerValues::new(&parameters.values, &statement.markers)
-            .map_err(|error| failure::plan(&error, &statement.text))?;
+            .map_err(|error| wrong_values(error, statement, parameters))?;
         Ok(Self::admitted(
             responder, caller, statement, parameters, values, context,
         ))
@@ -91,4 +101,21 @@ impl<'r> Execution<'r> {
             },
         }
     }
+}
+
+#[cold]
+fn wrong_values(
+    mut error: PlanError,
+    statement: &Statement,
+    parameters: &QueryParameters<'_>,
+) -> ErrorBody {
+    const GOCQL: &str =
+        "gocql sends values only if it prepares the statement; end it with the comment -- batch";
+    if matches!(statement.kind, StatementKind::Transaction(_))
+        && statement.fingerprint.is_none()
+        && parameters.values.is_empty()
+    {
+        error.help = Some(GOCQL.to_owned());
+    }
+    failure::plan(&error, &statement.text)
 }

@@ -25,6 +25,7 @@ use super::outcome::Outcome;
 use super::read::ReplyHandles;
 use super::read_reply::RowsReply;
 use super::schema_sync::SchemaSync;
+use super::transaction::TransactionRequest;
 use super::write::{StatementDraft, WriteExecution};
 use super::write_reply::WriteReply;
 use super::{explain, list, read};
@@ -37,7 +38,8 @@ use crate::plan_cache::PlanCache;
 use crate::responder::Responder;
 use crate::session::Session;
 use crate::statement::{
-    Explain, Select, Statement, StatementKind, Utility, UtilityKind, WriteStatement, check_keyspace,
+    Explain, Select, Statement, StatementKind, Transaction, Utility, UtilityKind, WriteStatement,
+    check_keyspace,
 };
 use crate::statement_id::StatementId;
 use crate::stats::{Recorder, RequestClass};
@@ -320,6 +322,7 @@ impl Executor {
                 self.read(state, execution, select, out)
             }
             StatementKind::Write(statement) => self.write(state, execution, statement, out),
+            StatementKind::Transaction(statement) => self.transact(state, &execution, statement),
             StatementKind::Use(name) => {
                 let Responder {
                     encoder, stream, ..
@@ -375,6 +378,7 @@ impl Executor {
                 self.writing(state, reply)
                     .run(writes.mutations, drafts, out)
             }
+            Bound::Transaction(reply, request) => request.run(self.writing(state, reply)),
             Bound::Utility(utility, requester, page) => {
                 self.utility(responder, requester, &page, &utility, out)
             }
@@ -454,6 +458,17 @@ impl Executor {
             &self.conditionals,
             out,
         )
+    }
+
+    #[inline(never)]
+    fn transact(
+        &self,
+        state: Rc<ShardView>,
+        execution: &Execution<'_>,
+        statement: &Arc<Transaction>,
+    ) -> Result<Outcome, ErrorBody> {
+        let (reply, request) = TransactionRequest::bind(execution, statement)?;
+        request.run(self.writing(state, reply))
     }
 
     /// The writes of a request that runs in this state of the cluster.

@@ -122,7 +122,16 @@ fn tokens(bound: &Bound) -> Tokens {
                 .chain(drafts)
                 .collect()
         }
-        Bound::Conditional(_, bound, _) => read_tokens(&bound.table, &bound.update.read.partitions),
+        Bound::Conditional(_, bound, _) => {
+            let parts = [&**bound].into_iter().chain(&bound.others);
+            parts
+                .flat_map(|part| read_tokens(&part.table, &part.update.read.partitions))
+                .collect()
+        }
+        Bound::Transaction(_, request) => request
+            .partitions()
+            .map(|(table, key)| (table.id, table.token(key)..=table.token(key)))
+            .collect(),
         Bound::Utility(..) | Bound::Explain(..) => Vec::new(),
     }
 }

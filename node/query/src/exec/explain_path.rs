@@ -26,6 +26,17 @@ pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String
             vec![line(coordinator.plan_read(state, table, command, level))]
         }
         Bound::Write(_, reply, writes) => write_lines(coordinator, state, reply, writes),
+        Bound::Transaction(_, request) => {
+            let partitions =
+                BTreeSet::from_iter(request.partitions().map(|(table, key)| (table.id, key)));
+            vec![transaction_line(
+                partitions.len(),
+                !request.keys.writes.is_empty(),
+            )]
+        }
+        Bound::Conditional(_, bound, _) if !bound.others.is_empty() => {
+            vec![transaction_line(1 + bound.others.len(), true)]
+        }
         Bound::Conditional(_, bound, _) => {
             let token = bound.table.token(&bound.update.key);
             let path = coordinator.plan_cas(state, &bound.table, token);
@@ -33,6 +44,16 @@ pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String
         }
         Bound::Utility(..) | Bound::Explain(..) => Vec::new(),
     }
+}
+
+fn transaction_line(partitions: usize, writes: bool) -> String {
+    let commit = match (writes, partitions) {
+        (false, _) => "confirmed by a Raft read barrier",
+        (true, 1) => "committed in one Raft entry",
+        (true, _) => "committed in two phases",
+    };
+    let plural = if partitions == 1 { "" } else { "s" };
+    format!("path: a transaction that locks {partitions} partition{plural}, {commit}")
 }
 
 fn write_lines(

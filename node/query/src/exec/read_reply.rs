@@ -112,11 +112,7 @@ impl RowsReply {
                 .plan
                 .cross_partition_order(values, context)
                 .map_err(failed)?,
-            described: match parameters.metadata_id {
-                Some(id) if id != select.columns.id() => Described::AsChanged,
-                _ if parameters.skip_metadata => Described::No,
-                _ => Described::Yes,
-            },
+            described: execution.described(&select.columns),
             is_paged,
             groups,
             unpaged_bytes: limits.unpaged_bytes,

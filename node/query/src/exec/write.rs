@@ -116,7 +116,7 @@ impl Execution<'_> {
         reply.is_masked = statement
             .plans()
             .iter()
-            .any(|plan| self.caller.sees_masks(plan.table()));
+            .any(|plan| plan.is_conditional() && self.caller.sees_masks(plan.table()));
         Ok((
             reply,
             bound.map_err(|error| failure::plan(&error, &self.statement.text))?,
@@ -227,8 +227,6 @@ impl WriteExecution {
     /// Checks a write against guardrails and rate limits.
     #[cold]
     pub(super) fn check_limits(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
-        /// A batch may draw one for each of its partitions.
-        const WARNINGS_MAX: usize = 16;
         let (policy, schema) = (self.clients.policy.load(), &self.state.schema);
         let mut check = GuardrailCheck {
             guardrails: &policy.guardrails,
@@ -246,17 +244,8 @@ impl WriteExecution {
                 .write_level(self.reply.options.level)
                 .map_err(failure::guardrail)?;
         }
-        // Statements of a batch add up.
-        let mut guarded = MutationsByPartition::default();
-        for (mutation, _) in
-            tables().filter(|(_, table)| table.options.large_data_guardrails_enabled)
-        {
-            guarded.add(mutation.clone());
-        }
-        for mutation in guarded.finish() {
-            check.sizes(&mutation).map_err(failure::guardrail)?;
-            check.warnings.truncate(WARNINGS_MAX);
-        }
+        let guarded = tables().filter(|(_, table)| table.options.large_data_guardrails_enabled);
+        check_sizes(check, guarded.map(|(mutation, _)| mutation))?;
         if self.reply.is_limited {
             for (table, token) in
                 BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)))
@@ -462,6 +451,22 @@ impl WriteExecution {
         self.coordinator
             .write(&self.state, mutations, options, kind)
     }
+}
+
+/// Checks mutations against the guardrails on sizes. Those of one partition add up.
+pub(super) fn check_sizes<'m>(
+    mut check: GuardrailCheck<'_>,
+    mutations: impl Iterator<Item = &'m Mutation>,
+) -> Result<(), ErrorBody> {
+    /// A batch may draw one for each of its partitions.
+    const WARNINGS_MAX: usize = 16;
+    let mut partitions = MutationsByPartition::default();
+    mutations.for_each(|mutation| partitions.add(mutation.clone()));
+    for mutation in partitions.finish() {
+        check.sizes(&mutation).map_err(failure::guardrail)?;
+        check.warnings.truncate(WARNINGS_MAX);
+    }
+    Ok(())
 }
 
 fn check_concealed_size(mutations: &[Mutation]) -> Result<(), ErrorBody> {

@@ -153,6 +153,16 @@ fn bind(kind: &StatementKind, values: &MarkerValues<'_>) -> Result<String, PlanE
             let reads = writes.read_before_writes.len();
             format!("{:?} {:?} {reads}", writes.mutations, writes.timeout)
         }
+        StatementKind::Transaction(transaction) => {
+            let (_, keys) = transaction.plan.bind(values, &CONTEXT, &|_| false)?;
+            let reads = Vec::from_iter(keys.reads.iter().map(|(_, command)| command));
+            let writes = Vec::from_iter(keys.writes.iter().map(|(_, key)| key));
+            format!(
+                "{reads:?} {writes:?} {:?} {:?}",
+                keys.timeout,
+                transaction.columns.id()
+            )
+        }
         StatementKind::Use(_) | StatementKind::Explain(_) | StatementKind::Utility(_) => {
             String::new()
         }

@@ -21,11 +21,13 @@ pub enum RequestClass {
     Lwt,
     /// A counter update.
     Counter,
+    /// BEGIN TRANSACTION.
+    Transaction,
 }
 
 impl RequestClass {
     /// In the order of their discriminants.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Other,
         Self::Read,
         Self::Scan,
@@ -33,6 +35,7 @@ impl RequestClass {
         Self::Batch,
         Self::Lwt,
         Self::Counter,
+        Self::Transaction,
     ];
 
     /// As metrics label it.
@@ -46,6 +49,7 @@ impl RequestClass {
             Self::Batch => "batch",
             Self::Lwt => "lwt",
             Self::Counter => "counter",
+            Self::Transaction => "transaction",
         }
     }
 }

@@ -63,6 +63,7 @@ impl TableRequests {
             RequestClass::Write
             | RequestClass::Batch
             | RequestClass::Lwt
+            | RequestClass::Transaction
             | RequestClass::Counter => &mut self.writes,
             RequestClass::Other => return,
         };

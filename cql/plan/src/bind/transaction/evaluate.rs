@@ -1,0 +1,276 @@
+//! From the rows that a transaction has read to its result and its mutations.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use cql_mutation::{Mutation, ReadResult};
+use cql_types::{Bound, CqlType, PartitionKey, TableId, compare, length_usize};
+
+use super::references::WithReferences;
+use crate::bind::cells::PriorCells;
+use crate::bind::read::operator as filter_operator;
+use crate::bind::row_sink::RowSink;
+use crate::error::PlanError;
+use crate::expr::{BindContext, BindValues, OwnedValues, Reference, Term, masked};
+use crate::plan::{ReadPlan, ReferenceTest, Selected, TransactionPlan, TransactionResult};
+
+/// The most bytes of rows that an evaluation looks at. A statement can name one large value many thousand times.
+const USED_BYTES_MAX: usize = 32 << 20;
+
+/// A transaction that lacks only the results of its reads.
+#[derive(Debug)]
+pub struct BoundTransaction {
+    pub(super) plan: Arc<TransactionPlan>,
+    pub(super) values: OwnedValues,
+    pub(super) ctx: BindContext,
+    /// The tables of which the client sees masks.
+    pub(super) masked: Vec<TableId>,
+    /// The index of the result that each `LET` has its row in.
+    pub(super) lets: Vec<Option<usize>>,
+    /// The indexes of the results of `SELECT ... FROM`.
+    pub(super) selected: Vec<usize>,
+    /// The mutations that need no read.
+    pub(super) independent: Written,
+    pub(super) dependent: Vec<DependentWrite>,
+}
+
+/// What a statement writes to one partition, if that depends on the reads.
+#[derive(Debug)]
+pub(super) struct DependentWrite {
+    pub(super) statement: usize,
+    pub(super) key: PartitionKey,
+    /// The index of the result that has the cells which it changes.
+    pub(super) read: Option<usize>,
+}
+
+/// Mutations within the limit of a transaction.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Written {
+    mutations: Vec<Mutation>,
+    bytes: usize,
+}
+
+impl Written {
+    pub(super) fn add(&mut self, mutation: Mutation) -> Result<(), PlanError> {
+        if mutation.update.is_empty() {
+            return Ok(());
+        }
+        self.bytes += mutation.encoded_len();
+        if self.bytes > TransactionPlan::BYTES_MAX {
+            return Err(TransactionPlan::too_many_bytes());
+        }
+        self.mutations.push(mutation);
+        Ok(())
+    }
+}
+
+/// Counts bytes against [`USED_BYTES_MAX`].
+#[derive(Default)]
+struct Budget(usize);
+
+impl Budget {
+    fn spend(&mut self, bytes: usize, times: usize) -> Result<(), PlanError> {
+        self.0 = self.0.saturating_add(bytes.saturating_mul(times));
+        if self.0 <= USED_BYTES_MAX {
+            return Ok(());
+        }
+        Err(TransactionPlan::too_large(format!(
+            "use at most {USED_BYTES_MAX} bytes of its rows, counting each use"
+        )))
+    }
+}
+
+fn item<T>(items: &[T], index: usize) -> &T {
+    items
+        .get(index)
+        .unwrap_or_else(|| unreachable!("a transaction lacks its result or write {index}"))
+}
+
+impl BoundTransaction {
+    /// Writes the result to `sink`, and returns the mutations; there are none if a condition does not hold. `found` has the result of
+    /// each of the [reads](crate::TransactionKeys::reads).
+    ///
+    /// # Errors
+    /// A function fails, a list index is out of bounds, or a limit is exceeded. Nothing must be written then.
+    pub fn evaluate<S: RowSink>(
+        &self,
+        found: &[ReadResult],
+        sink: &mut S,
+    ) -> Result<Vec<Mutation>, PlanError> {
+        let budget = &mut Budget::default();
+        let values = &self.references(found, budget)?;
+        let mut is_applied = true;
+        for condition in &self.plan.conditions {
+            is_applied = is_applied && self.holds(condition, values)?;
+        }
+        match &self.plan.result {
+            TransactionResult::Void => {}
+            TransactionResult::Rows(select) => self.write_rows(select, found, budget, sink)?,
+            TransactionResult::References(columns) => {
+                self.write_references(columns, values, is_applied, sink)?
+            }
+        }
+        if is_applied {
+            self.mutations(found, values, budget)
+        } else {
+            Ok(Vec::new())
+        }
+    }
+
+    fn references(
+        &self,
+        found: &[ReadResult],
+        budget: &mut Budget,
+    ) -> Result<WithReferences<'_>, PlanError> {
+        let mut values = WithReferences::new(&self.values);
+        for (index, (plan, read)) in self.plan.lets.iter().zip(&self.lets).enumerate() {
+            match read.and_then(|read| item(found, read).iter().next()) {
+                Some(row) => plan.read.projection.columns_of(
+                    &plan.read.table,
+                    &[row],
+                    self.ctx.now,
+                    &mut values,
+                ),
+                None => values.skip_row(),
+            }
+            for (position, reference) in plan.references.iter().enumerate() {
+                budget.spend(
+                    values.value(index, position).map_or(0, <[u8]>::len),
+                    reference.uses,
+                )?;
+            }
+        }
+        Ok(values)
+    }
+
+    fn value<'v>(
+        &self,
+        term: &'v Term,
+        values: &'v dyn BindValues,
+    ) -> Result<Option<Cow<'v, [u8]>>, PlanError> {
+        Ok(match term.evaluate(values, &self.ctx)? {
+            Bound::Value(bytes) => Some(bytes),
+            Bound::Null | Bound::Unset => None,
+        })
+    }
+
+    fn holds(
+        &self,
+        condition: &ReferenceTest,
+        values: &WithReferences<'_>,
+    ) -> Result<bool, PlanError> {
+        // As in Cassandra, a value without bytes is null unless its type has such a value.
+        let operand = |term, ty: &CqlType| {
+            let may_be_empty = matches!(ty, CqlType::Ascii | CqlType::Text | CqlType::Blob);
+            self.value(term, values)
+                .map(|value| value.filter(|bytes| may_be_empty || !bytes.is_empty()))
+        };
+        Ok(match condition {
+            ReferenceTest::Row { index, is_null } => values.has_row(*index) != *is_null,
+            ReferenceTest::Null { ty, term, is_null } => operand(term, ty)?.is_none() == *is_null,
+            ReferenceTest::Compare {
+                ty,
+                operator,
+                operands: [left, right],
+            } => {
+                let both = operand(left, ty)?.zip(operand(right, ty)?);
+                both.is_some_and(|(left, right)| {
+                    filter_operator(*operator).accepts(compare(ty, &left, &right))
+                })
+            }
+        })
+    }
+
+    fn write_rows<S: RowSink>(
+        &self,
+        select: &ReadPlan,
+        found: &[ReadResult],
+        budget: &mut Budget,
+        sink: &mut S,
+    ) -> Result<(), PlanError> {
+        let masked = select
+            .masked
+            .as_deref()
+            .filter(|_| self.masked.contains(&select.table.id));
+        let ReadPlan {
+            table, projection, ..
+        } = masked.unwrap_or(select);
+        let mut context = projection.context(&self.values, &self.ctx);
+        for rows in self.selected.iter().map(|read| item(found, *read)) {
+            budget.spend(rows.byte_count(), length_usize(projection.repeats))?;
+            projection.rows(table, rows, &context, sink)?;
+            context.advance(rows.row_count());
+        }
+        Ok(())
+    }
+
+    fn write_references(
+        &self,
+        columns: &[Selected],
+        values: &WithReferences<'_>,
+        is_applied: bool,
+        sink: &mut dyn RowSink,
+    ) -> Result<(), PlanError> {
+        let masked = (!self.masked.is_empty())
+            .then(|| self.with_masks(values))
+            .transpose()?;
+        let values = masked.as_ref().unwrap_or(values);
+        sink.begin_row();
+        for column in columns {
+            match column {
+                Selected::Applied => sink.cell(Some(&[is_applied.into()])),
+                Selected::Value(term) => sink.cell(self.value(term, values)?.as_deref()),
+            }
+        }
+        Ok(())
+    }
+
+    /// The references as the client may see them.
+    fn with_masks(&self, clear: &WithReferences<'_>) -> Result<WithReferences<'_>, PlanError> {
+        let mut shown = WithReferences::new(&self.values);
+        for (index, plan) in self.plan.lets.iter().enumerate() {
+            if !clear.has_row(index) {
+                shown.skip_row();
+                continue;
+            }
+            shown.begin_row();
+            let is_masked = self.masked.contains(&plan.read.table.id);
+            for Reference { column, marker, .. } in &plan.references {
+                let mask = column.mask.as_ref().filter(|_| is_masked);
+                let mask = mask.map(|mask| masked(marker.clone(), &column.ty, mask));
+                shown.cell(
+                    self.value(mask.as_ref().unwrap_or(marker), clear)?
+                        .as_deref(),
+                );
+            }
+        }
+        Ok(shown)
+    }
+
+    fn mutations(
+        &self,
+        found: &[ReadResult],
+        values: &dyn BindValues,
+        budget: &mut Budget,
+    ) -> Result<Vec<Mutation>, PlanError> {
+        let mut written = self.independent.clone();
+        for DependentWrite {
+            statement,
+            key,
+            read,
+        } in &self.dependent
+        {
+            let (plan, rows) = (
+                &item(&self.plan.writes, *statement).plan,
+                read.map(|read| item(found, read)),
+            );
+            budget.spend(rows.map_or(0, ReadResult::byte_count), 1)?;
+            let (ctx, prior) = (
+                self.ctx.of_statement(*statement)?,
+                PriorCells::of_transaction(rows),
+            );
+            written.add(plan.mutation(key.clone(), values, &ctx, &prior)?)?;
+        }
+        Ok(written.mutations)
+    }
+}

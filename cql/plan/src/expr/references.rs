@@ -1,0 +1,130 @@
+//! The references of a transaction, such as `x.balance`.
+//!
+//! A reference compiles to a marker that no statement can have, and the rows that a transaction has read join its bound values.
+//! So terms, functions and writes need to know nothing of them.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use cql_schema::{Column, Table};
+use cql_syntax::Name;
+
+use crate::error::{DiagnosticCode, PlanError};
+use crate::expr::term::Term;
+use crate::expr::typed::Typed;
+
+/// The marker of the first reference. It lies above those of INSERT JSON.
+const FIRST_MARKER: usize = 1 << 24;
+
+/// The markers of one row: more than a table has columns.
+const ROW_MARKERS: usize = 1 << 20;
+
+/// The row of a `LET`, while its transaction is compiled.
+#[derive(Debug, Clone)]
+pub(crate) struct NamedRow {
+    pub(crate) name: Box<str>,
+    pub(crate) table: Arc<Table>,
+    /// For each column of the table, whether the `LET` selects it.
+    pub(crate) selected: Vec<bool>,
+    pub(crate) references: Vec<Reference>,
+}
+
+/// A column of a row that references name.
+#[derive(Debug, Clone)]
+pub(crate) struct Reference {
+    pub(crate) column: Column,
+    /// The term for its value.
+    pub(crate) marker: Term,
+    /// How often the transaction names it.
+    pub(crate) uses: usize,
+    pub(crate) is_tested: bool,
+    pub(crate) is_written: bool,
+}
+
+/// The part of a transaction that is being compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Clause {
+    #[default]
+    Select,
+    Condition,
+    Write,
+}
+
+/// What the references of a transaction can name, and have named so far.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct References {
+    pub(crate) rows: Vec<NamedRow>,
+    pub(crate) clause: Clause,
+}
+
+impl References {
+    /// The row and the position among its references that a marker stands for; `None` for any other marker.
+    pub(crate) fn locate(marker: usize) -> Option<(usize, usize)> {
+        let offset = marker.checked_sub(FIRST_MARKER)?;
+        Some((offset / ROW_MARKERS, offset % ROW_MARKERS))
+    }
+
+    /// The row of a name, with its index.
+    pub(crate) fn row(&mut self, name: &Name) -> Result<(usize, &mut NamedRow), PlanError> {
+        let mut rows = self.rows.iter_mut().enumerate();
+        rows.find(|(_, row)| row.name == name.text).ok_or_else(|| {
+            PlanError::invalid(format!("Cannot resolve reference to tuple '{}'", name.text))
+                .with_code(DiagnosticCode::Transaction)
+                .at(name.span)
+                .help(format!("begin with LET {name} = (SELECT ...)"))
+        })
+    }
+
+    /// The term of `row.column`.
+    pub(crate) fn column(
+        &mut self,
+        row: &Name,
+        name: &Name,
+    ) -> Result<Typed<Infallible>, PlanError> {
+        let clause = self.clause;
+        let (
+            index,
+            NamedRow {
+                table,
+                selected,
+                references,
+                ..
+            },
+        ) = self.row(row)?;
+        let all = table.columns().iter().zip(&*selected);
+        let selected = all.filter_map(|(column, is_selected)| is_selected.then_some(column));
+        let Some(column) = selected.clone().find(|column| *column.name == *name.text) else {
+            return Err(
+                PlanError::invalid(format!("LET {row} does not select a column {name}"))
+                    .with_code(DiagnosticCode::Column)
+                    .at(name.span)
+                    .did_you_mean(name.as_str(), selected.map(|column| &*column.name)),
+            );
+        };
+        let is_it = |reference: &Reference| reference.column.name == column.name;
+        if !references.iter().any(is_it) {
+            let marker = Term::Marker {
+                index: FIRST_MARKER + index * ROW_MARKERS + references.len(),
+                ty: column.ty.clone(),
+                name: Arc::clone(&column.name),
+            };
+            references.push(Reference {
+                column: column.clone(),
+                marker,
+                uses: 0,
+                is_tested: false,
+                is_written: false,
+            });
+        }
+        let Some(reference) = references.iter_mut().find(|reference| is_it(reference)) else {
+            unreachable!("the reference was just added")
+        };
+        reference.uses += 1;
+        reference.is_tested |= clause == Clause::Condition;
+        reference.is_written |= clause == Clause::Write;
+        Ok(Typed {
+            term: reference.marker.clone(),
+            ty: column.ty.clone(),
+        })
+    }
+}

@@ -1,0 +1,340 @@
+//! `BEGIN TRANSACTION`: admits its keys, has the coordinator run it, and responds.
+//!
+//! The response is encoded during the evaluation, so a transaction whose result cannot be sent writes nothing.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use cql_mutation::{Mutation, PartitionUpdate, Partitions, ReadResult, ReadStats};
+use cql_plan::{BoundTransaction, PlanError, RowSink, TransactionKeys, TransactionPlan};
+use cql_protocol::{Described, ErrorBody, Head, RateLimitedOperation, RowsMetadata, WriteType};
+use cql_schema::Table;
+use cql_types::PartitionKey;
+use node_auth::GuardrailCheck;
+use node_coordinator::{
+    LockSet, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, TransactionOptions,
+};
+
+use super::execution::Execution;
+use super::outcome::Outcome;
+use super::read_reply::{Sink, finish};
+use super::write::{WriteExecution, check_sizes};
+use super::write_reply::WriteReply;
+use crate::clients::Clients;
+use crate::failure;
+use crate::response::{Response, SyncWait};
+use crate::routing::Routing;
+use crate::statement::Transaction;
+
+const _: () = assert!(TransactionPlan::PARTITIONS_MAX == TRANSACTION_PARTITIONS_MAX);
+const _: () = assert!(TransactionPlan::BYTES_MAX == TRANSACTION_WRITE_BYTES_MAX);
+
+/// A transaction with its values.
+pub(super) struct TransactionRequest {
+    statement: Arc<Transaction>,
+    bound: BoundTransaction,
+    pub(super) keys: TransactionKeys,
+    described: Described,
+}
+
+impl TransactionRequest {
+    pub(super) fn bind(
+        execution: &Execution<'_>,
+        statement: &Arc<Transaction>,
+    ) -> Result<(WriteReply, Self), ErrorBody> {
+        let Execution {
+            caller,
+            parameters,
+            values,
+            context,
+            ..
+        } = execution;
+        let bound = statement
+            .plan
+            .bind(values, context, &|table| caller.sees_masks(table));
+        let (bound, keys) =
+            bound.map_err(|error| failure::plan(&error, &execution.statement.text))?;
+        let mut reply =
+            WriteReply::new(execution.responder, parameters.consistency, WriteType::Cas);
+        reply.options.timeout = keys.timeout.or(caller.timeout);
+        let described = execution.described(&statement.columns);
+        Ok((
+            reply,
+            Self {
+                statement: Arc::clone(statement),
+                bound,
+                keys,
+                described,
+            },
+        ))
+    }
+
+    fn read_partitions(&self) -> impl Iterator<Item = (&Arc<Table>, &PartitionKey)> {
+        self.keys.reads.iter().flat_map(|(table, command)| {
+            let Partitions::Keys(keys) = &command.partitions else {
+                unreachable!("a transaction reads a range of partitions")
+            };
+            keys.iter().map(move |key| (table, key))
+        })
+    }
+
+    /// The partitions that it writes, and then those that it reads.
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (&Arc<Table>, &PartitionKey)> {
+        self.keys
+            .writes
+            .iter()
+            .map(|(table, key)| (table, key))
+            .chain(self.read_partitions())
+    }
+
+    /// Counts its keys, and rejects it for a wrong clock, a guardrail or a rate limit.
+    fn admit(&self, writing: &mut WriteExecution) -> Result<(), ErrorBody> {
+        let (tables, writes) = (
+            self.statement.plan.tables().map(|table| table.id),
+            &self.keys.writes,
+        );
+        writing
+            .coordinator
+            .check_clock(tables)
+            .map_err(failure::clock)?;
+        for (table, key) in self.read_partitions() {
+            let token = || table.token(key);
+            writing.recorder.keys().observe(table.id, key, false, token);
+            writing.clients.rate_limiter.admit(
+                table,
+                RateLimitedOperation::Read,
+                std::iter::once_with(token),
+                writing.coordinator.clock(),
+            )?;
+        }
+        for (table, key) in writes {
+            writing
+                .recorder
+                .keys()
+                .observe(table.id, key, true, || table.token(key));
+            writing.reply.is_limited |= table.options.rate_limit.writes.is_some();
+        }
+        if writing.reply.is_limited || writing.limits.guards_write_levels {
+            let empty = writes
+                .iter()
+                .map(|(table, key)| Mutation::new(table, key.clone(), PartitionUpdate::default()));
+            writing.check_limits(&Vec::from_iter(empty))?;
+        }
+        Ok(())
+    }
+
+    /// The leader of the partition by which drivers route it. They would not know which of several tables is meant.
+    fn routing(&self, writing: &WriteExecution) -> Option<Routing> {
+        let plan = &self.statement.plan;
+        let (table, key) = match plan.select() {
+            Some(_) => self.read_partitions().next()?,
+            None => self.partitions().next()?,
+        };
+        if plan.tables().any(|other| other.id != table.id) {
+            return None;
+        }
+        Routing::for_write(
+            &writing.coordinator,
+            &writing.state,
+            table.id,
+            table.token(key),
+        )
+    }
+
+    pub(super) fn run(self, mut writing: WriteExecution) -> Result<Outcome, ErrorBody> {
+        self.admit(&mut writing)?;
+        if writing.reply.responder.wants_routing {
+            writing.reply.routing = self.routing(&writing);
+        }
+        let Self {
+            statement,
+            bound,
+            keys,
+            described,
+        } = self;
+        let WriteExecution {
+            coordinator,
+            state,
+            limits,
+            clients,
+            recorder,
+            reply,
+        } = writing;
+        let (responder, level, is_read_only) = (
+            reply.responder,
+            reply.options.level,
+            statement.plan.is_read_only(),
+        );
+        let options = TransactionOptions {
+            level,
+            timeout: reply.options.timeout,
+            awaits_apply: false,
+        };
+        let writes = keys.writes.into_iter().map(|(table, key)| {
+            let token = table.token(&key);
+            (table, token)
+        });
+        let locks = LockSet {
+            reads: keys.reads,
+            writes: writes.collect(),
+        };
+        let evaluator = Evaluator {
+            statement,
+            bound,
+            described,
+            reply,
+            clients,
+            tombstone_warn: limits.tombstone_warn,
+        };
+        let running = coordinator.transact(&state, locks, options, move |found| {
+            evaluator.evaluate(&found)
+        });
+        Ok(Outcome::later(responder, async move {
+            let evaluated = running
+                .await
+                .map_err(|error| failure::transaction(&error, level, is_read_only))?;
+            recorder.read(evaluated.rows, &evaluated.stats);
+            Ok(Response::new(evaluated.response?, SyncWait::NONE))
+        }))
+    }
+}
+
+/// Makes the response and the mutations of each attempt.
+struct Evaluator {
+    statement: Arc<Transaction>,
+    bound: BoundTransaction,
+    described: Described,
+    reply: WriteReply,
+    clients: Rc<Clients>,
+    tombstone_warn: u64,
+}
+
+/// The response of an attempt, and how much it has read.
+struct Evaluated {
+    response: Result<BytesMut, ErrorBody>,
+    rows: u64,
+    stats: ReadStats,
+}
+
+impl Evaluator {
+    fn evaluate(&self, found: &[ReadResult]) -> (Evaluated, Vec<Mutation>) {
+        let (mut rows, mut stats) = (0, ReadStats::default());
+        for result in found {
+            rows += result.row_count();
+            stats.add(result.stats);
+        }
+        let mut warnings = self.reply.warnings.clone();
+        if stats.tombstones > self.tombstone_warn {
+            warnings.push(format!(
+                "Read {rows} live rows and {} tombstone cells for a transaction",
+                stats.tombstones
+            ));
+        }
+        let (response, mutations) = match self.guarded(found, warnings) {
+            Ok((response, mutations)) => (Ok(response), mutations),
+            Err(error) => (Err(error), Vec::new()),
+        };
+        (
+            Evaluated {
+                response,
+                rows,
+                stats,
+            },
+            mutations,
+        )
+    }
+
+    /// As [`Evaluator::encode`], within the guardrails on sizes.
+    fn guarded(
+        &self,
+        found: &[ReadResult],
+        mut warnings: Vec<String>,
+    ) -> Result<(BytesMut, Vec<Mutation>), ErrorBody> {
+        let (response, mutations) = self.encode(found, &warnings)?;
+        let guarded = || {
+            self.statement
+                .plan
+                .tables()
+                .filter(|table| table.options.large_data_guardrails_enabled)
+        };
+        let encoded = warnings.len();
+        if guarded().next().is_some() {
+            let policy = self.clients.policy.load();
+            let check = GuardrailCheck {
+                guardrails: &policy.guardrails,
+                counters: &self.clients.guardrail_counters,
+                warnings: &mut warnings,
+            };
+            check_sizes(
+                check,
+                mutations
+                    .iter()
+                    .filter(|one| guarded().any(|table| table.id == one.table)),
+            )?;
+        }
+        // Warnings precede the rows in a frame.
+        if warnings.len() > encoded {
+            return self.encode(found, &warnings);
+        }
+        Ok((response, mutations))
+    }
+
+    fn encode(
+        &self,
+        found: &[ReadResult],
+        warnings: &[String],
+    ) -> Result<(BytesMut, Vec<Mutation>), ErrorBody> {
+        let WriteReply {
+            responder, routing, ..
+        } = &self.reply;
+        let payload = routing.as_ref().map(Routing::payload);
+        let head = Head {
+            payload: payload.as_slice(),
+            ..responder.head(warnings)
+        };
+        // The plan may have been made for another text of the same shape.
+        let failed = |error| {
+            failure::plan(
+                &PlanError {
+                    span: None,
+                    ..error
+                },
+                "",
+            )
+        };
+        let mut out = BytesMut::new();
+        if !self.statement.plan.has_result() {
+            responder.encoder.void(&mut out, head);
+            return Ok((
+                out,
+                self.bound.evaluate(found, &mut NoRows).map_err(failed)?,
+            ));
+        }
+        let metadata = RowsMetadata {
+            columns: &self.statement.columns,
+            described: self.described,
+            paging_state: None,
+        };
+        let mut writer = responder.encoder.rows(&mut out, head, &metadata);
+        let mutations = self
+            .bound
+            .evaluate(found, &mut Sink(&mut writer))
+            .map_err(failed)?;
+        finish(writer)?;
+        Ok((out, mutations))
+    }
+}
+
+/// The result of a transaction without a SELECT.
+struct NoRows;
+
+impl RowSink for NoRows {
+    fn begin_row(&mut self) {
+        unreachable!("a transaction without a SELECT has a row")
+    }
+
+    fn cell(&mut self, _: Option<&[u8]>) {
+        unreachable!("a transaction without a SELECT has a cell")
+    }
+}
