@@ -2,6 +2,7 @@
 
 mod cas;
 mod read;
+pub(crate) mod transaction;
 mod write;
 
 use std::cell::RefCell;
@@ -190,6 +191,7 @@ impl Coordinator {
             Rc::clone(&peers),
             down.clone(),
             rng.fork("strong backoff"),
+            injections.clone(),
         ));
         let strong = Rc::new(StrongWriter { client });
         let remote = Rc::new(RemoteReplicas::new(

@@ -63,6 +63,7 @@ mod write;
 pub use audit::{AUDIT_LOGGER, AuditRecord, AuditStore};
 pub use batchlog::{BatchlogLock, BatchlogManager};
 pub use clock_check::ClockOutvoted;
+pub use coordinator::transaction::TransactionOptions;
 pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
@@ -71,6 +72,7 @@ pub use node_replica::{
     ReadPage, ReadPermit, Recording, RequestId, ResponseCounts, ShardResponse, ShardResult,
     ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
 };
+pub use node_strong::{LockSet, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX};
 pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};
 pub use peer_schemas::PeerSchemas;

@@ -1,8 +1,8 @@
 //! Applies committed entries, and responds to those who have proposed them.
 
 use cql_types::Token;
-use node_env::InjectionPoint;
-use node_raft::{GroupId, GroupState, LogEntry, Members, Payload};
+use node_env::{InjectionPoint, injected_bug};
+use node_raft::{GroupId, GroupState, LogEntry, MemberId, Members, Payload};
 use node_replica::MessageError;
 
 use crate::command::{Command, Machine, Split, Writes};
@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::Identity;
 use crate::operation::Refusal;
+use crate::transaction::records::Records;
 
 pub(crate) const BEFORE_MEMBERS: InjectionPoint = InjectionPoint::new(
     "tablet_before_applying_members",
@@ -67,15 +68,14 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
             Some(Command::Write(writes)) => {
                 machine.last_time = machine.last_time.max(writes.time);
                 group.replicated = writes.replicated;
-                cx.frames
-                    .push_writes(writes.mutations, group.identity.member, writes.truncation);
+                apply_writes(writes, &mut group.records, group.identity.member, cx);
                 cx.handle.counters().entries_applied.add(1);
             }
             Some(Command::Split(split)) => {
                 children = Some(divide(
                     group.id,
                     group.identity,
-                    machine,
+                    (machine, &mut group.records),
                     entry.index,
                     &split,
                     cx,
@@ -98,6 +98,24 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
     children
 }
 
+/// Changes the records, and writes the rows of an entry.
+pub(crate) fn apply_writes(
+    writes: Writes,
+    records: &mut Records,
+    member: MemberId,
+    cx: &mut Context,
+) {
+    // The commits come first, because a write to the same partition in this entry has waited for their locks.
+    for change in writes.records {
+        if let Some((write, time)) = records.apply(change.token, change.id, change.command) {
+            cx.frames
+                .push_writes(write.committed_at(time), member, write.truncation);
+        }
+    }
+    cx.frames
+        .push_writes(writes.mutations, member, writes.truncation);
+}
+
 /// A leader still has the mutations of its own entries, and need not decode them.
 fn command_of(group: &mut Group, entry: &LogEntry) -> Result<Option<Command>, MessageError> {
     let Payload::Command(data) = &entry.payload else {
@@ -105,10 +123,13 @@ fn command_of(group: &mut Group, entry: &LogEntry) -> Result<Option<Command>, Me
     };
     let own = group.proposals.front_mut();
     match own.filter(|own| (own.index, own.term) == (entry.index, entry.term)) {
-        Some(own) if !own.batch.writes.mutations.is_empty() => {
+        Some(own)
+            if !own.batch.writes.mutations.is_empty() || !own.batch.writes.records.is_empty() =>
+        {
             let writes = &mut own.batch.writes;
             let mutations = std::mem::take(&mut writes.mutations);
             Ok(Some(Command::Write(Writes {
+                records: std::mem::take(&mut writes.records),
                 mutations,
                 ..*writes
             })))
@@ -143,7 +164,7 @@ fn respond(group: &mut Group, entry: &LogEntry, cx: &mut Context) {
 fn divide(
     parent: GroupId,
     identity: Identity,
-    machine: &mut Machine,
+    (machine, records): (&mut Machine, &mut Records),
     index: u64,
     split: &Split,
     cx: &Context,
@@ -164,8 +185,12 @@ fn divide(
         .filter(|(_, last)| (from..identity.last).contains(last))
     {
         let mut state = GroupState::initial(voters.clone());
+        let mut own = records.extract(machine.first..=last);
+        if injected_bug!(cx.bugs, SplitWithoutRecords) {
+            own = Records::default();
+        }
         // With the last write time, so that the child's writes come after its parent's.
-        state.snapshot.data = machine.encode();
+        state.snapshot.data = machine.encode(&own);
         machine.first = Token(last.0 + 1);
         children.push(Child {
             id,

@@ -1,17 +1,24 @@
 //! Read barriers. The requests of a group share them, and no clock decides anything.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, Token};
 use node_raft::{Driver, GroupId, LogPosition, RaftError, RequestId};
+use node_replica::{WriteCause, WriteError};
+use node_transactions::{Record, TransactionId};
 
 use crate::command::Machine;
-use crate::handle::Responder;
-use crate::operation::{Outcome, Refusal, Response};
+use crate::handle::{Request, Responder};
+use crate::operation::{Operation, Outcome, Refusal, Response};
+use crate::transaction::records::Records;
 
 /// After this time the coordinator tries another replica.
 const TIMEOUT: Duration = Duration::from_millis(600);
+
+/// The same for a read that waits for transactions, in ticks.
+const BLOCKED_TICKS: u32 = 12;
 
 /// Later requests wait for the next barrier, which all of them share.
 const IN_FLIGHT_MAX: usize = 2;
@@ -19,25 +26,62 @@ const IN_FLIGHT_MAX: usize = 2;
 /// A request that waits for a barrier.
 pub(crate) struct Waiter {
     /// The lowest token that it is about.
-    pub(crate) token: Token,
-    pub(crate) responder: Responder,
-    /// A condition that has failed on the leader of a term. That holds if the term has not ended.
-    pub(crate) evaluated: Option<Box<(u64, Outcome)>>,
+    token: Token,
+    operation: Arc<Operation>,
+    responder: Responder,
+    /// The outcome that the leader of a term has found without writing. That holds if the term has not ended.
+    evaluated: Option<Box<(u64, Outcome)>>,
+}
+
+impl Waiter {
+    pub(crate) fn new(request: Request) -> Self {
+        Self {
+            token: request.token,
+            operation: request.operation,
+            responder: request.responder,
+            evaluated: None,
+        }
+    }
+
+    pub(crate) fn evaluated(request: Request, evaluated: (u64, Outcome)) -> Self {
+        Self {
+            evaluated: Some(Box::new(evaluated)),
+            ..Self::new(request)
+        }
+    }
+
+    /// The prepared transactions that write what it is about to read. Their clients may have been told of the commit.
+    fn writers(&self, records: &Records) -> Vec<(Token, TransactionId)> {
+        let Operation::ReadBarrier(ranges) = &*self.operation else {
+            return Vec::new();
+        };
+        let own = self.token..=self.token;
+        let ranges = ranges.iter().chain([&own]);
+        ranges.flat_map(|tokens| records.writers(tokens)).collect()
+    }
+}
+
+/// A read that has passed its barrier. It waits only for the transactions that were prepared then, so later ones cannot starve it.
+struct Blocked {
+    waiter: Waiter,
+    writers: Vec<(Token, TransactionId)>,
+    ticks: u32,
 }
 
 #[derive(Default)]
 pub(crate) struct Barriers {
     next: Vec<Waiter>,
     in_flight: VecDeque<(RequestId, Vec<Waiter>)>,
+    blocked: Vec<Blocked>,
 }
 
 impl Barriers {
     pub(crate) fn is_empty(&self) -> bool {
-        self.next.is_empty() && self.in_flight.is_empty()
+        self.next.is_empty() && self.in_flight.is_empty() && self.blocked.is_empty()
     }
 
     pub(crate) fn waiting(&self) -> usize {
-        self.next.len()
+        self.next.len() + self.blocked.len()
     }
 
     pub(crate) fn add(&mut self, waiter: Waiter) {
@@ -62,34 +106,77 @@ impl Barriers {
         Some(id)
     }
 
-    /// The responses of those that have waited for a barrier.
+    /// Adds the responses of those that have waited for a barrier, except for reads that must wait for transactions.
     pub(crate) fn complete(
         &mut self,
         id: RequestId,
         result: Result<LogPosition, RaftError>,
-        machine: Option<Machine>,
-    ) -> impl Iterator<Item = (Responder, Response)> + use<> {
+        (machine, records): (Option<Machine>, &Records),
+        responses: &mut Vec<(Responder, Response)>,
+    ) {
         let index = self.in_flight.iter().position(|(one, _)| *one == id);
         let waiters = index.and_then(|index| self.in_flight.remove(index));
         let passed = result.ok().zip(machine);
-        waiters
-            .into_iter()
-            .flat_map(|(_, all)| all)
-            .map(move |waiter| {
-                // After a split, another group has the later writes to the token.
-                let passed = passed.filter(|(_, machine)| machine.first <= waiter.token);
-                let outcome = passed.and_then(|(position, machine)| match waiter.evaluated {
-                    None => Some(Outcome::Time(machine.last_time)),
-                    Some(evaluated) => (evaluated.0 == position.term).then_some(evaluated.1),
-                });
-                (waiter.responder, outcome.ok_or(Refusal::Retry(None)))
-            })
+        for waiter in waiters.into_iter().flat_map(|(_, all)| all) {
+            // After a split, another group has the later writes to the token.
+            let passed = passed.filter(|(_, machine)| machine.first <= waiter.token);
+            if passed.is_some() && !records.is_empty() {
+                let writers = waiter.writers(records);
+                if !writers.is_empty() {
+                    self.blocked.push(Blocked {
+                        waiter,
+                        writers,
+                        ticks: 0,
+                    });
+                    continue;
+                }
+            }
+            let outcome = passed.and_then(|(position, machine)| match waiter.evaluated {
+                None => Some(Outcome::Time(machine.last_time)),
+                Some(evaluated) => (evaluated.0 == position.term).then_some(evaluated.1),
+            });
+            responses.push((waiter.responder, outcome.ok_or(Refusal::Retry(None))));
+        }
+    }
+
+    /// Adds the responses of the reads whose transactions have all been resolved.
+    pub(crate) fn unblock(
+        &mut self,
+        (machine, records): (Machine, &Records),
+        responses: &mut Vec<(Responder, Response)>,
+    ) {
+        let is_resolved = |(token, id): &mut (Token, TransactionId)| {
+            !matches!(records.get(*token, *id), Some(Record::Prepared(_)))
+        };
+        let is_free = |read: &mut Blocked| {
+            while read.writers.pop_if(is_resolved).is_some() {}
+            read.writers.is_empty()
+        };
+        for Blocked { waiter, .. } in self.blocked.extract_if(.., is_free) {
+            // A split takes records away without resolving them.
+            let outcome =
+                (machine.first <= waiter.token).then_some(Outcome::Time(machine.last_time));
+            responses.push((waiter.responder, outcome.ok_or(Refusal::Retry(None))));
+        }
+    }
+
+    /// Ends the reads that have waited too long for a transaction. This replica may be cut off from its leader.
+    pub(crate) fn tick(&mut self) {
+        let is_overdue = |read: &mut Blocked| {
+            read.ticks += 1;
+            read.ticks > BLOCKED_TICKS
+        };
+        for Blocked { waiter, .. } in self.blocked.extract_if(.., is_overdue) {
+            let error = WriteError::Unreachable(WriteCause::TransactionUndecided);
+            waiter.responder.respond(Err(Refusal::Failed(error)));
+        }
     }
 
     /// For a group that stops.
     pub(crate) fn retry_all(&mut self, leader: Option<HostId>) {
         let in_flight = self.in_flight.drain(..).flat_map(|(_, all)| all);
-        for waiter in in_flight.chain(self.next.drain(..)) {
+        let blocked = self.blocked.drain(..).map(|read| read.waiter);
+        for waiter in in_flight.chain(self.next.drain(..)).chain(blocked) {
             waiter.responder.retry(leader);
         }
     }

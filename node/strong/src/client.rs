@@ -12,7 +12,9 @@ use cql_schema::Table;
 use cql_types::{Consistency, HostId, TableId, Token, Uuid, WriteTime, length_u32};
 use futures_util::{TryStreamExt as _, stream};
 use node_cluster::{ClusterFeature, Tablet};
-use node_env::{Backoff, Deadline, Reader, SeededRng};
+use node_env::{
+    Backoff, Deadline, Injections, Reader, Rng as _, SeededRng, TaskGroup, injected_bug,
+};
 use node_replica::messages::read;
 use node_replica::messages::response::decode_read;
 use node_replica::messages::traced;
@@ -49,8 +51,10 @@ pub struct StrongClient {
     down: RefCell<Reader<BTreeSet<HostId>>>,
     /// By group, where that is not the preferred one.
     leaders: RefCell<BTreeMap<Uuid, HostId>>,
-    /// Draws the jitter of the pauses.
+    /// Draws the jitter of the pauses, and the IDs of transactions.
     rng: RefCell<SeededRng>,
+    /// The steps of transactions that no client waits for.
+    tasks: TaskGroup,
 }
 
 /// The attempts of one request.
@@ -153,14 +157,16 @@ impl StrongClient {
         peers: Rc<Peers>,
         down: Reader<BTreeSet<HostId>>,
         rng: SeededRng,
+        injections: Injections,
     ) -> Self {
-        let service = Rc::new(StrongService::new(local, handle));
+        let service = Rc::new(StrongService::new(local, handle, injections));
         Self {
             service,
             peers,
             down: RefCell::new(down),
             leaders: RefCell::default(),
             rng: RefCell::new(rng),
+            tasks: TaskGroup::new("transactions"),
         }
     }
 
@@ -174,6 +180,35 @@ impl StrongClient {
     #[must_use]
     pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
         self.service.register_handlers(handlers)
+    }
+
+    pub(crate) fn state(&self) -> Rc<ShardView> {
+        self.service.local.state()
+    }
+
+    /// Adds a step to the trace of the current request.
+    pub(crate) fn note(&self, activity: impl FnOnce() -> String) {
+        self.service.local.note(activity);
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        self.rng.borrow_mut().next_u64()
+    }
+
+    /// Runs work that no client waits for. It must have a deadline.
+    pub(crate) fn spawn(&self, name: &'static str, work: impl Future<Output = ()> + 'static) {
+        // Only a shard that stops rejects it, and then it is as after a crash.
+        let _is_running = self.tasks.spawn(name, work);
+    }
+
+    /// Pauses after so many retries, and returns whether there is time for another.
+    pub(crate) async fn back_off(&self, retries: u32, deadline: Deadline) -> bool {
+        let pause = BACKOFF.with_jitter(retries, &mut self.rng.borrow_mut());
+        let has_time = deadline.remaining() > pause + 2 * PAUSE_MAX;
+        if has_time {
+            tokio::time::sleep(pause).await;
+        }
+        has_time
     }
 
     /// The trace of the current request, if it has one and other nodes can add to it.
@@ -355,7 +390,7 @@ impl StrongClient {
             };
             match response {
                 Ok(outcome) => {
-                    if attempts.count > 0 && operation.is_write() {
+                    if attempts.count > 0 && (operation.is_write() || operation.lock().is_some()) {
                         self.remember(table, token, host);
                     }
                     return Ok(outcome);
@@ -403,6 +438,8 @@ impl StrongClient {
             Attempts::new(&self.rng),
         );
         counters.reads.add(1);
+        // The deadline usually ends the last attempt, which then does not know the reason.
+        let mut reason: Option<Box<ReadError>> = None;
         loop {
             let state = local.state();
             let route = state
@@ -439,10 +476,16 @@ impl StrongClient {
                 }
             };
             match rows {
-                Err(ReadError::Timeout(_))
-                    if Box::pin(attempts.next(host, None, deadline)).await =>
-                {
-                    counters.retries.add(1)
+                Err(error @ ReadError::Timeout(_)) => {
+                    if !Box::pin(attempts.next(host, None, deadline)).await {
+                        return Err(match reason {
+                            Some(reason) => *reason,
+                            None if error.is_stale() => ReadError::Timeout(ReadCause::NoLeader),
+                            None => error,
+                        });
+                    }
+                    reason = Some(error).filter(|error| !error.is_stale()).map(Box::new);
+                    counters.retries.add(1);
                 }
                 // A replica may have a damaged block.
                 Err(ReadError::Failed(_))
@@ -451,19 +494,16 @@ impl StrongClient {
                 {
                     counters.retries.add(1)
                 }
-                Err(error) if error.is_stale() => {
-                    return Err(ReadError::Timeout(ReadCause::NoLeader));
-                }
                 rows => return rows,
             }
         }
     }
 
-    /// Waits until this node's replicas of some tokens have applied all that was committed before. Other tables have nothing
-    /// to wait for.
+    /// Waits until this node's replicas of some tokens have applied all that was committed before, and the transactions that
+    /// were prepared then. Other tables have nothing to wait for.
     ///
     /// # Errors
-    /// A replica finds no leader.
+    /// A replica finds no leader, or a transaction stays undecided.
     ///
     /// # Cancel safety
     /// Safe.
@@ -484,6 +524,11 @@ impl StrongClient {
         else {
             return Ok(());
         };
+        let barrier = Arc::new(if injected_bug!(state.local.bugs, RepairIgnoresRecords) {
+            Operation::Barrier
+        } else {
+            Operation::ReadBarrier([first..=last.max(first)].into())
+        });
         drop(state);
         let pass = async |token: Token| {
             let (deadline, mut attempts) =
@@ -500,10 +545,12 @@ impl StrongClient {
                 drop((route, state));
                 match self
                     .service
-                    .run((&table, truncation), token, &self.service.barrier, deadline)
+                    .run((&table, truncation), token, &barrier, deadline)
                     .await
                 {
                     Ok(_) => return Ok(()),
+                    Err(Refusal::Failed(WriteError::Unreachable(_)))
+                        if deadline.remaining() > READ_ATTEMPT_MIN => {}
                     Err(Refusal::Failed(error)) => return Err(error),
                     Err(Refusal::Retry(_)) if attempts.next(host, None, deadline).await => {}
                     Err(Refusal::Retry(_)) => {

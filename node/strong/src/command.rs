@@ -2,12 +2,18 @@
 
 use bytes::{Buf as _, Bytes};
 use cql_mutation::Mutation;
-use cql_types::{Token, WriteTime, length_u32};
+use cql_types::{Token, WriteTime};
 use node_raft::GroupId;
 use node_replica::MessageError;
 
+use crate::sized::{put_mutations, put_sized, take_mutations, take_sized};
+use crate::transaction::records::{RecordChange, Records, put_records, take_records};
+
 const WRITE: u8 = 1;
 const SPLIT: u8 = 2;
+const WRITE_WITH_RECORDS: u8 = 3;
+
+const MACHINE_BYTES: usize = 16;
 
 /// The content of a Raft entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,12 +24,13 @@ pub(crate) enum Command {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Writes {
-    /// The last truncation of the table that the leader knew. A later one makes the entry void.
+    /// The last truncation of the table that the leader knew. A later one makes the mutations void.
     pub(crate) truncation: WriteTime,
     /// No write of the log so far is later.
     pub(crate) time: WriteTime,
     /// All members had the log up to this index, so followers may compact it.
     pub(crate) replicated: u64,
+    pub(crate) records: Vec<RecordChange>,
     pub(crate) mutations: Vec<Mutation>,
 }
 
@@ -36,7 +43,7 @@ pub(crate) struct Split {
     pub(crate) children: Vec<(GroupId, Token)>,
 }
 
-/// What a group's state machine has beside the rows of its tablet.
+/// What a group's state machine has beside the rows of its tablet and the records of transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Machine {
     /// The first token that the group serves.
@@ -45,37 +52,25 @@ pub(crate) struct Machine {
     pub(crate) last_time: WriteTime,
 }
 
-/// Appends what `write` does, behind its length.
-pub(crate) fn put_sized(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
-    let start = out.len();
-    out.extend([0; 4]);
-    write(out);
-    let length = length_u32(out.len() - start - 4).to_le_bytes();
-    if let Some(field) = out.get_mut(start..start + 4) {
-        field.copy_from_slice(&length);
-    }
-}
-
-pub(crate) fn take_sized<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], MessageError> {
-    let length = bytes.try_get_u32_le()? as usize;
-    let (piece, rest) = bytes
-        .split_at_checked(length)
-        .ok_or(MessageError::Truncated)?;
-    *bytes = rest;
-    Ok(piece)
-}
-
 impl Writes {
     /// `bytes` is about what its mutations take.
     pub(crate) fn encode(&self, bytes: usize) -> Bytes {
         let mut out = Vec::with_capacity(25 + bytes + 4 * self.mutations.len());
-        out.push(WRITE);
+        let has_records = !self.records.is_empty();
+        out.push(if has_records {
+            WRITE_WITH_RECORDS
+        } else {
+            WRITE
+        });
         out.extend(self.truncation.0.to_le_bytes());
         out.extend(self.time.0.to_le_bytes());
         out.extend(self.replicated.to_le_bytes());
-        for mutation in &self.mutations {
-            put_sized(&mut out, |out| mutation.encode(out));
+        if has_records {
+            put_sized(&mut out, |out| {
+                self.records.iter().for_each(|change| change.encode(out));
+            });
         }
+        put_mutations(&mut out, &self.mutations);
         out.into()
     }
 }
@@ -95,18 +90,21 @@ impl Split {
 impl Command {
     pub(crate) fn decode(mut bytes: &[u8]) -> Result<Self, MessageError> {
         match bytes.try_get_u8()? {
-            WRITE => {
+            kind @ (WRITE | WRITE_WITH_RECORDS) => {
                 let mut writes = Writes {
                     truncation: WriteTime(bytes.try_get_i64_le()?),
                     time: WriteTime(bytes.try_get_i64_le()?),
                     replicated: bytes.try_get_u64_le()?,
+                    records: Vec::new(),
                     mutations: Vec::new(),
                 };
-                while !bytes.is_empty() {
-                    writes
-                        .mutations
-                        .push(Mutation::decode(take_sized(&mut bytes)?)?);
+                if kind == WRITE_WITH_RECORDS {
+                    let mut changes = take_sized(&mut bytes)?;
+                    while !changes.is_empty() {
+                        writes.records.push(RecordChange::decode(&mut changes)?);
+                    }
                 }
+                writes.mutations = take_mutations(bytes)?;
                 Ok(Self::Write(writes))
             }
             SPLIT => {
@@ -138,20 +136,34 @@ impl Machine {
     }
 
     /// The data of a Raft snapshot.
-    pub(crate) fn encode(self) -> Bytes {
-        [self.first.0.to_le_bytes(), self.last_time.0.to_le_bytes()]
-            .concat()
-            .into()
+    pub(crate) fn encode(self, records: &Records) -> Bytes {
+        let mut encoded = Vec::new();
+        put_records(&mut encoded, records);
+        self.join(&encoded)
     }
 
+    /// The same, from records that are encoded already.
+    pub(crate) fn join(self, records: &[u8]) -> Bytes {
+        let (first, time) = (self.first.0.to_le_bytes(), self.last_time.0.to_le_bytes());
+        [&first[..], &time, records].concat().into()
+    }
+
+    /// The encoded records in the data of a snapshot.
+    pub(crate) fn records_in(data: &[u8]) -> &[u8] {
+        data.get(MACHINE_BYTES..).unwrap_or_default()
+    }
+
+    /// Reads the data of a snapshot up to its records.
     pub(crate) fn decode(mut bytes: &[u8]) -> Result<Self, MessageError> {
-        let machine = Self {
+        Ok(Self {
             first: Token(bytes.try_get_i64_le()?),
             last_time: WriteTime(bytes.try_get_i64_le()?),
-        };
-        bytes
-            .is_empty()
-            .then_some(machine)
-            .ok_or(MessageError::Inconsistent)
+        })
+    }
+
+    pub(crate) fn decode_with_records(data: &[u8]) -> Result<(Self, Records), MessageError> {
+        let machine = Self::decode(data)?;
+        let records = take_records(Self::records_in(data), machine.last_time)?;
+        Ok((machine, records))
     }
 }

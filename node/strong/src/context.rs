@@ -1,5 +1,6 @@
 //! What all groups of a shard share.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -28,6 +29,9 @@ use crate::operation::{Outcome, Response};
 /// No entry is longer, so that every node can receive it.
 pub const ENTRY_BYTES_MAX: usize = 15 << 20;
 
+/// The length of a tick.
+pub(crate) const TICK_MILLIS: u64 = 50;
+
 /// What the rows around an entry take of its frame, at most.
 const ENTRY_OVERHEAD: usize = 2 << 10;
 
@@ -51,8 +55,8 @@ pub(crate) struct CompletedRead {
     pub(crate) request: Request,
     /// The last truncation of the table when the read began.
     pub(crate) truncation: WriteTime,
-    /// `None` if it must be read again.
-    pub(crate) rows: Result<Option<ReadResult>, WriteError>,
+    /// The result of each read, or `None` if they must be repeated.
+    pub(crate) rows: Result<Option<Vec<ReadResult>>, WriteError>,
 }
 
 /// What follows when the frames of a turn are durable.
@@ -102,6 +106,8 @@ pub(crate) struct Context {
     pub(crate) work: FuturesUnordered<LocalBoxFuture<'static, Completed>>,
     pub(crate) large_reads: Rc<Semaphore>,
     pub(crate) copies: Rc<Semaphore>,
+    /// The bytes of the transactions' records in the groups that this shard leads.
+    pub(crate) record_bytes: Rc<Cell<usize>>,
 }
 
 impl Context {

@@ -109,8 +109,8 @@ fn cover_time(
 /// Takes the snapshot whose rows are here; without one the leader offers another.
 pub(crate) fn end(group: &mut Group, snapshot: Option<&Snapshot>, cx: &mut Context) {
     group.is_copying = false;
-    let Some((snapshot, mut machine)) =
-        snapshot.and_then(|one| Some((one, Machine::decode(&one.data).ok()?)))
+    let Some((snapshot, (mut machine, records))) =
+        snapshot.and_then(|one| Some((one, Machine::decode_with_records(&one.data).ok()?)))
     else {
         return cx.driver.snapshot_failed(group.id);
     };
@@ -119,7 +119,7 @@ pub(crate) fn end(group: &mut Group, snapshot: Option<&Snapshot>, cx: &mut Conte
         // The copied rows may be newer than the snapshot. With the snapshot's time alone, this
         // replica could later assign write times that those rows shadow.
         machine.last_time = machine.last_time.max(group.last_time());
-        group.machine = Some(machine);
+        (group.machine, group.records) = (Some(machine), records);
         (group.applied, group.applied_term) = (snapshot.index, snapshot.term);
         group.unapplied.retain(|entry| entry.index > snapshot.index);
         group.watermarks().assert_follows(before, group.id);

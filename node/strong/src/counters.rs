@@ -24,6 +24,20 @@ node_env::counters! {
         forwarded: node_env::Counter = "messina_strong_forwarded_total",
         /// Requests that were sent again, because a node did not lead or did not respond.
         retries: node_env::Counter = "messina_strong_retries_total",
+        /// Transactions that this node has coordinated, including the batches and writes that run as one.
+        transactions: node_env::Counter = "messina_transactions_total",
+        /// Transactions whose outcome is unknown.
+        transactions_unknown: node_env::Counter = "messina_transactions_unknown_total",
+        /// Transactions that failed and were not applied.
+        transactions_failed: node_env::Counter = "messina_transactions_failed_total",
+        /// Attempts of transactions that this node has repeated, because a leader had changed or refused them.
+        transaction_retries: node_env::Counter = "messina_transaction_retries_total",
+        /// Transactions that this node has ended in place of their coordinator.
+        transactions_recovered: node_env::Counter = "messina_transactions_recovered_total",
+        /// Transactions and writes that have waited on this node for a locked partition.
+        lock_waits: node_env::Counter = "messina_transaction_lock_waits_total",
+        /// Locks that this node has released because their coordinator was down or out of time.
+        locks_expired: node_env::Counter = "messina_transaction_locks_expired_total",
         /// Raft entries with writes that this node has applied.
         entries_applied: node_env::Counter = "messina_strong_entries_applied_total",
         /// Times that this node became the leader of a tablet.

@@ -35,15 +35,19 @@ pub(crate) fn dispatch(request: Request, groups: &mut Groups, cx: &mut Context) 
         | Operation::Increment(_)
         | Operation::Logged(..)
         | Operation::Replay(_)
+        | Operation::Transaction(..)
         | Operation::Advance(_) => {
             // A merge founds its group on the rows that the replicas had when they were asked.
-            let takes_writes = recorded.merge.is_none() || injected_bug!(cx.bugs, WriteWhileFrozen);
+            // It also needs the transactions to end, for which the leader refuses their prepares.
+            let takes_writes = recorded.merge.is_none()
+                || request.operation.is_transaction() && request.operation.lock().is_none()
+                || injected_bug!(cx.bugs, WriteWhileFrozen);
             match groups.running.get_mut(&id) {
                 Some(group) if is_here && takes_writes => group.write(request, cx),
                 Some(_) | None => request.responder.retry(None),
             }
         }
-        Operation::Barrier => match groups.running.get_mut(&id) {
+        Operation::Barrier | Operation::ReadBarrier(_) => match groups.running.get_mut(&id) {
             Some(group) if is_here => group.barrier(request, cx),
             Some(_) | None => request.responder.retry(None),
         },
@@ -102,6 +106,8 @@ fn serve_held(
             | Operation::Logged(..)
             | Operation::Replay(_)
             | Operation::Advance(_)
+            | Operation::Transaction(..)
+            | Operation::ReadBarrier(_)
             | Operation::Barrier,
             _,
         ) => unreachable!("group {id} serves a client's request outside its log"),

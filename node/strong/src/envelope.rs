@@ -9,8 +9,8 @@ use node_raft::{GroupId, PeerMessage};
 use node_replica::MessageError;
 use node_rpc::{Peer, Peers, verb};
 
-use crate::command::{put_sized, take_sized};
 use crate::request::schema_time;
+use crate::sized::{put_sized, take_sized};
 
 const RAFT: u8 = 1;
 const QUIESCE: u8 = 2;

@@ -25,6 +25,7 @@ pub(crate) fn is_covered(entry: &LogEntry, identity: Identity, cx: &Context) -> 
         Ok(Command::Write(writes)) => {
             writes.truncation <= cx.route(identity).truncation()
                 && cx.state.knows_columns(&writes.mutations)
+                && (writes.records.iter()).all(|one| cx.state.knows_columns(one.mutations()))
         }
         Ok(Command::Split(split)) => split.version <= cx.state.topology.version,
         Err(_) => true,

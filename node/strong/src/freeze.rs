@@ -5,14 +5,15 @@
 //!
 //! If all members have applied the freeze, have no write left to propose, and have applied logs
 //! with the same last entry, then they have the same rows, and no later write can be committed: it
-//! would have to be in the log of the member that has proposed it.
+//! would have to be in the log of the member that has proposed it. Transactions can still end,
+//! and a replica is not at rest while it has one of their records, because the new group begins without.
 
 use std::sync::Arc;
 
 use cql_schema::Table;
 use cql_types::{HostId, Token, Uuid};
 use node_cluster::{ClusterState, Tablet};
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_replica::{WriteCause, WriteError};
 
 use crate::context::Context;
@@ -63,6 +64,7 @@ pub(crate) fn frozen_log(
     let is_at_rest = has_only_replicas
         && machine.first == group.first
         && !group.has_writes()
+        && (group.records.is_empty() || injected_bug!(cx.bugs, MergeWithRecords))
         && group.applied == position.last_index
         && !groups.leaving.contains_key(&id);
     let log = FrozenLog {

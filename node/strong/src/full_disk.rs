@@ -26,7 +26,13 @@ pub(crate) fn check_write(operation: &Operation, cx: &Context) -> Result<(), Wri
         | Operation::Replay(mutation) => adds_data(mutation),
         Operation::Conditional(_) | Operation::Increment(_) => true,
         Operation::Advance(_) => false,
-        Operation::Barrier
+        Operation::Transaction(_, step) if step.is_write() => {
+            step.mutations().iter().any(adds_data)
+        }
+        // A transaction that is prepared must be able to end.
+        Operation::Transaction(..)
+        | Operation::ReadBarrier(_)
+        | Operation::Barrier
         | Operation::Flush(_)
         | Operation::Frozen(_)
         | Operation::LogEnd

@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use cql_types::{Uuid, WriteTime};
+use node_transactions::TransactionId;
 
 use crate::command::{Command, Machine};
 use crate::envelope::Envelope;
 use crate::operation::{FlushRequest, Operation};
 use crate::request;
+use crate::transaction::step::Step;
 
 /// Reads any bytes as an entry, a snapshot, a message, a request and a response. What is accepted must survive another encoding.
 ///
@@ -20,8 +22,9 @@ pub fn tablet_raft(bytes: &[u8]) {
         };
         assert_eq!(Command::decode(&again), Ok(command));
     }
-    if let Ok(machine) = Machine::decode(bytes) {
-        assert_eq!(machine.encode(), bytes);
+    if let Ok((machine, records)) = Machine::decode_with_records(bytes) {
+        let again = Machine::decode_with_records(&machine.encode(&records));
+        assert_eq!(again, Ok((machine, records)));
     }
     if let Ok(envelope) = Envelope::decode(&mut &*bytes) {
         let mut again = Vec::new();
@@ -32,6 +35,10 @@ pub fn tablet_raft(bytes: &[u8]) {
     let mut operations = vec![Operation::Barrier, flush, Operation::LogEnd];
     operations.extend([Operation::Advance(WriteTime(0)), Operation::Standing]);
     operations.push(Operation::Frozen(Uuid::nil()));
+    operations.push(Operation::Transaction(
+        TransactionId(1),
+        Step::Query(WriteTime(0)),
+    ));
     if let Ok((header, token, operation)) = request::decode(bytes) {
         let again = request::decode(&request::encode(header, token, &operation));
         assert_eq!(again, Ok((header, token, operation.clone())));
@@ -79,6 +86,7 @@ mod tests {
             truncation: WriteTime(1),
             time: WriteTime(5),
             replicated: 3,
+            records: Vec::new(),
             mutations: vec![mutation.clone(); 2],
         };
         let split = Split {
@@ -166,10 +174,15 @@ mod tests {
         let others = [
             writes.encode(0).to_vec(),
             split.encode().to_vec(),
-            Machine::new(Token(1)).encode().to_vec(),
+            Machine::new(Token(1)).join(&[]).to_vec(),
             quiesce,
         ];
-        requests.chain(responses).chain(others).collect()
+        let transactions = crate::transaction::examples::encoded(&table, &mutation);
+        requests
+            .chain(responses)
+            .chain(others)
+            .chain(transactions)
+            .collect()
     }
 
     #[test]

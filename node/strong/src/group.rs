@@ -19,6 +19,8 @@ use crate::leader::{Leader, Proposal, REQUESTS_MAX, Scope};
 use crate::leader_returns::LeaderReturns;
 use crate::log_store::{GroupRows, Identity};
 use crate::operation::{Outcome, Refusal};
+use crate::transaction::participant::Participant;
+use crate::transaction::records::Records;
 
 /// The counters of a group that advance with ticks.
 #[derive(Default)]
@@ -38,6 +40,10 @@ pub(crate) struct Group {
     pub(crate) first: Token,
     /// `None` until a new member has its first snapshot.
     pub(crate) machine: Option<Machine>,
+    /// The records of transactions, as of the applied entries.
+    pub(crate) records: Records,
+    /// A leader drops its locks when it sleeps, and must not issue their tickets again in the same term.
+    last_ticket: u64,
     /// No row that came outside the log is later; see `cover`.
     pub(crate) covered: WriteTime,
     pub(crate) applied: u64,
@@ -68,16 +74,20 @@ impl Group {
         state: GroupState,
         cx: &mut Context,
     ) -> Result<Self, InvalidState> {
-        let machine = (state.snapshot.index > 0).then(|| Machine::decode(&state.snapshot.data));
+        let machine =
+            (state.snapshot.index > 0).then(|| Machine::decode_with_records(&state.snapshot.data));
         let machine = machine.transpose().map_err(|error| InvalidState {
             why: error.to_string(),
         })?;
+        let (machine, records) = machine.unzip();
         let group = Self {
             id,
             identity,
             rows: GroupRows::new(cx.replica.shard(), id),
             first: machine.map_or(identity.last, |machine| machine.first),
             machine,
+            records: records.unwrap_or_default(),
+            last_ticket: 0,
             covered: WriteTime(0),
             applied: state.applied,
             applied_term: state.snapshot.term,
@@ -121,7 +131,7 @@ impl Group {
                 cx.frames.push(
                     group
                         .rows
-                        .identity(identity, machine, cx.clock.write_time()),
+                        .identity(identity, machine, &[], cx.clock.write_time()),
                 );
             }
         }
@@ -190,6 +200,9 @@ impl Group {
     pub(crate) fn sleep(&mut self, replicated: u64, cx: &mut Context) {
         self.compact(replicated, cx);
         self.persist_commit(cx);
+        if let Some(participant) = self.participant() {
+            self.last_ticket = participant.last_ticket().number;
+        }
         (self.leader, self.barriers) = (None, Barriers::default());
         self.proposals.shrink_to_fit();
         self.unapplied.shrink_to_fit();
@@ -205,6 +218,15 @@ impl Group {
 
     pub(crate) fn has_requests(&self) -> bool {
         self.has_writes() || !self.barriers.is_empty()
+    }
+
+    fn participant(&self) -> Option<&Participant> {
+        self.leader.as_ref()?.participant.as_deref()
+    }
+
+    /// Whether it has records or locks, which need its ticks to end.
+    pub(crate) fn has_transactions(&self) -> bool {
+        !self.records.is_empty() || self.participant().is_some_and(Participant::has_locks)
     }
 
     /// Queues a write, or names the leader.
@@ -250,11 +272,7 @@ impl Group {
         }
         // Without a barrier, a follower or a deposed leader could return rows that lack an
         // acknowledged write.
-        self.barriers.add(Waiter {
-            token: request.token,
-            responder: request.responder,
-            evaluated: None,
-        });
+        self.barriers.add(Waiter::new(request));
         cx.touched.insert(self.id);
     }
 
@@ -295,6 +313,9 @@ impl Group {
         );
         let scope = Scope {
             group: self.id,
+            table: self.identity.table,
+            records: &self.records,
+            last_ticket: self.last_ticket,
             first: self.first.max(machine.first),
             last: self.identity.last,
             last_time: machine.last_time,
@@ -312,6 +333,10 @@ impl Group {
         }
         if let Some(leader) = &mut self.leader {
             leader.propose(self.id, &mut self.proposals, false, cx);
+        }
+        if let Some(machine) = self.machine {
+            self.barriers
+                .unblock((machine, &self.records), &mut cx.responses);
         }
         self.barriers.begin(self.id, &mut cx.driver)
     }
@@ -426,19 +451,29 @@ impl Group {
             "the snapshot of group {} does not cover its rows",
             self.id
         );
+        let records = Machine::records_in(&snapshot.data);
+        if records.len() > cx.entry_bytes_max() / 8 * 7 {
+            let why = "the records of transactions exceed this node's commit log frames; give all nodes the same commitlog_segment_size_in_mb";
+            return cx.driver.fail(self.id, why);
+        }
         let (before, at) = (cx.clock.write_time(), cx.clock.write_time());
         let rows = self.rows.snapshot(snapshot, (before, at));
         cx.frames
-            .push(rows.and(self.rows.identity(self.identity, machine, at)));
+            .push(rows.and(self.rows.identity(self.identity, machine, records, at)));
         self.snapshot_index = snapshot.index;
     }
 
     /// Makes what is applied the snapshot. The rows of the tablet are its content, so this copies nothing.
     pub(crate) fn take_snapshot(&mut self, cx: &mut Context) {
+        let records = if injected_bug!(cx.bugs, SnapshotWithoutRecords) {
+            &Records::default()
+        } else {
+            &self.records
+        };
         if let Some(machine) = self.machine
             && let Some(snapshot) =
                 cx.driver
-                    .snapshot_taken(self.id, self.applied, machine.encode())
+                    .snapshot_taken(self.id, self.applied, machine.encode(records))
             && snapshot.index > self.snapshot_index
         {
             self.store_snapshot(&snapshot, machine, cx);

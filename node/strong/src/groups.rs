@@ -18,6 +18,7 @@ use crate::log_store::{GroupRows, Identity, LoadError, Stored};
 use crate::membership::remove_retired;
 use crate::recovery::{self, Heir};
 use crate::suspension::Suspended;
+use crate::transaction::records::Records;
 
 /// How long a group that belongs on another shard may take to end its requests.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
@@ -293,7 +294,7 @@ impl Groups {
                         ..machine
                     },
                 );
-                recovery::bequeath(parent, &left.0.state.entries, alone, cx)
+                recovery::bequeath(parent, left.records(), &left.0.state.entries, alone, cx)
             });
             for child in children.into_iter().flatten() {
                 self.remove_suspended(child.id);
@@ -397,8 +398,8 @@ impl Groups {
                 let mut heirs = recovery::heirs(group.identity, machine, &cx.state);
                 heirs.retain(|heir| heir.is_alone && !cx.holders.is_elsewhere(heir.id, shard));
                 let entries = cx.driver.entries_after(id, group.applied);
-                for child in recovery::bequeath((id, group.identity, machine), &entries, heirs, cx)
-                {
+                let (parent, records) = ((id, group.identity, machine), group.records.clone());
+                for child in recovery::bequeath(parent, records, &entries, heirs, cx) {
                     self.split_off(child, cx);
                 }
             }
@@ -473,7 +474,7 @@ impl Groups {
                     first: founding.first,
                     last_time: founding.last_time(),
                 };
-                state.snapshot.data = machine.encode();
+                state.snapshot.data = machine.encode(&Records::default());
                 state
             }
             None if !is_pending && self.may_split_off(identity) => return,

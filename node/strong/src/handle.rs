@@ -34,6 +34,8 @@ pub(crate) struct Request {
     /// The last truncation that its coordinator knew.
     pub(crate) truncation: WriteTime,
     pub(crate) operation: Arc<Operation>,
+    /// The number of the lock under which a transaction reads, once its leader has granted that.
+    pub(crate) ticket: u64,
     pub(crate) responder: Responder,
 }
 
@@ -241,6 +243,7 @@ impl StrongHandle {
             token,
             truncation,
             operation: Arc::clone(operation),
+            ticket: 0,
             responder: Responder(sender),
         });
         let shard = self.shards.get(shard.index()).ok_or(Refusal::Retry(None))?;
@@ -326,6 +329,7 @@ impl StrongHandle {
             token,
             truncation,
             operation: Arc::clone(operation),
+            ticket: 0,
             responder: Responder(sender),
         };
         let forward = Event::Forward(host, Box::new(request), deadline);

@@ -160,7 +160,8 @@ pub(crate) fn store(id: GroupId, stored: &Stored, cx: &mut Context) {
         first: machine.map_or(stored.identity.last, |machine| machine.first),
         last_time: stored.last_time,
     };
-    frames.push(rows.identity(stored.identity, machine, now()));
+    let records = Machine::records_in(&state.snapshot.data);
+    frames.push(rows.identity(stored.identity, machine, records, now()));
 }
 
 async fn sync(cx: &mut Context) -> Result<(), ApplyError> {

@@ -26,16 +26,18 @@ use system_tables::types::TabletStage;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::apply::BEFORE_MEMBERS;
+use crate::client::StrongClient;
 use crate::context::{AfterSync, Completed, Context, ENTRY_BYTES_MAX};
 use crate::envelope::{Content, peer};
 use crate::groups::Groups;
-use crate::handle::{Event, Inbox, Request, StrongHandle};
+use crate::handle::{Event, Inbox, Request};
 use crate::handover::Handover;
 use crate::leader_returns::{LeaderReturns, STEADY_AFTER};
 use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
 use crate::membership::new_voters;
 use crate::receive::Receiver;
 use crate::request::Header;
+use crate::transaction::recoveries::Recoveries;
 use crate::{client, copy, dispatch, fence, log_store, shard_move};
 
 /// An election begins after 0.6 to 1.2 s without a leader.
@@ -78,8 +80,8 @@ pub struct HostParts {
     pub peers: Rc<Peers>,
     /// Copies tablets.
     pub streams: Rc<StreamReceiver>,
-    /// That of the node.
-    pub handle: StrongHandle,
+    /// The shard's client, by which it recovers transactions.
+    pub client: Rc<StrongClient>,
     /// That of the shard.
     pub inbox: Inbox,
     /// The states of the cluster.
@@ -101,6 +103,7 @@ pub struct GroupHost {
     cx: Context,
     groups: Groups,
     receiver: Receiver,
+    recoveries: Recoveries,
     inbox: Inbox,
     states: Reader<ClusterState>,
     down: Reader<BTreeSet<HostId>>,
@@ -139,7 +142,7 @@ impl GroupHost {
             replica: parts.replica,
             peers: parts.peers,
             streams: parts.streams,
-            handle: parts.handle,
+            handle: parts.client.handle().clone(),
             holders: Arc::clone(&parts.handover.holders),
             clock: Arc::clone(&parts.env.clock),
             bugs: parts.env.bugs,
@@ -159,11 +162,13 @@ impl GroupHost {
             work: FuturesUnordered::new(),
             large_reads: Rc::new(Semaphore::new(LARGE_READS_MAX)),
             copies: Rc::new(Semaphore::new(COPIES_MAX)),
+            record_bytes: Rc::default(),
         };
         Self {
             cx,
             groups: Groups::default(),
             receiver: Receiver::default(),
+            recoveries: Recoveries::new(parts.client),
             inbox: parts.inbox,
             states: parts.states,
             down: parts.down,
@@ -431,8 +436,10 @@ impl GroupHost {
                 .remove(&request)
                 .and_then(|id| groups.running.get_mut(&id))
             {
-                cx.responses
-                    .extend(group.barriers.complete(request, result, group.machine));
+                let applied = (group.machine, &group.records);
+                group
+                    .barriers
+                    .complete(request, result, applied, &mut cx.responses);
                 cx.touched.insert(group.id);
             }
         }
@@ -533,9 +540,8 @@ impl GroupHost {
             return;
         }
         for keyspace in cx.state.schema.keyspaces() {
-            let is_changed = keyspace.is_strongly_consistent
-                && (former.schema.keyspace(&keyspace.name))
-                    .is_some_and(|old| old.leader_data_center != keyspace.leader_data_center);
+            let is_changed = (former.schema.keyspace(&keyspace.name))
+                .is_some_and(|old| old.leader_data_center != keyspace.leader_data_center);
             if is_changed {
                 tables.extend(keyspace.tables.values().map(|table| table.id));
             }
@@ -640,6 +646,8 @@ impl GroupHost {
             }
         }
         self.cx.driver.tick(self.cx.clock.monotonic());
+        let groups = awake.iter().filter_map(|id| self.groups.running.get(id));
+        self.recoveries.tick(groups, &self.cx);
         self.receiver.expire(&self.cx);
         self.report_transitions();
         if std::mem::replace(&mut self.has_changed, !awake.is_empty()) || !awake.is_empty() {

@@ -3,22 +3,27 @@
 //! What reads a partition sees all earlier writes to it: through an [`Overlay`], or by waiting until they are applied. What it
 //! derives is proposed in the same term or never, so it commits only after them, and followers evaluate nothing.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
+mod reads;
+mod transactions;
 
-use cql_mutation::{ConditionalResult, Mutation, PageLimit, ReadCommand, ReadResult};
-use cql_types::{HostId, Token, WriteTime};
+use std::collections::{BTreeMap, VecDeque};
+
+use cql_mutation::{ConditionalResult, Mutation, ReadCommand, ReadResult};
+use cql_types::{HostId, TableId, Token, WriteTime};
 use node_env::injected_bug;
 use node_raft::GroupId;
-use node_replica::{FetchError, WriteCause, WriteError};
+use node_replica::{WriteCause, WriteError};
 
 use crate::barriers::{Barriers, Waiter};
 use crate::command::Writes;
-use crate::context::{Completed, CompletedRead, Context};
+use crate::context::{CompletedRead, Context};
 use crate::handle::{Request, Responder};
 use crate::invariants::assert_time_rises;
 use crate::operation::{Operation, Outcome, Refusal};
 use crate::overlay::Overlay;
+use crate::transaction::participant::Participant;
+use crate::transaction::records::Records;
+use crate::transaction::step::only_key;
 
 /// Requests that may wait for one group.
 pub(crate) const REQUESTS_MAX: usize = 4_096;
@@ -26,11 +31,11 @@ pub(crate) const REQUESTS_MAX: usize = 4_096;
 /// Their bytes, with those of the writes that are not applied yet.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
+/// The steps that end transactions may exceed both limits by this factor, because the others may be waiting for them.
+const ENDING_FACTOR: usize = 4;
+
 /// An entry takes no further write beyond so many bytes.
 const ENTRY_BYTES: usize = 128 << 10;
-
-/// The most bytes that conditions and list changes may read.
-const READ_BYTES_MAX: u64 = 4 << 20;
 
 /// What an entry and a mutation take beside the rows.
 const ENTRY_OVERHEAD: usize = 128;
@@ -38,6 +43,8 @@ const ENTRY_OVERHEAD: usize = 128;
 /// The writes of one entry, and who waits for them.
 pub(crate) struct Batch {
     pub(crate) writes: Writes,
+    /// The writes of the transactions that it commits, which the replicas have in their records.
+    committed: Vec<Mutation>,
     /// Of its writes, and of the rows in its outcomes.
     bytes: usize,
     write_bytes: usize,
@@ -66,6 +73,11 @@ struct Partition {
 /// What a leader needs of its group.
 pub(crate) struct Scope<'s> {
     pub(crate) group: GroupId,
+    pub(crate) table: TableId,
+    /// The records of the applied entries.
+    pub(crate) records: &'s Records,
+    /// The number of the last ticket that this member has issued before it slept.
+    pub(crate) last_ticket: u64,
     /// The first token that it may write.
     pub(crate) first: Token,
     /// The last one.
@@ -88,6 +100,9 @@ pub(crate) struct Leader {
     waiting: usize,
     waiting_bytes: usize,
     last_time: WriteTime,
+    /// Until then, requests pay nothing for locks.
+    has_met_transaction: bool,
+    pub(crate) participant: Option<Box<Participant>>,
 }
 
 fn unapplied_batches<'b>(
@@ -97,11 +112,20 @@ fn unapplied_batches<'b>(
     proposals.iter().map(|one| &one.batch).chain(unproposed)
 }
 
-/// Whether the rows end only where the command wants them to.
-fn is_complete(rows: &ReadResult, command: &ReadCommand) -> bool {
-    let has_all =
-        rows.more.is_none() || rows.row_count() >= command.page.rows.min(command.rows_left());
-    has_all && rows.byte_count() as u64 <= command.page.bytes
+/// Above the last write time of the log, and above the times that a dropped column hides.
+fn next_time(request: &Request, last_time: WriteTime, cx: &Context) -> WriteTime {
+    let dropped = request.table.void().iter().map(|(_, until)| *until);
+    let floor = dropped.fold(request.operation.time_floor(), Ord::max);
+    let next = WriteTime(floor.max(last_time).0.saturating_add(1));
+    if !cx.clock.is_outvoted() {
+        return next.max(cx.clock.newest_time());
+    }
+    if injected_bug!(cx.bugs, ImportOutsideTabletLog) {
+        return next;
+    }
+    // Group 0 stands in for the clock. It is later than the rows that release 0.4 has restored without telling the log, and
+    // than those of a backup that is merged into this table afterwards.
+    next.max(cx.state.newest_change_time())
 }
 
 impl Leader {
@@ -115,17 +139,26 @@ impl Leader {
             waiting: 0,
             waiting_bytes: 0,
             last_time: WriteTime::MIN,
+            has_met_transaction: false,
+            participant: None,
         }
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.arrived.is_empty() && self.partitions.is_empty() && self.unproposed.is_empty()
+        self.waiting == 0 && self.partitions.is_empty() && self.unproposed.is_empty()
     }
 
     pub(crate) fn add(&mut self, request: Request, proposals: &VecDeque<Proposal>) {
         let batches = unapplied_batches(proposals, &self.unproposed);
         let batched: usize = batches.map(|batch| batch.bytes).sum();
-        if self.waiting >= REQUESTS_MAX || self.waiting_bytes + batched >= REQUEST_BYTES_MAX {
+        let mut factor = 1;
+        if request.operation.is_transaction() {
+            self.has_met_transaction = true;
+            factor = request.operation.lock().map_or(ENDING_FACTOR, |_| 1);
+        }
+        if self.waiting >= factor * REQUESTS_MAX
+            || self.waiting_bytes + batched >= factor * REQUEST_BYTES_MAX
+        {
             let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
             return request.responder.respond(Err(Refusal::Failed(error)));
         }
@@ -137,7 +170,11 @@ impl Leader {
     /// For a term that has ended: nothing of this is in a log.
     pub(crate) fn retry_all(self, leader: Option<HostId>) {
         let queued = self.partitions.into_values().flat_map(|one| one.queue);
-        let requests = self.arrived.into_iter().chain(queued);
+        let locked_out = self
+            .participant
+            .into_iter()
+            .flat_map(|mut one| one.take_requests());
+        let requests = self.arrived.into_iter().chain(queued).chain(locked_out);
         let batched = self.unproposed.into_iter().flat_map(|batch| batch.waiters);
         let responders = requests.map(|request| request.responder);
         for responder in responders.chain(batched.map(|(_, responder, _)| responder)) {
@@ -164,25 +201,39 @@ impl Leader {
         while let Some(token) = self.released.pop() {
             self.drain(token, scope, cx);
         }
-        while let Some(request) = self.arrived.pop_front() {
-            let token = request.token;
-            let has_queue = self
-                .partitions
-                .get(&token)
-                .is_some_and(|one| !one.queue.is_empty());
-            let blocked = if has_queue {
-                Some(request)
-            } else {
-                self.start(request, scope, cx)
-            };
-            if let Some(request) = blocked {
-                self.partitions
-                    .entry(token)
-                    .or_default()
-                    .queue
-                    .push_back(request);
-            }
+        if self.has_met_transaction || !scope.records.is_empty() {
+            self.has_met_transaction = true;
+            return self.advance_with_locks(scope, cx);
         }
+        while let Some(request) = self.arrived.pop_front() {
+            self.admit(request, scope, cx);
+        }
+    }
+
+    /// Starts a request, or puts it into the queue of its partition.
+    fn admit(&mut self, request: Request, scope: &mut Scope<'_>, cx: &mut Context) {
+        let token = request.token;
+        let has_queue = self
+            .partitions
+            .get(&token)
+            .is_some_and(|one| !one.queue.is_empty());
+        let blocked = if has_queue {
+            Some(request)
+        } else {
+            self.start(request, scope, cx)
+        };
+        if let Some(request) = blocked {
+            self.partitions
+                .entry(token)
+                .or_default()
+                .queue
+                .push_back(request);
+        }
+    }
+
+    fn end_wait(&mut self, request: &Request) {
+        self.waiting -= 1;
+        self.waiting_bytes -= request.operation.write_bytes();
     }
 
     fn drain(&mut self, token: Token, scope: &mut Scope<'_>, cx: &mut Context) {
@@ -224,16 +275,23 @@ impl Leader {
                 && request.operation.needs_rows()
                 && !injected_bug!(cx.bugs, EvaluateBesideUnapplied)
             {
-                rows = self.read_unapplied(&request, scope, cx);
+                let command = request
+                    .operation
+                    .read(&request.table, cx.clock.expiry_seconds());
+                rows =
+                    command.and_then(|command| self.read_unapplied(&request, &command, scope, cx));
                 if rows.is_none() {
                     return Some(request);
                 }
             }
         }
-        self.waiting -= 1;
-        self.waiting_bytes -= request.operation.write_bytes();
+        if request.operation.is_transaction() {
+            return self.start_reads(request, scope, cx);
+        }
+        self.end_wait(&request);
         match rows {
             _ if request.responder.is_abandoned() => {}
+            _ if request.token < scope.first => request.responder.retry(None),
             Some(rows) => self.evaluate(request, rows, scope, cx),
             None => self.read_applied(request, scope, cx),
         }
@@ -244,20 +302,18 @@ impl Leader {
     fn read_unapplied(
         &mut self,
         request: &Request,
+        command: &ReadCommand,
         scope: &Scope<'_>,
         cx: &Context,
     ) -> Option<ReadResult> {
         let (key, truncation) = (
-            request.operation.key()?,
+            only_key(command)?,
             cx.state.last_truncation([request.table.id]),
         );
-        let command = request
-            .operation
-            .read(&request.table, cx.clock.expiry_seconds())?;
         // An error comes again in the read that follows the wait.
         let stored = cx
             .replica
-            .read_mutations_now(&request.table, &command)
+            .read_mutations_now(&request.table, command)
             .ok()??;
         let overlay = &mut self.partitions.get_mut(&request.token)?.overlay;
         if !overlay
@@ -266,11 +322,12 @@ impl Leader {
         {
             let batches = unapplied_batches(scope.proposals, &self.unproposed);
             let current = batches.filter(|batch| batch.writes.truncation == truncation);
-            let writes = current.flat_map(|batch| &batch.writes.mutations);
+            let writes =
+                current.flat_map(|batch| batch.committed.iter().chain(&batch.writes.mutations));
             *overlay = Overlay::of((request.token, key), truncation, writes);
         }
-        let rows = overlay.as_ref()?.read(stored, &request.table, &command);
-        is_complete(&rows, &command).then_some(rows)
+        let rows = overlay.as_ref()?.read(stored, &request.table, command);
+        reads::is_complete(&rows, command).then_some(rows)
     }
 
     fn read_applied(&mut self, request: Request, scope: &mut Scope<'_>, cx: &mut Context) {
@@ -278,54 +335,23 @@ impl Leader {
         let Some(command) = request.operation.read(&request.table, now) else {
             return self.evaluate(request, ReadResult::default(), scope, cx);
         };
-        let found = cx
-            .replica
-            .read_now(&request.table, &command, cx.state.tablets.moves());
-        match found {
-            Ok(Some(output)) if is_complete(&output.result, &command) => {
-                drop(command);
-                self.evaluate(request, output.result, scope, cx);
-            }
-            // An error comes again in the long read, unless it was that of the short limit.
-            Ok(_) | Err(_) => {
-                let command = command.into_owned();
-                self.partitions.entry(request.token).or_default().is_reading = true;
-                self.begin_read(request, command, scope.group, cx);
-            }
+        if let Some(rows) = reads::read_now(&request, &command, cx) {
+            drop(command);
+            return self.evaluate(request, rows, scope, cx);
         }
+        let commands = vec![command.into_owned()];
+        self.begin_read(request, commands, scope.group, cx);
     }
 
-    fn begin_read(&self, request: Request, mut command: ReadCommand, group: GroupId, cx: &Context) {
-        command.page = PageLimit {
-            bytes: READ_BYTES_MAX,
-            row_bytes: READ_BYTES_MAX,
-            ..command.page
-        };
-        let (replica, permits, term) = (
-            Rc::clone(&cx.replica),
-            Rc::clone(&cx.large_reads),
-            self.term,
-        );
-        let truncation = cx.state.last_truncation([request.table.id]);
-        cx.work.push(Box::pin(async move {
-            let _permit = permits.acquire().await;
-            let moves = replica.state().tablets.moves();
-            let too_large = || WriteError::Rejected(WriteCause::ConditionTooLarge(READ_BYTES_MAX));
-            let rows = match replica.read(&request.table, &command, moves).await {
-                Ok(output) if is_complete(&output.result, &command) => Ok(Some(output.result)),
-                Ok(_) => Err(too_large()),
-                Err(error) if error.is_row_too_large() => Err(too_large()),
-                Err(FetchError::Moved | FetchError::NoTable(_)) => Ok(None),
-                Err(error) => Err(WriteError::Failed(WriteCause::Fetch(Box::new(error)))),
-            };
-            Completed::Read(Box::new(CompletedRead {
-                group,
-                term,
-                request,
-                truncation,
-                rows,
-            }))
-        }));
+    fn begin_read(
+        &mut self,
+        request: Request,
+        commands: Vec<ReadCommand>,
+        group: GroupId,
+        cx: &Context,
+    ) {
+        self.partitions.entry(request.token).or_default().is_reading = true;
+        reads::begin(request, commands, (group, self.term), cx);
     }
 
     /// Goes on with a request of this term whose rows are read.
@@ -337,35 +363,40 @@ impl Leader {
         // If the table was truncated during the read, the condition would hold for rows that are
         // gone.
         match read.rows {
-            Ok(Some(rows)) if read.truncation == cx.state.last_truncation([request.table.id]) => {
-                self.evaluate(request, rows, scope, cx);
+            Ok(Some(mut rows))
+                if read.truncation == cx.state.last_truncation([request.table.id]) =>
+            {
+                if request.operation.is_transaction() {
+                    self.grant(request, rows, scope, cx);
+                } else {
+                    self.evaluate(request, rows.swap_remove(0), scope, cx);
+                }
             }
-            Ok(_) => request.responder.retry(Some(cx.state.local.host_id)),
-            Err(error) => request.responder.respond(Err(Refusal::Failed(error))),
+            Ok(_) => self.refuse(request, Refusal::Retry(Some(cx.state.local.host_id))),
+            Err(error) => self.refuse(request, Refusal::Failed(error)),
         }
         self.released.push(token);
     }
 
-    /// Above all write times of the log, and above those that a dropped column hides.
-    fn next_time(&self, request: &Request, scope: &Scope<'_>, cx: &Context) -> WriteTime {
-        let dropped = request.table.void().iter().map(|(_, until)| *until);
-        let floor = dropped.fold(request.operation.time_floor(), Ord::max);
-        let next = WriteTime(
-            floor
-                .max(self.last_time)
-                .max(scope.last_time)
-                .0
-                .saturating_add(1),
-        );
-        if !cx.clock.is_outvoted() {
-            return next.max(cx.clock.newest_time());
+    fn has_unapplied(&self, token: Token) -> bool {
+        let partition = self.partitions.get(&token);
+        partition.is_some_and(|one| one.unapplied > 0)
+    }
+
+    /// Notes a write to a partition, which [`Leader::release`] is told of when it is applied.
+    fn add_unapplied(
+        &mut self,
+        token: Token,
+        mutations: &[Mutation],
+        truncation: WriteTime,
+    ) -> &Partition {
+        let partition = self.partitions.entry(token).or_default();
+        partition.unapplied += 1;
+        for mutation in mutations {
+            let overlay = partition.overlay.take();
+            partition.overlay = overlay.and_then(|one| one.with(mutation, truncation));
         }
-        if injected_bug!(cx.bugs, ImportOutsideTabletLog) {
-            return next;
-        }
-        // Group 0 stands in for the clock. It is later than the rows that release 0.4 has restored without telling the log, and
-        // than those of a backup that is merged into this table afterwards.
-        next.max(cx.state.newest_change_time())
+        partition
     }
 
     fn evaluate(
@@ -385,8 +416,9 @@ impl Leader {
         if request.truncation < truncation && matches!(*request.operation, Operation::Replay(_)) {
             return request.responder.respond(Ok(Outcome::Done));
         }
-        let (time, read_bytes) = (self.next_time(&request, scope, cx), rows.byte_count());
-        assert_time_rises(time, self.last_time.max(scope.last_time), scope.group);
+        let last_time = self.last_time.max(scope.last_time);
+        let (time, read_bytes) = (next_time(&request, last_time, cx), rows.byte_count());
+        assert_time_rises(time, last_time, scope.group);
         if matches!(*request.operation, Operation::Advance(_)) {
             self.last_time = time;
             let outcome = Outcome::Covered(time, scope.last);
@@ -425,17 +457,12 @@ impl Leader {
             let error = WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max));
             return request.responder.respond(Err(Refusal::Failed(error)));
         }
-        let partition = self.partitions.entry(token).or_default();
+        let partition = self.add_unapplied(token, std::slice::from_ref(&mutation), truncation);
         assert!(
             !partition.is_reading,
             "group {} writes to {token:?} while a condition reads it",
             scope.group
         );
-        partition.unapplied += 1;
-        partition.overlay = partition
-            .overlay
-            .take()
-            .and_then(|one| one.with(&mutation, truncation));
         self.last_time = time;
         let batch = self.batch_for(bytes, truncation, cx);
         batch.write_bytes += bytes;
@@ -454,25 +481,19 @@ impl Leader {
         scope: &mut Scope<'_>,
         cx: &Context,
     ) {
-        let (token, responder) = (request.token, request.responder);
         if injected_bug!(cx.bugs, TrustFormerLeader) {
-            return responder.respond(Ok(outcome));
+            return request.responder.respond(Ok(outcome));
         }
-        let has_unapplied = self
-            .partitions
-            .get(&token)
-            .is_some_and(|one| one.unapplied > 0);
+        let has_unapplied = self.has_unapplied(request.token);
         // It has seen writes that may never commit, which a barrier would not wait for. The next entry proves both.
         if has_unapplied && !injected_bug!(cx.bugs, ReportUncommittedRows) {
             let truncation = cx.state.last_truncation([request.table.id]);
             let batch = self.batch_for(bytes + ENTRY_OVERHEAD, truncation, cx);
-            return batch.waiters.push((None, responder, outcome));
+            return batch.waiters.push((None, request.responder, outcome));
         }
-        scope.barriers.add(Waiter {
-            token,
-            responder,
-            evaluated: Some(Box::new((self.term, outcome))),
-        });
+        scope
+            .barriers
+            .add(Waiter::evaluated(request, (self.term, outcome)));
     }
 
     /// The last batch or a new one, charged with so many bytes.
@@ -485,8 +506,10 @@ impl Leader {
                 truncation,
                 time,
                 replicated: 0,
+                records: Vec::new(),
                 mutations: Vec::new(),
             },
+            committed: Vec::new(),
             bytes: 0,
             write_bytes: 0,
             waiters: Vec::new(),

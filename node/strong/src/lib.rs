@@ -53,8 +53,10 @@ mod recovery;
 mod request;
 mod service;
 mod shard_move;
+mod sized;
 mod survivor;
 mod suspension;
+mod transaction;
 
 pub use client::StrongClient;
 pub use context::ENTRY_BYTES_MAX;
@@ -65,3 +67,7 @@ pub use handle::{Inbox, StrongHandle, Suspects};
 pub use handover::Handover;
 pub use host::{GroupHost, HostParts};
 pub use operation::{FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Standing};
+pub use transaction::coordinator::{Interrupted, LockSet, Transaction};
+pub use transaction::step::{
+    Lock, Step, StepOutcome, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX,
+};

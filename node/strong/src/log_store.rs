@@ -111,11 +111,12 @@ impl GroupRows {
         }
     }
 
-    /// The row that makes the group known at a start.
+    /// The row that makes the group known at a start. `records` are those of its snapshot, encoded.
     pub(crate) fn identity(
         self,
         identity: Identity,
         machine: Machine,
+        records: &[u8],
         at: WriteTime,
     ) -> Change<ShardLocal> {
         let row = groups::Row {
@@ -125,7 +126,9 @@ impl GroupRows {
             member_id: identity.member.get().cast_signed(),
             last_write_time: machine.last_time.0,
         };
-        groups::upsert(key!(groups, self), &row, at)
+        let mut row = groups::extended::Row::from(row);
+        row.transactions = (!records.is_empty()).then(|| records.to_vec());
+        groups::extended::upsert(key!(groups, self), &row, at)
     }
 
     pub(crate) fn last_time(self, time: WriteTime, at: WriteTime) -> Change<ShardLocal> {
@@ -224,7 +227,11 @@ impl GroupRows {
         Ok(members)
     }
 
-    fn load(self, tables: &SystemTableCache, row: &groups::Row) -> Result<Stored, LoadError> {
+    fn load(
+        self,
+        tables: &SystemTableCache,
+        row: &groups::extended::Row,
+    ) -> Result<Stored, LoadError> {
         let mut state = GroupState::joining();
         if let Some(snapshot) = snapshots::read(tables, key!(snapshots, self))? {
             let machine = Machine {
@@ -236,7 +243,7 @@ impl GroupRows {
                 index: state.applied,
                 term: snapshot.term.cast_unsigned(),
                 members: state.members.clone(),
-                data: machine.encode(),
+                data: machine.join(row.transactions.as_deref().unwrap_or_default()),
             };
         }
         if let Some((statics, rows)) = log::read(tables, key!(log, self))? {
@@ -271,14 +278,16 @@ impl GroupRows {
 pub(crate) type Found = BTreeMap<(ShardId, GroupId), Result<Stored, LoadError>>;
 
 fn load(tables: &SystemTableCache) -> Result<Found, TableError> {
-    let loaded = groups::scan(tables)?.into_iter().filter_map(|(key, row)| {
-        let shard = ShardId(key.shard.try_into().ok()?);
-        let group = GroupId(key.group_id.as_u128());
-        Some((
-            (shard, group),
-            GroupRows::new(shard, group).load(tables, &row),
-        ))
-    });
+    let loaded = groups::extended::scan(tables)?
+        .into_iter()
+        .filter_map(|(key, row)| {
+            let shard = ShardId(key.shard.try_into().ok()?);
+            let group = GroupId(key.group_id.as_u128());
+            Some((
+                (shard, group),
+                GroupRows::new(shard, group).load(tables, &row),
+            ))
+        });
     Ok(loaded.collect())
 }
 
@@ -384,7 +393,7 @@ mod tests {
                 last: Token(9),
                 member: member(id),
             };
-            self.write(|at| rows.identity(identity, Machine::new(Token(-9)), at));
+            self.write(|at| rows.identity(identity, Machine::new(Token(-9)), b"records", at));
             rows
         }
 
@@ -417,7 +426,7 @@ mod tests {
             index: 2,
             term: 2,
             members: Members::of_voters([1, 2, 9].map(member)),
-            data: Machine::new(Token(-9)).encode(),
+            data: Machine::new(Token(-9)).join(b"records"),
         };
         disk.write(|at| rows.snapshot(&snapshot, (at.previous(), at)));
         snapshot.index = 3;

@@ -10,13 +10,13 @@ use node_env::injected_bug;
 use node_raft::{GroupId, GroupStatus, MemberId, MembersChange};
 
 use crate::command::Split;
-use crate::context::Context;
+use crate::context::{Context, TICK_MILLIS};
 use crate::envelope::Content;
 use crate::full_disk;
 use crate::group::Group;
 use crate::membership::{self, Step, member_of, replica_of};
 
-pub(crate) const TICK: Duration = Duration::from_millis(50);
+pub(crate) const TICK: Duration = Duration::from_millis(TICK_MILLIS);
 
 /// A leader without requests falls silent after so many ticks.
 const IDLE_TICKS: u32 = 20;
@@ -67,7 +67,15 @@ pub(crate) fn tick(group: &mut Group, cx: &mut Context) {
         group.compact(group.replicated, cx);
     }
     group.persist_commit(cx);
-    if group.has_requests() {
+    if let Some(participant) = group
+        .leader
+        .as_mut()
+        .and_then(|one| one.participant.as_mut())
+    {
+        participant.tick(cx);
+    }
+    group.barriers.tick();
+    if group.has_requests() || group.has_transactions() {
         cx.touched.insert(group.id);
     }
     if let Some((term, status)) = group.ready_term(cx).zip(
@@ -265,6 +273,7 @@ fn quiesce(group: &mut Group, status: &GroupStatus, tablet: &Tablet, cx: &mut Co
     let index = status.last_index;
     let is_settled = group.ticks.idle >= IDLE_TICKS
         && !group.has_requests()
+        && !group.has_transactions()
         && group.applied == index
         && status
             .peers

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use cql_mutation::{
@@ -12,6 +13,9 @@ use cql_mutation::{
 use cql_schema::Table;
 use cql_types::{HostId, PartitionKey, Seconds, Token, Uuid, WriteTime};
 use node_replica::{WriteCause, WriteError};
+use node_transactions::TransactionId;
+
+use crate::transaction::step::{Lock, Step, StepOutcome};
 
 /// The log orders all increments, so a counter needs one total.
 const COUNTER_WRITER: CounterWriter = CounterWriter {
@@ -40,6 +44,10 @@ pub enum Operation {
     Standing,
     /// Waits until the replica has applied all that was committed before.
     Barrier,
+    /// The same, and then waits for the transactions that are prepared to write its token or these ranges. It stays on its node.
+    ReadBarrier(Box<[RangeInclusive<Token>]>),
+    /// A step of a transaction.
+    Transaction(TransactionId, Step),
     /// Flushes the tablet for a member that copies it, if the replica has the rows of its snapshot.
     Flush(FlushRequest),
     /// Asks where the replica's log ends.
@@ -117,6 +125,24 @@ pub enum Outcome {
     LogEnd(LogEnd),
     /// Of [`Operation::Frozen`].
     Frozen(FrozenLog),
+    /// Of [`Operation::Transaction`].
+    Step(StepOutcome),
+}
+
+impl From<StepOutcome> for Outcome {
+    fn from(outcome: StepOutcome) -> Self {
+        Self::Step(outcome)
+    }
+}
+
+impl Outcome {
+    pub(crate) fn into_step(self) -> Option<StepOutcome> {
+        if let Self::Step(outcome) = self {
+            Some(outcome)
+        } else {
+            None
+        }
+    }
 }
 
 /// Why an operation has no outcome.
@@ -140,10 +166,31 @@ pub(crate) type Response = Result<Outcome, Refusal>;
 impl Operation {
     /// Whether it may put rows into the log, which only the leader can.
     pub(crate) fn is_write(&self) -> bool {
-        self.key().is_some()
+        self.key().is_some() || matches!(self, Self::Transaction(_, step) if step.is_write())
     }
 
-    /// The partition that it writes.
+    pub(crate) const fn is_transaction(&self) -> bool {
+        matches!(self, Self::Transaction(..))
+    }
+
+    /// The lock that it asks for.
+    pub(crate) const fn lock(&self) -> Option<(TransactionId, &Lock)> {
+        if let Self::Transaction(id, Step::Lock(lock)) = self {
+            Some((*id, lock))
+        } else {
+            None
+        }
+    }
+
+    pub(crate) fn transaction_reads(&self) -> &[ReadCommand] {
+        if let Self::Transaction(_, step) = self {
+            step.reads()
+        } else {
+            &[]
+        }
+    }
+
+    /// The partition that it writes outside of a transaction.
     pub(crate) fn key(&self) -> Option<&PartitionKey> {
         match self {
             Self::Write(mutation)
@@ -152,6 +199,7 @@ impl Operation {
             | Self::Replay(mutation) => Some(&mutation.key),
             Self::Conditional(conditional) => Some(&conditional.key),
             Self::Advance(_) | Self::Raise(_) | Self::Standing => None,
+            Self::ReadBarrier(_) | Self::Transaction(..) => None,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => None,
         }
     }
@@ -167,7 +215,8 @@ impl Operation {
             Self::Conditional(conditional) => {
                 conditional.key.as_bytes().len() + conditional.write_bytes()
             }
-            Self::Advance(_) | Self::Raise(_) | Self::Standing => 0,
+            Self::Transaction(_, step) => step.mutations().iter().map(Mutation::encoded_len).sum(),
+            Self::Advance(_) | Self::Raise(_) | Self::Standing | Self::ReadBarrier(_) => 0,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => 0,
         }
     }
@@ -189,6 +238,8 @@ impl Operation {
             | Self::Raise(_)
             | Self::Standing
             | Self::Barrier
+            | Self::ReadBarrier(_)
+            | Self::Transaction(..)
             | Self::Flush(_)
             | Self::LogEnd
             | Self::Frozen(_) => None,
@@ -206,6 +257,8 @@ impl Operation {
             | Self::Raise(_)
             | Self::Standing
             | Self::Barrier
+            | Self::ReadBarrier(_)
+            | Self::Transaction(..)
             | Self::Flush(_)
             | Self::LogEnd
             | Self::Frozen(_) => WriteTime::MIN,
@@ -242,6 +295,8 @@ impl Operation {
             | Self::Raise(_)
             | Self::Standing
             | Self::Barrier
+            | Self::ReadBarrier(_)
+            | Self::Transaction(..)
             | Self::Flush(_)
             | Self::LogEnd
             | Self::Frozen(_) => {

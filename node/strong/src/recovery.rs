@@ -10,11 +10,12 @@ use node_raft::{
 };
 use system_tables::types::TabletStage;
 
-use crate::apply::Child;
+use crate::apply::{Child, apply_writes};
 use crate::command::{Command, Machine};
 use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::{Identity, Stored};
+use crate::transaction::records::Records;
 
 pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
     let is_last = matches!(&tablet.replicas[..], [only] if only.host == cx.state.local.host_id);
@@ -45,7 +46,7 @@ pub(crate) fn recover(group: &mut Group, cx: &mut Context) -> Result<(), Invalid
     machine.last_time = machine.last_time.max(group.last_time());
     let mut state = GroupState::initial(Members::of_voters([group.identity.member]));
     (state.snapshot.index, state.snapshot.term) = (group.applied.max(1), group.applied_term.max(1));
-    (state.snapshot.data, state.applied) = (machine.encode(), state.snapshot.index);
+    (state.snapshot.data, state.applied) = (machine.encode(&group.records), state.snapshot.index);
     state.hard_state.term = cx
         .driver
         .position(group.id)
@@ -145,6 +146,7 @@ pub(crate) fn stored_heirs(stored: &Stored, state: &ClusterState) -> Vec<Heir> {
 /// groups. These must be created before its rows are deleted.
 pub(crate) fn bequeath(
     (id, identity, mut machine): (GroupId, Identity, Machine),
+    mut records: Records,
     entries: &[LogEntry],
     heirs: Vec<Heir>,
     cx: &mut Context,
@@ -166,8 +168,8 @@ pub(crate) fn bequeath(
             Ok(Command::Write(mut writes)) => {
                 machine.last_time = machine.last_time.max(writes.time);
                 writes.mutations.retain(|one| is_inherited(one.token));
-                cx.frames
-                    .push_writes(writes.mutations, identity.member, writes.truncation);
+                writes.records.retain(|one| is_inherited(one.token));
+                apply_writes(writes, &mut records, identity.member, cx);
             }
             Ok(Command::Split(_)) => {}
             Err(error) => {
@@ -183,7 +185,8 @@ pub(crate) fn bequeath(
              ..
          }| {
             let mut state = GroupState::initial(Members::of_voters([identity.member]));
-            state.snapshot.data = Machine { first, ..machine }.encode();
+            let own = records.extract(first..=identity.last);
+            state.snapshot.data = Machine { first, ..machine }.encode(&own);
             Child {
                 id,
                 identity,

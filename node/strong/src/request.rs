@@ -10,14 +10,17 @@ use cql_mutation::{
 };
 use cql_schema::Table;
 use cql_types::{
-    HostId, Partitioner, TableId, Token, Uuid, WriteTime, length_u32, timeuuid_micros,
+    HostId, PartitionKey, Partitioner, TableId, Token, Uuid, WriteTime, length_u32, timeuuid_micros,
 };
 use node_replica::messages::response::{decode_write, encode_write};
 use node_replica::{MessageError, WriteCause, WriteError};
+use node_transactions::TransactionId;
 
 use crate::operation::{
     FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Refusal, Response, Standing,
 };
+use crate::transaction::encoding::{decode_outcome, decode_step, encode_outcome, encode_step};
+use crate::transaction::step::only_key;
 
 /// What the coordinator knew of a table. A replica waits until it knows as much.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,6 +71,7 @@ const ADVANCE: u8 = 16;
 const RAISE: u8 = 17;
 const ASK_STANDING: u8 = 18;
 const ASK_FROZEN: u8 = 19;
+const TRANSACTION: u8 = 20;
 
 pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec<u8> {
     let mut out = Vec::with_capacity(64 + operation.write_bytes());
@@ -92,6 +96,12 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
         Operation::Raise(time) => out.extend([&[RAISE][..], &time.0.to_le_bytes()].concat()),
         Operation::Standing => out.push(ASK_STANDING),
         Operation::Barrier => out.push(BARRIER),
+        Operation::ReadBarrier(_) => unreachable!("the barrier of a read is sent to another node"),
+        Operation::Transaction(id, step) => {
+            out.push(TRANSACTION);
+            out.extend(id.0.to_be_bytes());
+            encode_step(step, &mut out);
+        }
         Operation::Flush(FlushRequest { index, log }) => {
             out.push(FLUSH);
             out.extend(index.to_le_bytes());
@@ -122,6 +132,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         let mutation = Mutation::decode(bytes)?;
         check(mutation.table, &mutation.update).map(|()| mutation)
     };
+    let has_token = |key: &PartitionKey| Partitioner::Murmur3.token(key.as_bytes()) == token;
     let operation = match bytes.try_get_u8()? {
         WRITE => Operation::Write(mutation(bytes)?),
         INCREMENT => Operation::Increment(CounterUpdate(mutation(bytes)?)),
@@ -137,6 +148,16 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         }
         ADVANCE => Operation::Advance(WriteTime(bytes.try_get_i64_le()?)),
         RAISE => Operation::Raise(WriteTime(bytes.try_get_i64_le()?)),
+        TRANSACTION => {
+            let (id, step) = (TransactionId(bytes.try_get_u128()?), decode_step(bytes)?);
+            let (mut reads, mut writes) = (step.reads().iter(), step.mutations().iter());
+            if !reads.all(|one| one.table == header.table && only_key(one).is_some_and(has_token))
+                || !writes.all(|one| check(one.table, &one.update).is_ok() && has_token(&one.key))
+            {
+                return Err(MessageError::Inconsistent);
+            }
+            Operation::Transaction(id, step)
+        }
         ASK_STANDING => Operation::Standing,
         BARRIER => Operation::Barrier,
         FLUSH => Operation::Flush(decode_flush(bytes)?),
@@ -144,8 +165,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         ASK_FROZEN => Operation::Frozen(Uuid::from_u128(bytes.try_get_u128()?)),
         other => return Err(MessageError::UnknownVersion(other.into())),
     };
-    let key = operation.key();
-    if key.is_some_and(|key| Partitioner::Murmur3.token(key.as_bytes()) != token) {
+    if !operation.key().is_none_or(has_token) {
         return Err(MessageError::Inconsistent);
     }
     Ok((header, token, operation))
@@ -176,6 +196,7 @@ const END: u8 = 9;
 const COVERED: u8 = 16;
 const STANDING: u8 = 17;
 const FROZEN: u8 = 18;
+const STEP: u8 = 19;
 
 /// No Raft group has more members.
 const VOTERS_MAX: u32 = 1_024;
@@ -244,6 +265,11 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
             let (term, index) = (log.term.to_le_bytes(), log.index.to_le_bytes());
             with(FROZEN, &[&term, &index, &log.last_time.0.to_le_bytes()])
         }
+        Ok(Outcome::Step(outcome)) => {
+            let mut out = vec![OK, STEP];
+            encode_outcome(&outcome, &mut out);
+            out.into()
+        }
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
         Ok(Outcome::LogEnd(end)) => with(END, &[&encode_end(end)]),
         Ok(Outcome::Conditional(result)) => match result {
@@ -290,8 +316,10 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             | Operation::Increment(_)
             | Operation::Logged(..)
             | Operation::Replay(_)
+            | Operation::Transaction(..)
             | Operation::Flush(_),
         ) => Outcome::Done,
+        (STEP, Operation::Transaction(_, step)) => decode_outcome(&body, step)?.into(),
         (COVERED, Operation::Advance(_) | Operation::Raise(_)) => Outcome::Covered(
             WriteTime(body.try_get_i64_le()?),
             Token(body.try_get_i64_le()?),

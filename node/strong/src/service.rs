@@ -1,7 +1,7 @@
 //! This node as a replica of strongly consistent tablets, for its own coordinators and for those of other nodes.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{Token, WriteTime};
 use futures_util::future::try_join_all;
-use node_env::Deadline;
+use node_env::{Deadline, Injections, injected_bug};
 use node_replica::messages::read;
 use node_replica::messages::response::encode_read;
 use node_replica::{
     LocalShards, MessageError, ReadCause, ReadError, ReadMode, ReplicaBehind, Route,
-    SCHEMA_TIMEOUT, ShardView, serve_traced,
+    SCHEMA_TIMEOUT, ShardView, WriteError, serve_traced,
 };
 use node_rpc::{Handlers, Reply, Request, verb};
 
@@ -22,12 +22,15 @@ use crate::envelope::take_shard;
 use crate::handle::StrongHandle;
 use crate::operation::{Operation, Refusal, Response};
 use crate::request::{self, Header, schema_time};
+use crate::transaction::injection_points;
 
 /// Serves requests on one shard, and passes them on to the shard of their group.
 pub(crate) struct StrongService {
     pub(crate) local: Rc<LocalShards>,
     pub(crate) handle: StrongHandle,
-    pub(crate) barrier: Arc<Operation>,
+    /// The barrier of all reads of one partition.
+    barrier: Arc<Operation>,
+    injections: Injections,
 }
 
 /// The table, if this node knows of it and its truncations at least what the coordinator does.
@@ -41,6 +44,33 @@ fn current_table(state: &ShardView, header: Header) -> Option<Arc<Table>> {
         && !route.is_newer_than(header.truncation)
         && table.is_strongly_consistent;
     is_current.then(|| Arc::clone(table))
+}
+
+/// A range that has all tokens between the bounds, and is not empty.
+fn token_range(start: Bound<Token>, end: Bound<Token>) -> RangeInclusive<Token> {
+    let first = match start {
+        Bound::Unbounded => Token::MIN,
+        Bound::Included(token) => token,
+        Bound::Excluded(token) => token.next().unwrap_or(token),
+    };
+    let last = match end {
+        Bound::Unbounded => Token::MAX,
+        Bound::Included(token) | Bound::Excluded(token) => token,
+    };
+    first..=last.max(first)
+}
+
+/// The barrier of a read of several partitions.
+fn barrier_of(table: &Table, command: &ReadCommand) -> Option<Arc<Operation>> {
+    let ranges = match &command.partitions {
+        Partitions::Keys(keys) if keys.len() == 1 => return None,
+        Partitions::Keys(keys) => {
+            let tokens = keys.iter().map(|key| table.token(key));
+            tokens.map(|token| token..=token).collect()
+        }
+        Partitions::Range { start, end } => Box::from([token_range(*start, *end)]),
+    };
+    Some(Arc::new(Operation::ReadBarrier(ranges)))
 }
 
 /// The lowest token that a read needs of each of its tablets.
@@ -60,15 +90,7 @@ pub(crate) fn lowest_tokens(route: &Route, table: &Table, command: &ReadCommand)
             lowest.into_values().collect()
         }
         Partitions::Range { start, end } => {
-            let first = match *start {
-                Bound::Unbounded => Token::MIN,
-                Bound::Included(token) => token,
-                Bound::Excluded(token) => token.next().unwrap_or(token),
-            };
-            let last = match *end {
-                Bound::Unbounded => Token::MAX,
-                Bound::Included(token) | Bound::Excluded(token) => token,
-            };
+            let (first, last) = token_range(*start, *end).into_inner();
             let next = |token: &Token| {
                 route
                     .tablet(*token)
@@ -83,11 +105,17 @@ pub(crate) fn lowest_tokens(route: &Route, table: &Table, command: &ReadCommand)
 
 impl StrongService {
     /// For the shard of `local`.
-    pub(crate) fn new(local: Rc<LocalShards>, handle: StrongHandle) -> Self {
+    pub(crate) fn new(
+        local: Rc<LocalShards>,
+        handle: StrongHandle,
+        injections: Injections,
+    ) -> Self {
+        injections.register(&injection_points::ALL);
         Self {
             local,
             handle,
-            barrier: Arc::new(Operation::Barrier),
+            barrier: Arc::new(Operation::ReadBarrier(Box::default())),
+            injections,
         }
     }
 
@@ -99,6 +127,16 @@ impl StrongService {
         operation: &Arc<Operation>,
         deadline: Deadline,
     ) -> Response {
+        if let Operation::Transaction(_, step) = &**operation
+            && let Some(point) = injection_points::before(step)
+            && self.injections.is_enabled(point)
+        {
+            let passed = Box::pin(deadline.run(self.injections.pass(point))).await;
+            passed
+                .ok()
+                .and_then(Result::ok)
+                .ok_or(Refusal::Retry(None))?;
+        }
         let shard = self
             .local
             .state()
@@ -126,8 +164,13 @@ impl StrongService {
             state.tablets.moves(),
             route.truncation(),
         );
+        let mut barrier = barrier_of(table, command);
+        if injected_bug!(state.local.bugs, ReadIgnoresRecords) {
+            barrier = Some(Arc::new(Operation::Barrier));
+        }
         drop((route, state));
-        let pass = |token| self.run((table, truncation), token, &self.barrier, deadline);
+        let barrier = barrier.as_ref().unwrap_or(&self.barrier);
+        let pass = |token| self.run((table, truncation), token, barrier, deadline);
         let passed = match tokens[..] {
             [token] => pass(token).await.map(drop),
             _ => Box::pin(try_join_all(tokens.into_iter().map(pass)))
@@ -139,6 +182,9 @@ impl StrongService {
                 .local
                 .note(|| "Passed the Raft read barrier".to_owned()),
             Err(Refusal::Retry(_)) => return Err(ReadError::stale()),
+            Err(Refusal::Failed(error @ WriteError::Unreachable(_))) => {
+                return Err(ReadError::Timeout(ReadCause::Raft(Box::new(error))));
+            }
             Err(Refusal::Failed(error)) => {
                 return Err(ReadError::Overloaded(ReadCause::Raft(Box::new(error))));
             }

@@ -15,6 +15,7 @@ use crate::command::Machine;
 use crate::context::{AfterSync, Context};
 use crate::group::Group;
 use crate::log_store::{GroupRows, Identity, Stored};
+use crate::transaction::records::Records;
 
 /// What is left of a suspended replica.
 pub(crate) struct Suspended(pub(crate) Stored);
@@ -35,7 +36,7 @@ impl Suspended {
         state.hard_state.term = cx.driver.position(group.id).map_or(0, |at| at.term);
         if let Some(machine) = group.machine {
             (state.snapshot.index, state.snapshot.term) = (group.applied, group.applied_term);
-            state.snapshot.data = machine.encode();
+            state.snapshot.data = machine.encode(&group.records);
             state.entries = cx.driver.entries_after(group.id, group.applied);
         }
         Self(Stored {
@@ -62,7 +63,7 @@ impl Suspended {
                 first: self.0.identity.last,
                 last_time: self.0.last_time,
             };
-            change.add(rows.identity(self.0.identity, machine, at));
+            change.add(rows.identity(self.0.identity, machine, &[], at));
         }
         cx.frames.push(change);
         cx.after_sync.push(AfterSync::Suspended);
@@ -70,6 +71,12 @@ impl Suspended {
 
     pub(crate) fn machine(&self) -> Option<Machine> {
         Machine::decode(&self.0.state.snapshot.data).ok()
+    }
+
+    /// The records of its snapshot. Those that cannot be read are among what it has lost.
+    pub(crate) fn records(&self) -> Records {
+        let decoded = Machine::decode_with_records(&self.0.state.snapshot.data);
+        decoded.map(|(_, records)| records).unwrap_or_default()
     }
 
     /// The term and the index of its last entry.
@@ -102,7 +109,7 @@ impl Suspended {
         let base = self.0.state.snapshot.index.max(1);
         let mut state = GroupState::initial(Members::of_voters([identity.member]));
         (state.snapshot.index, state.snapshot.term) = (base, term);
-        (state.snapshot.data, state.applied) = (machine.encode(), base);
+        (state.snapshot.data, state.applied) = (machine.encode(&self.records()), base);
         (state.hard_state.term, state.hard_state.commit) = (term, base);
         // The log may have gaps. Its entries move down over them, so a crash in between loses none.
         let commands = self.0.state.entries.into_iter();

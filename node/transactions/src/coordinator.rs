@@ -1,5 +1,7 @@
 //! One attempt of a transaction, up to the point at which its client can be told.
 
+use std::sync::Arc;
+
 use cql_types::WriteTime;
 use futures_util::future::join_all;
 
@@ -7,13 +9,15 @@ use crate::leaders::{Grant, Leaders, Locked, Vote};
 use crate::recovery::decide;
 use crate::types::{Decision, Partition, Status};
 
-/// How an attempt has ended. `T` is the result for the client.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Attempt<T> {
+/// How an attempt has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Attempt {
     /// It has written nothing, and its result is confirmed.
-    Read(T),
+    Read,
+    /// It has one partition, and is committed without a record.
+    Written,
     /// It is committed at this time, and must be [finished](crate::finish).
-    Committed(T, WriteTime),
+    Committed(WriteTime),
     /// It has no effect and no record, so it can be retried under another ID.
     Failed,
     /// It can be retried too, but must be [finished](crate::finish), because it may have records.
@@ -31,21 +35,36 @@ fn release_all(leaders: &impl Leaders, held: Held) {
 }
 
 /// Tries all locks at once. From the first that it does not get on, it takes them one by one.
-async fn lock_all<L: Leaders>(
+/// Returns `None`, and holds none of these locks, if a request fails.
+///
+/// # Panics
+/// If the partitions do not ascend.
+///
+/// # Cancel safety
+/// Safe; leaders release the locks after a while.
+pub async fn lock_all<L: Leaders>(
     leaders: &L,
     partitions: &[Partition],
 ) -> Option<(Held, Vec<L::Rows>)> {
+    assert!(
+        partitions.is_sorted_by(|a, b| a < b),
+        "the partitions of a transaction do not ascend"
+    );
     let tries = join_all(partitions.iter().map(|one| leaders.lock(*one, false))).await;
+    let has_failed = tries.iter().any(|locked| matches!(locked, Locked::Failed));
     let (mut held, mut rows) = (Held::new(), Vec::new());
     for (position, (partition, locked)) in partitions.iter().zip(tries).enumerate() {
         match locked {
-            Locked::Granted(grant, read) if position == held.len() => {
+            Locked::Granted(grant, read) if position == held.len() && !has_failed => {
                 held.push((*partition, grant));
                 rows.push(read);
             }
             Locked::Granted(grant, _) => leaders.release(*partition, grant.ticket),
             Locked::Busy | Locked::Failed => {}
         }
+    }
+    if has_failed {
+        return None;
     }
     while let Some(partition) = partitions.get(held.len()) {
         let Locked::Granted(grant, read) = leaders.lock(*partition, true).await else {
@@ -78,49 +97,52 @@ async fn confirm_all(leaders: &impl Leaders, held: Held) -> bool {
 async fn prepare<L: Leaders>(
     leaders: &L,
     (partition, grant): (Partition, Grant),
+    partitions: &Arc<[Partition]>,
     write: Option<L::Write>,
 ) -> Option<Status> {
-    match leaders.prepare(partition, grant, write).await {
+    match leaders.prepare((partition, grant), partitions, write).await {
         Vote::Prepared(time) => Some(Status::Prepared(time)),
         Vote::Refused => Some(Status::Absent),
         // The transaction cannot have been committed before the time of its grant.
-        Vote::Unknown => leaders.query(partition, grant.time).await,
+        Vote::Unknown => leaders.status(partition, grant.time).await,
     }
 }
 
-/// Runs a transaction once. `evaluate` gets the rows of each partition, and returns the result and the write for each. An error that
-/// follows from the rows is a result without writes, because it must be confirmed too.
+/// Ends an attempt that holds all its locks, with the write for each. An error that follows from the rows is a result without
+/// writes, because it must be confirmed too.
 ///
 /// # Panics
-/// If the partitions do not ascend, or `evaluate` returns another number of writes.
+/// If there are not as many writes as locks.
 ///
 /// # Cancel safety
 /// Safe, but the outcome is then unknown. Leaders release the locks after a while, and recover the records.
-pub async fn attempt<L: Leaders, T>(
+pub async fn commit<L: Leaders>(
     leaders: &L,
-    partitions: &[Partition],
-    evaluate: impl FnOnce(Vec<L::Rows>) -> (T, Vec<Option<L::Write>>),
-) -> Attempt<T> {
-    assert!(
-        partitions.is_sorted_by(|a, b| a < b),
-        "the partitions of a transaction do not ascend"
-    );
-    let Some((held, rows)) = lock_all(leaders, partitions).await else {
-        return Attempt::Failed;
-    };
-    let (result, writes) = evaluate(rows);
+    held: Held,
+    mut writes: Vec<Option<L::Write>>,
+) -> Attempt {
     assert_eq!(writes.len(), held.len(), "a partition lacks its write");
     if writes.iter().all(Option::is_none) {
         if confirm_all(leaders, held).await {
-            return Attempt::Read(result);
+            return Attempt::Read;
         }
         return Attempt::Failed;
     }
+    if let [(partition, grant)] = held[..]
+        && let Some(write) = writes.pop().flatten()
+    {
+        return match leaders.write(partition, grant.ticket, write).await {
+            Some(true) => Attempt::Written,
+            Some(false) => Attempt::Failed,
+            None => Attempt::Unknown,
+        };
+    }
     // A partition that is only read needs a record too, or a new leader would not know of its lock.
+    let partitions = Arc::from_iter(held.iter().map(|(partition, _)| *partition));
     let prepares = held.into_iter().zip(writes);
-    let answers = join_all(prepares.map(|(lock, write)| prepare(leaders, lock, write))).await;
-    match decide(&answers) {
-        Some(Decision::Commit(time)) => Attempt::Committed(result, time),
+    let prepares = prepares.map(|(lock, write)| prepare(leaders, lock, &partitions, write));
+    match decide(&join_all(prepares).await) {
+        Some(Decision::Commit(time)) => Attempt::Committed(time),
         Some(Decision::Abort) => Attempt::Aborted,
         None => Attempt::Unknown,
     }

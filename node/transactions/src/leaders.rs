@@ -1,5 +1,7 @@
 //! The requests about one attempt of a transaction. Each goes to the leader of a partition, and ends after a bounded time.
 
+use std::sync::Arc;
+
 use cql_types::WriteTime;
 
 use crate::types::{Decision, Partition, Status, Ticket};
@@ -46,12 +48,12 @@ pub trait Participants {
     /// Logs the outcome, and returns whether that entry is known to be committed.
     fn resolve(&self, partition: Partition, decision: Decision) -> impl Future<Output = bool>;
 
-    /// Logs [`crate::Command::Forget`]. Nobody waits for that.
-    fn forget(&self, partition: Partition, is_known: bool);
+    /// Logs [`crate::Command::Forget`]. It does not wait for that entry.
+    fn forget(&self, partition: Partition, is_known: bool) -> impl Future<Output = ()>;
 }
 
 /// The requests that only the coordinator sends.
-pub trait Leaders: Participants {
+pub trait Leaders {
     /// What the transaction reads of a partition.
     type Rows;
     /// What it writes to a partition.
@@ -70,14 +72,30 @@ pub trait Leaders: Participants {
     /// Waits until the leader of the ticket has committed the writes that were read. Returns whether it has.
     fn await_writes(&self, partition: Partition, ticket: Ticket) -> impl Future<Output = bool>;
 
-    /// Releases a lock after a read barrier, and returns whether the leader has held it until then.
+    /// Releases a lock, and returns whether it was held until then by a leader that then passes a read barrier.
     fn confirm(&self, partition: Partition, ticket: Ticket) -> impl Future<Output = bool>;
+
+    /// Logs the write of a transaction that has no other partition, if the lock is still held, and releases that. Returns whether it
+    /// is committed, or `None` if that is unknown.
+    fn write(
+        &self,
+        partition: Partition,
+        ticket: Ticket,
+        write: Self::Write,
+    ) -> impl Future<Output = Option<bool>>;
+
+    /// As [`Participants::query`], while the client waits.
+    fn status(
+        &self,
+        partition: Partition,
+        since: WriteTime,
+    ) -> impl Future<Output = Option<Status>>;
 
     /// Logs a record, if the lock is still held. It must not be sent again.
     fn prepare(
         &self,
-        partition: Partition,
-        grant: Grant,
+        lock: (Partition, Grant),
+        partitions: &Arc<[Partition]>,
         write: Option<Self::Write>,
     ) -> impl Future<Output = Vote>;
 }

@@ -27,7 +27,7 @@ mod records;
 mod recovery;
 mod types;
 
-pub use coordinator::{Attempt, attempt};
+pub use coordinator::{Attempt, commit, lock_all};
 pub use leaders::{Grant, Leaders, Locked, Participants, Vote};
 pub use locks::Locks;
 pub use records::{Command, Prepared, Record, Records};

@@ -31,6 +31,13 @@ impl<T> Lock<T> {
     const fn is_prepared(&self) -> bool {
         matches!(self.state, State::Prepared)
     }
+
+    fn into_request(self) -> Option<T> {
+        match self.state {
+            State::Waiting(request) => Some(request),
+            State::Held | State::Prepared => None,
+        }
+    }
 }
 
 /// Grants locks first in, first out. `T` is a request that waits. The leader bounds the number of its requests, and the time for
@@ -46,15 +53,11 @@ pub struct Locks<T> {
 
 impl<T> Locks<T> {
     /// Begins a term with the locks of all prepared records. The leader must have applied an entry of this term.
+    /// The tickets follow `last`.
     #[must_use]
-    pub fn new<W>(group: u128, term: u64, records: &Records<W>) -> Self {
-        let number = 0;
+    pub fn new<W>(last: Ticket, records: &Records<W>) -> Self {
         let mut locks = Self {
-            last: Ticket {
-                group,
-                term,
-                number,
-            },
+            last,
             queues: BTreeMap::new(),
             granted: VecDeque::new(),
         };
@@ -82,6 +85,49 @@ impl<T> Locks<T> {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.queues.is_empty()
+    }
+
+    /// Whether anybody holds the lock of a partition.
+    #[must_use]
+    pub fn is_locked(&self, token: Token) -> bool {
+        self.queues.contains_key(&token)
+    }
+
+    /// The last ticket that was drawn.
+    #[must_use]
+    pub const fn last_ticket(&self) -> Ticket {
+        self.last
+    }
+
+    /// Whether a lock is held, and has no record yet.
+    #[must_use]
+    pub fn holds(&self, token: Token, ticket: Ticket) -> bool {
+        let number = self.number_of(ticket);
+        let mut queue = self.queues.get(&token).into_iter().flatten();
+        queue.any(|lock| Some(lock.number) == number && lock.is_held())
+    }
+
+    /// Takes some of the requests that wait out of their queues.
+    pub fn take_waiting(&mut self, is_taken: impl Fn(&T) -> bool) -> Vec<T> {
+        let is_taken = |lock: &Lock<T>| matches!(&lock.state, State::Waiting(one) if is_taken(one));
+        let (mut requests, mut changed) = (Vec::new(), Vec::new());
+        for (token, queue) in &mut self.queues {
+            if queue.iter().any(is_taken) {
+                let taken: VecDeque<_>;
+                (taken, *queue) = std::mem::take(queue).into_iter().partition(is_taken);
+                requests.extend(taken.into_iter().filter_map(Lock::into_request));
+                changed.push(*token);
+            }
+        }
+        changed.into_iter().for_each(|token| self.grant(token));
+        requests
+    }
+
+    /// Drops the locks below a token, for a split of the tablet. Returns the requests that have waited for them.
+    pub fn drop_below(&mut self, first: Token) -> Vec<T> {
+        let dropped = self.queues.extract_if(..first, |_, _| true);
+        let locks = dropped.flat_map(|(_, queue)| queue);
+        locks.filter_map(Lock::into_request).collect()
     }
 
     /// Locks a partition, unless that would have to wait.

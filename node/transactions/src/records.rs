@@ -30,6 +30,18 @@ pub enum Record<W> {
     Committed(WriteTime, Arc<[Partition]>),
 }
 
+impl<W> Record<W> {
+    /// All partitions of the transaction.
+    #[must_use]
+    pub const fn partitions(&self) -> &Arc<[Partition]> {
+        match self {
+            Self::Prepared(Prepared { partitions, .. }) | Self::Committed(_, partitions) => {
+                partitions
+            }
+        }
+    }
+}
+
 /// A change of one record, in a Raft entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command<W> {
@@ -52,6 +64,10 @@ pub struct Records<W> {
     forgotten: WriteTime,
 }
 
+fn keys_of(tokens: &RangeInclusive<Token>) -> RangeInclusive<(Token, TransactionId)> {
+    (*tokens.start(), TransactionId(0))..=(*tokens.end(), TransactionId(u128::MAX))
+}
+
 impl<W> Default for Records<W> {
     fn default() -> Self {
         Self {
@@ -62,10 +78,32 @@ impl<W> Default for Records<W> {
 }
 
 impl<W> Records<W> {
+    /// The records of a snapshot, which has forgotten no commit later than `forgotten`.
+    #[must_use]
+    pub fn restore(
+        records: Vec<((Token, TransactionId), Record<W>)>,
+        forgotten: WriteTime,
+    ) -> Self {
+        Self {
+            records: BTreeMap::from_iter(records),
+            forgotten,
+        }
+    }
+
+    /// Whether there is no record.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// The record of a transaction at a token.
+    #[must_use]
+    pub fn get(&self, token: Token, id: TransactionId) -> Option<&Record<W>> {
+        self.records.get(&(token, id))
+    }
+
     /// Applies a command. Returns the write that it commits, with its time, to which the group must raise its last write time.
-    ///
-    /// # Panics
-    /// If a transaction is prepared twice.
+    /// A replica that has lost part of its log may repeat a prepare, which changes nothing.
     pub fn apply(
         &mut self,
         token: Token,
@@ -74,12 +112,9 @@ impl<W> Records<W> {
     ) -> Option<(W, WriteTime)> {
         let (key, mut committed) = ((token, id), None);
         let next = match (command, self.records.remove(&key)) {
-            (Command::Prepare(prepared), earlier) => {
-                assert!(earlier.is_none(), "{id:?} is prepared twice at {token:?}");
-                Some(Record::Prepared(prepared))
-            }
+            (Command::Prepare(prepared), None) => Some(Record::Prepared(prepared)),
             (Command::Resolve(Decision::Commit(time)), Some(Record::Prepared(prepared))) => {
-                assert!(time >= prepared.time, "{id:?} commits before its record");
+                debug_assert!(time >= prepared.time, "{id:?} commits before its record");
                 committed = prepared.write.map(|write| (write, time));
                 Some(Record::Committed(time, prepared.partitions))
             }
@@ -90,7 +125,9 @@ impl<W> Records<W> {
                 }
                 None
             }
-            (Command::Resolve(_) | Command::Forget { .. }, unchanged) => unchanged,
+            (Command::Prepare(_) | Command::Resolve(_) | Command::Forget { .. }, unchanged) => {
+                unchanged
+            }
         };
         self.records.extend(next.map(|record| (key, record)));
         committed
@@ -119,26 +156,21 @@ impl<W> Records<W> {
         &self,
         tokens: &RangeInclusive<Token>,
     ) -> impl Iterator<Item = (Token, TransactionId)> {
-        let first = (*tokens.start(), TransactionId(0));
-        let last = (*tokens.end(), TransactionId(u128::MAX));
-        let records = self.records.range(first..=last);
+        let records = self.records.range(keys_of(tokens));
         let writes =
             |record: &Record<W>| matches!(record, Record::Prepared(one) if one.write.is_some());
         records.filter_map(move |(key, record)| writes(record).then_some(*key))
     }
 
-    /// Gives away the records from a token on, for a split of the tablet.
+    /// Gives away the records of some tokens, for a split of the tablet.
     #[must_use]
-    pub fn split_off(&mut self, first: Token) -> Self {
+    pub fn extract(&mut self, tokens: RangeInclusive<Token>) -> Self {
         Self {
-            records: self.records.split_off(&(first, TransactionId(0))),
+            records: self
+                .records
+                .extract_if(keys_of(&tokens), |_, _| true)
+                .collect(),
             forgotten: self.forgotten,
         }
-    }
-
-    /// Takes over the records of a tablet that is merged with this one.
-    pub fn merge(&mut self, mut other: Self) {
-        self.records.append(&mut other.records);
-        self.forgotten = self.forgotten.max(other.forgotten);
     }
 }

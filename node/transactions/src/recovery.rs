@@ -28,20 +28,23 @@ async fn carry_out(
     partitions: &[Partition],
     decision: Decision,
     is_known: bool,
-) {
+    on_resolved: impl FnOnce(),
+) -> bool {
     let resolves = partitions
         .iter()
         .map(|one| participants.resolve(*one, decision));
     let are_all_resolved = !join_all(resolves).await.contains(&false);
+    on_resolved();
     // A partition that is still prepared would take a forgotten commit for an abort.
     if are_all_resolved && decision != Decision::Abort {
-        for partition in partitions {
-            participants.forget(*partition, is_known);
-        }
+        let forget = |one: &Partition| participants.forget(*one, is_known);
+        join_all(partitions.iter().map(forget)).await;
     }
+    are_all_resolved
 }
 
-/// Carries out the decision of an [attempt](crate::attempt). The client need not wait for it.
+/// Carries out the decision of a [commit](crate::commit). The client need not wait for it. `on_resolved` is called
+/// when each leader has logged the outcome or has failed to.
 ///
 /// # Cancel safety
 /// Safe; the partitions [`recover`] what is left.
@@ -49,21 +52,25 @@ pub async fn finish(
     participants: &impl Participants,
     partitions: &[Partition],
     decision: Decision,
+    on_resolved: impl FnOnce(),
 ) {
-    carry_out(participants, partitions, decision, true).await;
+    carry_out(participants, partitions, decision, true, on_resolved).await;
 }
 
 /// Ends a transaction in place of its coordinator. A leader calls it again and again while it has a record that is old. That is safe
-/// at any time, but it aborts a transaction whose prepares are still on their way.
+/// at any time, but it aborts a transaction whose prepares are still on their way. Returns the outcome if all partitions have it.
 ///
 /// # Cancel safety
 /// Safe.
-pub async fn recover(participants: &impl Participants, partitions: &[Partition]) {
+pub async fn recover(
+    participants: &impl Participants,
+    partitions: &[Partition],
+) -> Option<Decision> {
     // A commit is forgotten only when no partition is prepared, and an abort changes nothing then.
     let queries = partitions
         .iter()
         .map(|one| participants.query(*one, WriteTime::MAX));
-    if let Some(decision) = decide(&join_all(queries).await) {
-        carry_out(participants, partitions, decision, false).await;
-    }
+    let decision = decide(&join_all(queries).await)?;
+    let is_done = carry_out(participants, partitions, decision, false, || {}).await;
+    is_done.then_some(decision)
 }

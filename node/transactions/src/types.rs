@@ -1,10 +1,32 @@
 //! The terms that coordinators and participants share.
 
-use cql_types::{TableId, Token, WriteTime};
+use std::fmt;
 
-/// Names one attempt of a transaction. It is random, and a retry draws another.
+use cql_types::{TableId, Token, Uuid, WriteTime};
+
+/// Names one attempt of a transaction. A retry draws another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TransactionId(pub u128);
+
+impl TransactionId {
+    /// The ID of an attempt whose coordinator has applied the cluster's metadata up to the change at this time.
+    #[must_use]
+    pub const fn new(change_time: WriteTime, random: u64) -> Self {
+        Self(Uuid::from_u64_pair(change_time.0.cast_unsigned(), random).as_u128())
+    }
+
+    /// Its coordinator knew of all truncations and schema changes up to this time.
+    #[must_use]
+    pub const fn change_time(self) -> WriteTime {
+        WriteTime(Uuid::from_u128(self.0).as_u64_pair().0.cast_signed())
+    }
+}
+
+impl fmt::Display for TransactionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Uuid::from_u128(self.0).fmt(f)
+    }
+}
 
 /// A participant. It does not name a tablet, which may split or merge. Keys whose tokens collide share one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_types::{TableId, Token};
 use list_append::{Key, Outcome, Transaction, Value};
-use node_transactions::{Attempt, Decision, Partition, TransactionId, attempt, finish};
+use node_transactions::{Attempt, Decision, Partition, TransactionId, commit, finish, lock_all};
 use tokio::time::timeout;
 
 use crate::leader::List;
@@ -45,27 +45,35 @@ async fn transact(world: &Rc<World>, plan: &Plan) -> Result<Reads, Outcome> {
     } else {
         1 << 20
     };
-    let running = attempt(&requests, &requests.partitions, |rows| evaluate(plan, rows));
+    let running = async {
+        let Some((held, rows)) = lock_all(&requests, &requests.partitions).await else {
+            return (Attempt::Failed, Reads::new());
+        };
+        let (reads, writes) = evaluate(plan, rows);
+        (commit(&requests, held, writes).await, reads)
+    };
     let (event, decision, result) = match timeout(Duration::from_millis(lifetime), running).await {
-        Ok(Attempt::Read(reads)) => ("read", None, Ok(reads)),
-        Ok(Attempt::Committed(reads, time)) => {
+        Ok((Attempt::Written, reads)) => ("written", None, Ok(reads)),
+        Ok((Attempt::Read, reads)) => ("read", None, Ok(reads)),
+        Ok((Attempt::Committed(time), reads)) => {
             ("committed", Some(Decision::Commit(time)), Ok(reads))
         }
-        Ok(Attempt::Failed) => ("failed", None, Err(Outcome::Aborted)),
-        Ok(Attempt::Aborted) => ("aborted", Some(Decision::Abort), Err(Outcome::Aborted)),
-        Ok(Attempt::Unknown) => ("unknown", None, Err(Outcome::Unknown)),
+        Ok((Attempt::Failed, _)) => ("failed", None, Err(Outcome::Aborted)),
+        Ok((Attempt::Aborted, _)) => ("aborted", Some(Decision::Abort), Err(Outcome::Aborted)),
+        Ok((Attempt::Unknown, _)) => ("unknown", None, Err(Outcome::Unknown)),
         Err(_) => ("crashed", None, Err(Outcome::Unknown)),
     };
     world.count(event);
     if let Some(decision) = decision.filter(|_| !world.fails(10)) {
-        world.spawn(async move { finish(&requests, &requests.partitions, decision).await });
+        world.spawn(async move { finish(&requests, &requests.partitions, decision, || {}).await });
     }
     result
 }
 
 async fn execute(world: &Rc<World>, plan: Plan) -> Outcome {
     let start = world.next();
-    let result = match plan.first_key_value().filter(|_| plan.len() == 1) {
+    let is_plain = plan.len() == 1 && world.below(3) != 0;
+    let result = match plan.first_key_value().filter(|_| is_plain) {
         Some((key, Some(value))) => {
             let appended = requests::append(world, token(*key), *value).await;
             appended.map(|()| Reads::new()).ok_or(Outcome::Unknown)

@@ -31,6 +31,9 @@ impl Machine {
             Entry::Empty => None,
             Entry::Write(token, list, time) => Some((token, (list, time))),
             Entry::Record(token, id, command) => {
+                if let Command::Resolve(Decision::Commit(time)) = command {
+                    self.last_time = self.last_time.max(time);
+                }
                 Some(token).zip(self.records.apply(token, id, command))
             }
         };
@@ -79,7 +82,14 @@ impl Leader {
             latest: applied.clone(),
             uncommitted: VecDeque::new(),
             committed: 0,
-            locks: Locks::new(group, term, &applied.records),
+            locks: Locks::new(
+                Ticket {
+                    group,
+                    term,
+                    number: 0,
+                },
+                &applied.records,
+            ),
             applied,
             is_deposed: false,
             clock,

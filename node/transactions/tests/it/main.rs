@@ -56,6 +56,7 @@ fn histories_are_strictly_serializable_under_all_faults() {
     let events = [
         "committed",
         "read",
+        "written",
         "failed",
         "aborted",
         "unknown",
@@ -70,5 +71,5 @@ fn histories_are_strictly_serializable_under_all_faults() {
 fn contention_alone_neither_aborts_nor_deadlocks() {
     let counts = simulate(0..10, false);
     let events = Vec::from_iter(counts.into_keys());
-    assert_eq!(events, ["busy", "committed", "read"]);
+    assert_eq!(events, ["busy", "committed", "read", "written"]);
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use cql_types::{Token, WriteTime};
 use list_append::Value;
 use node_transactions::{
-    Command, Decision, Grant, Leaders, Locked, Mode, Participants, Partition, Prepared, Record,
-    Status, Ticket, TransactionId, Vote, recover,
+    Command, Decision, Grant, Leaders, Locked, Mode, Participants, Partition, Prepared, Status,
+    Ticket, TransactionId, Vote, recover,
 };
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -96,12 +96,10 @@ pub(crate) async fn recover_records(world: Rc<World>) {
             let leader = leader.borrow();
             let records = leader.applied.records.iter();
             for (_, id, record) in records.filter(|_| world.below(40) == 0) {
-                let partitions = match record {
-                    Record::Prepared(prepared) => &prepared.partitions,
-                    Record::Committed(_, partitions) => partitions,
-                };
-                let requests = Requests::new(&world, id, Arc::clone(partitions));
-                world.spawn(async move { recover(&requests, &requests.partitions).await });
+                let requests = Requests::new(&world, id, Arc::clone(record.partitions()));
+                world.spawn(async move {
+                    recover(&requests, &requests.partitions).await;
+                });
             }
         }
     }
@@ -138,9 +136,9 @@ impl Participants for Requests {
         let id = self.id;
         let handle = async move |world: Rc<World>, leader: Shared| {
             leader.borrow_mut().locks.refuse(token, id);
+            let status = leader.borrow().latest.records.status(token, id, since);
             let number = leader.borrow_mut().propose(Entry::Empty);
             committed(&leader, number).await?;
-            let status = leader.borrow().applied.records.status(token, id, since);
             if status == Status::Forgotten {
                 world.count("forgotten");
             }
@@ -158,7 +156,7 @@ impl Participants for Requests {
         self.world.call(token, handle).await.is_some()
     }
 
-    fn forget(&self, Partition { token, .. }: Partition, is_known: bool) {
+    async fn forget(&self, Partition { token, .. }: Partition, is_known: bool) {
         let entry = Entry::Record(token, self.id, Command::Forget { is_known });
         let handle =
             async move |_: Rc<World>, leader: Shared| Some(leader.borrow_mut().propose(entry));
@@ -211,15 +209,42 @@ impl Leaders for Requests {
 
     async fn confirm(&self, Partition { token, .. }: Partition, ticket: Ticket) -> bool {
         let handle = async move |world: Rc<World>, leader: Shared| {
+            let was_held = leader.borrow_mut().locks.release(token, ticket);
             barrier(&world, &leader).await?;
-            Some(leader.borrow_mut().locks.release(token, ticket))
+            Some(was_held)
         };
         self.world.call(token, handle).await == Some(true)
     }
 
-    async fn prepare(&self, partition: Partition, grant: Grant, write: Option<List>) -> Vote {
+    async fn write(
+        &self,
+        Partition { token, .. }: Partition,
+        ticket: Ticket,
+        list: List,
+    ) -> Option<bool> {
+        let handle = async move |_: Rc<World>, leader: Shared| {
+            if !leader.borrow_mut().locks.release(token, ticket) {
+                return Some(false);
+            }
+            let entry = Entry::Write(token, list, leader.borrow().next_time());
+            let number = leader.borrow_mut().propose(entry);
+            committed(&leader, number).await.map(|()| true)
+        };
+        self.world.call(token, handle).await
+    }
+
+    async fn status(&self, partition: Partition, since: WriteTime) -> Option<Status> {
+        self.query(partition, since).await
+    }
+
+    async fn prepare(
+        &self,
+        (partition, grant): (Partition, Grant),
+        partitions: &Arc<[Partition]>,
+        write: Option<List>,
+    ) -> Vote {
         let (token, id) = (partition.token, self.id);
-        let (partitions, mode) = (Arc::clone(&self.partitions), self.mode(token));
+        let (partitions, mode) = (Arc::clone(partitions), self.mode(token));
         let handle = async move |_: Rc<World>, leader: Shared| {
             if !leader.borrow_mut().locks.prepare(token, grant.ticket) {
                 return Some(Vote::Refused);

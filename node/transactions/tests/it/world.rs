@@ -9,6 +9,7 @@ use std::time::Duration;
 use cql_types::{Token, WriteTime};
 use list_append::Transaction;
 use node_env::{Rng as _, SeededRng, TaskGroup};
+use node_transactions::Records;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
@@ -154,24 +155,28 @@ impl World {
         let next_term = (old.borrow().group, old.borrow().term + 1);
         let (tokens, mut machine) = self.depose(old);
         let (first, last) = (*tokens.start(), *tokens.end());
+        let is_at_rest = |other: &Shared| {
+            let other = other.borrow();
+            other.uncommitted.is_empty() && other.applied.records.is_empty()
+        };
         let new = match self.below(4) {
             0 if first < last => {
                 self.count("split");
                 let upper = Machine {
-                    records: machine.records.split_off(last),
+                    records: machine.records.extract(last..=Token::MAX),
                     ..machine.clone()
                 };
                 machine.rows.remove(&last);
                 let lower = self.found(first..=Token(last.0 - 1), machine);
                 vec![lower, self.elect(next_term, last..=last, upper)]
             }
-            1 if position < leaders.len() => {
+            1 if machine.records.is_empty() && leaders.get(position).is_some_and(is_at_rest) => {
                 self.count("merge");
                 let (above, mut other) = self.depose(leaders.remove(position));
                 machine.rows.retain(|token, _| tokens.contains(token));
                 machine.rows.extend(other.rows.split_off(above.start()));
-                machine.records.merge(other.records);
                 machine.last_time = machine.last_time.max(other.last_time);
+                machine.records = Records::restore(Vec::new(), machine.last_time);
                 vec![self.found(first..=*above.end(), machine)]
             }
             _ => vec![self.elect(next_term, tokens, machine)],

@@ -1,0 +1,57 @@
+//! Transactions on strongly consistent tables.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_mutation::{Mutation, ReadResult};
+use cql_types::Consistency;
+use futures_util::future::LocalBoxFuture;
+use node_env::Deadline;
+use node_replica::{RequestContext, ShardView};
+use node_strong::{LockSet, Transaction};
+
+use super::Coordinator;
+use crate::paxos::CasError;
+use crate::strong_write::by_partition;
+
+/// How a transaction is run.
+#[derive(Debug, Clone, Copy)]
+pub struct TransactionOptions {
+    /// The level that errors report. A transaction always needs a majority of each tablet.
+    pub level: Consistency,
+    /// It replaces the timeout of conditional writes.
+    pub timeout: Option<Duration>,
+    /// Whether the response also waits until the leaders have applied the writes, as that to a plain write does.
+    pub awaits_apply: bool,
+}
+
+impl Coordinator {
+    /// Runs a transaction. `evaluate` gets the result of each read, once for each attempt; see
+    /// [`StrongClient::transact`](node_strong::StrongClient::transact) for what it returns.
+    ///
+    /// # Errors
+    /// [`CasError`] says whether it may have been applied.
+    pub fn transact<T: 'static>(
+        &self,
+        state: &ShardView,
+        locks: LockSet,
+        options: TransactionOptions,
+        mut evaluate: impl FnMut(Vec<ReadResult>) -> (T, Vec<Mutation>) + 'static,
+    ) -> LocalBoxFuture<'static, Result<T, CasError>> {
+        let read = locks.reads.iter().map(|(table, _)| table);
+        for table in read.chain(locks.writes.iter().map(|(table, _)| table)) {
+            self.local.tracer().note_table(table.id);
+        }
+        let timeout = (options.timeout).unwrap_or_else(|| self.options.get().cas_timeout());
+        let context = RequestContext::new(state, options.level, Deadline::after(timeout));
+        let client = Rc::clone(&self.strong.client);
+        Box::pin(async move {
+            let body = async |transaction: &mut Transaction| {
+                let (result, mutations) = evaluate(transaction.lock(&locks).await?);
+                Ok((result, by_partition(mutations)))
+            };
+            let result = client.transact(context, options.awaits_apply, body).await;
+            result.map_err(CasError::of_single_call)
+        })
+    }
+}

@@ -1,0 +1,184 @@
+//! How a leader carries out the steps of transactions.
+//!
+//! A request first waits for the lock of its partition, and then in the queue of that partition. Both are first in, first out,
+//! so the holder of a lock reads behind all earlier writes. Its own write passes both, because no other can be ahead of it.
+
+use cql_mutation::{Mutation, Order, ReadResult};
+use cql_types::WriteTime;
+use node_replica::{WriteCause, WriteError};
+use node_transactions::Grant;
+
+use super::{ENTRY_OVERHEAD, Leader, Scope, next_time, reads};
+use crate::barriers::Waiter;
+use crate::context::Context;
+use crate::handle::Request;
+use crate::operation::{Operation, Outcome, Refusal};
+use crate::transaction::participant::{Action, LoggedChange, Participant};
+use crate::transaction::step::StepOutcome;
+
+/// A request with more reads does not get them within one turn.
+const SHORT_READS_MAX: usize = 16;
+
+impl Leader {
+    /// As [`Leader::advance`], in a term that has met a transaction.
+    pub(super) fn advance_with_locks(&mut self, scope: &mut Scope<'_>, cx: &mut Context) {
+        let last = (scope.group, self.term, scope.last_ticket);
+        let new = || Box::new(Participant::new(last, scope.records, cx));
+        (self.participant.get_or_insert_with(new)).follow_split(scope.first);
+        while let Some(participant) = &mut self.participant {
+            if let Some(request) = participant.next_ready() {
+                self.admit(request, scope, cx);
+            } else if let Some(mut request) = self.arrived.pop_front() {
+                let last_time = self.last_time.max(scope.last_time);
+                let time = |request: &Request| next_time(request, last_time, cx);
+                match participant.decide(&mut request, time, cx) {
+                    None => participant.enqueue(request, cx),
+                    Some(action) => self.act(action, request, scope, cx),
+                }
+            } else if let Some(logged) = participant.next_forget(!self.unproposed.is_empty(), cx) {
+                self.log(logged, cx.state.last_truncation([scope.table]), cx);
+            } else {
+                return;
+            }
+        }
+    }
+
+    fn act(&mut self, action: Action, request: Request, scope: &mut Scope<'_>, cx: &mut Context) {
+        let (token, truncation) = (request.token, cx.state.last_truncation([scope.table]));
+        if !matches!(action, Action::Proceed) {
+            self.end_wait(&request);
+        }
+        let (written, outcome) = match action {
+            Action::Proceed => return self.admit(request, scope, cx),
+            Action::Respond(response) => return request.responder.respond(response),
+            Action::Confirm => {
+                let evaluated = (self.term, Outcome::Done);
+                return scope.barriers.add(Waiter::evaluated(request, evaluated));
+            }
+            Action::AwaitWrites if !self.has_unapplied(token) => {
+                return request.responder.respond(Ok(Outcome::Done));
+            }
+            Action::AwaitWrites => (None, Outcome::Done),
+            Action::AwaitEntry(outcome) => (None, outcome),
+            Action::Write(mutations, time) => {
+                return self.write(request, mutations, (time, truncation), cx);
+            }
+            Action::Log(logged, outcome) => {
+                self.add_unapplied(token, &logged.committed, truncation);
+                self.log(logged, truncation, cx);
+                (Some(token), outcome)
+            }
+        };
+        // The waiter of a change must be in the entry of that change.
+        let batch = match self.unproposed.back_mut() {
+            Some(batch) if written.is_some() => batch,
+            Some(_) | None => self.batch_for(ENTRY_OVERHEAD, truncation, cx),
+        };
+        batch.waiters.push((written, request.responder, outcome));
+    }
+
+    fn log(&mut self, logged: LoggedChange, truncation: WriteTime, cx: &Context) {
+        self.last_time = self.last_time.max(logged.time);
+        let batch = self.batch_for(logged.bytes + ENTRY_OVERHEAD, truncation, cx);
+        batch.write_bytes += logged.bytes;
+        batch.writes.records.push(logged.change);
+        batch.committed.extend(logged.committed);
+    }
+
+    fn write(
+        &mut self,
+        request: Request,
+        mutations: Vec<Mutation>,
+        (time, truncation): (WriteTime, WriteTime),
+        cx: &Context,
+    ) {
+        let sizes = mutations
+            .iter()
+            .map(|one| one.encoded_len() + ENTRY_OVERHEAD);
+        let (bytes, max) = (sizes.sum(), cx.entry_bytes_max());
+        if bytes > max {
+            let error = WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max));
+            return request.responder.respond(Err(Refusal::Failed(error)));
+        }
+        self.add_unapplied(request.token, &mutations, truncation);
+        self.last_time = time;
+        let batch = self.batch_for(bytes, truncation, cx);
+        batch.write_bytes += bytes;
+        batch.writes.mutations.extend(mutations);
+        (batch.waiters).push((Some(request.token), request.responder, Outcome::Done));
+    }
+
+    /// As [`Leader::start`], for the holder of a lock.
+    pub(super) fn start_reads(
+        &mut self,
+        request: Request,
+        scope: &Scope<'_>,
+        cx: &Context,
+    ) -> Option<Request> {
+        if request.responder.is_abandoned() || request.token < scope.first {
+            self.end_wait(&request);
+            self.refuse(request, Refusal::Retry(None));
+            return None;
+        }
+        let commands = request.operation.transaction_reads();
+        let has_unapplied = self.has_unapplied(request.token);
+        let short = commands.iter().map(|command| match command.order {
+            _ if commands.len() > SHORT_READS_MAX => None,
+            _ if !has_unapplied => reads::read_now(&request, command, cx),
+            Order::Forward => self.read_unapplied(&request, command, scope, cx),
+            Order::Reverse => None,
+        });
+        let rows: Option<Vec<_>> = short.collect();
+        if rows.is_none() && has_unapplied {
+            return Some(request);
+        }
+        self.end_wait(&request);
+        if let Some(rows) = rows {
+            self.grant(request, rows, scope, cx);
+        } else {
+            let commands = commands.to_vec();
+            self.begin_read(request, commands, scope.group, cx);
+        }
+        None
+    }
+
+    /// Gives the holder of a lock its rows.
+    pub(super) fn grant(
+        &mut self,
+        request: Request,
+        rows: Vec<ReadResult>,
+        scope: &Scope<'_>,
+        cx: &Context,
+    ) {
+        let has_uncommitted = self.has_unapplied(request.token);
+        let (Some(participant), Operation::Transaction(id, _)) =
+            (&mut self.participant, &*request.operation)
+        else {
+            unreachable!(
+                "group {} reads for a transaction without a lock",
+                scope.group
+            )
+        };
+        // Other leaders may have read for this attempt before they applied the truncation.
+        let outcome = if cx.state.last_truncation([scope.table]) > id.change_time() {
+            participant.unlock(&request);
+            StepOutcome::Refused
+        } else {
+            let grant = Grant {
+                ticket: participant.ticket_of(&request),
+                time: next_time(&request, self.last_time.max(scope.last_time), cx),
+                has_uncommitted,
+            };
+            StepOutcome::Granted(grant, rows)
+        };
+        request.responder.respond(Ok(outcome.into()));
+    }
+
+    /// Ends a request that has got no rows, and releases the lock that it has taken.
+    pub(super) fn refuse(&mut self, request: Request, refusal: Refusal) {
+        if let Some(participant) = &mut self.participant {
+            participant.unlock(&request);
+        }
+        request.responder.respond(Err(refusal));
+    }
+}

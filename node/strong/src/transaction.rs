@@ -1,0 +1,20 @@
+//! Transactions over several partitions: the protocol of `node_transactions` on the Raft groups of tablets.
+//!
+//! ```text
+//! coordinator ─┐
+//!              ├─► requests ─► step ─► participant, in the leader ─► records, in entries and snapshots
+//! recoveries ──┘
+//! ```
+//!
+//! `docs/internals/transactions.md` has the protocol and its reasons.
+
+pub(crate) mod coordinator;
+pub(crate) mod encoding;
+#[cfg(test)]
+pub(crate) mod examples;
+pub(crate) mod injection_points;
+pub(crate) mod participant;
+pub(crate) mod records;
+pub(crate) mod recoveries;
+pub(crate) mod requests;
+pub(crate) mod step;

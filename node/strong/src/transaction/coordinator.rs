@@ -1,0 +1,337 @@
+//! Runs a transaction, and runs it again as long as it has certainly had no effect.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{ConditionalUpdate, Mutation, PageLimit, ReadCommand, ReadResult};
+use cql_schema::{Schema, Table};
+use cql_types::{Token, length_u32};
+use futures_util::future::join_all;
+use node_cluster::ClusterFeature;
+use node_replica::{RequestContext, WriteCause, WriteError};
+use node_transactions::{
+    Attempt, Decision, Grant, Locked, Mode, Partition, TransactionId, commit, finish, lock_all,
+};
+use tokio::sync::oneshot;
+
+use crate::client::StrongClient;
+use crate::transaction::requests::{Access, Requests, Resolver};
+use crate::transaction::step::{
+    READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, only_key,
+};
+
+/// A commit does not begin with less time left, or with less than an eighth of a shorter timeout,
+/// because its outcome would be unknown.
+const COMMIT_TIME_MIN: Duration = Duration::from_millis(50);
+
+/// What a transaction reads, and where it may write.
+#[derive(Debug, Clone, Default)]
+pub struct LockSet {
+    /// Each command reads one partition. Its page limit is replaced, except that of tombstones.
+    pub reads: Vec<(Arc<Table>, ReadCommand)>,
+    /// The partitions that it may write.
+    pub writes: Vec<(Arc<Table>, Token)>,
+}
+
+/// Why an attempt of a transaction has no result.
+#[derive(Debug)]
+pub enum Interrupted {
+    /// It has had no effect, and another attempt may succeed.
+    Retry,
+    /// The error says whether it may have been applied.
+    Failed(WriteError),
+}
+
+/// One attempt of a transaction. Dropping it releases its locks.
+pub struct Transaction {
+    requests: Requests,
+    schema: Schema,
+    held: Vec<(Partition, Grant)>,
+    read_bytes: usize,
+}
+
+fn check_limit(count: usize, max: usize, unit: &'static str) -> Result<(), Interrupted> {
+    if count <= max {
+        return Ok(());
+    }
+    let cause = WriteCause::TransactionTooLarge(length_u32(max), unit);
+    Err(Interrupted::Failed(WriteError::Rejected(cause)))
+}
+
+/// The table and mode of each partition, with the positions of its reads.
+type Wanted<'l> = BTreeMap<Partition, (&'l Arc<Table>, Mode, Vec<usize>)>;
+
+impl LockSet {
+    fn by_partition(&self) -> Wanted<'_> {
+        let mut wanted = Wanted::new();
+        let partition = |table: &Table, token| Partition {
+            table: table.id,
+            token,
+        };
+        for (table, token) in &self.writes {
+            let entry = (table, Mode::Exclusive, Vec::new());
+            wanted.insert(partition(table, *token), entry);
+        }
+        for (position, (table, command)) in self.reads.iter().enumerate() {
+            let Some(key) = only_key(command) else {
+                unreachable!("a read of a transaction does not name one partition")
+            };
+            let entry = wanted.entry(partition(table, table.token(key)));
+            let (_, _, positions) = entry.or_insert((table, Mode::Shared, Vec::new()));
+            positions.push(position);
+        }
+        wanted
+    }
+
+    /// A leader reads within these limits at once, and raises them for rows that are larger.
+    fn short_reads(&self, positions: &[usize]) -> Arc<[ReadCommand]> {
+        let reads = positions.iter().filter_map(|at| self.reads.get(*at));
+        Arc::from_iter(reads.map(|(_, command)| ReadCommand {
+            page: PageLimit {
+                bytes: ConditionalUpdate::SHORT_READ_BYTES,
+                row_bytes: ConditionalUpdate::SHORT_READ_BYTES,
+                tombstones: command.page.tombstones,
+                ..PageLimit::NONE
+            },
+            ..command.clone()
+        }))
+    }
+}
+
+impl Transaction {
+    fn begin(client: &Rc<StrongClient>, context: RequestContext) -> Self {
+        let state = client.state();
+        let resolver = Resolver {
+            client: Rc::clone(client),
+            id: TransactionId::new(state.newest_change_time(), client.random()),
+        };
+        client.note(|| format!("Beginning transaction {}", resolver.id));
+        Self {
+            requests: Requests {
+                resolver,
+                context,
+                accesses: BTreeMap::new(),
+                error: RefCell::default(),
+            },
+            schema: state.schema.clone(),
+            held: Vec::new(),
+            read_bytes: 0,
+        }
+    }
+
+    /// The schema at the start of this attempt.
+    #[must_use]
+    pub const fn schema(&self) -> &Schema {
+        &self.schema
+    }
+
+    /// Why an attempt that has had no effect has ended.
+    fn interruption(&self) -> Interrupted {
+        let error = self.requests.error.take();
+        let error = error.filter(|error| !error.may_be_applied());
+        error.map_or(Interrupted::Retry, Interrupted::Failed)
+    }
+
+    /// Locks partitions, and returns the result of each read. Those that are locked already are only read.
+    ///
+    /// Every transaction must lock in the same order: all its partitions of base tables in one call,
+    /// and all those of views in a later one.
+    ///
+    /// # Errors
+    /// The attempt must end with the error.
+    ///
+    /// # Cancel safety
+    /// Safe; the locks end with the request's timeout.
+    pub async fn lock(&mut self, locks: &LockSet) -> Result<Vec<ReadResult>, Interrupted> {
+        let (wanted, mut new) = (locks.by_partition(), Vec::new());
+        for (&partition, &(table, mode, ref positions)) in &wanted {
+            check_limit(positions.len(), READS_MAX, "reads in one partition")?;
+            let (table, reads) = (Arc::clone(table), locks.short_reads(positions));
+            if let Some(access) = self.requests.accesses.get_mut(&partition) {
+                access.reads = reads;
+            } else {
+                let access = Access { table, mode, reads };
+                self.requests.accesses.insert(partition, access);
+                new.push(partition);
+            }
+        }
+        let count = self.requests.accesses.len();
+        check_limit(count, TRANSACTION_PARTITIONS_MAX, "partitions")?;
+        let mut found = self.read_held(&wanted).await?;
+        let locked = lock_all(&self.requests, &new).await;
+        let (held, rows) = locked.ok_or_else(|| self.interruption())?;
+        self.held.extend(held);
+        found.extend(new.into_iter().zip(rows));
+        let mut results = Vec::with_capacity(locks.reads.len());
+        for (partition, rows) in found {
+            self.read_bytes += rows.iter().map(ReadResult::byte_count).sum::<usize>();
+            let positions = wanted.get(&partition).into_iter().flat_map(|one| &one.2);
+            results.extend(positions.zip(rows));
+        }
+        check_limit(self.read_bytes, READ_BYTES_MAX, "bytes of reads")?;
+        assert_eq!(results.len(), locks.reads.len(), "a read has no result");
+        results.sort_by_key(|(position, _)| **position);
+        let client = &self.requests.resolver.client;
+        client.note(|| format!("Partitions locked and read: {count}"));
+        Ok(results.into_iter().map(|(_, rows)| rows).collect())
+    }
+
+    async fn read_held(
+        &self,
+        wanted: &Wanted<'_>,
+    ) -> Result<Vec<(Partition, Vec<ReadResult>)>, Interrupted> {
+        let has_reads = |partition| wanted.get(partition).is_some_and(|one| !one.2.is_empty());
+        let read = async |&(partition, grant): &(Partition, Grant)| match self
+            .requests
+            .read(partition, grant.ticket)
+            .await
+        {
+            Locked::Granted(_, rows) => Ok((partition, rows)),
+            Locked::Busy | Locked::Failed => Err(self.interruption()),
+        };
+        let held = self.held.iter().filter(|(one, _)| has_reads(one));
+        join_all(Vec::from_iter(held.map(read)))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    /// The write for each lock.
+    fn divide(&self, mutations: Vec<Mutation>) -> Vec<Option<Vec<Mutation>>> {
+        let mut writes = BTreeMap::<_, Vec<Mutation>>::new();
+        for mutation in mutations {
+            let (table, token) = (mutation.table, mutation.token);
+            let partition = Partition { table, token };
+            let mode = self.requests.accesses.get(&partition).map(|one| one.mode);
+            assert_eq!(mode, Some(Mode::Exclusive), "{partition:?} is not locked");
+            writes.entry(partition).or_default().push(mutation);
+        }
+        Vec::from_iter(self.held.iter().map(|(one, _)| writes.remove(one)))
+    }
+
+    /// With one replica, clients are used to reading their writes at ONE.
+    fn has_sole_replica(&self) -> bool {
+        let state = self.requests.resolver.client.state();
+        self.requests.accesses.keys().any(|one| {
+            let route = state.route(one.table);
+            route.is_some_and(|route| route.tablet(one.token).replicas.len() == 1)
+        })
+    }
+
+    async fn commit(
+        &mut self,
+        mutations: Vec<Mutation>,
+        awaits_apply: bool,
+    ) -> Result<(), Interrupted> {
+        let bytes = mutations.iter().map(Mutation::encoded_len).sum();
+        check_limit(bytes, TRANSACTION_WRITE_BYTES_MAX, "bytes of writes")?;
+        let (writes, held) = (self.divide(mutations), std::mem::take(&mut self.held));
+        let client = &self.requests.resolver.client;
+        match commit(&self.requests, held, writes).await {
+            Attempt::Read => client.note(|| "Confirmed the reads of the transaction".to_owned()),
+            Attempt::Written => client.note(|| "Committed the transaction in one phase".to_owned()),
+            Attempt::Committed(time) => {
+                client.note(|| format!("Prepared all partitions; the commit time is {}", time.0));
+                let resolved = self.finish(Decision::Commit(time));
+                if awaits_apply || self.has_sole_replica() {
+                    // It is committed even if this times out.
+                    drop(self.requests.context.deadline.run(resolved).await);
+                }
+            }
+            Attempt::Failed => return Err(self.interruption()),
+            Attempt::Aborted => {
+                drop(self.finish(Decision::Abort));
+                return Err(self.interruption());
+            }
+            Attempt::Unknown => {
+                let error = self
+                    .requests
+                    .error
+                    .take()
+                    .filter(WriteError::may_be_applied);
+                let error = error.unwrap_or(WriteError::Unknown(WriteCause::NotCommitted));
+                return Err(Interrupted::Failed(error));
+            }
+        }
+        Ok(())
+    }
+
+    /// Carries a decision out in the background. The receiver closes when the leaders have responded.
+    fn finish(&self, decision: Decision) -> oneshot::Receiver<()> {
+        let (resolver, (sender, resolved)) = (self.requests.resolver.clone(), oneshot::channel());
+        let partitions = Vec::from_iter(self.requests.accesses.keys().copied());
+        let work = async move { finish(&resolver, &partitions, decision, || drop(sender)).await };
+        (self.requests.resolver.client).spawn("end of a transaction", work);
+        resolved
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        for (partition, grant) in &self.held {
+            self.requests.resolver.release(*partition, grant.ticket);
+        }
+    }
+}
+
+impl StrongClient {
+    /// Runs a transaction. `body` locks and reads, and returns the result and the mutations, whose
+    /// write times count from [`ConditionalUpdate::UNASSIGNED`]. It runs again for each attempt.
+    ///
+    /// The rows may come from a deposed leader, so an error that follows from them must be a result
+    /// without mutations. With `awaits_apply`, this also waits until the leaders have applied the writes.
+    ///
+    /// # Errors
+    /// [`WriteError`] says whether it may have been applied.
+    ///
+    /// # Panics
+    /// If a mutation is of a partition that is not locked for writing.
+    ///
+    /// # Cancel safety
+    /// It may have been applied.
+    pub async fn transact<T>(
+        self: &Rc<Self>,
+        context: RequestContext,
+        awaits_apply: bool,
+        mut body: impl AsyncFnMut(&mut Transaction) -> Result<(T, Vec<Mutation>), Interrupted>,
+    ) -> Result<T, WriteError> {
+        if !self.state().feature_enabled(ClusterFeature::Transactions) {
+            return Err(WriteError::Rejected(WriteCause::TransactionsDisabled));
+        }
+        let (counters, deadline, mut retries) = (self.handle().counters(), context.deadline, 0);
+        let commit_time = COMMIT_TIME_MIN.min(deadline.remaining() / 8);
+        counters.transactions.add(1);
+        let error = loop {
+            let mut transaction = Transaction::begin(self, context);
+            let result = match body(&mut transaction).await {
+                Ok(_) if deadline.remaining() < commit_time => {
+                    break WriteError::Unreachable(WriteCause::LockTimeout);
+                }
+                Ok((result, mutations)) => {
+                    let committed = transaction.commit(mutations, awaits_apply).await;
+                    committed.map(|()| result)
+                }
+                Err(interrupted) => Err(interrupted),
+            };
+            drop(transaction);
+            match result {
+                Ok(result) => return Ok(result),
+                Err(Interrupted::Failed(error)) => break error,
+                Err(Interrupted::Retry) if self.back_off(retries, deadline).await => retries += 1,
+                Err(Interrupted::Retry) => {
+                    break WriteError::Unreachable(WriteCause::TransactionRefused);
+                }
+            }
+            counters.transaction_retries.add(1);
+        };
+        if error.may_be_applied() {
+            counters.transactions_unknown.add(1);
+        } else {
+            counters.transactions_failed.add(1);
+        }
+        Err(error)
+    }
+}

@@ -1,0 +1,224 @@
+//! The records of transactions in Raft entries and snapshots; see `docs/internals/transactions.md`.
+
+use std::sync::Arc;
+
+use bytes::Buf as _;
+use cql_mutation::Mutation;
+use cql_types::{TableId, Token, Uuid, WriteTime};
+use node_replica::MessageError;
+use node_transactions::{Command, Decision, Mode, Partition, Prepared, Record, TransactionId};
+
+use crate::sized::{put_mutations, put_sized, take_mutations, take_sized};
+use crate::transaction::step::TRANSACTION_PARTITIONS_MAX;
+
+const PREPARED: u8 = 1;
+const COMMITTED: u8 = 2;
+const ABORTED: u8 = 3;
+const FORGOTTEN: u8 = 4;
+
+/// The first byte of the records of a snapshot.
+const SNAPSHOT_FORMAT: u8 = 1;
+
+/// What a record or its change takes at most, beside partitions and mutations.
+pub(crate) const RECORD_OVERHEAD: usize = 64;
+
+/// The write of a prepared transaction to one token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WriteIntent {
+    /// The last truncation of the table when it was prepared. A later one makes it void.
+    pub(crate) truncation: WriteTime,
+    /// The time of its record, which its mutations have until the commit.
+    pub(crate) time: WriteTime,
+    pub(crate) mutations: Vec<Mutation>,
+}
+
+pub(crate) type Records = node_transactions::Records<Arc<WriteIntent>>;
+
+/// The change of one record by an entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RecordChange {
+    pub(crate) token: Token,
+    pub(crate) id: TransactionId,
+    pub(crate) command: Command<Arc<WriteIntent>>,
+}
+
+impl WriteIntent {
+    /// The mutations at the commit time. This needs no schema, so all replicas get the same.
+    pub(crate) fn committed_at(&self, time: WriteTime) -> Vec<Mutation> {
+        let delay = time.0.saturating_sub(self.time.0);
+        Vec::from_iter(self.mutations.iter().map(|one| Mutation {
+            key: one.key.clone(),
+            update: one.update.delayed(delay),
+            ..*one
+        }))
+    }
+}
+
+fn by_table(partitions: &[Partition]) -> impl Iterator<Item = &[Partition]> {
+    partitions.chunk_by(|a, b| a.table == b.table)
+}
+
+fn partitions_bytes(partitions: &[Partition]) -> usize {
+    by_table(partitions).map(|run| 20 + 8 * run.len()).sum()
+}
+
+/// No encoding of the record is longer.
+pub(crate) fn prepared_bytes(prepared: &Prepared<Arc<WriteIntent>>) -> usize {
+    let mutations = prepared.write.iter().flat_map(|write| &write.mutations);
+    let written: usize = mutations.map(|one| 4 + one.encoded_len()).sum();
+    RECORD_OVERHEAD + partitions_bytes(&prepared.partitions) + written
+}
+
+/// No encoding of the record is longer.
+pub(crate) fn record_bytes(record: &Record<Arc<WriteIntent>>) -> usize {
+    match record {
+        Record::Prepared(prepared) => prepared_bytes(prepared),
+        Record::Committed(_, partitions) => RECORD_OVERHEAD + partitions_bytes(partitions),
+    }
+}
+
+/// Every record lists all partitions, so a table is named only once.
+pub(crate) fn put_partitions(out: &mut Vec<u8>, partitions: &[Partition]) {
+    put_sized(out, |out| {
+        for run in by_table(partitions) {
+            out.extend(run.iter().take(1).flat_map(|one| one.table.0.as_bytes()));
+            let tokens = run.iter().flat_map(|one| one.token.0.to_le_bytes());
+            put_sized(out, |out| out.extend(tokens));
+        }
+    });
+}
+
+pub(crate) fn take_partitions(bytes: &mut &[u8]) -> Result<Arc<[Partition]>, MessageError> {
+    let (mut bytes, mut partitions) = (take_sized(bytes)?, Vec::new());
+    while !bytes.is_empty() {
+        let table = TableId(Uuid::from_u128(bytes.try_get_u128()?));
+        let mut tokens = take_sized(&mut bytes)?;
+        while !tokens.is_empty() {
+            let token = Token(tokens.try_get_i64_le()?);
+            partitions.push(Partition { table, token });
+        }
+    }
+    let is_valid = (1..=TRANSACTION_PARTITIONS_MAX).contains(&partitions.len());
+    let partitions = is_valid.then(|| partitions.into());
+    partitions.ok_or(MessageError::Inconsistent)
+}
+
+fn put_key(out: &mut Vec<u8>, token: Token, id: TransactionId) {
+    out.extend(token.0.to_le_bytes());
+    out.extend(id.0.to_be_bytes());
+}
+
+fn take_key(bytes: &mut &[u8]) -> Result<(Token, TransactionId), MessageError> {
+    let token = Token(bytes.try_get_i64_le()?);
+    Ok((token, TransactionId(bytes.try_get_u128()?)))
+}
+
+fn put_prepared(out: &mut Vec<u8>, prepared: &Prepared<Arc<WriteIntent>>) {
+    out.push(PREPARED);
+    out.extend(prepared.time.0.to_le_bytes());
+    put_partitions(out, &prepared.partitions);
+    put_sized(out, |out| {
+        if let Some(write) = &prepared.write {
+            out.extend(write.truncation.0.to_le_bytes());
+            put_mutations(out, &write.mutations);
+        }
+    });
+}
+
+fn take_prepared(bytes: &mut &[u8]) -> Result<Prepared<Arc<WriteIntent>>, MessageError> {
+    let (time, partitions) = (WriteTime(bytes.try_get_i64_le()?), take_partitions(bytes)?);
+    let (mut intent, mut write, mut mode) = (take_sized(bytes)?, None, Mode::Shared);
+    if !intent.is_empty() {
+        mode = Mode::Exclusive;
+        write = Some(Arc::new(WriteIntent {
+            truncation: WriteTime(intent.try_get_i64_le()?),
+            time,
+            mutations: take_mutations(intent)?,
+        }));
+    }
+    Ok(Prepared {
+        partitions,
+        mode,
+        write,
+        time,
+    })
+}
+
+impl RecordChange {
+    /// The mutations that it prepares.
+    pub(crate) fn mutations(&self) -> &[Mutation] {
+        match &self.command {
+            Command::Prepare(prepared) => prepared.write.as_ref().map_or(&[], |one| &one.mutations),
+            Command::Resolve(_) | Command::Forget { .. } => &[],
+        }
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_key(out, self.token, self.id);
+        match &self.command {
+            Command::Prepare(prepared) => put_prepared(out, prepared),
+            Command::Resolve(Decision::Commit(time)) => {
+                out.push(COMMITTED);
+                out.extend(time.0.to_le_bytes());
+            }
+            Command::Resolve(Decision::Abort) => out.push(ABORTED),
+            Command::Forget { is_known } => out.extend([FORGOTTEN, u8::from(*is_known)]),
+        }
+    }
+
+    pub(crate) fn decode(bytes: &mut &[u8]) -> Result<Self, MessageError> {
+        let (token, id) = take_key(bytes)?;
+        let command = match bytes.try_get_u8()? {
+            PREPARED => Command::Prepare(take_prepared(bytes)?),
+            COMMITTED => Command::Resolve(Decision::Commit(WriteTime(bytes.try_get_i64_le()?))),
+            ABORTED => Command::Resolve(Decision::Abort),
+            FORGOTTEN => Command::Forget {
+                is_known: bytes.try_get_u8()? != 0,
+            },
+            other => return Err(MessageError::UnknownVersion(other.into())),
+        };
+        Ok(Self { token, id, command })
+    }
+}
+
+/// Without records it adds nothing, so that older releases can read the snapshot.
+pub(crate) fn put_records(out: &mut Vec<u8>, records: &Records) {
+    out.extend((!records.is_empty()).then_some(SNAPSHOT_FORMAT));
+    for (token, id, record) in records.iter() {
+        put_key(out, token, id);
+        match record {
+            Record::Prepared(prepared) => put_prepared(out, prepared),
+            Record::Committed(time, partitions) => {
+                out.push(COMMITTED);
+                out.extend(time.0.to_le_bytes());
+                put_partitions(out, partitions);
+            }
+        }
+    }
+}
+
+/// A commit raises the last write time, so no commit that the snapshot has forgotten is later than that.
+pub(crate) fn take_records(
+    mut bytes: &[u8],
+    last_time: WriteTime,
+) -> Result<Records, MessageError> {
+    let mut records = Vec::new();
+    if let Ok(format) = bytes.try_get_u8()
+        && format != SNAPSHOT_FORMAT
+    {
+        return Err(MessageError::UnknownVersion(format.into()));
+    }
+    while !bytes.is_empty() {
+        let key = take_key(&mut bytes)?;
+        let record = match bytes.try_get_u8()? {
+            PREPARED => Record::Prepared(take_prepared(&mut bytes)?),
+            COMMITTED => {
+                let time = WriteTime(bytes.try_get_i64_le()?);
+                Record::Committed(time, take_partitions(&mut bytes)?)
+            }
+            other => return Err(MessageError::UnknownVersion(other.into())),
+        };
+        records.push((key, record));
+    }
+    Ok(Records::restore(records, last_time))
+}
