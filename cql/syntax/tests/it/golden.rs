@@ -32,6 +32,7 @@ use rstest::rstest;
 #[case("select")]
 #[case("tables")]
 #[case("terms")]
+#[case("transaction")]
 #[case("types")]
 #[case("update")]
 #[case("where")]
