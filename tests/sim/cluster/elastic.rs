@@ -27,6 +27,7 @@ mod strong_retired;
 mod strong_shards;
 mod strong_times;
 mod transactional_mode;
+mod transactions;
 mod vectors;
 mod view_check;
 mod views;

@@ -57,7 +57,7 @@ impl Member {
     }
 
     /// Gives how many rows it has written.
-    async fn repair_all(&self) -> u64 {
+    pub(super) async fn repair_all(&self) -> u64 {
         self.try_repair(whole()).await.unwrap().rows_written
     }
 
