@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node_snapshot::{Catalog, Names, SavedTable, StepError};
+use node_snapshot::{Catalog, Dependent, Names, SavedTable, StepError};
 
 use crate::cluster::{Cluster, down};
-use crate::schema::dependent_statements;
+use crate::schema::{dependent_statements, is_unique_index};
 
 const BUILD_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -54,6 +54,7 @@ pub(crate) async fn restore(
         }
     }
     let built = await_builds(cluster, &names).await?;
+    add_missing_unique_indexes(saved, &built, replaces, failures);
     warn_of_missing(cluster, saved, &built, failures);
     for table in &loaded.tables {
         let keyspace = &table.keyspace;
@@ -78,6 +79,34 @@ pub(crate) async fn restore(
         }
     }
     Ok(())
+}
+
+/// A table that lacks its unique index takes duplicates, so a warning would not do.
+fn add_missing_unique_indexes(
+    saved: &Catalog,
+    live: &Catalog,
+    replaces: bool,
+    failures: &mut Failures,
+) {
+    /// The columns of a unique index. Names of tables and indexes have no parentheses.
+    fn columns(index: &Dependent) -> Option<&str> {
+        let (_, columns) = index.create.split_once('(')?;
+        is_unique_index(index).then_some(columns)
+    }
+    for (table, target) in copies(saved, live, replaces) {
+        for index in table.dependents.iter().filter(|one| is_unique_index(one)) {
+            if target
+                .dependents
+                .iter()
+                .all(|one| columns(one) != columns(index))
+            {
+                let why = "its name is taken, or rows violate it; see build_failure in system.messina_indexes";
+                failures
+                    .entry(format!("{}.{}", table.keyspace, index.name))
+                    .or_insert_with(|| why.to_owned());
+            }
+        }
+    }
 }
 
 pub(crate) fn warn_of_missing(

@@ -157,6 +157,11 @@ impl Plan {
         }
         if has_raft_groups(live.keyspaces.get(&saved.keyspace), target) {
             self.warnings.extend(absent_replicas(cluster, target)?);
+            if target.dependents.iter().any(|one| one.view.is_some()) {
+                self.warnings.push(format!(
+                    "the views and unique indexes of {name} lack the restored rows until the command ends; keep clients away until then"
+                ));
+            }
         }
         // Once totals are folded, a saved one would count twice, or one sum would replace the other.
         let may_merge =
@@ -189,6 +194,7 @@ impl Plan {
             self.replaced.push(name.clone());
             "replace all its rows; a snapshot keeps the present ones, and clients see only a part of the rows until the end"
         } else if may_merge {
+            check_unique_indexes(target)?;
             self.merged.push(name.clone());
             "merge into a table that has data; newer writes and deletions win, but rows that were truncated, or whose tombstones are purged, return"
         } else {
@@ -291,6 +297,23 @@ fn check_columns(saved: &SavedTable, target: &SavedTable) -> Result<(), String> 
         }
     }
     Ok(())
+}
+
+/// Imported rows pass no unique index, and present rows may have taken their values.
+fn check_unique_indexes(target: &SavedTable) -> Result<(), String> {
+    match target
+        .dependents
+        .iter()
+        .find(|one| schema::is_unique_index(one))
+    {
+        Some(index) => Err(format!(
+            "{} has data and the unique index {}, which merged rows could violate; drop the index and create it again afterwards, \
+             or use another name with --as",
+            target.full_name(),
+            index.name
+        )),
+        None => Ok(()),
+    }
 }
 
 fn has_all_tokens(ranges: &[SavedRange]) -> bool {

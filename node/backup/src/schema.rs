@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_types::quoted;
 use node_snapshot::{
-    Catalog, Description, RestoreMarker, SavedKeyspace, SavedTable, Step, StepError,
+    Catalog, Dependent, Description, RestoreMarker, SavedKeyspace, SavedTable, Step, StepError,
     type_statements,
 };
 
@@ -252,6 +252,10 @@ pub(crate) fn statements(
         });
     }
     all
+}
+
+pub(crate) fn is_unique_index(dependent: &Dependent) -> bool {
+    dependent.create.starts_with("CREATE UNIQUE INDEX ")
 }
 
 /// Those for the indexes and views of a table. Their subjects are `KEYSPACE.NAME`.

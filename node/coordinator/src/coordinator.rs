@@ -44,6 +44,7 @@ use crate::read::{DroppedIndexGuard, InFlightReads, PagedReader, ReplicatedReade
 use crate::read_barrier::ReadBarrier;
 use crate::remote_replicas::RemoteReplicas;
 use crate::schema_agreement::SchemaAgreement;
+use crate::strong_views::StrongViewWriter;
 use crate::strong_write::StrongWriter;
 use crate::system_tables::{SystemTableReader, SystemTableStore};
 use crate::trace_store::TraceStore;
@@ -193,13 +194,19 @@ impl Coordinator {
             rng.fork("strong backoff"),
             injections.clone(),
         ));
-        let strong = Rc::new(StrongWriter { client });
         let remote = Rc::new(RemoteReplicas::new(
             Rc::clone(&local),
             peers,
             down,
             Arc::clone(&counters),
         ));
+        let views = Rc::new(StrongViewWriter {
+            client: Rc::clone(&client),
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            clock: Arc::clone(&clock),
+        });
+        let strong = Rc::new(StrongWriter { client, views });
         let tasks = Rc::new(BackgroundTasks::new(local.tracer().clone()));
 
         let system = Rc::new(SystemTableReader {
@@ -276,6 +283,7 @@ impl Coordinator {
             ViewSender::new(Rc::clone(&delivery), Rc::clone(&tables), injections.clone());
         let view_builder = ViewBuilder {
             delivery,
+            strong: Rc::clone(&strong.views),
             injections: injections.clone(),
         };
         let paxos = Rc::new(Paxos {

@@ -17,6 +17,7 @@
 //! | `ViewSender`, [`ViewBuilder`], [`ViewDelivery`] | `views` | pending view updates, builds of views, and the writes of both |
 //! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
 //! | `StrongWriter` | `strong_write` | sends the writes of strongly consistent tables to their Raft leaders |
+//! | `StrongViewWriter` | `strong_views` | adds the updates of their views and unique indexes to transactions |
 //! | `ReplicatedWriter`, `InFlightWrites` | `write` | sends a write to all replicas, counts their responses |
 //! | [`HintManager`], [`TraceStore`], [`AuditStore`] | `hints`, `trace_store`, `audit` | hinted handoff, `system_traces`, the audit log |
 //! | `SystemTableStore` | `system_tables` | the system tables that are stored in shards |
@@ -50,6 +51,7 @@ mod remote_replicas;
 mod schema_agreement;
 mod schema_leases;
 mod shortfall;
+mod strong_views;
 mod strong_write;
 mod system_tables;
 mod trace_store;

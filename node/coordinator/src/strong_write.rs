@@ -9,10 +9,12 @@ use cql_mutation::{
 };
 use cql_schema::Table;
 use cql_types::{TableId, Token, WriteTime};
+use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
 use node_replica::{RequestContext, ShardView, WriteCause, WriteError};
 use node_strong::{Operation, Outcome, StrongClient};
 
+use crate::strong_views::StrongViewWriter;
 use crate::write::{CONCURRENCY, write_each};
 
 /// An operation on one partition or tablet, with what its coordinator knew of the table.
@@ -88,6 +90,7 @@ pub(crate) fn by_partition(mutations: Vec<Mutation>) -> Vec<Mutation> {
 /// Submits the writes of one shard.
 pub(crate) struct StrongWriter {
     pub(crate) client: Rc<StrongClient>,
+    pub(crate) views: Rc<StrongViewWriter>,
 }
 
 impl StrongWriter {
@@ -102,11 +105,20 @@ impl StrongWriter {
             token,
             operation,
         } = write;
-        match self
+        let (target, operation) = ((&table, truncation), Arc::new(operation));
+        let outcome = match self
             .client
-            .submit((&table, truncation), token, operation, context)
-            .await?
+            .submit(target, token, Arc::clone(&operation), context)
+            .await
         {
+            Err(WriteError::Unreachable(WriteCause::AffectsViews)) => {
+                let writing: LocalBoxFuture<'_, _> =
+                    Box::pin(self.views.submit(target, token, &operation, context));
+                writing.await
+            }
+            other => other,
+        };
+        match outcome? {
             Outcome::Conditional(Err(error)) => {
                 Err(WriteError::Rejected(WriteCause::Condition(error)))
             }

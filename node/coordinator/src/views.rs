@@ -10,12 +10,15 @@
 
 mod base_repair;
 mod builder;
+mod cursor;
 mod delivery;
 mod pairing;
 mod pending_deletions;
 mod replay;
 mod sender;
+mod strong_builder;
 
-pub use builder::{BuildCursor, BuildError, ViewBuilder};
+pub use builder::ViewBuilder;
+pub use cursor::{BuildCursor, BuildError};
 pub use delivery::ViewDelivery;
 pub(crate) use sender::ViewSender;

@@ -319,7 +319,7 @@ impl StrongClient {
     /// Runs an operation on the leader of a token's tablet. A replay is void after any truncation later than `truncation`.
     ///
     /// # Errors
-    /// [`WriteError`] says whether it may have been applied.
+    /// [`WriteError`] says whether it may have been applied. After [`WriteCause::AffectsViews`], it must run as a transaction.
     ///
     /// # Cancel safety
     /// It may have been applied.
@@ -327,14 +327,18 @@ impl StrongClient {
         &self,
         (table, truncation): (&Arc<Table>, WriteTime),
         token: Token,
-        operation: Operation,
+        operation: impl Into<Arc<Operation>>,
         context: RequestContext,
     ) -> Result<Outcome, WriteError> {
-        let (operation, counters) = (Arc::new(operation), self.handle().counters());
+        let (operation, counters) = (operation.into(), self.handle().counters());
         let result = self
             .submit_until((table, truncation), token, &operation, context)
             .await;
-        if operation.is_write() {
+        let is_declined = matches!(
+            result,
+            Err(WriteError::Unreachable(WriteCause::AffectsViews))
+        );
+        if operation.is_write() && !is_declined {
             counters.writes.add(1);
             match &result {
                 Ok(_) => {}
@@ -343,6 +347,29 @@ impl StrongClient {
             }
         }
         result
+    }
+
+    /// Commits an entry behind all that the leader of a token has taken, and returns the last token of its tablet.
+    ///
+    /// # Errors
+    /// The tablet has no leader that commits it in time.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn commit_earlier_writes(
+        &self,
+        table: &Arc<Table>,
+        token: Token,
+        context: RequestContext,
+    ) -> Result<Token, WriteError> {
+        let target = (table, self.state().last_truncation([table.id]));
+        match self
+            .submit(target, token, Operation::Advance(WriteTime::MIN), context)
+            .await?
+        {
+            Outcome::Covered(_, last) => Ok(last.max(token)),
+            other => unreachable!("an empty entry got {other:?}"),
+        }
     }
 
     async fn submit_until(
@@ -366,6 +393,9 @@ impl StrongClient {
                 .route(table.id)
                 .filter(|route| !route.has_replaced(table));
             let route = route.ok_or_else(|| WriteError::no_table(table.id))?;
+            if operation.affects_views(route.strong_views()) {
+                return Err(WriteError::Unreachable(WriteCause::AffectsViews));
+            }
             self.check_majority(&state, route.tablet(token), level)
                 .map_err(WriteError::Unavailable)?;
             let Some(host) = self.choose(&state, table, token, &attempts) else {

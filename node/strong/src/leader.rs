@@ -412,6 +412,13 @@ impl Leader {
         if token < scope.first {
             return request.responder.retry(None);
         }
+        // Its coordinator has yet to hear of a view, and will then make a transaction of it.
+        let route = cx.state.route(table.id);
+        if route.is_some_and(|route| request.operation.affects_views(route.strong_views()))
+            && !injected_bug!(cx.bugs, WriteWithoutNewView)
+        {
+            return request.responder.retry(Some(cx.state.local.host_id));
+        }
         // Replaying a logged batch from before a truncation would bring its rows back.
         if request.truncation < truncation && matches!(*request.operation, Operation::Replay(_)) {
             return request.responder.respond(Ok(Outcome::Done));

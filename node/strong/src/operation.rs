@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cql_mutation::{
     ConditionError, ConditionalResult, ConditionalUpdate, CounterUpdate, CounterWriter, Mutation,
-    PartitionUpdate, ReadCommand, ReadResult,
+    PartitionUpdate, ReadCommand, ReadResult, StrongView,
 };
 use cql_schema::Table;
 use cql_types::{HostId, PartitionKey, Seconds, Token, Uuid, WriteTime};
@@ -202,6 +202,23 @@ impl Operation {
             Self::ReadBarrier(_) | Self::Transaction(..) => None,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => None,
         }
+    }
+
+    /// Whether it is a write outside of transactions that may change one of the views of its table. No leader takes that.
+    #[must_use]
+    #[inline]
+    pub fn affects_views(&self, views: &[StrongView]) -> bool {
+        views.iter().any(|view| {
+            if let Self::Write(write) | Self::Logged(write, _) | Self::Replay(write) = self {
+                view.is_affected_by(&write.update)
+            } else if let Self::Conditional(conditional) = self {
+                let mut lists = conditional.lists.iter();
+                view.is_affected_by(&conditional.update)
+                    || lists.any(|list| view.columns().contains(list.column))
+            } else {
+                false
+            }
+        })
     }
 
     /// About how many bytes it writes.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cql_schema::{Column, ColumnId, ColumnNumber, Table, View};
 use cql_types::{
-    PartitionKey, Seconds, TupleIter, WriteTime, decode_clustering, encode_clustering,
+    CqlType, PartitionKey, Seconds, TupleIter, WriteTime, decode_clustering, encode_clustering,
 };
 
 use super::change::{find, under};
@@ -296,6 +296,12 @@ impl ViewComparer {
         (is_column || self.has_liveness && number == LIVENESS) && cell.is_live(self.now)
     }
 
+    /// A transaction copies new list elements before they have their paths, so only their order is that of the base table.
+    fn has_own_paths(&self, number: ColumnNumber) -> bool {
+        let is_list = |column: &Column| matches!(column.ty, CqlType::List { .. });
+        self.strong.is_some() && self.view().column_by_number(number).is_some_and(is_list)
+    }
+
     fn live_cells(&self, row: &RowBuf) -> LiveCells {
         let (mut live, mut bytes) = (LiveCells::new(), Vec::new());
         if !self.is_live(row) {
@@ -306,12 +312,18 @@ impl ViewComparer {
             let hash = digest_128(&marker.expires_at.0.to_le_bytes());
             live.insert(hash, marker.timestamp);
         }
+        let mut elements = 0_u64;
         for (number, path, cell) in cells(row.as_ref()) {
             if self.is_visible(number, &cell) {
                 bytes.clear();
                 bytes.extend_from_slice(&number.0.to_le_bytes());
                 bytes.extend_from_slice(&expiry_bytes(&cell));
-                put_bytes(&mut bytes, path.unwrap_or_default());
+                if self.has_own_paths(number) {
+                    elements += 1;
+                    bytes.extend_from_slice(&elements.to_le_bytes());
+                } else {
+                    put_bytes(&mut bytes, path.unwrap_or_default());
+                }
                 bytes.extend_from_slice(cell.live_value(self.now).unwrap_or_default());
                 live.insert(digest_128(&bytes), cell.timestamp);
             }

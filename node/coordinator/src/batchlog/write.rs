@@ -1,7 +1,7 @@
 //! Writes a logged batch: first its entry, on this node or on two others, then its mutations.
 
 use cql_mutation::Mutation;
-use cql_types::{Consistency, HostId, Uuid, WriteTime};
+use cql_types::{Consistency, HostId, Uuid, WriteTime, length_u32};
 use node_cluster::ClusterFeature;
 use node_env::{Deadline, injected_bug};
 use node_replica::batchlog_entry::{self, LATE, VERSION, VERSION_1};
@@ -10,7 +10,9 @@ use node_replica::{
     ApplyError, LogError, Origin, RequestContext, ShardView, Unavailable, WriteBatch, WriteCause,
     WriteError,
 };
-use node_strong::{ENTRY_BYTES_MAX, Operation};
+use node_strong::{
+    ENTRY_BYTES_MAX, Operation, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX,
+};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use system_tables::types::BatchStage;
@@ -164,6 +166,26 @@ impl BatchlogManager {
             .find(|bytes| *bytes > max)
         {
             return Err(WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max)));
+        }
+        // Such a part can be refused after others are applied, so only a transaction keeps the batch atomic.
+        let affects_views = |one: &Mutation| {
+            state.route(one.table).is_some_and(|route| {
+                route
+                    .strong_views()
+                    .iter()
+                    .any(|view| view.is_affected_by(&one.update))
+            })
+        };
+        if mutations.iter().any(affects_views) {
+            let (max, unit) = if mutations.len() > TRANSACTION_PARTITIONS_MAX {
+                (TRANSACTION_PARTITIONS_MAX, "partitions")
+            } else {
+                (TRANSACTION_WRITE_BYTES_MAX, "bytes of writes")
+            };
+            return Err(WriteError::Rejected(WriteCause::ViewsTooLarge(
+                length_u32(max),
+                unit,
+            )));
         }
         let times = self.strong_times(state, &mutations, context).await?;
         for (mutation, time) in mutations.iter_mut().zip(&times) {

@@ -8,7 +8,7 @@ use cql_types::Consistency;
 use futures_util::future::LocalBoxFuture;
 use node_env::Deadline;
 use node_replica::{RequestContext, ShardView};
-use node_strong::{LockSet, Transaction};
+use node_strong::LockSet;
 
 use super::Coordinator;
 use crate::paxos::CasError;
@@ -44,13 +44,15 @@ impl Coordinator {
         }
         let timeout = (options.timeout).unwrap_or_else(|| self.options.get().cas_timeout());
         let context = RequestContext::new(state, options.level, Deadline::after(timeout));
-        let client = Rc::clone(&self.strong.client);
+        let writer = Rc::clone(&self.strong.views);
         Box::pin(async move {
-            let body = async |transaction: &mut Transaction| {
-                let (result, mutations) = evaluate(transaction.lock(&locks).await?);
-                Ok((result, by_partition(mutations)))
+            let body = |rows| {
+                let (result, mutations) = evaluate(rows);
+                (result, by_partition(mutations))
             };
-            let result = client.transact(context, options.awaits_apply, body).await;
+            let result = writer
+                .transact(&locks, context, options.awaits_apply, body)
+                .await;
             result.map_err(CasError::of_single_call)
         })
     }

@@ -1,17 +1,20 @@
 //! Reads by a global index: first its entries, then the base rows that they name, both at the client's level.
 //!
 //! The index only proposes. Each row is filtered as in a scan, so a stale entry costs time and nothing else.
+//!
+//! A value of a unique index can pass to another row between the two reads. So a linearizable read that rejects a row reads
+//! the entries again, and repeats the round if they have changed.
 
 use std::sync::Arc;
 
-use cql_mutation::{Candidates, PageLimit, ReadCommand};
+use cql_mutation::{Candidates, PageLimit, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::PartitionKey;
 use node_replica::{ReadError, ReadPage, ReadPermit, check_tombstones};
 
 use super::indexed::candidate_count;
 use super::page_reader::{PageReader, split};
-use crate::plan::GlobalIndex;
+use crate::plan::{GlobalIndex, Replicas};
 
 /// Where a global index has the entries of a read.
 pub(crate) struct IndexLookup {
@@ -25,6 +28,23 @@ impl IndexLookup {
             index: Arc::clone(index.entries),
             terms: index.condition.index_partitions(table),
         }
+    }
+
+    /// Whether some reads of entries now have other results. Write times count, so a value that has come back is noticed.
+    async fn has_changed(
+        &self,
+        reader: &PageReader<'_>,
+        seen: Vec<(ReadCommand, ReadResult)>,
+        mut permit: ReadPermit,
+    ) -> Result<(bool, ReadPermit), ReadError> {
+        for (read, before) in seen {
+            let entries;
+            (entries, permit) = split(reader.read(&self.index, read, permit).await?);
+            if !entries.into_result().iter().eq(&before) {
+                return Ok((true, permit));
+            }
+        }
+        Ok((false, permit))
     }
 
     /// Reads one page, in rounds of candidates.
@@ -54,16 +74,31 @@ impl IndexLookup {
             let count = candidate_count(&command)
                 .div_ceil(self.terms.len().max(1) as u64)
                 .max(2);
+            let mut seen = Vec::new();
             for term in &self.terms {
                 let read = candidates.index_read(&self.index, term.clone(), count);
+                let again = (reader.replicas == Replicas::StronglyConsistent).then(|| read.clone());
                 let entries;
                 (entries, permit) = split(reader.read(&self.index, read, permit).await?);
                 page.depends_on = page.depends_on.max(entries.depends_on);
-                candidates.add_entries(&self.index, &entries.into_result());
+                let entries = entries.into_result();
+                candidates.add_entries(&self.index, &entries);
+                seen.extend(
+                    again
+                        .filter(|_| entries.row_count() > 0)
+                        .map(|read| (read, entries)),
+                );
             }
             let mut rows = ReadPage::default();
             if let Some(named) = candidates.read() {
                 (rows, permit) = split(reader.read(table, named, permit).await?);
+            }
+            if rows.row_count() < seen.len() as u64 {
+                let has_changed;
+                (has_changed, permit) = Box::pin(self.has_changed(reader, seen, permit)).await?;
+                if has_changed {
+                    continue;
+                }
             }
             page.more = candidates.continuation(rows.more.take(), &rows.parts);
             page.append(rows);

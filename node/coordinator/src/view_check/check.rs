@@ -16,6 +16,7 @@ use super::replicas::{PAGE_ROWS, Page, Replicas, RowVersions, merged};
 use super::report::ViewCheckReport;
 use super::suspects::{Suspect, SuspectReader};
 use crate::coordinator::Coordinator;
+use crate::strong_views::{Rewrite, Rewriter, StrongViewWriter};
 
 /// Suspects are collected up to so many bytes, or for so long, so that many share the wait between their comparisons.
 const SUSPECTS_BYTES: usize = 8 << 20;
@@ -44,6 +45,7 @@ enum Step<'c> {
 /// Checks ranges of one view and of its base table. It takes at most half of its shard's time.
 pub struct ViewCheck {
     replicas: Replicas,
+    strong: Rc<StrongViewWriter>,
     throttle: Throttle,
     injections: Injections,
     bugs: InjectedBugs,
@@ -75,6 +77,7 @@ impl ViewCheck {
                 clock: Arc::clone(&coordinator.clock),
                 options: coordinator.options.clone(),
             },
+            strong: Rc::clone(&coordinator.strong.views),
             throttle: coordinator.background.parallel_throttle("view checks"),
             injections: coordinator.view_builder().injections.clone(),
             bugs: coordinator.local.state().local.bugs,
@@ -307,18 +310,34 @@ impl ViewCheck {
             return Ok(false);
         };
         let (mut report, mut repairs) = (self.report, Vec::new());
+        let (view, mut rewrites) = (comparer.view(), Vec::new());
         for (suspect, compared) in batch.iter().zip(compared) {
             let Some(difference) = compared.lasting(&suspect.mismatches) else {
                 continue;
             };
             report.count(difference);
-            if self.repairs {
+            if self.repairs && view.is_strongly_consistent {
+                rewrites.push(Rewrite {
+                    base: suspect.base.clone(),
+                    stale: Some(suspect.view.clone()),
+                });
+            } else if self.repairs {
                 let (row, is_repaired) = compared.repair(comparer);
                 report.repaired += u64::from(is_repaired);
                 repairs.push((suspect.view.clone(), row));
             }
         }
-        let view = comparer.view();
+        let (writer, timeout) = (&*self.strong, self.replicas.options.get().write_timeout);
+        let refused = Box::pin(
+            Rewriter {
+                writer,
+                view,
+                timeout,
+            }
+            .rewrite(&rewrites),
+        )
+        .await?;
+        report.repaired += (rewrites.len() - refused.violations.len()) as u64 - refused.skipped;
         self.replicas.write(view, repairs, truncation).await?;
         self.report = report;
         self.differing.truncate(start);

@@ -178,14 +178,20 @@ impl Replicas {
         Ok(())
     }
 
-    /// A pending replica of a view is incomplete. One of a base table may be the only one with a write, and derives from it.
+    /// A pending replica of a view is incomplete. One of a base table may be the only one with a write, and derives from it,
+    /// unless a Raft group commits the writes.
     fn read_hosts(
         &self,
         state: &ShardView,
         table: &Table,
         token: Token,
     ) -> Result<BTreeSet<HostId>, ViewCheckError> {
-        self.hosts(state, table, token, table.view.is_none())
+        self.hosts(
+            state,
+            table,
+            token,
+            table.view.is_none() && !table.is_strongly_consistent,
+        )
     }
 
     fn hosts(

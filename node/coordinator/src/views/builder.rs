@@ -14,21 +14,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{
-    ColumnSet, Mutation, Narrowing, PageLimit, PartitionUpdate, Partitions, Position, ReadCommand,
+    ColumnSet, Mutation, Narrowing, PageLimit, PartitionUpdate, Partitions, ReadCommand,
     ReplicaRows, Statics, ViewUpdater, ViewUpdates,
 };
 use cql_types::{Consistency, HostId, TableId, Token, WriteTime};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use node_env::{Deadline, Injected, Injections, Throttle, injected_bug};
+use node_env::{Deadline, Injections, Throttle, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, RequestContext, Route, ShardView, WriteError};
 use smallvec::SmallVec;
 
 use super::base_repair::repair_base;
+use super::cursor::{BuildCursor, BuildError};
 use super::delivery::ViewDelivery;
+use super::strong_builder::build_strong_page;
 use crate::injection_points::BUILD_VIEW_PAGE;
+use crate::strong_views::{Rewriter, StrongViewWriter};
 
-const PAGE_ROWS: u64 = 512;
 /// Requests get a turn after so many rows are written, or derived in whole partitions. That takes about 0.1 ms.
 const TURN_ROWS: usize = 16;
 /// The turns of a page that may wait for replicas at once.
@@ -39,116 +41,6 @@ const PAGE_BYTES: u64 = 256 << 10;
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Of a longer row, only the columns that the view needs are read.
 const WHOLE_ROW_BYTES: u64 = 64 << 10;
-
-/// Why a build does not get on for now.
-#[derive(Debug, thiserror::Error)]
-pub enum BuildError {
-    /// The view is gone.
-    #[error("the view was dropped")]
-    Dropped,
-    /// This node is no longer a complete replica of the next base rows.
-    #[error("a tablet of the base table has left this node")]
-    NotStored,
-    /// The base rows cannot be read; their tablet may have left.
-    #[error("cannot read the base table: {0}")]
-    Read(#[from] ReadError),
-    /// Too few view replicas take the rows.
-    #[error("cannot write the view: {0}")]
-    Write(#[from] WriteError),
-    /// A base replica does not take the rows that it lacks.
-    #[error("cannot repair the base table: {0}")]
-    Repair(WriteError),
-    /// An injection point failed it.
-    #[error(transparent)]
-    Injected(#[from] Injected),
-}
-
-/// How far a range of base tokens is built.
-#[derive(Debug, Clone)]
-pub struct BuildCursor {
-    first: Token,
-    last: Token,
-    resume: Option<Box<Position>>,
-    is_done: bool,
-    /// The size of the next page, which shrinks to get past a row that is too large.
-    rows: u64,
-}
-
-impl BuildCursor {
-    /// Before the first row of these tokens.
-    #[must_use]
-    pub const fn new(first: Token, last: Token) -> Self {
-        Self {
-            first,
-            last,
-            resume: None,
-            is_done: false,
-            rows: PAGE_ROWS,
-        }
-    }
-
-    /// The first and the last token that are left; `None` at the end.
-    #[must_use]
-    pub fn remaining(&self) -> Option<(Token, Token)> {
-        (!self.is_done).then_some((self.next_token(), self.last))
-    }
-
-    /// Keeps the lower half of the tokens that are left, and returns a cursor for the upper half.
-    /// A single token cannot be split.
-    pub fn split_off(&mut self) -> Option<Self> {
-        let (next, last) = self.remaining().filter(|(next, last)| next < last)?;
-        self.last = Token::from_unsigned(next.unsigned().midpoint(last.unsigned()));
-        Some(Self::new(Token(self.last.0 + 1), last))
-    }
-
-    /// Moves it behind a page that has had all rows up to the token `end`, without building one.
-    #[cfg(feature = "simulation")]
-    pub fn skip_to_end_of(&mut self, end: Token) {
-        *self = self.behind(&ReplicaRows::default(), end);
-    }
-
-    fn next_token(&self) -> Token {
-        self.resume
-            .as_ref()
-            .map_or(self.first, |position| position.token)
-    }
-
-    /// Orders the cursors of one range by how far they are.
-    fn progress(&self) -> impl Ord + use<> {
-        let resume = self.resume.as_ref().map(|at| {
-            (
-                at.token,
-                at.key.clone(),
-                at.clustering.is_none(),
-                at.clustering.clone(),
-            )
-        });
-        (self.is_done, self.next_token(), resume)
-    }
-
-    /// Behind a page of the tokens up to `end`.
-    fn behind(&self, page: &ReplicaRows, end: Token) -> Self {
-        let resume = page.complete_to.clone().map(|(token, key)| {
-            let last = page.partitions.last().filter(|last| last.key == key);
-            Box::new(Position {
-                token,
-                key,
-                clustering: last.and_then(|last| last.complete_to.clone()),
-                partition_has_rows: false,
-                remaining_rows: None,
-                remaining_in_partition: None,
-            })
-        });
-        let next = end.next().filter(|_| resume.is_none() && end < self.last);
-        Self {
-            first: next.unwrap_or(self.first),
-            last: self.last,
-            is_done: resume.is_none() && next.is_none(),
-            resume,
-            rows: PAGE_ROWS.min(2 * self.rows),
-        }
-    }
-}
 
 /// The view updates of some base rows.
 struct Page {
@@ -161,6 +53,7 @@ struct Page {
 /// Builds pages of views on one shard. The shard that owns their base rows only reads those.
 pub struct ViewBuilder {
     pub(crate) delivery: Rc<ViewDelivery>,
+    pub(crate) strong: Rc<StrongViewWriter>,
     pub(crate) injections: Injections,
 }
 
@@ -178,6 +71,22 @@ impl ViewBuilder {
         cursor: &mut BuildCursor,
     ) -> Result<(), BuildError> {
         self.injections.pass(BUILD_VIEW_PAGE).await?;
+        let table = self
+            .delivery
+            .local
+            .state()
+            .schema
+            .table_by_id(view)
+            .cloned();
+        if let Some(view) = table.filter(|table| table.is_strongly_consistent) {
+            let timeout = self.delivery.options.get().write_timeout;
+            let rewriter = Rewriter {
+                writer: &self.strong,
+                view: &view,
+                timeout,
+            };
+            return Box::pin(build_strong_page(&rewriter, cursor)).await;
+        }
         // One after the other: a read beside the writes would keep the shard from looking at its sockets between their turns.
         let page = self.read_page(view, cursor.clone()).await?;
         self.deliver(page.mutations, page.truncation).await?;

@@ -1,5 +1,7 @@
 //! Schema changes, role changes and TRUNCATE: committed through group 0, then awaited on the other nodes.
 
+mod new_build;
+
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,11 +9,9 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
-use cql_schema::{Change, CreateIndex, SchemaChange};
+use cql_schema::{Change, CreateIndex};
 use cql_types::HostId;
-use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
-use node_env::Deadline;
 use node_group0::recovery::Markers;
 use node_group0::{Author, ChangeOutcome, Group0Handle};
 
@@ -24,9 +24,7 @@ use crate::failure;
 use crate::responder::Responder;
 use crate::response::{Response, SyncWait};
 use crate::statement::{Group0Statement, Utility};
-
-/// How long CREATE waits for a build.
-const SHORT_BUILD: Duration = Duration::from_secs(1);
+use new_build::NewBuild;
 
 /// Executes one statement that goes through group 0.
 pub(super) struct DdlExecutor {
@@ -80,10 +78,7 @@ impl DdlExecutor {
             return Err(failure::clock(node_coordinator::ClockOutvoted));
         }
         let is_about_access = matches!(statement, Group0Statement::Access(_));
-        let starts_build = matches!(
-            statement,
-            Group0Statement::Schema(Change::CreateIndex(_) | Change::CreateView(_))
-        );
+        let build = NewBuild::of(&statement, login.as_ref());
         // A step of a recovery, which changes only this node.
         let is_local = matches!(&statement, Group0Statement::Truncate(table, _) if &*table.keyspace == "system");
         let log = DdlLog::begin(&statement, login.as_ref(), description);
@@ -96,6 +91,7 @@ impl DdlExecutor {
                         ..
                     },
                 ) = &mut change
+                    && create.unique.is_empty()
                     && self.clients.policy.load().defaults_to_sai
                 {
                     create.class.get_or_insert_with(|| "sai".to_owned());
@@ -160,32 +156,12 @@ impl DdlExecutor {
                 "the change is committed, but some nodes have not confirmed it ({nodes}); they use the previous {subject} until they catch up"
             ));
         }
-        if let Some(done) = outcome.done.as_ref().filter(|_| starts_build) {
-            self.await_short_build(done).await;
+        if let Some((build, done)) = build.zip(outcome.done.as_ref()) {
+            outcome
+                .warnings
+                .extend(build.wait(coordinator, done).await?);
         }
         Ok(outcome)
-    }
-
-    /// Gives a new view or global index a moment, so that on a small table it is complete when the client uses it.
-    async fn await_short_build(&self, done: &SchemaChange) {
-        let is_built = |state: &ClusterState| {
-            let table = done
-                .name
-                .as_ref()
-                .and_then(|name| state.schema.table(&done.keyspace, name));
-            table.is_none_or(|table| match table.view {
-                Some(_) => state.is_view_built(table.id),
-                None => table
-                    .indexes()
-                    .iter()
-                    .filter_map(|index| index.table)
-                    .all(|id| state.is_view_built(id)),
-            })
-        };
-        // A longer build goes on, and reads warn until it ends.
-        _ = Deadline::after(SHORT_BUILD)
-            .run(self.coordinator.await_state(is_built))
-            .await;
     }
 
     /// For how long nodes have been down. Without a leader this node may be the one that is cut off, and cannot tell.

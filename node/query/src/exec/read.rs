@@ -103,6 +103,7 @@ pub(super) fn fetch(
     }
     let table = reply.select.plan.table();
     if (table.view.is_some() || !table.views().is_empty()) && command.nearest.is_none() {
+        check_built(&state, table)?;
         reply.unbuilt = unbuilt_warning(&state, table, command);
     }
     if let Some(groups) = reply.groups.take() {
@@ -156,6 +157,18 @@ fn read_into(
     reply
         .read(coordinator, state, command)
         .map(DirectOutcome::Other)
+}
+
+/// A strongly consistent view promises all rows, so a warning would not do.
+#[inline(never)]
+fn check_built(state: &ShardView, table: &Table) -> Result<(), ErrorBody> {
+    if table.view.is_none() || !table.is_strongly_consistent || state.is_view_built(table.id) {
+        return Ok(());
+    }
+    Err(failure::invalid(format!(
+        "The materialized view {}.{} cannot be read until it is built; see `messina nodetool viewbuildstatus`",
+        table.keyspace, table.name
+    )))
 }
 
 #[cold]

@@ -151,7 +151,8 @@ impl Transaction {
             check_limit(positions.len(), READS_MAX, "reads in one partition")?;
             let (table, reads) = (Arc::clone(table), locks.short_reads(positions));
             if let Some(access) = self.requests.accesses.get_mut(&partition) {
-                access.reads = reads;
+                // These reads may be of a newer version of the table.
+                (access.table, access.reads) = (table, reads);
             } else {
                 let access = Access { table, mode, reads };
                 self.requests.accesses.insert(partition, access);

@@ -16,6 +16,7 @@ use node_transactions::{
 use crate::context::{Context, TICK_MILLIS};
 use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal, Response};
+use crate::request::schema_time;
 use crate::transaction::records::{
     RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes, record_bytes,
 };
@@ -105,6 +106,14 @@ fn fail(error: WriteError) -> Action {
 /// Whether the leader may still log the write of a transaction.
 fn accepts_write(request: &Request, id: TransactionId, cx: &Context) -> bool {
     cx.state.route(request.table.id).is_some_and(|route| {
+        // The coordinator derives the view updates, so it must know all views and their columns.
+        let base = route
+            .strong_views()
+            .first()
+            .map(|view| schema_time(view.base()));
+        if base > Some(id.change_time().0) && !injected_bug!(cx.bugs, WriteWithoutNewView) {
+            return false;
+        }
         // A truncation has deleted the rows that were read, and a merge waits for the last record.
         route.truncation() <= id.change_time() && route.tablet(request.token).merge().is_none()
     })

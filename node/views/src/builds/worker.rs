@@ -2,10 +2,15 @@
 
 use std::rc::Rc;
 
-use node_coordinator::Coordinator;
+use cql_schema::{Change, DropIndex, FailedBuild};
+use cql_types::TableId;
+use node_coordinator::{BuildError, Coordinator};
 use node_env::Stopwatch;
+use node_group0::Author;
 
 use super::ViewBuildContext;
+use crate::LOGGER;
+use crate::checks::tasks::operator_name;
 
 /// Builds one page at a time, of whichever part is next. It runs on every shard, and never ends.
 pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
@@ -17,12 +22,47 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
         while let Some((view, mut claim)) = next {
             let watch = Stopwatch::start();
             let outcome = builder.build_page(view, &mut claim.cursor).await;
+            if let Err(BuildError::Violated(reason)) = &outcome {
+                Box::pin(drop_index(&node, view, reason)).await;
+            }
             let is_built = outcome.is_ok();
             queue.release(view, claim, outcome.map_err(|error| error.to_string()));
             if is_built {
                 builder.pause(&throttle, watch.elapsed()).await;
             }
             next = queue.try_claim();
+        }
+    }
+}
+
+/// Drops a unique index that rows violate, so that none stays which is enforced only for new rows. If that fails, the retry
+/// of the page comes here again.
+async fn drop_index(node: &ViewBuildContext, id: TableId, reason: &str) {
+    let Some(table) = node.published.load().schema.table_by_id(id).cloned() else {
+        return;
+    };
+    let (keyspace, index) = (&*table.keyspace, operator_name(&table));
+    let change = Change::DropIndex(DropIndex {
+        keyspace: keyspace.to_owned(),
+        name: index.to_owned(),
+        if_exists: true,
+        failed_build: Some(FailedBuild {
+            table: id,
+            reason: format!("Cannot build the unique index {index}: {reason}"),
+        }),
+    });
+    let description = format!("drop the unique index {keyspace}.{index}, whose build has failed");
+    match node
+        .group0
+        .change_schema(change, Author::default(), &description)
+        .await
+    {
+        Ok(outcome) if outcome.done.is_none() => {}
+        Ok(_) => {
+            tracing::warn!(target: LOGGER, keyspace, index, "dropped a new unique index that rows violate; build_failure in system.messina_indexes names them")
+        }
+        Err(error) => {
+            tracing::info!(target: LOGGER, keyspace, index, %error, "failed to drop a new unique index that rows violate; retrying")
         }
     }
 }

@@ -1,0 +1,124 @@
+//! Builds a view of a strongly consistent table, a page at a time.
+//!
+//! A scan only finds the keys. Each row is read again under its lock, so no write can come between that and its view row.
+
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{ColumnSet, PageLimit, Partitions, PrimaryKey, ReadCommand, Statics};
+use cql_schema::Table;
+use cql_types::{Consistency, Token};
+use node_env::Deadline;
+use node_replica::{ReadMode, RequestContext};
+
+use super::cursor::{BuildCursor, BuildError};
+use crate::strong_views::{Rewrite, Rewriter, StrongViewWriter};
+
+const PAGE_BYTES: u64 = 256 << 10;
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+const FENCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Builds the next page, which ends with its base tablet at the latest.
+pub(super) async fn build_strong_page(
+    rewriter: &Rewriter<'_>,
+    cursor: &mut BuildCursor,
+) -> Result<(), BuildError> {
+    let StrongViewWriter {
+        client,
+        local,
+        clock,
+        ..
+    } = rewriter.writer;
+    let (state, first) = (local.state(), cursor.next_token());
+    let base = rewriter
+        .view
+        .view
+        .as_ref()
+        .and_then(|view| state.schema.table_by_id(view.base));
+    let base = Arc::clone(base.ok_or(BuildError::Dropped)?);
+    drop(state);
+    let fenced_to = match cursor.fenced_to.filter(|last| first <= *last) {
+        Some(last) => last,
+        None => fence(rewriter.writer, &base, first).await?,
+    };
+    let state = local.state();
+    let route = state.route(base.id).ok_or(BuildError::Dropped)?;
+    let end = cursor
+        .last
+        .min(fenced_to)
+        .min(route.tablet(first).last_token);
+    let context = RequestContext::new(&state, Consistency::Quorum, Deadline::after(READ_TIMEOUT));
+    drop((route, state));
+    let tokens = Partitions::Range {
+        start: Bound::Included(first),
+        end: Bound::Included(end),
+    };
+    let command = ReadCommand {
+        columns: ColumnSet::new(),
+        statics: Statics::Skip,
+        page: PageLimit {
+            bytes: PAGE_BYTES,
+            // A partition counts as a visit, too.
+            visits: 2 * cursor.rows,
+            rows: cursor.rows,
+            ..PageLimit::NONE
+        },
+        resume: cursor.resume.clone(),
+        ..ReadCommand::all_of(&base, tokens, clock.expiry_seconds())
+    };
+    // It waits for the transactions that were prepared before the fence.
+    let page = client
+        .read(&base, &command, ReadMode::Paged, context)
+        .await?;
+    let rows = Vec::from_iter(page.iter().filter_map(|row| {
+        let key = PrimaryKey {
+            token: row.partition.token,
+            partition: page.partition_key(&row.partition)?,
+            clustering: row.clustering?.into(),
+        };
+        Some(Rewrite {
+            base: Some(key),
+            stale: None,
+        })
+    }));
+    let mut refused = rewriter.rewrite(&rows).await?;
+    if let Some(reason) = refused.violations.pop() {
+        return Err(BuildError::Violated(reason));
+    }
+    let counters = &local.replica().view_backlog().counters;
+    counters.built_rows.add(rows.len() as u64);
+    counters.skipped.add(refused.skipped);
+    cursor.fenced_to = Some(fenced_to);
+    *cursor = cursor.resuming(page.more, end);
+    Ok(())
+}
+
+/// Ends the writes that do not know the views of `base`, from `token` up to the returned one.
+///
+/// A replica responds only once it has the sender's version of the table, and then refuses such writes whenever it leads.
+/// A replica that is added later has applied a later change of group 0.
+async fn fence(
+    writer: &StrongViewWriter,
+    base: &Arc<Table>,
+    token: Token,
+) -> Result<Token, BuildError> {
+    let (state, deadline) = (writer.local.state(), Deadline::after(FENCE_TIMEOUT));
+    let route = state.route(base.id).ok_or(BuildError::Dropped)?;
+    let tablet = route.tablet(token);
+    let hosts = tablet.all_replicas().map(|replica| replica.host);
+    for host in hosts.filter(|host| !state.topology.is_excluded(*host)) {
+        let standing =
+            writer
+                .client
+                .handle()
+                .standing(&state, (base, tablet.last_token), host, deadline);
+        standing.await.ok_or(BuildError::Unconfirmed(host))?;
+    }
+    let context = RequestContext::new(&state, Consistency::Quorum, deadline);
+    let last = writer
+        .client
+        .commit_earlier_writes(base, token, context)
+        .await?;
+    Ok(last.min(tablet.last_token))
+}

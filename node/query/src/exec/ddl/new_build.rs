@@ -1,0 +1,127 @@
+//! Gives a new view or index a moment, so that on a small table CREATE returns with the outcome of the build.
+
+use std::time::Duration;
+
+use cql_protocol::ErrorBody;
+use cql_schema::{Change, Column, Index, IndexedColumn, SchemaChange, Table};
+use cql_syntax::Permission;
+use node_auth::{Login, User};
+use node_cluster::ClusterState;
+use node_coordinator::Coordinator;
+use node_env::Deadline;
+
+use crate::failure;
+use crate::statement::Group0Statement;
+
+/// How long CREATE waits for a build.
+const SHORT_BUILD: Duration = Duration::from_secs(1);
+
+/// It waits longer on a strongly consistent table, whose view cannot be read before, and whose unique index may fail.
+const SHORT_STRONG_BUILD: Duration = Duration::from_secs(5);
+
+/// The build that a statement begins.
+pub(super) struct NewBuild {
+    /// The columns, if it is of a unique index.
+    unique: Vec<IndexedColumn>,
+    login: Option<Login>,
+}
+
+impl NewBuild {
+    pub(super) fn of(statement: &Group0Statement, login: Option<&Login>) -> Option<Self> {
+        let unique = if let Group0Statement::Schema(Change::CreateIndex(create)) = statement {
+            create.unique.clone()
+        } else {
+            matches!(statement, Group0Statement::Schema(Change::CreateView(_))).then(Vec::new)?
+        };
+        Some(Self {
+            unique,
+            login: login.cloned(),
+        })
+    }
+
+    /// Returns a warning if a build goes on that the client must know of, and an error if it has failed.
+    pub(super) async fn wait(
+        &self,
+        coordinator: &Coordinator,
+        done: &SchemaChange,
+    ) -> Result<Option<String>, ErrorBody> {
+        let table_in = |state: &ClusterState| {
+            state
+                .schema
+                .table(&done.keyspace, done.name.as_ref()?)
+                .cloned()
+        };
+        let has_ended = |state: &ClusterState| {
+            table_in(state).is_none_or(|table| self.has_ended(state, &table))
+        };
+        let is_strong = table_in(&coordinator.local_shards().state()).is_some_and(|table| {
+            table.is_strongly_consistent && (table.view.is_some() || !self.unique.is_empty())
+        });
+        let deadline = Deadline::after(if is_strong {
+            SHORT_STRONG_BUILD
+        } else {
+            SHORT_BUILD
+        });
+        let waited = deadline.run(coordinator.await_state(has_ended)).await;
+        if !is_strong {
+            // A longer build goes on, and reads warn until it ends.
+            return Ok(None);
+        }
+        if waited.is_err() {
+            return Ok(Some(self.warning().to_owned()));
+        }
+        // The next request of the client may go to any node. One that is late refuses it for a moment.
+        let _unconfirmed = coordinator
+            .schema_agreement()
+            .wait(|state| state.newest_change())
+            .await;
+        let state = coordinator.local_shards().state();
+        match table_in(&state) {
+            Some(table) if !self.unique.is_empty() && self.index(&table).is_none() => {
+                Err(failure::invalid(self.failure(&state, &table)))
+            }
+            Some(_) | None => Ok(None),
+        }
+    }
+
+    /// The new unique index, unless it is gone.
+    fn index<'t>(&self, table: &'t Table) -> Option<&'t Index> {
+        let columns = self.unique.iter().filter_map(|one| table.column(&one.name));
+        let columns = Vec::from_iter(columns.map(Column::id));
+        table
+            .indexes()
+            .iter()
+            .find(|index| index.is_unique() && index.unique == columns)
+    }
+
+    fn has_ended(&self, state: &ClusterState, table: &Table) -> bool {
+        let is_built = |index: &Index| index.table.is_none_or(|id| state.is_view_built(id));
+        match table.view {
+            Some(_) => state.is_view_built(table.id),
+            None if table.is_strongly_consistent => self.index(table).is_none_or(is_built),
+            None => table.indexes().iter().all(is_built),
+        }
+    }
+
+    const fn warning(&self) -> &'static str {
+        if self.unique.is_empty() {
+            "The view is still being built, and cannot be read until then; see `messina nodetool viewbuildstatus`"
+        } else {
+            "The unique index is still being built; see `messina nodetool viewbuildstatus`. If rows violate it, it is dropped, and build_failure in system.messina_indexes names them"
+        }
+    }
+
+    /// The reason quotes keys, and a role may create an index on a table that it may not read.
+    fn failure(&self, state: &ClusterState, table: &Table) -> String {
+        let may_read = self.login.clone().is_none_or(|login| {
+            User::new(login, &state.access)
+                .check_table(Permission::Select, table)
+                .is_ok()
+        });
+        match state.index_build_failure(table) {
+            Some(reason) if may_read => format!("{reason}; change the rows, and create the index again"),
+            Some(_) => "Cannot build the unique index: rows have the same value, or one with a TTL; a role with SELECT on the table is told which".to_owned(),
+            None => "The unique index was dropped before it was built".to_owned(),
+        }
+    }
+}
