@@ -138,7 +138,9 @@ pub(crate) fn transaction(error: &CasError, level: Consistency, is_read_only: bo
     let mut body = cas(error, level, level);
     body.message = body
         .message
-        .replacen("the conditional write", "the transaction", 1);
+        .replacen("the conditional write", "the transaction", 1)
+        // It may still commit after such a read.
+        .replacen("; read at SERIAL to find out", "", 1);
     match body.kind {
         ErrorKind::WriteTimeout { .. } | ErrorKind::CasWriteUnknown { .. } if is_read_only => {
             let kind = ErrorKind::ReadTimeout {

@@ -3,14 +3,15 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ConditionalUpdate, Mutation, is_one_partition};
+use cql_mutation::{ConditionalUpdate, Mutation, ReadResult, is_one_partition};
 use cql_types::{Consistency, ShardId, WriteTime};
 use node_env::Deadline;
 use node_replica::truncation::{check_same_tables, tables_of};
 use node_replica::{
     ApplyError, ApplyOutcome, Fallback, LogPosition, Origin, RequestContext, ShardResult,
-    ShardView, Write, WriteError, group_by_shard,
+    ShardView, Write, WriteCause, WriteError, group_by_shard,
 };
+use node_strong::LockSet;
 
 use super::Coordinator;
 use crate::options::RequestOptions;
@@ -78,10 +79,14 @@ impl Coordinator {
             return self.write(state, mutations, options, kind);
         }
         let mutations = by_partition(mutations);
-        let path = plan_list_write(mutations.len() + lists.len(), options.level, kind)?;
+        let path = plan_list_write(state, mutations.len() + lists.len(), options.level, kind)?;
         self.note_write(Some(&path), &mutations);
         let context = self.write_context(state, options);
-        let writing = self.write_strong(state, mutations, lists, context)?;
+        let writing = if path == WritePath::Transaction {
+            self.write_atomically(state, mutations, lists, context)?
+        } else {
+            self.write_strong(state, mutations, lists, context)?
+        };
         Ok(WriteOutcome::Pending(writing))
     }
 
@@ -204,6 +209,9 @@ impl Coordinator {
             WritePath::Batchlog => self.write_logged(leave_inline_path(mutations)),
             WritePath::StronglyConsistent => {
                 self.write_strong(state, by_partition(mutations), Vec::new(), context())?
+            }
+            WritePath::Transaction => {
+                self.write_atomically(state, by_partition(mutations), Vec::new(), context())?
             }
             WritePath::StronglyConsistentBatchlog => {
                 let (batchlog, state) = (Rc::clone(&self.batchlog), Rc::clone(state));
@@ -373,6 +381,62 @@ impl Coordinator {
         Ok(Box::pin(async move { writer.write(writes, context).await }))
     }
 
+    /// As [`Coordinator::write_strong`], in one transaction.
+    #[inline(never)]
+    fn write_atomically(
+        &self,
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        lists: Vec<ConditionalUpdate>,
+        context: RequestContext,
+    ) -> Result<PendingWrite, WriteError> {
+        let table_of = |id| {
+            state
+                .schema
+                .table_by_id(id)
+                .cloned()
+                .ok_or_else(|| WriteError::no_table(id))
+        };
+        let mut locks = LockSet {
+            reads: Vec::new(),
+            writes: Vec::new(),
+        };
+        for mutation in &mutations {
+            locks
+                .writes
+                .push((table_of(mutation.table)?, mutation.token));
+        }
+        for update in &lists {
+            let table = table_of(update.read.table)?;
+            locks
+                .writes
+                .push((Arc::clone(&table), table.token(&update.key)));
+            locks.reads.push((table, update.read.clone()));
+        }
+        let writer = Rc::clone(&self.strong.views);
+        Ok(Box::pin(async move {
+            let evaluate = |found: Vec<ReadResult>| {
+                let mut all = mutations.clone();
+                for ((update, (table, _)), rows) in lists.iter().zip(&locks.reads).zip(found) {
+                    match update.evaluate(table, rows, ConditionalUpdate::UNASSIGNED) {
+                        Ok((_, written)) => all.extend(
+                            written
+                                .map(|written| Mutation::new(table, update.key.clone(), written)),
+                        ),
+                        Err(error) => {
+                            return (
+                                Err(WriteError::Rejected(WriteCause::Condition(error))),
+                                Vec::new(),
+                            );
+                        }
+                    }
+                }
+                (Ok(()), all)
+            };
+            writer.transact(&locks, context, true, evaluate).await?
+        }))
+    }
+
     /// Records the tables of a write in its trace, and its path unless it was rejected.
     #[cold]
     fn note_write(&self, path: Option<&WritePath>, mutations: &[Mutation]) {
@@ -392,6 +456,7 @@ impl Coordinator {
             | WritePath::SystemTable
             | WritePath::VirtualTable
             | WritePath::StronglyConsistent
+            | WritePath::Transaction
             | WritePath::StronglyConsistentBatchlog
             | WritePath::InlineCounter(_)
             | WritePath::Counter => return,

@@ -392,6 +392,6 @@ fn no_path_skips_the_checks_of_levels_and_tables() {
         assert!(fast.starts_with('!') && fast.contains(why), "{fast}");
         assert_eq!(fast, general);
     }
-    assert!(plan_list_write(2, One, Unlogged).is_ok());
-    assert!(plan_list_write(2, One, Logged).is_err());
+    assert!(plan_list_write(&state(), 2, One, Unlogged).is_ok());
+    assert!(plan_list_write(&state(), 2, One, Logged).is_err());
 }

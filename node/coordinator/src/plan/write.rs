@@ -1,11 +1,14 @@
 //! The paths of writes and of conditional updates.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use cql_mutation::{Mutation, is_one_partition};
 use cql_schema::{Table, is_superuser_writable};
 use cql_types::{Consistency, ShardId, TableId, Token};
+use node_cluster::ClusterFeature;
 use node_replica::{ShardView, WriteCause, WriteError};
+use node_strong::{TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX};
 
 use super::planner::Planner;
 use super::view_keys::check_view_keys;
@@ -46,7 +49,9 @@ pub enum WritePath {
     Batchlog,
     /// The Raft leader of each partition commits it.
     StronglyConsistent,
-    /// A logged batch is stored in the batchlog before its Raft leaders get it.
+    /// A logged batch for several strongly consistent partitions is one transaction.
+    Transaction,
+    /// Such a batch that cannot be a transaction is stored in the batchlog before its Raft leaders get it.
     StronglyConsistentBatchlog,
     /// A fast path: this shard leads the counter update of one partition in the current poll.
     InlineCounter(ShardId),
@@ -90,7 +95,7 @@ pub(crate) fn plan_write(
             route = state.route(mutation.table);
             match route.as_deref() {
                 Some(route) if route.is_strongly_consistent() => {
-                    return plan_strong_write(mutations, level, kind);
+                    return plan_strong_write(state, mutations, level, kind);
                 }
                 // The replicas that are up are counted for each partition, when it is sent.
                 Some(route) if route.has_remote_replicas() => {
@@ -134,12 +139,16 @@ pub(crate) fn plan_write(
 /// # Errors
 /// The level is a serial one, or the write would need the batchlog, which cannot hold it.
 pub fn plan_list_write(
+    state: &ShardView,
     partitions: usize,
     level: Consistency,
     kind: WriteKind,
 ) -> Result<WritePath, WriteError> {
     reject_serial(level)?;
     if kind == WriteKind::Logged && partitions > 1 {
+        if state.feature_enabled(ClusterFeature::Transactions) {
+            return Ok(WritePath::Transaction);
+        }
         return Err(WriteError::Rejected(WriteCause::ListsInLoggedBatch));
     }
     Ok(WritePath::StronglyConsistent)
@@ -164,18 +173,25 @@ pub(crate) fn plan_cas(planner: Planner<'_>, table: &Table, token: Token) -> Cas
 
 #[inline(never)]
 fn plan_strong_write(
+    state: &ShardView,
     mutations: &[Mutation],
     level: Consistency,
     kind: WriteKind,
 ) -> Result<WritePath, WriteError> {
     reject_serial(level)?;
-    Ok(
-        if kind == WriteKind::Logged && !is_one_partition(mutations) {
-            WritePath::StronglyConsistentBatchlog
-        } else {
-            WritePath::StronglyConsistent
-        },
-    )
+    if kind != WriteKind::Logged || is_one_partition(mutations) {
+        return Ok(WritePath::StronglyConsistent);
+    }
+    let partitions = BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)));
+    let is_transaction = state.feature_enabled(ClusterFeature::Transactions)
+        && partitions.len() <= TRANSACTION_PARTITIONS_MAX
+        && mutations.iter().map(Mutation::encoded_len).sum::<usize>()
+            <= TRANSACTION_WRITE_BYTES_MAX;
+    Ok(if is_transaction {
+        WritePath::Transaction
+    } else {
+        WritePath::StronglyConsistentBatchlog
+    })
 }
 
 #[inline(never)]
@@ -193,7 +209,7 @@ fn plan_counter_write(
         .as_ref()
         .is_some_and(|route| route.is_strongly_consistent())
     {
-        return plan_strong_write(mutations, level, WriteKind::Counter);
+        return plan_strong_write(planner.state, mutations, level, WriteKind::Counter);
     }
     let reject = |message| Err(WriteError::Rejected(WriteCause::Consistency(message)));
     if level == Consistency::Any {
@@ -267,6 +283,7 @@ impl fmt::Display for WritePath {
             Self::Replicated => f.write_str("a write to all replicas"),
             Self::Batchlog => f.write_str("a write through the batchlog"),
             Self::StronglyConsistent => f.write_str("a write by the Raft leader of each partition"),
+            Self::Transaction => f.write_str("a write as one transaction"),
             Self::StronglyConsistentBatchlog => {
                 f.write_str("a write through the batchlog and the Raft leaders")
             }

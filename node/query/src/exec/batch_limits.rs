@@ -65,7 +65,7 @@ pub(super) fn check_batch(
                 names()
             ));
         }
-    } else if kind != WriteType::Cas
+    } else if kind == WriteType::Batch
         && let Some(table) = tables().find(|table| table.options.gc_grace_seconds == 0)
     {
         warnings.push(format!(

@@ -76,6 +76,7 @@ fn write_lines(
     if first.table().is_strongly_consistent {
         let partitions = BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)));
         return vec![line(plan_list_write(
+            state,
             partitions.len(),
             reply.options.level,
             kind,

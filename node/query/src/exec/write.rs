@@ -212,8 +212,14 @@ impl WriteExecution {
             .map_err(failure::clock)?;
         self.reply.simplify_batch(mutations);
         if self.reply.kind != WriteType::Simple {
-            self.reply.warnings =
-                check_batch(mutations, self.reply.kind, &self.state.schema, &self.limits)?;
+            self.reply
+                .note_transaction(&self.coordinator, &self.state, mutations);
+            let kind = if self.reply.is_transaction {
+                WriteType::Simple
+            } else {
+                self.reply.kind
+            };
+            self.reply.warnings = check_batch(mutations, kind, &self.state.schema, &self.limits)?;
         }
         if self.reply.is_limited | self.limits.guards_write_levels {
             self.check_limits(mutations)?;

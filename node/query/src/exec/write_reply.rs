@@ -7,6 +7,7 @@ use cql_mutation::{Mutation, is_one_partition};
 use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
 use node_coordinator::{
     Coordinator, LogPosition, RequestOptions, ShardView, WriteError, WriteKind, WriteOutcome,
+    WritePath,
 };
 
 use crate::counters::RequestCounters;
@@ -31,6 +32,8 @@ pub(crate) struct WriteReply {
     pub(super) is_counter: bool,
     /// Whether the result of a condition shows masks instead of values.
     pub(super) is_masked: bool,
+    /// Whether a logged batch runs as a transaction, which nobody replays.
+    pub(super) is_transaction: bool,
     /// Where these are counted.
     pub(super) counters: Option<Arc<RequestCounters>>,
 }
@@ -46,6 +49,7 @@ impl WriteReply {
             is_limited: false,
             is_counter: false,
             is_masked: false,
+            is_transaction: false,
             counters: None,
         }
     }
@@ -72,6 +76,26 @@ impl WriteReply {
         }
     }
 
+    /// Finds out whether a batch runs as a transaction. Its errors are then those of a simple write too.
+    pub(super) fn note_transaction(
+        &mut self,
+        coordinator: &Coordinator,
+        state: &ShardView,
+        mutations: &[Mutation],
+    ) {
+        let is_strong = |one: &Mutation| {
+            state
+                .route(one.table)
+                .is_some_and(|route| route.is_strongly_consistent())
+        };
+        self.is_transaction = self.kind == WriteType::Batch
+            && mutations.first().is_some_and(is_strong)
+            && matches!(
+                coordinator.plan_write(state, mutations, self.options.level, WriteKind::Logged),
+                Ok(WritePath::Transaction)
+            );
+    }
+
     /// The level at which these mutations are written.
     #[inline]
     pub(super) fn raised_level(
@@ -92,6 +116,8 @@ impl WriteReply {
     fn write_type(&self) -> WriteType {
         if self.is_counter {
             WriteType::Counter
+        } else if self.is_transaction {
+            WriteType::Simple
         } else {
             self.kind
         }

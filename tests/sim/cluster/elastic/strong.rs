@@ -75,6 +75,12 @@ pub(super) async fn answer(
         .map_err(|error| error.code())
 }
 
+/// Deletes more unused partitions than a transaction may have, so that its batch needs the batchlog.
+pub(super) fn too_many_deletes() -> String {
+    let keys = Vec::from_iter((1_000..=1_256).map(|key| key.to_string()));
+    format!("DELETE FROM k.t WHERE p IN ({});", keys.join(", "))
+}
+
 #[test]
 fn statements_get_the_answers_of_an_eventually_consistent_table() {
     const SCRIPT: &str = "
@@ -296,12 +302,11 @@ fn what_is_unsupported_is_refused_with_its_reason() {
                 "use two batches",
             ),
             (
-                "BEGIN BATCH DELETE l[0] FROM k.t WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH",
-                "use an unlogged batch",
-            ),
-            (
-                "CREATE MATERIALIZED VIEW k.v AS SELECT * FROM k.t WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)",
-                "create an index",
+                &format!(
+                    "BEGIN BATCH DELETE l[0] FROM k.t WHERE p = 0; {} APPLY BATCH",
+                    too_many_deletes()
+                ),
+                "limited to 256 partitions",
             ),
             (
                 "ALTER TABLE k.t WITH tombstone_gc = {'mode': 'immediate'}",
@@ -574,8 +579,22 @@ fn an_error_says_whether_the_write_may_have_been_applied() {
         );
         let batch =
             "BEGIN BATCH DELETE FROM k.t WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH";
-        let unlogged = format!("{:?}", leader.request(One, batch).await.unwrap_err());
-        assert!(unlogged.contains("UnloggedBatch"), "{unlogged}");
+        let large = format!("BEGIN BATCH {} APPLY BATCH", too_many_deletes());
+        for (statement, words) in [
+            (batch, "write_type: Simple"),
+            (&large, "write_type: UnloggedBatch"),
+            (
+                "BEGIN TRANSACTION DELETE FROM k.t WHERE p = 0; COMMIT TRANSACTION",
+                "write_type: Cas",
+            ),
+            (
+                "BEGIN TRANSACTION SELECT v FROM k.t WHERE p = 0; COMMIT TRANSACTION",
+                "ReadTimeout",
+            ),
+        ] {
+            let error = format!("{:?}", leader.request(One, statement).await.unwrap_err());
+            assert!(error.contains(words), "{error}");
+        }
         followers
             .iter()
             .for_each(|follower| follower.end_injections());

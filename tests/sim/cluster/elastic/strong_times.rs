@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::super::Member;
 use super::injected_bugs::assert_needed;
-use super::strong::strong_with;
+use super::strong::{strong_with, too_many_deletes};
 use super::{Cluster, HOLD, SECOND, all_keys, move_tablet, replication};
 use crate::machine::run;
 
@@ -234,7 +234,11 @@ fn the_replay_of_a_batch_overwrites_no_later_write() {
         let inserts = all_keys()
             .into_iter()
             .map(|key| format!("INSERT INTO k.t (p, v) VALUES ({key}, 0);"));
-        let batch = format!("BEGIN BATCH {} APPLY BATCH", String::from_iter(inserts));
+        let batch = format!(
+            "BEGIN BATCH {} {} APPLY BATCH",
+            String::from_iter(inserts),
+            too_many_deletes()
+        );
         ahead.request(One, &batch).await.unwrap_err();
         let mut expected = vec![0];
         for key in all_keys().into_iter().skip(1) {
