@@ -26,6 +26,7 @@ use crate::support::{self, Command};
 #[case("types")]
 #[case("describe")]
 #[case("tablets")]
+#[case("transactional_mode")]
 fn script(#[case] name: &str) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
     goldenscript::run(&mut Session::new(), format!("{folder}/{name}")).unwrap();
