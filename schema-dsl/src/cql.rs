@@ -130,7 +130,13 @@ pub(crate) fn column(column: &Column) -> String {
 
 pub(crate) fn index(table: &Table, index: &Index, guard: &str) -> String {
     let mut target = index.target();
-    if index.is_local {
+    if index.is_unique {
+        let whole = |name| match table.column(name) {
+            Some(column) if column.ty.is_frozen_collection() => format!("full({})", cql(name)),
+            Some(_) | None => cql(name),
+        };
+        target = Vec::from_iter(index.columns().map(whole)).join(", ");
+    } else if index.is_local {
         let key = Vec::from_iter(
             table
                 .with_role(Role::Partition)
@@ -144,6 +150,7 @@ pub(crate) fn index(table: &Table, index: &Index, guard: &str) -> String {
         qualified(&table.keyspace, &table.name)
     );
     match (&index.class, index.kind()) {
+        (None, _) if index.is_unique => format!("CREATE UNIQUE {subject}"),
         (None, _) => format!("CREATE {subject}"),
         (Some(class), None) => format!("CREATE {subject} USING {}", cql_text(class)),
         (Some(class), Some(_)) if index.options.is_empty() => {

@@ -93,6 +93,11 @@ impl Type {
         matches!(self, Self::Composed(name, _) if matches!(name.as_str(), "list" | "set" | "map"))
     }
 
+    /// Is it a list, set or map with `frozen` around it?
+    pub(crate) fn is_frozen_collection(&self) -> bool {
+        matches!(self, Self::Composed(name, inner) if name == "frozen" && inner.iter().any(Self::is_bare_collection))
+    }
+
     fn of(model: &Model, ty: &model::Type) -> Self {
         let of = |ty| Self::of(model, ty);
         let composed = |name: &str, arguments| Self::Composed(name.to_owned(), arguments);

@@ -93,6 +93,7 @@ fn table_section(model: &Model, table: &Table, out: &mut String) {
     for index in &table.indexes {
         let mut kind = index
             .kind()
+            .or(index.is_unique.then_some("unique"))
             .unwrap_or(if index.is_local { "local" } else { "plain" })
             .to_owned();
         kind.extend(

@@ -202,6 +202,10 @@ pub struct Index {
     pub part: Option<Name>,
     /// The indexed column.
     pub column: Name,
+    /// The further columns of `on (a, b) unique`.
+    pub more_columns: Vec<Name>,
+    /// Where `unique` stands.
+    pub unique: Option<Span>,
     /// Where `local` stands.
     pub local: Option<Span>,
     /// The class behind `using`.

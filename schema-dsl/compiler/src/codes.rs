@@ -89,6 +89,9 @@ codes! {
     B115 "DISK: a keyspace changed how it stores its rows"
         "`consistency` and the choice between tablets and vnodes are fixed when a keyspace is created.\n\
          Declare a new keyspace, and copy the rows."
+    B116 "DISK: the transactional mode of the table changed"
+        "`transactional_mode` is fixed when a table is created.\n\
+         Declare a new table, and copy the rows."
     B201 "WIRE: a table was removed"
         "Drivers and operators query it by name.\n\
          Keep it for a release in which nothing writes it, or raise the level if no external client reads it."
@@ -303,12 +306,13 @@ codes! {
         "The names of indexes are unique in their keyspace, and CQL refuses a second index that equals the first."
     S0603 "something that cannot be indexed"
         "An index covers one column: `index by_tag on tags`. For a map, choose `keys(m)`, `values(m)` or `entries(m)`;\n\
-         for a frozen collection, `full(c)`. Counters, durations and a sole partition key column cannot be indexed."
+         for a frozen collection, `full(c)`. Counters, durations and a sole partition key column cannot be indexed.\n\
+         A `unique` index needs a strongly consistent table without a `default_ttl`."
     S0604 "the class of an index"
         "Classes are `sai`, `sasi` and `vector_index`, and only they have options:\n\
          \x20   index by_name on name using sai { case_sensitive = false }"
     S0605 "something that a view cannot have"
-        "A view has no static columns or counters, and its table is eventually consistent with a `gc_grace` above 0."
+        "A view has no static columns or counters, and its table has a `gc_grace` above 0."
     S0606 "the key of a view"
         "The key of a view has all key columns of its table, in any order, and at most one other column."
     S0607 "the conditions of a view"

@@ -195,9 +195,16 @@ impl Printer {
         let column = name(&index.column);
         let target = match &index.part {
             Some(part) => format!("{}({column})", name(part)),
-            None => column,
+            None if index.more_columns.is_empty() => column,
+            None => format!(
+                "({column}, {})",
+                Vec::from_iter(index.more_columns.iter().map(name)).join(", ")
+            ),
         };
         let mut head = format!("index {:name_width$} on {target}", name(&index.name));
+        if index.unique.is_some() {
+            head.push_str(" unique");
+        }
         if index.local.is_some() {
             head.push_str(" local");
         }

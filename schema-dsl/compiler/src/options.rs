@@ -74,6 +74,7 @@ pub fn check(settings: &[Setting], owner: Owner, diagnostics: &mut Vec<Diagnosti
             ("default_ttl", Owner::View) => {
                 Some("the rows of a view expire with those of its table")
             }
+            ("transactional_mode", Owner::View) => Some("a view has the mode of its table"),
             _ => None,
         };
         if let Some(message) = misplaced {

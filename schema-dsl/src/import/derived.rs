@@ -23,6 +23,18 @@ pub(super) fn index(
         [IndexTarget::Columns(_), rest @ ..] => (true, rest),
         all => (false, all),
     };
+    let (mut targets, mut more_columns) = (targets, Vec::new());
+    while create.is_unique
+        && let [
+            others @ ..,
+            IndexTarget::Column(last) | IndexTarget::Full(last),
+        ] = targets
+        && !others.is_empty()
+    {
+        more_columns.push(last.text.to_string());
+        targets = others;
+    }
+    more_columns.reverse();
     let (column, part) = match targets {
         [IndexTarget::Column(column)] => (column, None),
         [IndexTarget::Keys(column)] => (column, Some(IndexPart::Keys)),
@@ -48,12 +60,17 @@ pub(super) fn index(
     }
     let name = match &create.name {
         Some(name) => name.name.text.to_string(),
-        None => default_name(table, column.as_str()),
+        None => {
+            let others = String::from_iter(more_columns.iter().map(|name| format!("_{name}")));
+            default_name(table, &format!("{}{others}", column.as_str()))
+        }
     };
     table.indexes.push(Index {
         name,
         column: column.text.to_string(),
-        part,
+        part: part.filter(|_| more_columns.is_empty()),
+        more_columns,
+        is_unique: create.is_unique,
         is_local,
         class: create.using.as_ref().map(|class| class.node.to_string()),
         options,

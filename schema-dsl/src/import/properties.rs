@@ -61,6 +61,7 @@ pub(super) fn keyspace(reader: &mut Reader<'_>, create: &CreateKeyspace) -> Keys
             ("leader_data_center", Value::Scalar(name)) => {
                 keyspace.leader_data_center = Some(name).filter(|name| !name.is_empty())
             }
+            ("fast_path", Value::Scalar(word)) if word == "simple" => {}
             _ => skip(reader, property),
         }
     }
@@ -100,11 +101,29 @@ pub(super) fn with(reader: &mut Reader<'_>, options: &[TableOption]) -> Imported
 
 fn set(reader: &mut Reader<'_>, property: &Property, with: &mut With) {
     let name = property.name.as_str();
-    let spec = OPTIONS.iter().find(|spec| spec.cql == name);
+    // This is YugabyteDB's name for the mode.
+    let option = if name == "transactions" {
+        "transactional_mode"
+    } else {
+        name
+    };
+    let spec = OPTIONS.iter().find(|spec| spec.cql == option);
     match (name, Value::of(property), spec) {
         ("comment", Value::Scalar(comment), _) => with.comment = comment,
         ("id", Value::Scalar(id), _) if TableId::parse(&id).is_some() => with.id = Some(id),
         ("extensions", Value::Map(entries), _) if entries.is_empty() => {}
+        ("fast_path", Value::Scalar(word), _) if word == "keyspace" => {}
+        ("transactional_migration_from", Value::Scalar(word), _) if word == "none" => {}
+        ("transactions", Value::Map(entries), Some(spec)) => {
+            if entries
+                .iter()
+                .any(|(key, value)| key == "enabled" && value.eq_ignore_ascii_case("true"))
+            {
+                with.options
+                    .set
+                    .push((spec, OptionValue::Text("full".to_owned())));
+            }
+        }
         (_, Value::Map(entries), Some(spec))
             if matches!(spec.kind, OptionKind::Map | OptionKind::Caching) =>
         {

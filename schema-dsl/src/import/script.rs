@@ -153,11 +153,15 @@ fn mask(mask: &Mask, column: &Type) -> String {
 }
 
 fn index(index: &Index) -> String {
-    let column = dsl(&index.column);
+    let column = Vec::from_iter(index.columns().map(dsl)).join(", ");
     let mut out = match index.part {
+        _ if !index.more_columns.is_empty() => format!("index {} on ({column})", dsl(&index.name)),
         None | Some(IndexPart::Values) => format!("index {} on {column}", dsl(&index.name)),
         Some(part) => format!("index {} on {}({column})", dsl(&index.name), part.keyword()),
     };
+    if index.is_unique {
+        out.push_str(" unique");
+    }
     if index.is_local {
         out.push_str(" local");
     }

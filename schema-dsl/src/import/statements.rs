@@ -11,7 +11,7 @@ use crate::diagnostic::Diagnostic;
 use crate::source::FileId;
 
 /// The first words of the statements to import. Others are not parsed, and may be of any dialect.
-const IMPORTED: [&[&str]; 9] = [
+const IMPORTED: [&[&str]; 10] = [
     &["use"],
     &["create", "keyspace"],
     &["create", "type"],
@@ -19,6 +19,7 @@ const IMPORTED: [&[&str]; 9] = [
     &["create", "columnfamily"],
     &["create", "index"],
     &["create", "custom", "index"],
+    &["create", "unique", "index"],
     &["create", "materialized", "view"],
     &["alter", "table"],
 ];
@@ -32,11 +33,21 @@ pub(super) fn read(file: FileId, text: &str, tokens: &[Token]) -> (Schema, Vec<D
         diagnostics: Vec::new(),
     };
     let mut schema = Schema::default();
+    let mut is_in_transaction = false;
     for tokens in tokens.split(|token| token.kind == Kind::Punct(';')) {
         let Some((first, last)) = tokens.first().zip(tokens.last()) else {
             continue;
         };
-        if !IMPORTED.iter().any(|words| starts_with(tokens, words)) {
+        let is_imported = IMPORTED.iter().any(|words| starts_with(tokens, words));
+        // A transaction gets one warning. It has no schema statements, so one that lacks its end hides none.
+        let continues_transaction = is_in_transaction && !is_imported;
+        is_in_transaction = (continues_transaction
+            || starts_with(tokens, &["begin", "transaction"]))
+            && !ends_transaction(tokens);
+        if continues_transaction {
+            continue;
+        }
+        if !is_imported {
             let message = "this statement has no equivalent in the schema DSL";
             let help = "keyspaces, types, tables, indexes and views are imported; anything else is skipped";
             reader.warn(codes::S0004, first.span, message, help);
@@ -47,6 +58,14 @@ pub(super) fn read(file: FileId, text: &str, tokens: &[Token]) -> (Schema, Vec<D
         let _reported = statement(&mut reader, &mut schema);
     }
     (schema, reader.diagnostics)
+}
+
+fn ends_transaction(tokens: &[Token]) -> bool {
+    tokens.last_chunk::<2>().is_some_and(|last| {
+        ["commit", "end"]
+            .iter()
+            .any(|word| starts_with(last, &[word, "transaction"]))
+    })
 }
 
 fn starts_with(tokens: &[Token], words: &[&str]) -> bool {

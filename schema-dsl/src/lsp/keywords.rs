@@ -180,6 +180,7 @@ pub(super) const USING: (&str, &str) = ("using", "Names the class of the index."
 pub(super) const INDEX_TAIL: Words = &[
     USING,
     ("local", "The index serves queries within one partition."),
+    ("unique", "Only one row may have each value."),
 ];
 
 pub(super) const INDEX_CLASSES: Words = &[

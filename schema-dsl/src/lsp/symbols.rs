@@ -103,6 +103,7 @@ pub(super) fn expected(model: &Model, context: &Context) -> Vec<Symbol> {
         ([["enum", ..]], []) => words(Kind::Keyword, keywords::ENUM),
         ([_, ["options"]], []) => options(),
         ([_, ["options"]], ["caching", "="]) => values(&["all", "keys", "rows", "none"]),
+        ([_, ["options"]], ["transactional_mode", "="]) => values(&["full", "off"]),
         ([_, ["options"]], [name, "="]) if is_boolean(name) => values(&["true", "false"]),
         ([item, .., [owner, "="] | ["index", .., "using", owner]], entry) => match entry {
             [] => values(keywords::map_keys(owner, item.first() == Some(&"keyspace"))),
@@ -165,7 +166,7 @@ fn in_index(model: &Model, table: Option<&Table>, written: &[&str]) -> Vec<Symbo
         ["on"] => columns(model, table)
             .chain(words(Kind::Function, keywords::INDEX_PARTS))
             .collect(),
-        ["on", _, "("] => columns(model, table).collect(),
+        ["on", _, "("] | ["on", "("] => columns(model, table).collect(),
         ["on", _] | [.., ")"] => words(Kind::Keyword, keywords::INDEX_TAIL),
         [.., "local"] => words(Kind::Keyword, &[keywords::USING]),
         [.., "using"] => words(Kind::Value, keywords::INDEX_CLASSES),

@@ -48,6 +48,11 @@ pub(super) fn compare_indexes(live: &Schema, wanted: &Schema, plan: &mut Plan) {
             None if wanted.table(&table.keyspace, &table.name).is_none() => continue,
             None => format!("queries that need the index {name} fail"),
         };
+        let why = if was.is_unique {
+            format!("{why}, and without it {} can get duplicates", was.target())
+        } else {
+            why
+        };
         let step = Step::new(Phase::DropDerived, format!("DROP INDEX IF EXISTS {name}"));
         plan.push(step.breaks(why).notes([format!(
             "it was {}",

@@ -41,6 +41,13 @@ fn table(live: &Schema, before: &Table, now: &Table, plan: &mut Plan) {
             "A table keeps its id. Remove the `id` line.",
         );
     }
+    if before.options.transactional_mode() != now.options.transactional_mode() {
+        plan.obstacle(
+            format!("the transactional mode of {name} changes"),
+            "A table keeps its mode. Declare a new table, and copy the rows.",
+        );
+        return;
+    }
     if !key(&name, before, now, plan) {
         return;
     }

@@ -79,3 +79,22 @@ fn the_further_columns_of_a_drop_are_reported() {
         "{found:?}"
     );
 }
+
+#[rstest]
+#[case("transactions = {'enabled': true}")]
+#[case(
+    "fast_path = 'keyspace' AND transactional_mode = 'full' AND transactional_migration_from = 'none'"
+)]
+fn a_transactional_table_is_imported_and_a_transaction_is_skipped_whole(#[case] options: &str) {
+    let script = format!(
+        "CREATE TABLE ks.t (p int PRIMARY KEY, a int) WITH {options};
+         BEGIN TRANSACTION DELETE FROM ks.t WHERE p = 1; DELETE FROM ks.t WHERE p = 2; END TRANSACTION;
+         TRUNCATE ks.t; CREATE UNIQUE INDEX i ON ks.t (a);"
+    );
+    let (text, found) = imported(&script);
+    for part in ["transactional_mode = \"full\"", "index i on a unique"] {
+        assert!(text.contains(part), "{text}");
+    }
+    let skipped = Vec::from_iter(found.iter().map(|(.., place)| *place));
+    assert_eq!(skipped, ["BEGIN", "TRUNCATE"]);
+}

@@ -229,3 +229,51 @@ proptest! {
         }
     }
 }
+
+fn accounts(options: &str, index: &str) -> String {
+    format!(
+        "keyspace k {{ replication = 1 }}\ntable k.t {{\n options {{ {options} }}\n partition id int\n column email text?\n index i on email {index}\n}}"
+    )
+}
+
+#[test]
+fn a_table_keeps_its_transactional_mode_and_uniqueness_is_not_dropped_silently() {
+    let old = accounts("transactional_mode = full", "unique");
+    let live = described(&cql::statements(&model(&old)));
+    let plan = |mode, index| plan_for(&live, &accounts(mode, index), false);
+    assert_eq!(
+        plan("transactional_mode = \"FULL\"", "unique"),
+        Plan::default()
+    );
+    let plain = plan("transactional_mode = full", "").to_string();
+    assert!(plain.contains("email can get duplicates"), "{plain}");
+    let eventual = plan("", "").to_string();
+    assert!(
+        eventual.contains("the transactional mode of k.t changes"),
+        "{eventual}"
+    );
+}
+
+#[rstest]
+#[case(accounts("", "").replace("on email", "on (email, id)"), "only a unique index")]
+#[case(accounts("transactional_mode = full", "unique").replace("on email", "on (email, email)"), "a column twice")]
+#[case(accounts("", "unique"), "its table is eventually consistent")]
+#[case(
+    accounts("transactional_mode = full", "unique using sai"),
+    "has a class"
+)]
+#[case(
+    accounts("transactional_mode = full, default_ttl = 1d", "unique"),
+    "would expire"
+)]
+#[case(accounts("transactional_mode = on", ""), "`full` or `off`")]
+#[case(accounts("transactional_mode = full", "").replace("= 1", "= 1, tablets = { enabled = false }"), "needs tablets")]
+fn what_transactions_cannot_do_is_found_without_a_cluster(
+    #[case] files: String,
+    #[case] cause: &str,
+) {
+    let mut sources = Sources::new();
+    sources.add("a.tables", files.as_str());
+    let found = render(&sources, &compile(&sources).1);
+    assert!(found.contains(cause), "{found}");
+}

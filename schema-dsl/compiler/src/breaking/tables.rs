@@ -97,6 +97,11 @@ impl Pair<'_> {
             was_stored && before.space != now.space,
             format!("the space of `{full}` changed"),
         );
+        table(
+            codes::B116,
+            before.options.transactional_mode() != now.options.transactional_mode(),
+            format!("the transactional mode of `{full}` changed"),
+        );
         let undocumented = !before.doc.is_empty() && now.doc.is_empty();
         table(
             codes::B401,

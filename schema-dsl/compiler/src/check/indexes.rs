@@ -1,6 +1,6 @@
 //! The rules of a secondary index.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_suggest::did_you_mean;
 
@@ -8,7 +8,7 @@ use super::checker::Checker;
 use crate::ast::{self, Name, Role};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
-use crate::model::{Column, Form, Home, Index, IndexPart, Native, Table, Type};
+use crate::model::{Column, Form, Home, Index, IndexPart, Model, Native, Table, Type};
 use crate::options::{BOOLEAN, Rule, check_entry};
 
 const CLASSES: [&str; 3] = ["sai", "sasi", "vector_index"];
@@ -60,6 +60,12 @@ pub(super) fn check(checker: &mut Checker, table: &Table, written: &[&ast::Index
                 continue;
             }
         };
+        if let Some(span) = written.unique
+            && let Some((cause, help)) = unique_refusal(&checker.model, table, &index)
+        {
+            let message = format!("the index `{}` cannot be unique: {cause}", index.name);
+            checker.report(Diagnostic::error(codes::S0603, span, message).help(help));
+        }
         let neighbors = checker
             .model
             .tables
@@ -115,6 +121,19 @@ fn index(
     written: &ast::Index,
     diagnostics: &mut Vec<Diagnostic>,
 ) -> Result<Index, Box<Diagnostic>> {
+    for name in &written.more_columns {
+        column(table, name)?;
+        if written.unique.is_none() {
+            let diagnostic = Diagnostic::error(
+                codes::S0603,
+                name.span,
+                "only a unique index has several columns",
+            );
+            return Err(Box::new(
+                diagnostic.help("add `unique`, or declare an index for each column"),
+            ));
+        }
+    }
     let column = column(table, &written.column)?;
     let part = written.part.as_ref().map(|part| {
         IndexPart::of_keyword(&part.text).ok_or_else(|| {
@@ -138,7 +157,13 @@ fn index(
     let mut index = Index {
         name: written.name.text.clone(),
         column: column.name.clone(),
+        more_columns: written
+            .more_columns
+            .iter()
+            .map(|name| name.text.clone())
+            .collect(),
         part: part.transpose()?,
+        is_unique: written.unique.is_some(),
         is_local: written.local.is_some(),
         class,
         options: BTreeMap::new(),
@@ -159,7 +184,9 @@ fn index(
         .help("write `sai`, `sasi`, `vector_index`, or a class with its package");
         return Err(Box::new(diagnostic));
     }
-    if let Some((cause, help)) = refusal(table, column, &index) {
+    if !index.is_unique
+        && let Some((cause, help)) = refusal(table, column, &index)
+    {
         let message = format!("cannot index `{}`: {cause}", column.name);
         return Err(Box::new(
             Diagnostic::error(codes::S0603, written.column.span, message).help(help),
@@ -192,6 +219,49 @@ fn index(
         }
     }
     Ok(index)
+}
+
+/// Why CQL refuses to make the index unique, and what to do.
+fn unique_refusal(
+    model: &Model,
+    table: &Table,
+    index: &Index,
+) -> Option<(&'static str, &'static str)> {
+    let is_strongly_consistent = model.keyspace(&table.keyspace)?.is_strongly_consistent
+        || table.options.transactional_mode().is_some();
+    let columns = || index.columns().filter_map(|name| table.column(name));
+    let mut has_duration = false;
+    for column in columns() {
+        column
+            .ty
+            .walk(&mut |ty| has_duration |= *ty == Type::Native(Native::Duration));
+    }
+    Some(if !is_strongly_consistent {
+        (
+            "its table is eventually consistent",
+            "add `options { transactional_mode = full }`",
+        )
+    } else if index.is_local || index.class.is_some() {
+        ("it is local or has a class", "remove `local` and `using`")
+    } else if table.options.number("default_ttl") > Some(0) {
+        ("its values would expire", "remove `default_ttl`")
+    } else if table.has_counters() || has_duration {
+        (
+            "counters and durations cannot be indexed",
+            "remove the index",
+        )
+    } else if index.part.is_some_and(|part| part != IndexPart::Full)
+        || columns().any(|column| column.role == Role::Static || column.ty.is_multi_cell())
+    {
+        (
+            "it has a column that is static or not frozen, or a part of one",
+            "name whole columns with one value in each row",
+        )
+    } else if BTreeSet::from_iter(index.columns()).len() <= index.more_columns.len() {
+        ("it names a column twice", "remove one of them")
+    } else {
+        return None;
+    })
 }
 
 /// Why CQL refuses the index, and what to do.

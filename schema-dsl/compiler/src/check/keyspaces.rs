@@ -70,10 +70,10 @@ pub(super) fn check(written: &ast::Keyspace, diagnostics: &mut Vec<Diagnostic>) 
             "remove `enabled = false`",
         );
     }
-    if keyspace.leader_data_center.is_some() && !keyspace.is_strongly_consistent {
+    if keyspace.leader_data_center.is_some() && keyspace.uses_vnodes() {
         refuse(
             format!("the keyspace `{}` has no leaders", keyspace.name),
-            "remove `leader_data_center`, or write `consistency = global`",
+            "remove `leader_data_center` or `enabled = false`",
         );
     }
     keyspace

@@ -108,11 +108,27 @@ impl Checker {
             partitioner,
             span: name.span(),
         };
+        self.check_transactional_mode(&table);
         if !is_torn {
             self.table_shape(&table);
             table.indexes = indexes::check(self, &table, &written_indexes);
         }
         self.check_table_conflicts(table);
+    }
+
+    fn check_transactional_mode(&mut self, table: &Table) {
+        let keyspace = self.model.keyspace(&table.keyspace);
+        let has_tablets = table.home == Home::Distributed
+            && keyspace.is_none_or(|keyspace| !keyspace.uses_vnodes());
+        if table.options.transactional_mode().is_some() && !has_tablets {
+            let message = format!(
+                "`{}` needs tablets for its `transactional_mode`",
+                table.full_name()
+            );
+            self.report(Diagnostic::error(codes::S0208, table.span, message).help(
+                "remove the option, or declare a distributed table in a keyspace with tablets",
+            ));
+        }
     }
 
     /// The version that introduced a table.

@@ -117,7 +117,6 @@ fn base<'a>(
         );
         return None;
     };
-    let keyspace = model.keyspace(&view.keyspace);
     let (cause, help) = if base.home != Home::Distributed {
         ("it is not distributed", "remove the view")
     } else if base.has_counters() {
@@ -127,8 +126,6 @@ fn base<'a>(
             "its `gc_grace` is 0, which would expire undelivered updates",
             "raise `gc_grace`",
         )
-    } else if keyspace.is_some_and(|keyspace| keyspace.is_strongly_consistent) {
-        ("its keyspace is strongly consistent", "use an index")
     } else {
         return Some(base);
     };

@@ -62,8 +62,12 @@ pub struct Index {
     pub name: String,
     /// The indexed column.
     pub column: String,
-    /// The indexed part of it, if written.
+    /// The further columns of a unique index.
+    pub more_columns: Vec<String>,
+    /// The indexed part of the column, if written.
     pub part: Option<IndexPart>,
+    /// May only one row have each value?
+    pub is_unique: bool,
     /// Does it serve queries within one partition?
     pub is_local: bool,
     /// The class as CQL writes it behind `USING`.
@@ -80,9 +84,16 @@ impl Index {
     /// The class that the language calls `sasi`.
     pub const SASI: &'static str = "org.apache.cassandra.index.sasi.SASIIndex";
 
-    /// The column as CQL writes it in an index: `keys(prefs)`.
+    /// The names of all its columns.
+    pub fn columns(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(&self.column)
+            .chain(&self.more_columns)
+            .map(String::as_str)
+    }
+
+    /// The columns as CQL writes them in an index: `keys(prefs)`.
     pub fn target(&self) -> String {
-        let column = names::cql(&self.column);
+        let column = Vec::from_iter(self.columns().map(names::cql)).join(", ");
         match self.part {
             Some(part) => format!("{}({column})", part.keyword()),
             None => column,
@@ -109,8 +120,9 @@ impl Index {
                 .part
                 .filter(|part| matches!(part, IndexPart::Keys | IndexPart::Entries))
         };
-        (&self.column, part(self), self.is_local, self.kind())
-            == (&other.column, part(other), other.is_local, other.kind())
+        self.columns().eq(other.columns())
+            && (part(self), self.is_local, self.kind())
+                == (part(other), other.is_local, other.kind())
     }
 
     /// Are both the same index, apart from name and spelling?
@@ -122,7 +134,9 @@ impl Index {
             };
             Vec::from_iter(index.options.iter().map(normal))
         };
-        self.covers_same(other) && options(self) == options(other)
+        self.covers_same(other)
+            && self.is_unique == other.is_unique
+            && options(self) == options(other)
     }
 }
 

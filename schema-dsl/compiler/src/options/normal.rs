@@ -62,6 +62,7 @@ fn normal(spec: &OptionSpec, value: &OptionValue) -> OptionValue {
                 speculation(text).unwrap_or_else(|| text.clone())
             }
             "read_repair" => text.to_uppercase(),
+            "transactional_mode" => text.to_lowercase(),
             _ => text.clone(),
         }),
         OptionValue::Map(entries) => {

@@ -3,7 +3,7 @@
 use cql_spec::options::compaction::STRATEGIES;
 use cql_spec::options::compression::COMPRESSORS;
 use cql_spec::options::{
-    MAX_TTL_SECONDS, RATE_LIMIT_KEYS, READ_REPAIR_MODES, tablets, tombstone_gc,
+    MAX_TTL_SECONDS, RATE_LIMIT_KEYS, READ_REPAIR_MODES, TRANSACTIONAL_MODES, tablets, tombstone_gc,
 };
 use cql_suggest::did_you_mean;
 
@@ -74,6 +74,11 @@ pub(super) fn check(setting: &Setting, value: &OptionValue, diagnostics: &mut Ve
             if !READ_REPAIR_MODES.contains(&text.to_uppercase().as_str()) =>
         {
             "`BLOCKING` or `NONE`"
+        }
+        ("transactional_mode", OptionValue::Text(text))
+            if !TRANSACTIONAL_MODES.contains(&text.to_lowercase().as_str()) =>
+        {
+            "`full` or `off`"
         }
         ("compaction", OptionValue::Map(entries))
             if entries.iter().all(|(key, _)| key != "class") =>

@@ -1,6 +1,6 @@
 //! The values that a table gives its options.
 
-use cql_spec::options::OptionSpec;
+use cql_spec::options::{OptionSpec, defaults};
 
 /// The value of an option.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +29,12 @@ impl Options {
             .iter()
             .find(|(spec, _)| spec.name == name)
             .map(|(_, value)| value)
+    }
+
+    /// The `transactional_mode` in lower case; none if it is off.
+    pub fn transactional_mode(&self) -> Option<String> {
+        let mode = self.text("transactional_mode")?.to_lowercase();
+        (mode != defaults::TRANSACTIONAL_MODE).then_some(mode)
     }
 
     /// A time in its unit.

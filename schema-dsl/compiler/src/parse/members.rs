@@ -171,13 +171,20 @@ impl Parser {
         if self.eat_in_line("on").is_none() {
             return self.fail("expected `on` after the name of the index", hint);
         }
+        let is_list = self.eat('(').is_some();
         let mut column = self.name_in_line("the name of a column", hint)?;
-        let mut part = None;
-        if self.eat('(').is_some() {
+        let (mut part, mut more_columns) = (None, Vec::new());
+        if is_list {
+            while self.eat(',').is_some() {
+                more_columns.push(self.name_in_line("the name of a column", hint)?);
+            }
+            self.expect(')', "", "write `index name on (a, b) unique`")?;
+        } else if self.eat('(').is_some() {
             let inner = self.name_in_line("the name of a column", hint)?;
             part = Some(std::mem::replace(&mut column, inner));
             self.expect(')', "", "an index covers one column: `keys(column)`")?;
         }
+        let unique = self.eat_in_line("unique");
         let local = self.eat_in_line("local");
         let class = match self.eat_in_line("using") {
             Some(_) => Some(self.name_in_line("the class of the index", hint)?),
@@ -192,6 +199,8 @@ impl Parser {
             name,
             part,
             column,
+            more_columns,
+            unique,
             local,
             class,
             options,
