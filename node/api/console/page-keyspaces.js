@@ -47,6 +47,12 @@ function tolerance(keyspace) {
   return [badge("warn", "None"), copies(keyspace) === 1 && muted(" Each row has one copy")];
 }
 
+/** @param {Keyspace} keyspace */
+function consistency({ is_strongly_consistent, strongly_consistent_tables: strong }) {
+  if (is_strongly_consistent) return "Strong (Raft)";
+  return strong > 0 ? `Eventual; strong in ${format.plural(strong, "table")}` : "Eventual";
+}
+
 /** @param {View} view */
 export function keyspacesPage(view) {
   view.title("Keyspaces");
@@ -69,7 +75,7 @@ export function keyspacesPage(view) {
           { title: "Replication factor", value: copies, cell: replication },
           { title: "Nodes that QUORUM can lose", value: spare, cell: tolerance },
           { title: "Strategy", value: ({ strategy }) => strategy },
-          { title: "Consistency", value: (row) => (row.is_strongly_consistent ? "Strong (Raft)" : "Eventual") },
+          { title: "Consistency", value: consistency },
           numeric("Tables", ({ tables }) => tables),
           {
             ...numeric("Tablets", (/** @type {Keyspace} */ row) => row.tablets),

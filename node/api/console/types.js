@@ -81,7 +81,8 @@
  * @typedef {{time: number, kind: string, id: string, text: string, node: string | null, is_failure: boolean}} Event
  * @typedef {{data_center: string | null, factor: number, nodes: number}} Factor
  * @typedef {{name: string, strategy: string, factors: Factor[], pending_factors: Factor[] | null, uses_vnodes: boolean,
- *   is_strongly_consistent: boolean, tables: number, tablets: number}} Keyspace
+ *   is_strongly_consistent: boolean, tables: number, strongly_consistent_tables: number,
+ *   tablets: number}} Keyspace
  * @typedef {{name: string, description: string, scope: string, values: Figure[]}} Counter
  * @typedef {{method: string, path: string, summary: string, protected: boolean,
  *   parameters: {name: string, required: boolean, summary: string}[]}} Endpoint

@@ -31,6 +31,7 @@ fn row(state: &ClusterState, keyspace: &Keyspace, nodes: &BTreeMap<&str, usize>)
         .tables
         .values()
         .filter_map(|table| state.tablets.get(table.id));
+    let tables = || keyspace.tables.values().filter(|table| !table.is_index());
     let change = state.topology.replication_changes.get(&*keyspace.name);
     json!({
         "name": &*keyspace.name,
@@ -39,7 +40,8 @@ fn row(state: &ClusterState, keyspace: &Keyspace, nodes: &BTreeMap<&str, usize>)
         "pending_factors": change.map(|change| factors(&change.goal, nodes)),
         "uses_vnodes": keyspace.uses_vnodes(),
         "is_strongly_consistent": keyspace.is_strongly_consistent,
-        "tables": keyspace.tables.values().filter(|table| !table.is_index()).count(),
+        "tables": tables().count(),
+        "strongly_consistent_tables": tables().filter(|table| table.is_strongly_consistent).count(),
         "tablets": maps.map(|map| map.tablets().len()).sum::<usize>(),
     })
 }
