@@ -176,8 +176,9 @@ pub(super) fn check_fit(from: &Table, to: &Table) -> Result<(), Error> {
 /// The options of a keyspace without `leader_data_center`, and that option.
 fn without_leaders(options: &str) -> Option<(String, String)> {
     let (before, rest) = options.split_once(" AND leader_data_center = ")?;
-    let (name, after) = rest.rsplit_once(" AND consistency")?;
-    let others = format!("{before} AND consistency{after}");
+    let end = rest.rfind(" AND consistency").or_else(|| rest.rfind(';'))?;
+    let (name, after) = rest.split_at(end);
+    let others = format!("{before}{after}");
     Some((others, format!("leader_data_center = {name}")))
 }
 
@@ -297,6 +298,7 @@ fn if_not_exists(statement: &str) -> String {
         "TYPE",
         "INDEX",
         "CUSTOM INDEX",
+        "UNIQUE INDEX",
         "MATERIALIZED VIEW",
         "FUNCTION",
         "AGGREGATE",
@@ -329,14 +331,12 @@ fn without_options(statement: &str) -> Option<(String, Vec<&str>)> {
         }
     }
     parts.push(&options[start..]);
-    let (order, others): (Vec<&str>, _) = parts
-        .into_iter()
-        .partition(|o| o.starts_with("CLUSTERING ORDER"));
-    let with = order
-        .first()
-        .map(|order| format!(" WITH {order}"))
-        .unwrap_or_default();
-    Some((format!("{columns}\n){with}"), others))
+    let (fixed, others): (Vec<&str>, _) = parts.into_iter().partition(|option| {
+        let mode = option.strip_prefix("transactional_mode = ");
+        option.starts_with("CLUSTERING ORDER") || mode.is_some_and(|mode| mode != "'off'")
+    });
+    let with = if fixed.is_empty() { "" } else { " WITH " };
+    Some((format!("{columns}\n){with}{}", fixed.join(" AND ")), others))
 }
 
 /// The source's replication for a target with so many nodes in each data center.
@@ -457,5 +457,17 @@ mod tests {
         let bare = "CREATE TABLE t (\n    a int\n) WITH CLUSTERING ORDER BY (c DESC)";
         let options = vec!["comment = 'x\n    AND y'", "cdc = true"];
         assert_eq!(without_options(table), Some((bare.to_owned(), options)));
+    }
+
+    #[test]
+    fn a_table_without_its_options_is_still_transactional() {
+        let table = "CREATE TABLE t (\n) WITH cdc = true\n    AND transactional_mode = 'full';";
+        let bare = "CREATE TABLE t (\n) WITH transactional_mode = 'full'";
+        assert_eq!(
+            without_options(table),
+            Some((bare.to_owned(), vec!["cdc = true"]))
+        );
+        let (bare, _) = without_options(&table.replace("full", "off")).unwrap();
+        assert_eq!(bare, "CREATE TABLE t (\n)");
     }
 }
