@@ -37,6 +37,7 @@ mod statements;
 mod storage;
 mod strong;
 mod tasks;
+mod transactions;
 mod updates;
 mod upgrade;
 mod version;

@@ -24,6 +24,7 @@ mod schedule_keys;
 mod scheduled_sources;
 mod snapshots;
 mod tasks;
+mod transfers;
 mod undo;
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! What the black-box tests share: the program that ships, its processes, and a CQL client.
+//! What the black-box tests share: the program that ships, its processes, a CQL client, and a workload of transactions.
 //!
 //! The tests are the modules of `main.rs`, beside `src`. The simulator and the benchmarks use the
 //! client too.
@@ -9,5 +9,6 @@ pub mod node;
 mod program;
 pub mod render;
 pub mod tool;
+pub mod transactions;
 
 pub use program::program;
