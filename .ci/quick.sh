@@ -26,5 +26,5 @@ step program cargo build --package messina
 step golden-scripts cargo test --package messina-tests --test black-box golden::
 step simulator env MESSINA_SIM_SEEDS=4 cargo test --package messina-sim --test scenarios -- \
   crash_scenarios coordinator::scripts:: query:: server::
-step simulated-clusters cargo run --package messina-sim -- --workload register,strong-cas,point-in-time --seeds 1
+step simulated-clusters cargo run --package messina-sim -- --workload register,strong-cas,transactions,point-in-time --seeds 1
 not_run 'all other tests: run .ci/run before you submit the change'

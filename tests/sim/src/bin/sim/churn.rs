@@ -123,7 +123,17 @@ impl<'a> Operator<'a> {
     ) {
         // Or all workloads would see the same operations.
         let rng = rng.fork(name);
-        for round in 0..ROUNDS {
+        self.run_rounds(ROUNDS, inject_fault, kinds, &rng).await;
+    }
+
+    pub(crate) async fn run_rounds(
+        &self,
+        rounds: usize,
+        inject_fault: impl AsyncFn(&str, &mut SeededRng),
+        kinds: &[String],
+        rng: &SeededRng,
+    ) {
+        for round in 0..rounds {
             let mut rng = rng.fork(&format!("round {round}"));
             let count = 1 + u64::from(rng.one_in(2));
             let operations = (0..count).map(|_| self.operate(SeededRng::new(rng.next_u64())));

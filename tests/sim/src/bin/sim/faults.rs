@@ -134,7 +134,7 @@ pub(crate) async fn inject_at(
     }
 }
 
-fn move_clock(host: &Host, micros: i64) {
+pub(crate) fn move_clock(host: &Host, micros: i64) {
     host.clock.jump_wall_micros(micros);
     host.shared().inspect(|node| node.env.clock.follow_wall());
 }

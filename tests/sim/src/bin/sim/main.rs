@@ -41,6 +41,7 @@ mod scenario;
 mod storage;
 mod strong;
 mod survivors;
+mod transactions;
 mod truncate;
 mod update;
 mod voters;
@@ -155,6 +156,13 @@ const STRONG: &str = "strong";
 /// Random features under random faults and procedures of an operator.
 const OPERATIONS: &str = "operations";
 
+/// Transactions under faults, under churn too, and beside a procedure of [`OPERATIONS`].
+const TRANSACTIONS: &str = "transactions";
+const CHURN_TRANSACTIONS: &str = "churn-transactions";
+const OPERATIONS_TRANSACTIONS: &str = "operations-transactions";
+const TRANSACTION_WORKLOADS: [&str; 3] =
+    [TRANSACTIONS, CHURN_TRANSACTIONS, OPERATIONS_TRANSACTIONS];
+
 /// Restores to random times, after a journalled load under faults.
 const POINT_IN_TIME: &str = "point-in-time";
 
@@ -171,6 +179,8 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
     } else if workload.starts_with(HEALING) {
         (config.has_churn, config.is_healing) = (true, true);
         config.nodes = 4 + u8::from(seed % 5 < 2);
+    } else if workload == TRANSACTIONS {
+        config.nodes = if seed % 9 == 8 { 5 } else { 3 };
     } else if workload == "recovery-survivors" {
         config.loss = Some(Loss::MostReplicas);
     } else if ["recovery-ddl", "recovery-roles"].contains(&workload) {
@@ -179,6 +189,15 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
         (config.loss, config.nodes) = (Some(Loss::OneReplica), 5);
     }
     config
+}
+
+/// The plan of a seed, if the workload plays the procedures of an operator.
+fn plan_of(workload: &str, seed: u64) -> Option<Plan> {
+    match workload {
+        OPERATIONS => Some(Plan::of(seed)),
+        OPERATIONS_TRANSACTIONS => Some(Plan::with_transactions(seed)),
+        _ => None,
+    }
 }
 
 /// Gives what has happened, or what went wrong and how to see it again.
@@ -199,8 +218,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
             "{workload} seed {seed}: {why}\n  cargo run -p messina-sim -- --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths}{bug} {flags}"
         )
     };
-    if workload == OPERATIONS {
-        let plan = Plan::of(*seed);
+    if let Some(plan) = plan_of(workload, *seed) {
         let played = on_large_stack(|| operations::run(&plan, config));
         return played.map_err(|why| report(why, format!("# {plan}")));
     }
@@ -219,6 +237,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         .trim_start_matches("recovery-")
         .trim_start_matches("strong-")
     {
+        TRANSACTIONS => on_large_stack(|| transactions::run(config)),
         "survivors" => run_scenario::<survivors::Survivors>(config),
         "purge" => run_scenario::<purge::Purges>(config),
         "repair" => run_scenario::<repair::Repairs>(config),
@@ -253,29 +272,28 @@ fn add(counts: &mut Counts, more: Counts) {
     }
 }
 
-/// So many seeds from `first` on; of [`OPERATIONS`] and [`POINT_IN_TIME`], those whose plans have the words.
+/// So many seeds from `first` on; of a workload with plans, those whose plans have the words.
 fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iterator<Item = u64> {
     /// Some words never meet in a plan, so the search must end.
     const SKIPPED_MAX: u64 = 10_000;
     (first..first.saturating_add(count.saturating_mul(SKIPPED_MAX)))
         .filter(move |seed| match workload {
-            OPERATIONS => Plan::of(*seed).has_all(words),
             POINT_IN_TIME => point_in_time::Plan::of(*seed).has_all(words),
-            _ => true,
+            _ => plan_of(workload, *seed).is_none_or(|plan| plan.has_all(words)),
         })
         .take(count.try_into().unwrap())
 }
 
 fn main() -> ExitCode {
     let arguments = Command::new("sim").about("Deterministic simulation of clusters under injected faults").args([
-        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
+        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn; mostly 3 for `transactions`]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` and `point-in-time` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions` and `point-in-time` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
-        arg!(--with <WORDS> "Run only those seeds of `operations` or `point-in-time` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary()].concat()),
+        arg!(--with <WORDS> "Run only those seeds of `operations`, `operations-transactions` or `point-in-time` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary()].concat()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report the first seed that detects it"),
     ]).subcommand(scale::command()).get_matches();
@@ -488,6 +506,35 @@ mod tests {
     }
 
     #[test]
+    fn transactions_are_strictly_serializable() {
+        let mut counts = Counts::new();
+        for (workload, seeds, words) in [
+            (TRANSACTIONS, 12, &[][..]),
+            (CHURN_TRANSACTIONS, 2, &[]),
+            (OPERATIONS_TRANSACTIONS, 1, &["restore"]),
+            (OPERATIONS_TRANSACTIONS, 1, &["recovery"]),
+        ] {
+            for seed in seeds_of(workload, 0, seeds, words) {
+                let more = run(workload, &config_of(workload, seed));
+                add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+            }
+        }
+        let commits = counts[messina_tests::transactions::COMMITS];
+        assert!(commits > 100, "{counts:?}");
+        for what in [
+            "audits",
+            "conditional batches",
+            "conditional transactions",
+            "restores of transactions",
+            "scans",
+            "unknown outcomes",
+            "writes of users",
+        ] {
+            assert!(counts.contains_key(what), "no {what} in {counts:?}");
+        }
+    }
+
+    #[test]
     fn replicas_become_equal_and_no_deleted_row_returns() {
         let mut counts = Counts::new();
         for seed in 0..4 {
@@ -597,7 +644,7 @@ mod tests {
             engines: Engines::Mixed,
             ..ScenarioConfig::new(1)
         };
-        for workload in ["register", STORAGE] {
+        for workload in ["register", STORAGE, TRANSACTIONS] {
             assert_eq!(run(workload, &config), run(workload, &config));
         }
     }

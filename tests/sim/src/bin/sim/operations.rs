@@ -121,6 +121,15 @@ async fn drive(cluster: &Cluster<'_>) {
             play(cluster, *round, rng.fork(&format!("round {number}"))).await;
         }
     };
+    let rounds = Box::pin(rounds);
+    let rounds = async {
+        let Some(load) = &clients.transactions else {
+            return rounds.await;
+        };
+        load.begin().await;
+        load.beside(rounds).await;
+        load.finish().await;
+    };
     tokio::select! {
         biased;
         () = rounds => {}

@@ -14,6 +14,7 @@ use messina::boot::NodeShared;
 use messina_sim::machine::{Client, Machine, Node};
 use messina_sim::tablets::{check_tablets, tablets};
 use messina_tests::client::{ClientError, Connection, SUPERUSER};
+use messina_tests::transactions::Rows;
 use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
@@ -615,6 +616,17 @@ impl World {
         level: Consistency,
         statement: &str,
     ) -> Result<Cells, ClientError> {
+        let rows = self.request_rows(node, level, statement).await?;
+        Ok(rows.into_iter().flatten().flatten().collect())
+    }
+
+    /// As [`World::request`], with the rows apart and with their nulls.
+    pub(crate) async fn request_rows(
+        &self,
+        node: usize,
+        level: Consistency,
+        statement: &str,
+    ) -> Result<Rows, ClientError> {
         let (host, shard) = (self.host(node), statement.bytes().map(usize::from).sum());
         let asking = async {
             let mut client = host.log_in(shard, SUPERUSER).await?;
@@ -623,14 +635,13 @@ impl World {
                 .await
         };
         let node = host.address;
-        tracing::info!(%node, %level, "{statement:.100} ...");
+        tracing::info!(%node, %level, "{statement:.700} ...");
         let response = Deadline::after(TIMEOUT)
             .run(asking)
             .await
             .unwrap_or_else(|_| panic!("node {node} timed out on {statement:.100}"));
-        let response =
-            response.map(|response| response.cells().into_iter().flatten().flatten().collect());
-        tracing::info!(%node, response = ?response.as_ref().map_err(ToString::to_string), "{statement:.100}");
+        let response = response.map(|response| response.cells());
+        tracing::info!(%node, response = ?response.as_ref().map_err(ToString::to_string), "{statement:.700}");
         if response.is_ok() {
             self.count(STATEMENTS);
         }

@@ -6,7 +6,7 @@ use std::cell::Cell;
 
 use cql_types::Consistency::One;
 use node_env::{Rng as _, SeededRng};
-use node_snapshot::{KeptTable, Manifest, SavedTable, Step, Take, covers};
+use node_snapshot::{CutScope, CutStep, KeptTable, Manifest, SavedTable, Step, Take, covers};
 
 use super::cluster::Cluster;
 use super::steps::{self, Saved, describe, names, on_all, repeat};
@@ -16,6 +16,8 @@ pub(crate) async fn restore(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let (clients, drops) = (&cluster.clients, !rng.one_in(3));
     clients.burst(None).await;
     let mut model = clients.model.borrow().clone();
+    let transactions = clients.transactions.as_ref();
+    let transactions = transactions.map(|load| (load, load.workload().now()));
     let saved = beside_moves(cluster, rng, back_up(cluster)).await;
     model.allow_writes_until(&clients.model.borrow());
     clients.burst(None).await;
@@ -28,9 +30,19 @@ pub(crate) async fn restore(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     }
     clients.pause().await;
     cluster.catch_up().await;
+    if let Some((load, _)) = transactions {
+        Box::pin(load.finish()).await;
+    }
     destroy(cluster, drops).await;
     clients.model.replace(model);
     load(cluster, &saved, drops, rng).await;
+    if let Some((load, since)) = transactions {
+        Box::pin(load.workload().check_copy(load, since)).await;
+        cluster.world.count("restores of transactions");
+        load.begin().await;
+    }
+    clients.resume();
+    clients.burst(None).await;
 }
 
 /// Drops or truncates the tables, and loads their automatic snapshots.
@@ -64,6 +76,8 @@ pub(crate) async fn undo(cluster: &Cluster<'_>, rng: &mut SeededRng) {
         saved.push(save(cluster, table, &manifests).await);
     }
     load(cluster, &saved, drops, rng).await;
+    clients.resume();
+    clients.burst(None).await;
 }
 
 /// Runs `work` under faults, and in half of the cases while tablets move.
@@ -92,6 +106,17 @@ async fn back_up(cluster: &Cluster<'_>) -> Vec<Saved> {
         on_all::<()>(cluster, &live.members, Step::Settle(ids)).await?;
         let live = describe(cluster).await?;
         let tag = format!("backup-{name}-{}", attempts.replace(attempts.get() + 1));
+        let scope = CutScope {
+            tag: tag.clone(),
+            names: names(),
+            hosts: live.members.iter().map(|member| member.host).collect(),
+        };
+        if let Some(load) = &cluster.clients.transactions {
+            load.start_transfers().await;
+        }
+        if live.needs_cut {
+            steps::cut::<bool>(cluster, CutStep::Begin(scope.clone())).await?;
+        }
         let take = Take {
             tag,
             names: names(),
@@ -99,6 +124,11 @@ async fn back_up(cluster: &Cluster<'_>) -> Vec<Saved> {
             skip_flush: false,
         };
         let manifests: Vec<Manifest> = on_all(cluster, &live.members, Step::Take(take)).await?;
+        if live.needs_cut
+            && let Some(warning) = steps::cut(cluster, CutStep::Verify(scope)).await?
+        {
+            return Err(warning);
+        }
         for (member, manifest) in live.members.iter().zip(&manifests) {
             for table in &live.catalog.tables {
                 let has_replicas = |own: &SavedTable| {
@@ -149,16 +179,33 @@ async fn destroy(cluster: &Cluster<'_>, drops: bool) {
             .insist(One, "DROP MATERIALIZED VIEW IF EXISTS k.v")
             .await;
     }
-    for table in cluster.tables() {
+    let mut tables = Vec::from_iter(cluster.tables().iter().map(|name| format!("k.{name}")));
+    if let Some(load) = &cluster.clients.transactions {
+        tables.extend(load.setup.tables.map(str::to_owned));
+        if load.setup.has_users {
+            // Imports derive no view updates, so both are built again afterwards.
+            for dependent in [
+                "MATERIALIZED VIEW IF EXISTS k.teams",
+                "INDEX IF EXISTS k.names",
+            ] {
+                cluster
+                    .clients
+                    .insist(One, &format!("DROP {dependent}"))
+                    .await;
+            }
+            tables.push("k.users".to_owned());
+        }
+    }
+    for table in tables {
         cluster
             .clients
-            .insist(One, &format!("{statement} k.{table}"))
+            .insist(One, &format!("{statement} {table}"))
             .await;
     }
     cluster.catch_up().await;
 }
 
-/// The clients are paused until it ends, since they would see a part of the rows.
+/// The clients must be paused until it ends, since they would see a part of the rows.
 async fn load(cluster: &Cluster<'_>, saved: &[Saved], is_dropped: bool, rng: &mut SeededRng) {
     for one in saved {
         steps::create(cluster, &one.table).await;
@@ -174,6 +221,4 @@ async fn load(cluster: &Cluster<'_>, saved: &[Saved], is_dropped: bool, rng: &mu
     cluster.catch_up().await;
     // Imports derive no view updates.
     cluster.clients.are_views_exact.set(is_dropped);
-    cluster.clients.resume();
-    cluster.clients.burst(None).await;
 }

@@ -8,11 +8,13 @@ use cql_protocol::ErrorCode;
 use cql_types::Consistency::{self, All, One, Quorum, Serial};
 use futures_util::future::join_all;
 use messina_tests::client::ClientError;
+use messina_tests::transactions::Setup;
 use node_env::{Clock as _, Deadline, Rng as _, SeededRng, SimClock};
 use tokio::time::{sleep, timeout};
 
 use super::model::{Key, Model, Status, Value};
 use super::plan::{Feature, Plan};
+use crate::transactions::Load;
 use crate::update::Outcome;
 use crate::world::{Cells, TIMEOUT, World, ints, random_duration, until};
 
@@ -41,6 +43,8 @@ pub(crate) struct Clients<'a> {
     pub(crate) clock: SimClock,
     /// Whether nothing has happened after which the manual lets a view or a global index differ from its base.
     pub(crate) are_views_exact: Cell<bool>,
+    /// They pause and resume with the others, and have their own checks.
+    pub(crate) transactions: Option<Load<'a>>,
     world: &'a World,
     plan: &'a Plan,
     rng: RefCell<SeededRng>,
@@ -73,7 +77,16 @@ fn long(cell: &[u8]) -> i64 {
 impl<'a> Clients<'a> {
     /// They begin paused.
     pub(crate) fn new(world: &'a World, plan: &'a Plan) -> Self {
+        let setup = Setup {
+            tables: ["k.a", "k.b"],
+            // So transactions take part in the tablets that the procedures aim at.
+            scratch_table: Some("k.t"),
+            has_users: plan.seed % 7 == 3,
+            has_conditional_batches: true,
+        };
+        let has_transactions = plan.has(Feature::Transactions);
         Self {
+            transactions: has_transactions.then(|| Load::new(world, setup, plan.seed)),
             model: RefCell::new(Model::new(keys(), plan.purges_unrepaired())),
             clock: SimClock::follow_tokio(SimClock::START_MICROS),
             are_views_exact: Cell::new(true),
@@ -109,11 +122,15 @@ impl<'a> Clients<'a> {
 
     pub(crate) fn resume(&self) {
         self.is_paused.set(false);
+        self.transactions.iter().for_each(Load::resume);
     }
 
     /// Returns when the running requests have ended.
     pub(crate) async fn pause(&self) {
         self.is_paused.set(true);
+        if let Some(load) = &self.transactions {
+            load.pause().await;
+        }
         let has_ended = async || self.running.get() == 0;
         until(
             "all requests have ended",
@@ -123,8 +140,16 @@ impl<'a> Clients<'a> {
         .await;
     }
 
+    /// Returns while some transactions are in flight, if the plan has any.
+    pub(crate) async fn start_transactions(&self) {
+        if let Some(load) = &self.transactions {
+            load.start_burst().await;
+        }
+    }
+
     /// One request for each partition at once, through this node or through any.
     pub(crate) async fn burst(&self, node: Option<usize>) {
+        self.start_transactions().await;
         join_all((0..PARTITIONS).map(|p| self.act(node, p))).await;
     }
 

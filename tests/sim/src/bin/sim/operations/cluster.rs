@@ -111,6 +111,9 @@ impl<'a> Cluster<'a> {
     }
 
     pub(crate) async fn create_dependents(&self) {
+        if let Some(load) = &self.clients.transactions {
+            Box::pin(load.create_tables()).await;
+        }
         if self.plan.has(Feature::Index) {
             self.clients
                 .insist(One, "CREATE INDEX IF NOT EXISTS ON k.t (v)")
@@ -135,6 +138,7 @@ impl<'a> Cluster<'a> {
         kinds.retain(|kind| !self.has_wrong_clock.get() || *kind == "full-disk");
         let faults = async {
             for _ in 0..kinds.len().min(2) {
+                self.clients.start_transactions().await;
                 match kinds[rng.index(kinds.len())] {
                     "verb" => {
                         update::disturb_verb(

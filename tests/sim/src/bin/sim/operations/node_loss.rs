@@ -54,6 +54,7 @@ pub(crate) async fn lose_most_nodes(cluster: &Cluster<'_>, rng: &mut SeededRng) 
     }
     cluster.clients.change_schema(world.leader(), rng).await;
     cluster.clients.burst(world.leader()).await;
+    cluster.clients.start_transactions().await;
     lose(cluster, &dead, failing, rng).await;
 }
 
@@ -72,6 +73,7 @@ pub(crate) async fn lose_half_of_a_tablet(cluster: &Cluster<'_>, rng: &mut Seede
     cluster.clients.burst(None).await;
     // Followers learn of the last commits.
     sleep(SECOND / 2).await;
+    cluster.clients.start_transactions().await;
     lose(cluster, &dead, failing, rng).await;
 }
 
@@ -170,6 +172,14 @@ pub(crate) async fn allow_losses(cluster: &Cluster<'_>, state: &ClusterState, de
         BTreeSet::from_iter(dead.iter().filter_map(|host| host.id.get())),
     );
     clients.are_views_exact.set(false);
+    if let Some(load) = &clients.transactions {
+        let mut tablets = state
+            .user_tablets()
+            .flat_map(|(_, map)| map.tablets().iter());
+        if tablets.any(|tablet| safe_version(tablet, &dead).is_some()) {
+            load.workload().allow_losses();
+        }
+    }
     for key in keys() {
         let tablet = tablet_of(state, "t", key.0);
         let Some(safe_version) = safe_version(tablet, &dead) else {

@@ -25,6 +25,8 @@ pub(crate) enum Feature {
     AutoRepair,
     /// One clock is ahead, within the tolerance.
     Skew,
+    /// The workload of transactions runs too, on tables of its own.
+    Transactions,
 }
 
 /// Each with its word, and in how many of twelve seeds it is on.
@@ -199,6 +201,18 @@ impl Plan {
             rounds,
             features,
         }
+    }
+
+    /// The first round of a seed, on strongly consistent tables, and without the features that have no bearing on transactions.
+    pub(crate) fn with_transactions(seed: u64) -> Self {
+        let mut plan = Self::of(seed);
+        plan.rounds.truncate(1);
+        plan.gc_mode %= 3;
+        let unused = [Feature::LargePartition, Feature::Counters, Feature::View];
+        plan.features.retain(|feature| !unused.contains(feature));
+        plan.features
+            .extend([Feature::Strong, Feature::Transactions]);
+        plan
     }
 
     pub(crate) fn has(&self, feature: Feature) -> bool {

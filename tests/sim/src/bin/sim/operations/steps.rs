@@ -6,8 +6,8 @@ use cql_types::ShardId;
 use node_env::Deadline;
 use node_rpc::Peers;
 use node_snapshot::{
-    Chunk, ColumnMap, Description, Exported, Id, Member, Message, Names, Request, RestoreMarker,
-    SavedTable, Step, StepError, route,
+    Chunk, ColumnMap, CutStep, Description, Exported, Id, Member, Message, Names, Request,
+    RestoreMarker, SavedTable, Step, StepError, route,
 };
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
@@ -74,6 +74,14 @@ pub(crate) async fn describe(cluster: &Cluster<'_>) -> Result<Description, Strin
     Ok(post(cluster, Vec::new(), Step::Describe(names()), &[])
         .await?
         .0)
+}
+
+/// Has any node take a step that keeps each transaction wholly in the snapshots or out of them.
+pub(crate) async fn cut<T: DeserializeOwned>(
+    cluster: &Cluster<'_>,
+    step: CutStep,
+) -> Result<T, String> {
+    Ok(post(cluster, Vec::new(), Step::Cut(step), &[]).await?.0)
 }
 
 async fn execute(cluster: &Cluster<'_>, statement: &str, column_order: &[String]) {
