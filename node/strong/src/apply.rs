@@ -4,12 +4,14 @@ use cql_types::Token;
 use node_env::{InjectionPoint, injected_bug};
 use node_raft::{GroupId, GroupState, LogEntry, MemberId, Members, Payload};
 use node_replica::MessageError;
+use node_transactions::{Command as Change, Record};
 
 use crate::command::{Command, Machine, Split, Writes};
 use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::Identity;
 use crate::operation::Refusal;
+use crate::transaction::archive_time;
 use crate::transaction::records::Records;
 
 pub(crate) const BEFORE_MEMBERS: InjectionPoint = InjectionPoint::new(
@@ -68,7 +70,15 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
             Some(Command::Write(writes)) => {
                 machine.last_time = machine.last_time.max(writes.time);
                 group.replicated = writes.replicated;
-                apply_writes(writes, &mut group.records, group.identity.member, cx);
+                let own = (group.proposals.front())
+                    .filter(|own| (own.index, own.term) == (entry.index, entry.term));
+                let read_at = own.map(|own| own.batch.read_at.take()).unwrap_or_default();
+                apply_writes(
+                    (writes, read_at),
+                    &mut group.records,
+                    group.identity.member,
+                    cx,
+                );
                 cx.handle.counters().entries_applied.add(1);
             }
             Some(Command::Split(split)) => {
@@ -98,22 +108,39 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
     children
 }
 
-/// Changes the records, and writes the rows of an entry.
+/// Changes the records, and writes the rows of an entry. Its leader may have `times` in the archive for its first mutations.
 pub(crate) fn apply_writes(
-    writes: Writes,
+    (writes, mut times): (Writes, Vec<i64>),
     records: &mut Records,
     member: MemberId,
     cx: &mut Context,
 ) {
+    let earliest = archive_time::for_write(records, cx);
     // The commits come first, because a write to the same partition in this entry has waited for their locks.
     for change in writes.records {
+        let mut archived_at = None;
+        match &change.command {
+            Change::Prepare(one) => archive_time::add_prepare(one.archive_time, records, cx),
+            Change::Resolve(decision) => {
+                archived_at = (records.get(change.token, change.id)).and_then(Record::archive_time);
+                cx.overdue.resolve(change.id, *decision);
+            }
+            Change::Forget { .. } => {}
+        }
         if let Some((write, time)) = records.apply(change.token, change.id, change.command) {
+            cx.handle.counters().commits_applied.add(1);
+            let archived_at =
+                archived_at.filter(|_| !injected_bug!(cx.bugs, ArchiveTransactionInParts));
+            let times = archived_at.map_or_else(Vec::new, |at| vec![at; write.mutations.len()]);
             cx.frames
-                .push_writes(write.committed_at(time), member, write.truncation);
+                .push_writes((write.committed_at(time), times), member, write.truncation);
         }
     }
+    if let Some(earliest) = earliest {
+        times.resize(writes.mutations.len(), earliest);
+    }
     cx.frames
-        .push_writes(writes.mutations, member, writes.truncation);
+        .push_writes((writes.mutations, times), member, writes.truncation);
 }
 
 /// A leader still has the mutations of its own entries, and need not decode them.

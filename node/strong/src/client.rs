@@ -222,6 +222,40 @@ impl StrongClient {
         state.topology.is_up(host, self.down.borrow_mut().load())
     }
 
+    pub(crate) fn live_nodes(&self) -> Vec<HostId> {
+        let state = self.state();
+        let hosts = state.topology.present().map(|(host, _)| host);
+        hosts.filter(|host| self.is_up(&state, *host)).collect()
+    }
+
+    /// Sends a pause of transactions to a node, which may be this one.
+    pub(crate) async fn call_node(
+        &self,
+        host: HostId,
+        table: &Table,
+        pause: &Operation,
+        deadline: Deadline,
+    ) -> Response {
+        if host == self.state().local.host_id {
+            let outcome = deadline.run(self.service.pause(pause)).await;
+            return outcome.ok().flatten().ok_or(Refusal::Retry(None));
+        }
+        let (peer, header) = (
+            peer(&self.state(), host),
+            Header::new(table, WriteTime::MIN),
+        );
+        call(
+            &self.peers,
+            peer,
+            host,
+            (header, Token::MIN),
+            pause,
+            None,
+            deadline,
+        )
+        .await
+    }
+
     /// Refuses at once what has no majority.
     fn check_majority(
         &self,

@@ -88,6 +88,11 @@ impl Split {
 }
 
 impl Command {
+    /// Whether an encoded command changes the records of transactions.
+    pub(crate) fn has_records(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&WRITE_WITH_RECORDS)
+    }
+
     pub(crate) fn decode(mut bytes: &[u8]) -> Result<Self, MessageError> {
         match bytes.try_get_u8()? {
             kind @ (WRITE | WRITE_WITH_RECORDS) => {

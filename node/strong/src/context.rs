@@ -25,6 +25,8 @@ use crate::holders::Holders;
 use crate::log_store::Identity;
 use crate::membership::replica_of;
 use crate::operation::{Outcome, Response};
+use crate::transaction::overdue::Overdue;
+use crate::transaction::shared::ShardTransactions;
 
 /// No entry is longer, so that every node can receive it.
 pub const ENTRY_BYTES_MAX: usize = 15 << 20;
@@ -108,9 +110,16 @@ pub(crate) struct Context {
     pub(crate) copies: Rc<Semaphore>,
     /// The bytes of the transactions' records in the groups that this shard leads.
     pub(crate) record_bytes: Rc<Cell<usize>>,
+    /// The latest archive time of a transaction on this shard, with which a merged tablet begins.
+    pub(crate) archive_time: i64,
+    pub(crate) overdue: Overdue,
 }
 
 impl Context {
+    pub(crate) fn transactions(&self) -> &ShardTransactions {
+        self.handle.transactions().shard(self.replica.shard())
+    }
+
     /// The route to the table of a running group.
     pub(crate) fn route(&self, identity: Identity) -> Rc<Route> {
         match self.state.route(identity.table) {

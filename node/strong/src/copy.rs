@@ -21,6 +21,7 @@ use crate::handle::{ASK_AGAIN_INTERVAL, Request};
 use crate::membership::replica_of;
 use crate::operation::{FlushRequest, Operation, Outcome, Refusal};
 use crate::request::Header;
+use crate::transaction::archive_time;
 
 /// Begins to copy the rows of a snapshot that the leader offers.
 pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context) {
@@ -96,7 +97,7 @@ fn cover_time(
             loop {
                 let raised = handle.call(shard, (&table, truncation), token, &raise, deadline);
                 match raised.await {
-                    // The tablet is frozen for a merge, which this copy is about to abort.
+                    // The tablet is frozen for a merge, which this copy is about to abort, or a backup takes its snapshot.
                     Err(Refusal::Retry(Some(_))) if !deadline.has_passed() => {}
                     raised => return raised.is_ok(),
                 }
@@ -124,6 +125,7 @@ pub(crate) fn end(group: &mut Group, snapshot: Option<&Snapshot>, cx: &mut Conte
         group.unapplied.retain(|entry| entry.index > snapshot.index);
         group.watermarks().assert_follows(before, group.id);
         group.abandon_proposals(snapshot.index);
+        archive_time::add_snapshot(&group.records, cx);
         group.store_snapshot(snapshot, machine, cx);
         cx.handle.counters().snapshots_installed.add(1);
     }

@@ -34,6 +34,10 @@ node_env::counters! {
         transaction_retries: node_env::Counter = "messina_transaction_retries_total",
         /// Transactions that this node has ended in place of their coordinator.
         transactions_recovered: node_env::Counter = "messina_transactions_recovered_total",
+        /// Transactions that have lost replicas or a table, and may be applied in part. Each shard with a record counts them.
+        transactions_affected: node_env::Counter = "messina_transactions_affected_total",
+        /// Partitions whose prepared writes this node has committed.
+        commits_applied: node_env::Counter = "messina_transaction_commits_applied_total",
         /// Transactions and writes that have waited on this node for a locked partition.
         lock_waits: node_env::Counter = "messina_transaction_lock_waits_total",
         /// Locks that this node has released because their coordinator was down or out of time.

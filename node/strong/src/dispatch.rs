@@ -87,6 +87,10 @@ fn serve_held(
         (&Operation::Frozen(merge), _) => {
             freeze::frozen_log(groups, tablet, merge, cx).map(Outcome::Frozen)
         }
+        // The rows may be of transactions that came after the cut of a backup.
+        (Operation::Raise(_), _) if cx.handle.transactions().delays_imports() => {
+            return request.responder.retry(Some(local));
+        }
         // The merge may have been told the last write time already.
         (&Operation::Raise(time), Some(group))
             if tablet.merge().is_some() && time > group.last_time() =>

@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use cql_mutation::Mutation;
-use cql_types::WriteTime;
+use cql_types::{WriteTime, length_u32};
 use node_raft::MemberId;
-use node_replica::{ApplyError, Replica, ShardView, WriteBatch};
+use node_replica::{ApplyError, ArchiveTime, Replica, ShardView, WriteBatch};
 use system_tables::{Change, ShardLocal};
 
 /// A frame takes no further part beyond so many bytes.
@@ -20,6 +20,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Mutations that share a frame.
 struct Part {
     mutations: Vec<Mutation>,
+    /// The times of its first mutations in the archive of writes. The others get that of their frame.
+    times: Vec<i64>,
     bytes: usize,
     /// For rows of a tablet: the member that applies them, and the truncation that they follow.
     writer: Option<(MemberId, WriteTime)>,
@@ -45,6 +47,24 @@ fn is_current(
     })
 }
 
+/// The mutations keep their positions, because these tables have no Paxos state.
+fn batch_of(
+    state: &ShardView,
+    mutations: Vec<Mutation>,
+    assigned: WriteTime,
+) -> Result<WriteBatch, ApplyError> {
+    let mutations = mutations.into_iter().map(|one| {
+        let space = state
+            .route(one.table)
+            .and_then(|route| route.space(one.token));
+        Ok((space.ok_or(ApplyError::NoTable(one.table))?, one))
+    });
+    Ok(WriteBatch {
+        mutations: mutations.collect::<Result<_, ApplyError>>()?,
+        assigned: Some(assigned),
+    })
+}
+
 impl Frames {
     pub(crate) fn is_empty(&self) -> bool {
         self.parts.is_empty()
@@ -53,25 +73,30 @@ impl Frames {
     /// Adds rows of the Raft tables.
     pub(crate) fn push(&mut self, rows: Change<ShardLocal>) {
         match rows.into_mutations() {
-            Ok(mutations) => self.push_part(mutations, None),
+            Ok(mutations) => self.push_part((mutations, Vec::new()), None),
             Err(error) => unreachable!("the state of a Raft group does not fit its table: {error}"),
         }
     }
 
-    /// Adds the writes of a committed entry.
+    /// Adds the writes of a committed entry, with the archive times of the first ones.
     pub(crate) fn push_writes(
         &mut self,
-        mutations: Vec<Mutation>,
+        writes: (Vec<Mutation>, Vec<i64>),
         member: MemberId,
         truncation: WriteTime,
     ) {
-        self.push_part(mutations, Some((member, truncation)));
+        self.push_part(writes, Some((member, truncation)));
     }
 
-    fn push_part(&mut self, mutations: Vec<Mutation>, writer: Option<(MemberId, WriteTime)>) {
+    fn push_part(
+        &mut self,
+        (mutations, times): (Vec<Mutation>, Vec<i64>),
+        writer: Option<(MemberId, WriteTime)>,
+    ) {
         self.parts.push_back(Part {
-            bytes: WriteBatch::bytes_of(&mutations),
+            bytes: WriteBatch::bytes_of(&mutations) + times.len() * ArchiveTime::BYTES,
             mutations,
+            times,
             writer,
         });
     }
@@ -105,17 +130,31 @@ impl Frames {
                 continue;
             }
             let (state, mut frame) = (replica.state(), Vec::with_capacity(length));
+            let mut dated = Vec::new();
             for Part {
-                mutations, writer, ..
+                mutations,
+                times,
+                writer,
+                ..
             } in self.parts.drain(..count)
             {
-                frame.extend(mutations.into_iter().filter(|one| {
+                let is_kept = |one: &Mutation| {
                     writer.is_none_or(|(member, truncation)| {
                         is_current(&state, one, member, truncation)
                     })
-                }));
+                };
+                let times = times
+                    .into_iter()
+                    .zip(&mutations)
+                    .filter(|(_, one)| is_kept(one));
+                for ((time, _), mutation) in times.zip(length_u32(frame.len())..) {
+                    dated.push(ArchiveTime { mutation, time });
+                }
+                frame.extend(mutations.into_iter().filter(is_kept));
             }
-            if !frame.is_empty() {
+            if !dated.is_empty() && store.is_archived() {
+                store.apply_dated(batch_of(&state, frame, assigned)?, &dated)?;
+            } else if !frame.is_empty() {
                 replica.append(&state, frame, Some(assigned))?;
             }
         }

@@ -19,6 +19,7 @@ use crate::leader::{Leader, Proposal, REQUESTS_MAX, Scope};
 use crate::leader_returns::LeaderReturns;
 use crate::log_store::{GroupRows, Identity};
 use crate::operation::{Outcome, Refusal};
+use crate::transaction::archive_time;
 use crate::transaction::participant::Participant;
 use crate::transaction::records::Records;
 
@@ -105,6 +106,7 @@ impl Group {
             snapshot_index: state.snapshot.index,
         };
         cx.driver.start(id, identity.member, state)?;
+        archive_time::add_snapshot(&group.records, cx);
         Ok(group)
     }
 
@@ -220,7 +222,7 @@ impl Group {
         self.has_writes() || !self.barriers.is_empty()
     }
 
-    fn participant(&self) -> Option<&Participant> {
+    pub(crate) fn participant(&self) -> Option<&Participant> {
         self.leader.as_ref()?.participant.as_deref()
     }
 

@@ -474,7 +474,9 @@ impl Groups {
                     first: founding.first,
                     last_time: founding.last_time(),
                 };
-                state.snapshot.data = machine.encode(&Records::default());
+                let mut records = Records::default();
+                records.archive_time = cx.archive_time;
+                state.snapshot.data = machine.encode(&records);
                 state
             }
             None if !is_pending && self.may_split_off(identity) => return,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, TableId, Token, Uuid, WriteTime};
+use futures_util::future::join_all;
 use node_cluster::ClusterState;
 use node_env::{Deadline, Metric, Published, metrics};
 use node_raft::GroupId;
@@ -17,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use crate::counters::{Gauges, STOPPED_NAMED_MAX, StrongCounters};
 use crate::log_store::{Identity, Stored};
 use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response};
+use crate::transaction::shared::{NodeTransactions, Tables};
 
 /// Events that may wait for one shard.
 const EVENTS_MAX: usize = 8_192;
@@ -67,6 +69,8 @@ pub(crate) enum Event {
     Stop(oneshot::Sender<()>),
     /// From a shard of this node whose group moves to another one.
     Move(Box<MoveStep>),
+    /// Asks whether the shard has records that a pause of these tables waits for.
+    HasRecords(Tables, oneshot::Sender<bool>),
 }
 
 /// What a shard does for the move of a group. The senders learn when that is synced.
@@ -106,6 +110,7 @@ pub struct Inbox {
 pub struct StrongHandle {
     shards: Arc<[Shard]>,
     counters: Arc<StrongCounters>,
+    transactions: Arc<NodeTransactions>,
     pub(crate) suspects: Published<Option<Suspects>>,
 }
 
@@ -116,6 +121,7 @@ impl StrongHandle {
     /// A handle, and an inbox for each of so many shards.
     #[must_use]
     pub fn new(shards: u32) -> (Self, Vec<Inbox>) {
+        let transactions = Arc::new(NodeTransactions::new(shards));
         let pairs = ShardId::all(shards).map(|_| {
             let ((sender, events), gauges) = (mpsc::channel(EVENTS_MAX), Arc::<Gauges>::default());
             let shard = Shard {
@@ -129,6 +135,7 @@ impl StrongHandle {
         let handle = Self {
             shards: shards.into(),
             counters: Arc::default(),
+            transactions,
             suspects: Published::new(Some(Suspects::new())),
         };
         (handle, inboxes)
@@ -149,6 +156,26 @@ impl StrongHandle {
     #[must_use]
     pub fn counters(&self) -> &StrongCounters {
         &self.counters
+    }
+
+    /// The transactions of the node.
+    #[must_use]
+    pub fn transactions(&self) -> &NodeTransactions {
+        &self.transactions
+    }
+
+    /// Whether a group of this node has a record that a pause of these tables waits for.
+    pub(crate) async fn has_records(&self, tables: &Tables) -> bool {
+        let responses = self.shards.iter().map(async |shard| {
+            let (sender, response) = oneshot::channel();
+            shard
+                .events
+                .send(Event::HasRecords(Arc::clone(tables), sender))
+                .await
+                .ok()?;
+            response.await.ok()
+        });
+        join_all(responses).await.contains(&Some(true))
     }
 
     fn total(&self, gauge: fn(&Gauges) -> &AtomicU64) -> u64 {
@@ -221,6 +248,8 @@ impl StrongHandle {
             Gauge "messina_strong_groups_suspended" = self.suspended_groups(),
             /// Bytes of their Raft logs in memory.
             Gauge "messina_strong_log_bytes" = self.total(|gauges| &gauges.log_bytes),
+            /// Partitions of this node's replicas that an undecided transaction has kept locked for 5 s.
+            Gauge "messina_transaction_blocked_partitions" = self.transactions.blocked_partitions(),
         };
         [now, self.counters.counts()].concat()
     }

@@ -38,6 +38,7 @@ use crate::membership::new_voters;
 use crate::receive::Receiver;
 use crate::request::Header;
 use crate::transaction::recoveries::Recoveries;
+use crate::transaction::survey::{Survey, has_records};
 use crate::{client, copy, dispatch, fence, log_store, shard_move};
 
 /// An election begins after 0.6 to 1.2 s without a leader.
@@ -104,6 +105,7 @@ pub struct GroupHost {
     groups: Groups,
     receiver: Receiver,
     recoveries: Recoveries,
+    survey: Survey,
     inbox: Inbox,
     states: Reader<ClusterState>,
     down: Reader<BTreeSet<HostId>>,
@@ -163,12 +165,15 @@ impl GroupHost {
             large_reads: Rc::new(Semaphore::new(LARGE_READS_MAX)),
             copies: Rc::new(Semaphore::new(COPIES_MAX)),
             record_bytes: Rc::default(),
+            archive_time: 0,
+            overdue: Default::default(),
         };
         Self {
             cx,
             groups: Groups::default(),
             receiver: Receiver::default(),
             recoveries: Recoveries::new(parts.client),
+            survey: Survey::default(),
             inbox: parts.inbox,
             states: parts.states,
             down: parts.down,
@@ -227,7 +232,7 @@ impl GroupHost {
                 Some(event) = self.inbox.events.recv() => match event {
                     Event::Request(request) => request.responder.retry(None),
                     Event::Forward(_, request, _) => request.responder.retry(None),
-                    Event::Messages(..) | Event::Stop(_) | Event::Move(_) => {}
+                    Event::Messages(..) | Event::Stop(_) | Event::Move(_) | Event::HasRecords(..) => {}
                 },
             }
         }
@@ -244,6 +249,7 @@ impl GroupHost {
         self.is_ahead = !self.cx.holders.is_ready();
         self.groups.restore(stored, true, &mut self.cx);
         self.groups.follow(&mut self.cx);
+        self.survey.tick(self.groups.running.values(), &mut self.cx);
         let mut has_stopped = false;
         loop {
             self.turn().await?;
@@ -269,6 +275,7 @@ impl GroupHost {
             || !self.groups.moving.is_empty()
             || !self.groups.leaving.is_empty()
             || !self.groups.behind.is_empty()
+            || !self.cx.overdue.is_empty()
             || self.is_ahead
             || self.on_transferred.is_some()
             || self.has_changed
@@ -314,6 +321,11 @@ impl GroupHost {
                 Some(Event::Messages(from, body, _memory)) => {
                     self.receiver
                         .receive(from, &body, &mut self.groups, &mut self.cx)
+                }
+                Some(Event::HasRecords(tables, response)) => {
+                    let mut awake =
+                        (self.cx.driver.awake()).filter_map(|id| self.groups.running.get(&id));
+                    let _is_awaited = response.send(awake.any(|group| has_records(group, &tables)));
                 }
                 Some(Event::Stop(done)) => self.begin_stop(done),
                 Some(Event::Move(step)) => {
@@ -647,6 +659,7 @@ impl GroupHost {
         }
         self.cx.driver.tick(self.cx.clock.monotonic());
         let groups = awake.iter().filter_map(|id| self.groups.running.get(id));
+        self.survey.tick(groups.clone(), &mut self.cx);
         self.recoveries.tick(groups, &self.cx);
         self.receiver.expire(&self.cx);
         self.report_transitions();

@@ -6,6 +6,7 @@
 mod reads;
 mod transactions;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
 use cql_mutation::{ConditionalResult, Mutation, ReadCommand, ReadResult};
@@ -45,6 +46,8 @@ pub(crate) struct Batch {
     pub(crate) writes: Writes,
     /// The writes of the transactions that it commits, which the replicas have in their records.
     committed: Vec<Mutation>,
+    /// For its first mutations, the archive time of the first lock that may have read them. They must not get a later one.
+    pub(crate) read_at: RefCell<Vec<i64>>,
     /// Of its writes, and of the rows in its outcomes.
     bytes: usize,
     write_bytes: usize,
@@ -517,6 +520,7 @@ impl Leader {
                 mutations: Vec::new(),
             },
             committed: Vec::new(),
+            read_at: RefCell::default(),
             bytes: 0,
             write_bytes: 0,
             waiters: Vec::new(),

@@ -68,6 +68,9 @@ pub use handover::Handover;
 pub use host::{GroupHost, HostParts};
 pub use operation::{FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Standing};
 pub use transaction::coordinator::{Interrupted, LockSet, Transaction};
+pub use transaction::drain::{TablePause, drain_replica, pause_transactions};
+pub use transaction::report::{ReportedPartition, TransactionReport};
+pub use transaction::shared::{LockWait, NodeTransactions};
 pub use transaction::step::{
     Lock, Step, StepOutcome, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX,
 };

@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::{Identity, Stored};
 use crate::transaction::records::Records;
+use crate::transaction::survey::{report_records, report_survivor};
 
 pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
     let is_last = matches!(&tablet.replicas[..], [only] if only.host == cx.state.local.host_id);
@@ -95,6 +96,7 @@ pub(crate) fn recover(group: &mut Group, cx: &mut Context) -> Result<(), Invalid
     let before = group.watermarks();
     *group = Group::start(group.id, group.identity, state, cx)?;
     group.watermarks().assert_follows(before, group.id);
+    report_survivor(group, cx);
     Ok(())
 }
 
@@ -169,7 +171,7 @@ pub(crate) fn bequeath(
                 machine.last_time = machine.last_time.max(writes.time);
                 writes.mutations.retain(|one| is_inherited(one.token));
                 writes.records.retain(|one| is_inherited(one.token));
-                apply_writes(writes, &mut records, identity.member, cx);
+                apply_writes((writes, Vec::new()), &mut records, identity.member, cx);
             }
             Ok(Command::Split(_)) => {}
             Err(error) => {
@@ -186,6 +188,7 @@ pub(crate) fn bequeath(
          }| {
             let mut state = GroupState::initial(Members::of_voters([identity.member]));
             let own = records.extract(first..=identity.last);
+            report_records(identity.table, &own, cx);
             state.snapshot.data = Machine { first, ..machine }.encode(&own);
             Child {
                 id,

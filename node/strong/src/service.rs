@@ -20,9 +20,11 @@ use node_rpc::{Handlers, Reply, Request, verb};
 
 use crate::envelope::take_shard;
 use crate::handle::StrongHandle;
-use crate::operation::{Operation, Refusal, Response};
+use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header, schema_time};
 use crate::transaction::injection_points;
+use crate::transaction::shared::PAUSE_MAX;
+use crate::transaction::step::{Step, StepOutcome};
 
 /// Serves requests on one shard, and passes them on to the shard of their group.
 pub(crate) struct StrongService {
@@ -212,10 +214,33 @@ impl StrongService {
         find()
     }
 
+    /// Carries out a [`Step::Pause`], which needs neither a table nor a replica. Returns `None` for any other operation.
+    pub(crate) async fn pause(&self, operation: &Operation) -> Option<Outcome> {
+        let Operation::Transaction(id, Step::Pause(tables)) = operation else {
+            return None;
+        };
+        if tables.is_empty() {
+            self.handle.transactions().resume(id.0);
+            return Some(Outcome::Done);
+        }
+        self.handle
+            .transactions()
+            .pause(id.0, Arc::clone(tables), PAUSE_MAX);
+        let is_busy = Box::pin(self.handle.has_records(tables)).await;
+        Some(if is_busy {
+            StepOutcome::Busy.into()
+        } else {
+            Outcome::Done
+        })
+    }
+
     async fn serve_operation(&self, request: Request) -> Response {
         let (header, token, operation) =
             request::decode(&request.body).map_err(|error| Refusal::Failed(error.into()))?;
         drop(request.body);
+        if let Some(outcome) = self.pause(&operation).await {
+            return Ok(outcome);
+        }
         let table = self
             .await_table(header, request.deadline)
             .await

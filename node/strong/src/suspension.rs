@@ -16,6 +16,7 @@ use crate::context::{AfterSync, Context};
 use crate::group::Group;
 use crate::log_store::{GroupRows, Identity, Stored};
 use crate::transaction::records::Records;
+use crate::transaction::survey::report_survivor;
 
 /// What is left of a suspended replica.
 pub(crate) struct Suspended(pub(crate) Stored);
@@ -127,6 +128,8 @@ impl Suspended {
         let end = state.entries.last().map_or(base, |entry| entry.index);
         cx.frames
             .push(rows.truncate(end + 1, cx.clock.write_time()));
-        Group::create(id, identity, state, cx)
+        let group = Group::create(id, identity, state, cx);
+        report_survivor(&group, cx);
+        group
     }
 }

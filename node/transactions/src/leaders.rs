@@ -13,6 +13,8 @@ pub struct Grant {
     pub ticket: Ticket,
     /// The leader's next write time.
     pub time: WriteTime,
+    /// The earliest time that the transaction may have in the archive of writes. A prepare has the latest of all its grants.
+    pub archive_time: i64,
     /// Whether the rows include writes that are not committed yet.
     pub has_uncommitted: bool,
 }

@@ -19,6 +19,8 @@ pub struct Prepared<W> {
     pub write: Option<W>,
     /// It is above all write times of the partition, and not below the time of the lock's grant.
     pub time: WriteTime,
+    /// The time of the transaction in the archive of writes, which is the same in all its records.
+    pub archive_time: i64,
 }
 
 /// What a partition keeps of a transaction.
@@ -31,6 +33,15 @@ pub enum Record<W> {
 }
 
 impl<W> Record<W> {
+    /// The archive time of a record that is prepared.
+    #[must_use]
+    pub const fn archive_time(&self) -> Option<i64> {
+        match self {
+            Self::Prepared(prepared) => Some(prepared.archive_time),
+            Self::Committed(..) => None,
+        }
+    }
+
     /// All partitions of the transaction.
     #[must_use]
     pub const fn partitions(&self) -> &Arc<[Partition]> {
@@ -62,6 +73,8 @@ pub struct Records<W> {
     records: BTreeMap<(Token, TransactionId), Record<W>>,
     /// The latest commit that was forgotten although its coordinator may not know of it.
     forgotten: WriteTime,
+    /// The latest archive time of any record so far, or 0. The group raises it, because it takes a clock to tell a wrong one.
+    pub archive_time: i64,
 }
 
 fn keys_of(tokens: &RangeInclusive<Token>) -> RangeInclusive<(Token, TransactionId)> {
@@ -73,6 +86,7 @@ impl<W> Default for Records<W> {
         Self {
             records: BTreeMap::new(),
             forgotten: WriteTime::MIN,
+            archive_time: 0,
         }
     }
 }
@@ -87,6 +101,7 @@ impl<W> Records<W> {
         Self {
             records: BTreeMap::from_iter(records),
             forgotten,
+            archive_time: 0,
         }
     }
 
@@ -94,6 +109,13 @@ impl<W> Records<W> {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
+    }
+
+    /// The earliest archive time of a prepared record, or `i64::MAX`.
+    #[must_use]
+    pub fn unresolved_since(&self) -> i64 {
+        let times = self.records.values().filter_map(Record::archive_time);
+        times.min().unwrap_or(i64::MAX)
     }
 
     /// The record of a transaction at a token.
@@ -171,6 +193,7 @@ impl<W> Records<W> {
                 .extract_if(keys_of(&tokens), |_, _| true)
                 .collect(),
             forgotten: self.forgotten,
+            archive_time: self.archive_time,
         }
     }
 }

@@ -8,11 +8,12 @@ use cql_types::WriteTime;
 use node_replica::{WriteCause, WriteError};
 use node_transactions::Grant;
 
-use super::{ENTRY_OVERHEAD, Leader, Scope, next_time, reads};
+use super::{ENTRY_OVERHEAD, Leader, Scope, next_time, reads, unapplied_batches};
 use crate::barriers::Waiter;
 use crate::context::Context;
 use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal};
+use crate::transaction::archive_time;
 use crate::transaction::participant::{Action, LoggedChange, Participant};
 use crate::transaction::step::StepOutcome;
 
@@ -167,8 +168,16 @@ impl Leader {
             let grant = Grant {
                 ticket: participant.ticket_of(&request),
                 time: next_time(&request, self.last_time.max(scope.last_time), cx),
+                archive_time: archive_time::for_grant(scope.records, cx),
                 has_uncommitted,
             };
+            participant.note_grant(grant);
+            if has_uncommitted {
+                for batch in unapplied_batches(scope.proposals, &self.unproposed) {
+                    (batch.read_at.borrow_mut())
+                        .resize(batch.writes.mutations.len(), grant.archive_time);
+                }
+            }
             StepOutcome::Granted(grant, rows)
         };
         request.responder.respond(Ok(outcome.into()));

@@ -229,7 +229,13 @@ impl Transaction {
     ) -> Result<(), Interrupted> {
         let bytes = mutations.iter().map(Mutation::encoded_len).sum();
         check_limit(bytes, TRANSACTION_WRITE_BYTES_MAX, "bytes of writes")?;
-        let (writes, held) = (self.divide(mutations), std::mem::take(&mut self.held));
+        let (writes, mut held) = (self.divide(mutations), std::mem::take(&mut self.held));
+        let archive_time = held
+            .iter()
+            .fold(0, |latest, (_, grant)| grant.archive_time.max(latest));
+        for (_, grant) in &mut held {
+            grant.archive_time = archive_time;
+        }
         let client = &self.requests.resolver.client;
         match commit(&self.requests, held, writes).await {
             Attempt::Read => client.note(|| "Confirmed the reads of the transaction".to_owned()),

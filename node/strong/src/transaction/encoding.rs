@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
 use cql_mutation::{ReadCommand, ReadResult};
-use cql_types::{HostId, Uuid, WriteTime};
+use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_replica::MessageError;
 use node_transactions::{Decision, Grant, Mode, Status, Ticket};
 
@@ -23,6 +23,7 @@ const QUERY: u8 = 8;
 const COMMIT: u8 = 9;
 const ABORT: u8 = 10;
 const FORGET: u8 = 11;
+const PAUSE: u8 = 12;
 
 const GRANTED: u8 = 1;
 const BUSY: u8 = 2;
@@ -59,6 +60,7 @@ fn take_ticket(bytes: &mut &[u8]) -> Result<Ticket, MessageError> {
 fn put_grant(out: &mut Vec<u8>, kind: u8, grant: Grant) {
     put_ticket(out, kind, grant.ticket);
     out.extend(grant.time.0.to_le_bytes());
+    out.extend(grant.archive_time.to_le_bytes());
     out.push(grant.has_uncommitted.into());
 }
 
@@ -66,6 +68,7 @@ fn take_grant(bytes: &mut &[u8]) -> Result<Grant, MessageError> {
     Ok(Grant {
         ticket: take_ticket(bytes)?,
         time: take_time(bytes)?,
+        archive_time: bytes.try_get_i64_le()?,
         has_uncommitted: bytes.try_get_u8()? != 0,
     })
 }
@@ -107,6 +110,10 @@ pub(crate) fn encode_step(step: &Step, out: &mut Vec<u8>) {
             put_grant(out, PREPARE, *grant);
             put_partitions(out, partitions);
         }
+        Step::Pause(tables) => {
+            out.push(PAUSE);
+            out.extend(tables.iter().flat_map(|table| table.0.as_bytes()));
+        }
         Step::Query(since) => put_time(out, QUERY, *since),
         Step::Resolve(Decision::Commit(time)) => put_time(out, COMMIT, *time),
         Step::Resolve(Decision::Abort) => out.push(ABORT),
@@ -137,6 +144,16 @@ pub(crate) fn decode_step(mut body: &[u8]) -> Result<Step, MessageError> {
         PREPARE => {
             let (grant, partitions) = (take_grant(bytes)?, take_partitions(bytes)?);
             Step::Prepare(grant, partitions, take_mutations(bytes)?)
+        }
+        PAUSE => {
+            let (ids, []) = bytes.as_chunks() else {
+                return Err(MessageError::Truncated);
+            };
+            Step::Pause(Arc::new(
+                ids.iter()
+                    .map(|id| TableId(Uuid::from_bytes(*id)))
+                    .collect(),
+            ))
         }
         QUERY => Step::Query(take_time(bytes)?),
         COMMIT => Step::Resolve(Decision::Commit(take_time(bytes)?)),

@@ -31,6 +31,7 @@ fn messages(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
         number: 3,
     };
     let grant = Grant {
+        archive_time: 6,
         ticket,
         time: TIME,
         has_uncommitted: true,
@@ -57,6 +58,10 @@ fn messages(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
         (
             Step::Read(ticket, [read].into()),
             StepOutcome::Refused.into(),
+        ),
+        (
+            Step::Pause(Arc::new([table.id].into())),
+            StepOutcome::Busy.into(),
         ),
         (Step::Release(ticket), Outcome::Done),
         (Step::AwaitWrites(ticket), Outcome::Done),
@@ -95,6 +100,7 @@ pub(crate) fn encoded(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
     });
     let prepare = |mode, write| {
         Change::Prepare(Prepared {
+            archive_time: 6,
             partitions: partitions(),
             mode,
             write,
@@ -110,6 +116,7 @@ pub(crate) fn encoded(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
     ];
     let machine = Machine::new(Token(1));
     let mut records = Records::restore(Vec::new(), machine.last_time);
+    records.archive_time = 6;
     let changes = changes.map(|(id, command)| {
         let (token, id) = (mutation.token, TransactionId(id));
         records.apply(token, id, command.clone());

@@ -32,6 +32,7 @@ pub(crate) const fn before(step: &Step) -> Option<InjectionPoint> {
         Step::Resolve(_) => Some(BEFORE_RESOLVE),
         Step::Read(..)
         | Step::Release(_)
+        | Step::Pause(_)
         | Step::AwaitWrites(_)
         | Step::Confirm(_)
         | Step::Forget { .. } => None,

@@ -17,10 +17,12 @@ use crate::context::{Context, TICK_MILLIS};
 use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::schema_time;
+use crate::transaction::archive_time;
 use crate::transaction::records::{
     RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes, record_bytes,
 };
-use crate::transaction::step::{Lock, Step, StepOutcome};
+use crate::transaction::shared::{LockWait, short_key};
+use crate::transaction::step::{Lock, Step, StepOutcome, only_key};
 
 /// The most bytes of the records of one group. Its snapshot has them all, and is one message.
 const GROUP_RECORD_BYTES_MAX: usize = 4 << 20;
@@ -75,6 +77,8 @@ struct Lease {
     /// The tick at which its request has arrived.
     since: u64,
     ticks: u64,
+    /// The archive time of its grant, or `i64::MAX` before that.
+    archive_time: i64,
 }
 
 pub(crate) struct Participant {
@@ -169,6 +173,26 @@ impl Participant {
         !self.locks.is_empty()
     }
 
+    pub(crate) const fn records(&self) -> &Records {
+        &self.records
+    }
+
+    /// No transaction that holds a lock here gets an earlier archive time.
+    pub(crate) fn unresolved_since(&self) -> i64 {
+        let granted = self.leases.iter().map(|lease| lease.archive_time);
+        granted.fold(self.records.unresolved_since(), i64::min)
+    }
+
+    pub(crate) fn note_grant(&mut self, grant: Grant) {
+        if let Some(lease) = self
+            .leases
+            .iter_mut()
+            .rfind(|one| one.ticket == grant.ticket)
+        {
+            lease.archive_time = lease.archive_time.min(grant.archive_time);
+        }
+    }
+
     fn set_record_bytes(&mut self, bytes: usize) {
         let others = self.shard_record_bytes.get() - self.record_bytes;
         self.shard_record_bytes.set(others + bytes);
@@ -218,6 +242,14 @@ impl Participant {
     /// Lets a request wait for the lock of its partition.
     pub(crate) fn enqueue(&mut self, request: Request, cx: &Context) {
         cx.handle.counters().lock_waits.add(1);
+        cx.transactions().count_lock_wait(|| {
+            let read = request.operation.transaction_reads().first();
+            LockWait {
+                table: request.table.id,
+                token: request.token,
+                key: short_key(request.operation.key().or(read.and_then(only_key))),
+            }
+        });
         let lock = request.operation.lock();
         let (owner, mode) = lock.map_or((PLAIN_WRITE, Mode::Exclusive), |(id, one)| (id, one.mode));
         self.locks
@@ -248,6 +280,7 @@ impl Participant {
             coordinator: lock.coordinator,
             since,
             ticks: u64::from(millis).div_ceil(TICK_MILLIS),
+            archive_time: i64::MAX,
         });
     }
 
@@ -330,12 +363,19 @@ impl Participant {
             }
             Step::Prepare(grant, partitions, mutations) => {
                 let time = next_time(request).max(grant.time);
-                let prepared = prepared(request, partitions, mutations, time, cx);
+                let prepared = prepared(
+                    request,
+                    partitions,
+                    mutations,
+                    (time, grant.archive_time),
+                    cx,
+                );
                 let action = self.prepare(request, (id, *grant), prepared, cx);
                 // This ends only a lock that has got no record.
                 self.locks.release(token, grant.ticket);
                 action
             }
+            Step::Pause(_) => unreachable!("a pause is sent to a group, and not to its node"),
             Step::Query(since) => self.query(token, id, *since, cx),
             Step::Resolve(decision) => {
                 self.locks.resolve(token, id);
@@ -374,7 +414,11 @@ impl Participant {
         if injected_bug!(cx.bugs, PrepareInAnotherTerm) && ticket.term != self.last_ticket().term {
             ticket = (self.locks.try_lock(token, id, prepared.mode)).unwrap_or(ticket);
         }
-        if !accepts_write(request, id, cx) || !self.locks.prepare(token, ticket) {
+        if !accepts_write(request, id, cx)
+            || cx.handle.transactions().is_paused(&prepared.partitions)
+            || archive_time::is_stale(prepared.archive_time, cx)
+            || !self.locks.prepare(token, ticket)
+        {
             return refuse();
         }
         let outcome = StepOutcome::Status(Status::Prepared(prepared.time));
@@ -427,7 +471,7 @@ fn prepared(
     request: &Request,
     partitions: &Arc<[Partition]>,
     mutations: &[Mutation],
-    time: WriteTime,
+    (time, archive_time): (WriteTime, i64),
     cx: &Context,
 ) -> Prepared<Arc<WriteIntent>> {
     let write = (!mutations.is_empty()).then(|| WriteIntent {
@@ -440,6 +484,7 @@ fn prepared(
         mode: write.as_ref().map_or(Mode::Shared, |_| Mode::Exclusive),
         write: write.map(Arc::new),
         time,
+        archive_time,
     }
 }
 

@@ -20,7 +20,7 @@ const FORGOTTEN: u8 = 4;
 const SNAPSHOT_FORMAT: u8 = 1;
 
 /// What a record or its change takes at most, beside partitions and mutations.
-pub(crate) const RECORD_OVERHEAD: usize = 64;
+pub(crate) const RECORD_OVERHEAD: usize = 72;
 
 /// The write of a prepared transaction to one token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,6 +116,7 @@ fn take_key(bytes: &mut &[u8]) -> Result<(Token, TransactionId), MessageError> {
 fn put_prepared(out: &mut Vec<u8>, prepared: &Prepared<Arc<WriteIntent>>) {
     out.push(PREPARED);
     out.extend(prepared.time.0.to_le_bytes());
+    out.extend(prepared.archive_time.to_le_bytes());
     put_partitions(out, &prepared.partitions);
     put_sized(out, |out| {
         if let Some(write) = &prepared.write {
@@ -126,7 +127,8 @@ fn put_prepared(out: &mut Vec<u8>, prepared: &Prepared<Arc<WriteIntent>>) {
 }
 
 fn take_prepared(bytes: &mut &[u8]) -> Result<Prepared<Arc<WriteIntent>>, MessageError> {
-    let (time, partitions) = (WriteTime(bytes.try_get_i64_le()?), take_partitions(bytes)?);
+    let (time, archive_time) = (WriteTime(bytes.try_get_i64_le()?), bytes.try_get_i64_le()?);
+    let partitions = take_partitions(bytes)?;
     let (mut intent, mut write, mut mode) = (take_sized(bytes)?, None, Mode::Shared);
     if !intent.is_empty() {
         mode = Mode::Exclusive;
@@ -141,10 +143,19 @@ fn take_prepared(bytes: &mut &[u8]) -> Result<Prepared<Arc<WriteIntent>>, Messag
         mode,
         write,
         time,
+        archive_time,
     })
 }
 
 impl RecordChange {
+    /// The archive time of the record that it adds.
+    pub(crate) const fn archive_time(&self) -> Option<i64> {
+        match &self.command {
+            Command::Prepare(prepared) => Some(prepared.archive_time),
+            Command::Resolve(_) | Command::Forget { .. } => None,
+        }
+    }
+
     /// The mutations that it prepares.
     pub(crate) fn mutations(&self) -> &[Mutation] {
         match &self.command {
@@ -181,9 +192,12 @@ impl RecordChange {
     }
 }
 
-/// Without records it adds nothing, so that older releases can read the snapshot.
+/// Before the first record of a group it adds nothing, so that older releases can read the snapshot.
 pub(crate) fn put_records(out: &mut Vec<u8>, records: &Records) {
-    out.extend((!records.is_empty()).then_some(SNAPSHOT_FORMAT));
+    if !records.is_empty() || records.archive_time != 0 {
+        out.push(SNAPSHOT_FORMAT);
+        out.extend(records.archive_time.to_le_bytes());
+    }
     for (token, id, record) in records.iter() {
         put_key(out, token, id);
         match record {
@@ -203,11 +217,11 @@ pub(crate) fn take_records(
     last_time: WriteTime,
 ) -> Result<Records, MessageError> {
     let mut records = Vec::new();
-    if let Ok(format) = bytes.try_get_u8()
-        && format != SNAPSHOT_FORMAT
-    {
-        return Err(MessageError::UnknownVersion(format.into()));
-    }
+    let archive_time = match bytes.try_get_u8() {
+        Ok(SNAPSHOT_FORMAT) => bytes.try_get_i64_le()?,
+        Ok(other) => return Err(MessageError::UnknownVersion(other.into())),
+        Err(_) => 0,
+    };
     while !bytes.is_empty() {
         let key = take_key(&mut bytes)?;
         let record = match bytes.try_get_u8()? {
@@ -220,5 +234,7 @@ pub(crate) fn take_records(
         };
         records.push((key, record));
     }
-    Ok(Records::restore(records, last_time))
+    let mut records = Records::restore(records, last_time);
+    records.archive_time = archive_time;
+    Ok(records)
 }

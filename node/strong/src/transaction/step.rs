@@ -1,9 +1,10 @@
 //! What the leader of a partition is asked about a transaction, and its responses. Pure.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, ReadResult};
-use cql_types::{HostId, PartitionKey, WriteTime};
+use cql_types::{HostId, PartitionKey, TableId, WriteTime};
 use node_transactions::{Decision, Grant, Mode, Partition, Status, Ticket};
 
 /// The most partitions that a transaction reads and writes, including those of views.
@@ -56,6 +57,9 @@ pub enum Step {
         /// Whether the coordinator knows of the commit.
         is_known: bool,
     },
+    /// Has a whole node refuse the prepares of transactions that use these tables; an empty set ends that pause.
+    /// The node is busy while it has records of such transactions.
+    Pause(Arc<BTreeSet<TableId>>),
 }
 
 /// The response to a [`Step`], unless that is just `Outcome::Done`.

@@ -178,6 +178,7 @@ impl Leaders for Requests {
             let leader = leader.borrow();
             let list = leader.latest.list(token);
             let grant = Grant {
+                archive_time: 6,
                 ticket,
                 time: leader.next_time(),
                 has_uncommitted: list != leader.applied.list(token),
@@ -251,6 +252,7 @@ impl Leaders for Requests {
             }
             let time = leader.borrow().next_time().max(grant.time);
             let command = Command::Prepare(Prepared {
+                archive_time: 6,
                 partitions,
                 mode,
                 write,
