@@ -14,7 +14,7 @@ use node_storage::{CapturedFrames, Storage};
 use parking_lot::Mutex;
 
 use crate::blocking::blocking;
-use crate::handle::{Archive, Shared};
+use crate::handle::{Archive, Shared, UnresolvedSince};
 use crate::names::SKEW_MICROS;
 use crate::packer::{Packed, Packer};
 use crate::recorder::{Recorder, SpoolLimit, Turn, timeline_of};
@@ -58,6 +58,8 @@ pub struct ArchiveContext {
     pub describe_schema: fn(&ClusterState) -> Vec<u8>,
     /// Reads the marker of a location.
     pub read_marker: ReadMarker,
+    /// Holds the chain back for transactions.
+    pub unresolved_since: UnresolvedSince,
 }
 
 /// The work of a node's archive. Run it on the thread of group 0, so that it sees each state.
@@ -89,6 +91,7 @@ impl Archiver {
         let directory = storage.data_directory().join(SPOOL_DIRECTORY);
         let archive = Archive::new(&env, Spool::new(&env, directory));
         let shared = Arc::clone(&archive.0);
+        shared.transactions.get_or_init(|| context.unresolved_since);
         let recorder = Arc::new(Mutex::new(Recorder {
             env: env.clone(),
             shared: Arc::clone(&shared),
@@ -191,8 +194,11 @@ impl Turns {
                 () = logs.capture().filled() => {}
                 () = tokio::time::sleep(TURN_INTERVAL), if spaces.is_some() => {}
             }
+            // This comes before the frames, so they have each transaction that has ceased to hold the chain.
+            let resolved = self.shared.now().min(self.shared.unresolved_since());
             // The state comes after the frames, so it has their spaces, and every change that was acknowledged before `until`.
             let (captured, until) = logs.capture().take();
+            let (agreed_at, until) = (until, until.min(resolved));
             self.note_state();
             let (mut states, has_dropped_state) =
                 (self.states.take(), self.has_dropped_state.take());
@@ -215,6 +221,7 @@ impl Turns {
                     has_dropped: captured.has_dropped || has_dropped_state,
                     until: later.first().map_or(until, |(_, seen)| until.min(*seen)),
                     is_last: end.is_some(),
+                    agreed_at,
                 };
                 let recorder = Arc::clone(&self.recorder);
                 let record = move || recorder.lock().record(turn);

@@ -85,6 +85,8 @@ pub(crate) struct ChainWriter {
     open: Vec<Vec<u8>>,
     open_bytes: usize,
     open_newest: i64,
+    /// The earliest time of a transaction in them.
+    open_oldest: i64,
     /// By shard, the last frame that has come here.
     pub(crate) received: BTreeMap<u32, u64>,
     /// The length of the frames since the stored positions.
@@ -110,6 +112,7 @@ impl ChainWriter {
             open: Vec::new(),
             open_bytes: 0,
             open_newest: 0,
+            open_oldest: i64::MAX,
             received: stored.positions.clone(),
             held_bytes: 0,
             staged: Vec::new(),
@@ -270,6 +273,7 @@ impl ChainWriter {
             self.open_bytes += block.len();
             self.open.push(block);
             self.open_newest = self.open_newest.max(packed.newest);
+            self.open_oldest = self.open_oldest.min(packed.oldest.unwrap_or(i64::MAX));
         }
     }
 
@@ -279,6 +283,8 @@ impl ChainWriter {
         self.open_bytes = 0;
         let until = until.max(from);
         let newest = until.max(self.stored.newest).max(self.open_newest);
+        // A follower may learn of a transaction after its chain has passed that time, and a restore must still find it.
+        let from = std::mem::replace(&mut self.open_oldest, i64::MAX).clamp(0, from);
         if self.stored.lost.is_none() {
             self.append(Kind::Writes, (from, until, newest), &open);
         }

@@ -1,6 +1,6 @@
 //! What the rest of a node sees of its archive.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_mutation::Mutation;
@@ -17,6 +17,9 @@ use crate::spool::Spool;
 const LAG_MAX: Duration = Duration::from_secs(60);
 
 const FINISH_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Returns the earliest time of a transaction that the node has yet to apply, or `i64::MAX`.
+pub type UnresolvedSince = Box<dyn Fn() -> i64 + Send + Sync>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
@@ -43,10 +46,16 @@ pub(crate) struct Shared {
     /// The archiver has work before its next turn.
     pub(crate) woken: Notify,
     pub(crate) bugs: InjectedBugs,
+    pub(crate) transactions: OnceLock<UnresolvedSince>,
     clock: Arc<NodeClock>,
 }
 
 impl Shared {
+    /// The chain must not pass this time.
+    pub(crate) fn unresolved_since(&self) -> i64 {
+        self.transactions.get().map_or(i64::MAX, |since| since())
+    }
+
     pub(crate) fn now(&self) -> i64 {
         self.clock.newest_time().0
     }
@@ -64,6 +73,7 @@ impl Archive {
             undelivered: Mutex::default(),
             woken: Notify::new(),
             bugs: env.bugs,
+            transactions: OnceLock::new(),
             clock: Arc::clone(&env.clock),
         }))
     }
@@ -80,8 +90,20 @@ impl Archive {
     /// # Cancel safety
     /// Safe; the upload goes on.
     pub async fn finish(&self, timeout: Duration) -> bool {
+        self.upload_until(self.0.now(), timeout).await
+    }
+
+    /// As [`Self::finish`], for a node whose shards have stopped, and so resolve no further transaction.
+    ///
+    /// # Cancel safety
+    /// Safe; the upload goes on.
+    pub async fn close(&self, timeout: Duration) -> bool {
+        let resolved = self.0.unresolved_since().saturating_sub(1);
+        self.upload_until(self.0.now().min(resolved), timeout).await
+    }
+
+    async fn upload_until(&self, now: i64, timeout: Duration) -> bool {
         let (shared, deadline) = (&self.0, Deadline::after(timeout));
-        let now = shared.now();
         shared.progress.lock().wanted_until = Some(now);
         let spool = &shared.spool;
         while spool.uploaded_until().is_some_and(|until| until <= now)
@@ -108,7 +130,14 @@ impl Archive {
             )),
             None => (lag > LAG_MAX).then(|| {
                 let seconds = lag.as_secs();
-                format!("The archive of writes is {seconds} s behind; {MANUAL}")
+                let held = self.0.now().saturating_sub(self.0.unresolved_since());
+                let is_held = u128::try_from(held).is_ok_and(|held| held > LAG_MAX.as_micros() / 2);
+                let cause = if is_held {
+                    ", and waits for a blocked transaction"
+                } else {
+                    ""
+                };
+                format!("The archive of writes is {seconds} s behind{cause}; {MANUAL}")
             }),
         }
     }

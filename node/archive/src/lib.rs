@@ -36,7 +36,7 @@ mod verify;
 
 pub use archiver::{ArchiveContext, Archiver};
 pub use chain::Gap;
-pub use handle::Archive;
+pub use handle::{Archive, UnresolvedSince};
 pub use index::Index;
 pub use names::{Cause, SKEW_MICROS};
 pub use node_replica::UndeliveredScan;

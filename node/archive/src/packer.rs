@@ -5,7 +5,7 @@ use cql_types::Space;
 use node_env::{InjectedBugs, injected_bug};
 use node_paxos::{ProposerId, state_row};
 use node_replica::batchlog_entry::{LATE, batch_in_entry};
-use node_storage::dated_mutations;
+use node_storage::{dated_mutations, has_assigned_time};
 use system_tables::system::{batchlog_v2, messina_hints};
 
 use crate::format::{Record, compress, table_of};
@@ -19,6 +19,8 @@ pub(crate) struct Packed {
     pub(crate) blocks: Vec<Vec<u8>>,
     /// The latest time of a record.
     pub(crate) newest: i64,
+    /// The earliest time of a record of a strongly consistent table, which the chain may have passed.
+    pub(crate) oldest: Option<i64>,
     /// Whether a mutation may be missing, because its space or its bytes were not understood.
     pub(crate) is_incomplete: bool,
 }
@@ -52,6 +54,15 @@ impl<'s> Packer<'s> {
 
     pub(crate) fn add_frame(&mut self, body: &[u8]) {
         for (time, space, mutation) in dated_mutations(body).into_iter().flatten() {
+            let table = table_of(mutation).and_then(|id| *self.spaces.tables.get(&id)?);
+            if table.is_some_and(|table| table.is_strongly_consistent) {
+                // Only the frames of Raft groups have an assigned time. A repair would give part of a transaction a time of its own.
+                if !has_assigned_time(body) {
+                    continue;
+                }
+                self.packed.oldest =
+                    Some(self.packed.oldest.map_or(time, |oldest| oldest.min(time)));
+            }
             self.add(time, space, mutation);
         }
     }
@@ -192,7 +203,11 @@ impl<'s> Packer<'s> {
 
     /// Takes the blocks that are full, if there are any.
     pub(crate) fn take_full(&mut self) -> Option<Packed> {
-        (!self.packed.blocks.is_empty()).then(|| std::mem::take(&mut self.packed))
+        let rest = Packed {
+            oldest: self.packed.oldest,
+            ..Packed::default()
+        };
+        (!self.packed.blocks.is_empty()).then(|| std::mem::replace(&mut self.packed, rest))
     }
 
     pub(crate) fn finish(mut self) -> Packed {

@@ -38,6 +38,8 @@ pub(crate) struct Turn {
     pub(crate) until: i64,
     /// Whether the timeline ends there.
     pub(crate) is_last: bool,
+    /// The time of the frames, which no transaction holds back.
+    pub(crate) agreed_at: i64,
 }
 
 pub(crate) struct Recorder {
@@ -208,7 +210,7 @@ impl Recorder {
         if is_clock_wrong {
             chain.lose_to_clock();
         } else if self.env.clock.status() == ClockStatus::Agreed {
-            chain.stored.agreed_until = Some(turn.until.max(0));
+            chain.stored.agreed_until = Some(turn.agreed_at.max(0));
         }
         let has_damaged_file = std::mem::take(&mut self.shared.progress.lock().has_damaged_file);
         if has_damaged_file {

@@ -33,7 +33,9 @@ pub struct Run {
 pub(crate) struct Runs {
     times: RangeInclusive<i64>,
     last: Option<Entry>,
-    runs: Vec<Run>,
+    /// Each follows so many objects that are not needed.
+    runs: Vec<(usize, Run)>,
+    skipped: usize,
     runs_max: usize,
     objects_max: usize,
     bytes_max: u64,
@@ -45,6 +47,7 @@ impl Runs {
             times,
             last: None,
             runs: Vec::new(),
+            skipped: 0,
             runs_max: CHAIN_RUNS,
             objects_max: RUN_OBJECTS,
             bytes_max: RUN_BYTES,
@@ -65,47 +68,54 @@ impl Runs {
         if let Some(before) = self.last.replace(entry)
             && entry.goes_back_from(&before)
         {
-            for run in &mut self.runs {
+            for (_, run) in &mut self.runs {
                 run.until = run.until.min(entry.from.saturating_sub(1));
             }
         }
         let (from, until) = (*self.times.start(), *self.times.end());
         if entry.kind != Kind::Writes || entry.newest < from || until < entry.from {
+            self.skipped += usize::from(entry.kind == Kind::Writes);
             return;
         }
-        self.append(Run {
-            first: name.clone(),
-            last: name,
-            objects: 1,
-            bytes,
-            from,
-            until,
-        });
+        let skipped = std::mem::take(&mut self.skipped);
+        self.append(
+            skipped,
+            Run {
+                first: name.clone(),
+                last: name,
+                objects: 1,
+                bytes,
+                from,
+                until,
+            },
+        );
         if self.runs.len() > self.runs_max {
             self.objects_max = self.objects_max.saturating_mul(2);
             self.bytes_max = self.bytes_max.saturating_mul(2);
-            for run in std::mem::take(&mut self.runs) {
-                self.append(run);
+            for (skipped, run) in std::mem::take(&mut self.runs) {
+                self.append(skipped, run);
             }
         }
     }
 
-    fn append(&mut self, run: Run) {
-        if let Some(open) = self.runs.last_mut()
+    /// An object with a late transaction may come long after the others. Only a chain with too many runs reads those between.
+    fn append(&mut self, skipped: usize, run: Run) {
+        if let Some((_, open)) = self.runs.last_mut()
+            && (skipped == 0 || self.objects_max > RUN_OBJECTS)
             && open.until == run.until
-            && open.objects + run.objects <= self.objects_max
+            && open.objects + skipped + run.objects <= self.objects_max
             && open.bytes.saturating_add(run.bytes) <= self.bytes_max
         {
-            open.objects += run.objects;
+            open.objects += skipped + run.objects;
             open.bytes = open.bytes.saturating_add(run.bytes);
             open.last = run.last;
             return;
         }
-        self.runs.push(run);
+        self.runs.push((skipped, run));
     }
 
-    pub(crate) fn finish(mut self) -> Vec<Run> {
-        self.runs.retain(|run| run.from <= run.until);
-        self.runs
+    pub(crate) fn finish(self) -> Vec<Run> {
+        let runs = self.runs.into_iter().map(|(_, run)| run);
+        runs.filter(|run| run.from <= run.until).collect()
     }
 }

@@ -180,7 +180,13 @@ pub(crate) async fn boot_with(
     );
     let raft = raft.await?;
     crate::storage_limits::apply(&storage, &config.load());
-    let archive = archive::start(&env, (&storage, &raft), (&repositories, &config), &tasks).await?;
+    let archive = archive::start(
+        &env,
+        (&storage, &raft, &strong),
+        (&repositories, &config),
+        &tasks,
+    )
+    .await?;
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
     let (replayed, report) = shards::replay(&storage, &snapshots, &raft).await?;

@@ -354,7 +354,7 @@ impl Serving {
             shard.stopped().await;
         }
         self.unsynced_file.remove();
-        self.node.archive.finish(ARCHIVE_TIMEOUT).await;
+        self.node.archive.close(ARCHIVE_TIMEOUT).await;
         close(&self.local, "system tables", SYSTEM_FLUSH_TIMEOUT).await;
         self.tasks.close(Deadline::after(TASK_TIMEOUT)).await;
         let _ = Deadline::after(TASK_TIMEOUT)

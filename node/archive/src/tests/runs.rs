@@ -42,3 +42,20 @@ fn a_run_has_the_objects_that_count_until_the_same_time() {
     let shown = runs.map(|run| format!("{} {} {}", run.first, run.last, run.until));
     assert_eq!(Vec::from_iter(shown), ["1 2 49999999", "4 5 70000000"]);
 }
+
+#[test]
+fn an_object_with_a_late_transaction_is_read_without_those_before_it() {
+    let mut runs = Runs::new(0..=10 * SECOND);
+    for (number, (from, until)) in (0..).zip([(0, 20), (20, 40), (5, 60), (60, 80)]) {
+        runs.add(
+            entry(number, from, until, Kind::Writes),
+            number.to_string(),
+            1,
+        );
+    }
+    let shown = runs
+        .finish()
+        .into_iter()
+        .map(|run| format!("{} {}", run.first, run.last));
+    assert_eq!(Vec::from_iter(shown), ["0 0", "2 2"]);
+}

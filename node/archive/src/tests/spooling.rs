@@ -122,6 +122,7 @@ async fn write(archive: &Archive, chain: &mut ChainWriter, position: u64) {
     chain.add(Packed {
         blocks: vec![vec![b'm'; 1_000]],
         newest: archive.0.now(),
+        oldest: None,
         is_incomplete: false,
     });
     chain.received.insert(0, position);
@@ -293,5 +294,25 @@ fn a_new_space_is_stored_before_the_next_object() {
         chain.commit();
         let stored = Stored::decode(archive.0.spool.read_state().unwrap().unwrap());
         assert!(stored.unwrap().spaces.get(Space::FIRST_DYNAMIC).is_some());
+    });
+}
+
+#[test]
+fn an_object_begins_at_a_transaction_that_the_chain_has_passed() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let (mut chain, late) = (start(&archive, 1 << 20), archive.0.now() - SECOND);
+        chain.add(Packed {
+            blocks: vec![vec![0]],
+            oldest: Some(late),
+            ..Packed::default()
+        });
+        for position in 1..=2 {
+            write(&archive, &mut chain, position).await;
+        }
+        chain.commit();
+        let (_, entries) = archive.0.spool.current.oldest(3).unwrap();
+        assert_eq!((entries[1].from, entries[2].from), (late, entries[1].until));
     });
 }

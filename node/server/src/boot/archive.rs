@@ -10,6 +10,7 @@ use node_env::{Env, Published, TaskGroup};
 use node_repository::Repositories;
 use node_snapshot::{Catalog, encode_document};
 use node_storage::Storage;
+use node_strong::StrongHandle;
 
 use super::group0::StartedGroup0;
 use crate::error::{BootError, spawn_until_stopped};
@@ -21,11 +22,17 @@ fn describe_schema(state: &ClusterState) -> Vec<u8> {
 /// It comes before the replay, which deletes the logs whose end the last run had not archived.
 pub(super) async fn start(
     env: &Env,
-    (storage, group0): (&Storage, &StartedGroup0),
+    (storage, group0, strong): (&Storage, &StartedGroup0, &StrongHandle),
     (repositories, config): (&Repositories, &Published<Config>),
     tasks: &TaskGroup,
 ) -> Result<Archive, BootError> {
     let config = config.clone();
+    let (strong, states) = (strong.clone(), Arc::clone(&group0.published));
+    // A cluster without strongly consistent tables need not wait for the start of their groups.
+    let unresolved_since = Box::new(move || {
+        let any = states.load().tablets.strongly_consistent().next();
+        any.map_or(i64::MAX, |_| strong.transactions().unresolved_since())
+    });
     let context = ArchiveContext {
         env: env.clone(),
         storage: storage.clone(),
@@ -36,6 +43,7 @@ pub(super) async fn start(
         spool_limit: Box::new(move || config.load().options.backup_archive_spool_size.0),
         describe_schema,
         read_marker,
+        unresolved_since,
     };
     let (archive, archiver) = Box::pin(Archiver::open(context)).await;
     spawn_until_stopped(tasks, "archive of writes", Box::pin(archiver.run()))?;
