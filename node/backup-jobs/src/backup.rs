@@ -11,7 +11,11 @@ use node_backup_format::{
 };
 use node_cluster::backups::{BackupPhase, BackupState, GoodBackup, Run, Step as StateStep};
 use node_repository::{Fault, OBJECT_BYTES_MAX};
-use node_snapshot::{Catalog, Description, Id, Manifest, Member, Names, Step, has_replicas};
+use node_snapshot::{
+    CUT_ATTEMPTS, Catalog, CutScope, CutStep, Description, Id, Manifest, Member, Names, Step,
+    has_replicas,
+};
+use serde::de::DeserializeOwned;
 use system_tables::Timestamp;
 use tokio::time::sleep;
 
@@ -123,6 +127,11 @@ async fn describe(leader: &Leader<'_>) -> Result<Description, Stop> {
     leader.call_step(host, &step).await.map_err(Stop::Failed)
 }
 
+async fn cut<T: DeserializeOwned>(leader: &Leader<'_>, step: CutStep) -> Result<T, Stop> {
+    let (host, step) = (leader.node.own_host(), Step::Cut(step));
+    leader.call_step(host, &step).await.map_err(Stop::Failed)
+}
+
 fn leave_out(failures: &mut Failures, member: &Member, why: String) {
     let (host, address) = (member.host, member.address.clone());
     failures.insert(host, LeftOut { host, address, why });
@@ -179,11 +188,24 @@ async fn take_snapshots(
         None => Failures::new(),
     };
     let (mut failures, mut changed) = (Failures::new(), String::new());
+    let mut failed_cuts = 0;
     for attempt in 0..ATTEMPTS {
         let now = leader.node.env.clock.request_time().0;
         let began_at = timeline.map_or(now, |_| archived_at.min(now));
         let live = describe(leader).await?;
         let tag = tag_of(id, time_of(leader.claim.owner), attempt);
+        let scope = |hosts| CutScope {
+            tag: tag.clone(),
+            names: Names::default(),
+            hosts,
+        };
+        let up = live
+            .members
+            .iter()
+            .filter(|one| !one.is_down)
+            .map(|one| one.host);
+        let hosts = up.filter(|host| !failures.contains_key(host)).collect();
+        let is_cut: bool = cut(leader, CutStep::Begin(scope(hosts))).await?;
         let taken = match take_all(leader, &live, &tag, &mut failures).await {
             Ok(taken) => taken,
             Err(table) => {
@@ -192,6 +214,15 @@ async fn take_snapshots(
                 continue;
             }
         };
+        let hosts = taken.iter().map(|node| node.host).collect();
+        if let Some(warning) = cut(leader, CutStep::Verify(scope(hosts))).await? {
+            failed_cuts += 1;
+            if is_cut && failed_cuts < CUT_ATTEMPTS && attempt + 1 < ATTEMPTS {
+                sleep(ATTEMPT_PAUSE).await;
+                continue;
+            }
+            warnings.push(warning);
+        }
         // A node that is left out has a warning of its own.
         unarchived.retain(|host, _| !failures.contains_key(host));
         if !unarchived.is_empty() {

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use node_snapshot::{
-    Catalog, Id, Manifest, Member, Names, SavedRange, SavedTable, Step, StepError, Take, covers,
-    has_replicas, may_lose_quorum_writes,
+    CUT_ATTEMPTS, Catalog, CutScope, CutStep, Id, Manifest, Member, Names, SavedRange, SavedTable,
+    Step, StepError, Take, covers, has_replicas, may_lose_quorum_writes,
 };
 
 use crate::cluster::{Cluster, is_passing};
@@ -50,11 +50,23 @@ pub(crate) struct ClusterSnapshot<'s> {
 /// Why nodes have no snapshot.
 type Failures = BTreeMap<Id, String>;
 
+/// For a step that has had its retries.
+fn give_up(error: StepError) -> StepError {
+    StepError::Permanent(error.into())
+}
+
 impl ClusterSnapshot<'_> {
     /// Returns the ranges that the nodes have, and the addresses of those that have none. After an error, nothing is left of it.
     pub(crate) async fn take(&self) -> Result<(Catalog, Vec<String>), StepError> {
         let (cluster, failures) = (self.cluster, RefCell::default());
-        let taken = cluster.retry(async || self.attempt(&failures).await).await;
+        let mut attempts = 0;
+        let taken = loop {
+            attempts += 1;
+            let attempt = async || self.attempt(&failures, attempts < CUT_ATTEMPTS).await;
+            if let Some(taken) = cluster.retry(attempt).await.transpose() {
+                break taken;
+            }
+        };
         if taken.is_err() {
             clear(cluster, &self.tag).await;
         }
@@ -75,11 +87,13 @@ impl ClusterSnapshot<'_> {
     }
 
     /// Tablets keep moving meanwhile, so the result counts only if each replica of one moment is in its node's snapshot.
-    async fn attempt(&self, failures: &RefCell<Failures>) -> Result<Catalog, StepError> {
-        // These steps have had their retries.
-        let (cluster, give_up) = (self.cluster, |error: StepError| {
-            StepError::Permanent(error.into())
-        });
+    /// Returns `None` if it `may_repeat`, and another attempt is likely to keep transactions whole where this one has not.
+    async fn attempt(
+        &self,
+        failures: &RefCell<Failures>,
+        may_repeat: bool,
+    ) -> Result<Option<Catalog>, StepError> {
+        let cluster = self.cluster;
         let description = cluster
             .describe(&self.selection.only)
             .await
@@ -96,38 +110,35 @@ impl ClusterSnapshot<'_> {
         } else {
             Names(catalog.tables.iter().map(SavedTable::full_name).collect())
         };
-        let take = Take {
+        let scope = |hosts| CutScope {
             tag: self.tag.clone(),
-            names,
-            ttl: self.ttl,
-            skip_flush: false,
+            names: names.clone(),
+            hosts,
         };
-        let mut taken = Vec::new();
-        for (member, response) in cluster
-            .on_each::<Manifest>(&members, Step::Take(take))
-            .await
-            .map_err(give_up)?
-        {
-            match response {
-                Ok(manifest) => taken.push((member, manifest)),
-                Err(error) if is_passing(&error) && !self.skips_down_nodes => {
-                    return Err(StepError::Permanent(format!(
-                        "{error}; try again, or save the other replicas with --skip-down-nodes"
-                    )));
-                }
-                Err(error) => drop(failures.borrow_mut().insert(member.host, error.into())),
-            }
+        let hosts = cluster
+            .present(&members)
+            .iter()
+            .map(|one| one.host)
+            .collect();
+        let begin = cluster.step::<bool>(Step::Cut(CutStep::Begin(scope(hosts))));
+        let is_cut = description.needs_cut && begin.await.map_err(give_up)?;
+        let taken = self.take_each(&members, names.clone(), failures).await?;
+        let mut warning = None::<String>;
+        if description.needs_cut {
+            let hosts = taken.iter().map(|(member, _)| member.host).collect();
+            warning = cluster
+                .step(Step::Cut(CutStep::Verify(scope(hosts))))
+                .await
+                .map_err(give_up)?;
+        }
+        if warning.is_some() && is_cut && may_repeat {
+            return self.discard(taken).await.map(|()| None);
         }
         let mut thin = Vec::new();
         for table in &mut catalog.tables {
             let replicas = std::mem::take(&mut table.ranges);
             let Some(ranges) = saved_ranges(table, &replicas, &taken) else {
-                let members = Vec::from_iter(taken.into_iter().map(|(member, _)| member));
-                let cleared =
-                    cluster.on_each::<Vec<String>>(&members, Step::Clear(self.tag.clone()));
-                for (_, cleared) in cleared.await.map_err(give_up)? {
-                    cleared.map_err(give_up)?;
-                }
+                self.discard(taken).await?;
                 return Err(StepError::Transient(format!(
                     "the schema or the tablets of {} changed during the snapshot",
                     table.full_name()
@@ -159,7 +170,53 @@ impl ClusterSnapshot<'_> {
         }
         thin.into_iter()
             .for_each(|table| warn_of_quorum_writes(cluster, table));
-        Ok(catalog)
+        if let Some(warning) = warning {
+            cluster.warn(&warning);
+        }
+        Ok(Some(catalog))
+    }
+
+    async fn take_each(
+        &self,
+        members: &[Member],
+        names: Names,
+        failures: &RefCell<Failures>,
+    ) -> Result<Vec<(Member, Manifest)>, StepError> {
+        let take = Take {
+            tag: self.tag.clone(),
+            names,
+            ttl: self.ttl,
+            skip_flush: false,
+        };
+        let mut taken = Vec::new();
+        for (member, response) in self
+            .cluster
+            .on_each::<Manifest>(members, Step::Take(take))
+            .await
+            .map_err(give_up)?
+        {
+            match response {
+                Ok(manifest) => taken.push((member, manifest)),
+                Err(error) if is_passing(&error) && !self.skips_down_nodes => {
+                    return Err(StepError::Permanent(format!(
+                        "{error}; try again, or save the other replicas with --skip-down-nodes"
+                    )));
+                }
+                Err(error) => drop(failures.borrow_mut().insert(member.host, error.into())),
+            }
+        }
+        Ok(taken)
+    }
+
+    async fn discard(&self, taken: Vec<(Member, Manifest)>) -> Result<(), StepError> {
+        let members = Vec::from_iter(taken.into_iter().map(|(member, _)| member));
+        let cleared = self
+            .cluster
+            .on_each::<Vec<String>>(&members, Step::Clear(self.tag.clone()));
+        for (_, cleared) in cleared.await.map_err(give_up)? {
+            cleared.map_err(give_up)?;
+        }
+        Ok(())
     }
 }
 

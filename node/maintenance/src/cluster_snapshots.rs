@@ -14,8 +14,8 @@ use node_api::{
 };
 use node_cluster::ClusterFeature;
 use node_snapshot::{
-    Message, Names, QueuedStep, Request, SnapshotStep, Step, StepError, TableUsage, Take,
-    watch_moves,
+    CUT_ATTEMPTS, CutScope, CutStep, Message, Names, QueuedStep, Request, SnapshotStep, Step,
+    StepError, TableUsage, Take, watch_moves,
 };
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
@@ -58,6 +58,12 @@ impl AllNodes {
         })
     }
 
+    async fn route<T: DeserializeOwned>(&self, request: Request) -> Result<T, AdminError> {
+        let response = step(self.steps.clone(), Message::encode(&request, &[])).await?;
+        let response = Message::<Result<T, StepError>>::decode(response);
+        response.map_err(admin_error)?.value.map_err(admin_error)
+    }
+
     /// The responses of those among `hosts` that take a step, all at once. The others are out of this command.
     async fn ask<T: DeserializeOwned>(
         &mut self,
@@ -72,9 +78,7 @@ impl AllNodes {
             hosts: hosts.iter().map(|host| host.0.into()).collect(),
             step: Step::Snapshots(asked),
         };
-        let response = step(self.steps.clone(), Message::encode(&request, &[])).await?;
-        let response = Message::<Result<Vec<Result<T, StepError>>, StepError>>::decode(response);
-        let results = response.map_err(admin_error)?.value.map_err(admin_error)?;
+        let results: Vec<Result<T, StepError>> = self.route(request).await?;
         assert_eq!(results.len(), hosts.len(), "each node has a result");
         let mut responses = Vec::new();
         for (&host, result) in hosts.iter().zip(results) {
@@ -133,6 +137,49 @@ impl AllNodes {
         })
     }
 
+    fn cut(&self, step: fn(CutScope) -> CutStep, take: &Take) -> Request {
+        let scope = CutScope {
+            tag: take.tag.clone(),
+            names: take.names.clone(),
+            hosts: self.hosts.iter().map(|host| host.0.into()).collect(),
+        };
+        Request {
+            hosts: Vec::new(),
+            step: Step::Cut(step(scope)),
+        }
+    }
+
+    /// Takes the snapshots, and returns a warning if they may have part of a transaction.
+    async fn take_at_cut(&mut self, take: &Take) -> Result<Option<String>, AdminError> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let is_cut = !take.skip_flush
+                && !self.hosts.is_empty()
+                && self.route(self.cut(CutStep::Begin, take)).await?;
+            if self
+                .ask_all::<()>(SnapshotStep::Take(take.clone()))
+                .await?
+                .is_empty()
+            {
+                return Ok(None);
+            }
+            let warning: Option<String> = self.route(self.cut(CutStep::Verify, take)).await?;
+            if take.skip_flush {
+                return Ok(warning
+                    .map(|_| "without a flush, transactions may be saved in part".to_owned()));
+            }
+            if warning.is_none() || !is_cut || attempts == CUT_ATTEMPTS {
+                return Ok(warning);
+            }
+            self.ask_all::<Vec<String>>(SnapshotStep::Clear(
+                Some(take.tag.clone()),
+                Names::default(),
+            ))
+            .await?;
+        }
+    }
+
     async fn take(mut self, take: Take) -> Result<ClusterSnapshotChange, AdminError> {
         let tag = take.tag.clone();
         let found = self.ask_all::<bool>(SnapshotStep::Prepare(tag.clone()));
@@ -146,9 +193,9 @@ impl AllNodes {
             });
         }
         let published = Arc::clone(&self.node.published);
-        let taking = self.ask_all::<()>(SnapshotStep::Take(take));
+        let taking = self.take_at_cut(&take);
         let (taken, has_moved) = watch_moves(&published, taking).await;
-        taken?;
+        let warning = taken?;
         self.check_complete(
             &format!("snapshot `{tag}` was taken"),
             &format!("The others keep it. Run `nodetool snapshot -t {tag}` on those nodes later, or clear it and take another."),
@@ -160,7 +207,7 @@ impl AllNodes {
                 "the topology changed meanwhile, so the snapshot may lack replicas of tablets that moved; take another when \
                  `nodetool tasks` lists no move, or use `messina backup`"
                     .to_owned()
-            }),
+            }).into_iter().chain(warning).reduce(|one, other| format!("{one}; {other}")),
         })
     }
 

@@ -13,10 +13,13 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use crate::chunk::Chunk;
+use crate::cut::ClusterCut;
+use crate::cut_step::{CutStep, NodeCut};
 use crate::down_replicas;
 use crate::error::StepError;
 use crate::format::Id;
 use crate::import::Target;
+use crate::manifest::check_tag;
 use crate::placement::unless_moved;
 use crate::service::{BackupService, fail, respond};
 use crate::step::{FullReplicas, LimitedRequest, Limits, Message, Step};
@@ -43,6 +46,7 @@ pub async fn route(service: &BackupService, peers: &Peers, request: Bytes) -> By
 }
 
 /// Has one node take a step, which may be this node. It stops waiting for a node that is down, or stalls for so many seconds.
+/// This node leads a [`Step::Cut`] itself.
 ///
 /// # Errors
 /// The errors of the step and of the call, after the name of the node.
@@ -65,7 +69,11 @@ pub async fn call_node<T: DeserializeOwned>(
         peers,
         limits,
     };
-    let response = Box::pin(router.call(HostId(host.uuid()), step, &[])).await?;
+    let response = if let Step::Cut(step) = &step {
+        Box::pin(router.cut(step)).await?
+    } else {
+        Box::pin(router.call(HostId(host.uuid()), step, &[])).await?
+    };
     Message::<Result<T, StepError>>::decode(response)?.value
 }
 
@@ -172,6 +180,9 @@ impl Router<'_> {
                 "some nodes run a release without backups; finish the upgrade first".to_owned(),
             ));
         }
+        if let Step::Cut(step) = &step {
+            return Box::pin(self.cut(step)).await;
+        }
         if let Step::Export { host, .. } = step {
             self.service.check_export(&step, &self.limits)?;
             return self.call(HostId(host.uuid()), step, &[]).await;
@@ -193,15 +204,44 @@ impl Router<'_> {
         if hosts.is_empty() {
             return self.service.take_step(step, &[], &self.limits).await;
         }
-        if hosts.len() > state.topology.nodes.len() {
-            return Err(StepError::Permanent(
-                "the request names more nodes than the cluster has".to_owned(),
-            ));
-        }
+        self.check_hosts(hosts)?;
         let calls = hosts
             .iter()
             .map(async |host| value_of(self.call(HostId(host.uuid()), step.clone(), &[]).await?));
         Ok(respond(join_all(calls).await))
+    }
+
+    async fn cut(&self, step: &CutStep) -> Result<Bytes, StepError> {
+        let (CutStep::Begin(scope) | CutStep::Verify(scope)) = step;
+        check_tag(&scope.tag)?;
+        self.check_hosts(&scope.hosts)?;
+        let call = async |host: Id, round| {
+            let response = self
+                .call(HostId(host.uuid()), Step::CutRound(round), &[])
+                .await;
+            Message::<Result<NodeCut, StepError>>::decode(response.ok()?)
+                .ok()?
+                .value
+                .ok()
+        };
+        let cut = ClusterCut {
+            service: self.service,
+            scope,
+            call,
+        };
+        Ok(match step {
+            CutStep::Begin(_) => respond(cut.begin().await),
+            CutStep::Verify(_) => respond(cut.verify().await),
+        })
+    }
+
+    fn check_hosts(&self, hosts: &[Id]) -> Result<(), StepError> {
+        if hosts.len() > self.service.states.load().topology.nodes.len() {
+            return Err(StepError::Permanent(
+                "the request names more nodes than the cluster has".to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     /// A node that was full may have space again, and be given new replicas. So it loses strongly consistent ones only if it

@@ -22,6 +22,8 @@ use crate::catalog::{Catalog, Names, SavedRange, local_ranges, replica_ranges};
 use crate::chunk::{Chunk, RAW_BYTES_MAX};
 use crate::columns::ColumnMap;
 use crate::counters::BackupCounters;
+use crate::cut_rounds::Rounds;
+use crate::cut_state::Cuts;
 use crate::disk_space::lack_of_space;
 use crate::error::StepError;
 use crate::execute::{execute, truncate};
@@ -91,6 +93,8 @@ pub struct BackupService {
     pub import_bytes: u64,
     /// One for each export or import in progress.
     pub permits: Semaphore,
+    /// The cuts through transactions that its next snapshots show.
+    pub cuts: Arc<Cuts>,
     /// Which restores still run.
     pub restores: RestoreActivity,
     /// The backup commands that use this node.
@@ -200,6 +204,8 @@ impl BackupService {
                 let (state, down) = view();
                 respond(settle(&self.settlers, &state, &down, &tables, timeout).await?)
             }
+            Step::Cut(_) => return Err(StepError::Permanent("it was not routed".to_owned())),
+            Step::CutRound(round) => respond(Box::pin(self.rounds().take(round)).await),
             Step::Take(take) => respond(&*self.take_snapshot(take, true, timeout).await?),
             Step::ReadJournal(names) => respond(snapshots.journal.read(&names)),
             Step::Record(record) => self.record_restore(record, timeout).await?,
@@ -228,6 +234,7 @@ impl BackupService {
             Step::Find(tag) => respond(snapshots.get(&tag).as_deref()),
             Step::FindAutomatic(names) => respond(snapshots.kept_tables(&names)),
             Step::Clear(tag) => {
+                self.cuts.remove(&tag);
                 let cleared = snapshots.clear(Some(tag), Names::default());
                 respond(timeout.wait("another snapshot", cleared).await??)
             }
@@ -267,6 +274,15 @@ impl BackupService {
                 }
             }
         })
+    }
+
+    fn rounds(&self) -> Rounds<'_> {
+        Rounds {
+            states: &self.states,
+            strong: &self.strong,
+            shards: &self.shards,
+            cuts: &self.cuts,
+        }
     }
 
     async fn record_restore(
@@ -477,7 +493,8 @@ impl BackupService {
                 "there is no user table to take a snapshot of".to_owned(),
             ));
         }
-        if !skip_flush {
+        let cut = self.cuts.await_flush(&tag).await;
+        if !skip_flush && cut.is_none() {
             self.flush(catalog.ranges().map(SavedRange::stored).collect(), timeout)
                 .await?;
         }
@@ -493,6 +510,12 @@ impl BackupService {
         } else {
             Content::Export
         };
+        let cuts = Arc::clone(&self.cuts);
+        let on_fixed = move |catalog: &Catalog| {
+            if let Some(cut) = cut {
+                cuts.complete(cut, catalog);
+            }
+        };
         let write = move || {
             let _alone = alone;
             write_snapshot(
@@ -506,6 +529,7 @@ impl BackupService {
                     catalog,
                     is_encrypted: false,
                 },
+                on_fixed,
             )
         };
         offload(&env.spawn, "take a snapshot", write).await?
@@ -631,6 +655,8 @@ fn describe(
         can_plan: true,
         has_journals: state.feature_enabled(ClusterFeature::RestoreJournal),
         needs_encryption,
+        needs_cut: state.feature_enabled(ClusterFeature::Transactions)
+            && state.tablets.strongly_consistent().next().is_some(),
         can_replace: state.feature_enabled(ClusterFeature::BackupSchedule),
     }
 }

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use crate::catalog::{Catalog, Names};
 use crate::chunk::{Chunk, ChunkInfo};
 use crate::columns::ColumnMap;
+use crate::cut_step::{CutRound, CutStep};
 use crate::error::StepError;
 use crate::format::{FormatError, Id, decode_document, encode_document, put_part, take_part};
 use crate::journal::RestoreRecord;
@@ -111,6 +112,10 @@ pub enum Step {
     Describe(Names),
     /// Finishes the undecided Paxos proposals of these tables.
     Settle(Vec<Id>),
+    /// Keeps transactions whole in the snapshots of several nodes.
+    Cut(CutStep),
+    /// Takes a node's part in that. Only nodes send it, and only with the cluster feature `transactions`.
+    CutRound(CutRound),
     /// Returns the manifest of a new snapshot, or of the one with this tag.
     Take(Take),
     /// Returns the manifest with this tag, if there is one.
@@ -286,6 +291,9 @@ pub struct Description {
     /// Whether all nodes take [`Step::Truncate`], and keep a snapshot of it.
     #[serde(default)]
     pub can_replace: bool,
+    /// Whether the node that is asked takes [`Step::Cut`], and the cluster has tables that need it.
+    #[serde(default)]
+    pub needs_cut: bool,
 }
 
 /// A node of a cluster.

@@ -6,20 +6,22 @@ use cql_types::TableId;
 use node_cluster::ClusterState;
 use node_env::Published;
 
+use crate::catalog::Catalog;
 use crate::disk_space::check_disk;
 use crate::error::StepError;
 use crate::manifest::{Content, Manifest};
 use crate::reader::read_engine;
 use crate::store::{SYNC_SNAPSHOT, Snapshots};
 
-/// Writes the data and the manifest, or leaves nothing. Blocks.
+/// Writes the data and the manifest, or leaves nothing. It calls `on_fixed` once no later flush can change the rows. Blocks.
 pub(crate) fn write_snapshot(
     snapshots: &Snapshots,
     states: &Published<ClusterState>,
     mut manifest: Manifest,
+    on_fixed: impl FnOnce(&Catalog),
 ) -> Result<Arc<Manifest>, StepError> {
-    if let Err(error) =
-        write_data(snapshots, states, &mut manifest).and_then(|()| Ok(snapshots.save(&manifest)?))
+    if let Err(error) = write_data(snapshots, states, &mut manifest, on_fixed)
+        .and_then(|()| Ok(snapshots.save(&manifest)?))
     {
         snapshots.remove(&manifest.tag)?;
         return Err(error);
@@ -38,6 +40,7 @@ fn write_data(
     snapshots: &Snapshots,
     states: &Published<ClusterState>,
     manifest: &mut Manifest,
+    on_fixed: impl FnOnce(&Catalog),
 ) -> Result<(), StepError> {
     let (storage, files, directory) = (
         &snapshots.storage,
@@ -54,6 +57,7 @@ fn write_data(
         // This comes first, because a compaction may replace the last plain file while the checkpoint keeps it.
         manifest.is_encrypted &= storage.engine().unencrypted().files == 0;
         storage.engine().checkpoint(&directory)?;
+        on_fixed(&manifest.catalog);
         for table in &mut manifest.catalog.tables {
             table.disk_bytes = table
                 .spaces()
@@ -64,6 +68,7 @@ fn write_data(
         return check_unchanged(snapshots, &states.load(), manifest);
     }
     let rows = storage.engine().snapshot();
+    on_fixed(&manifest.catalog);
     check_unchanged(snapshots, &states.load(), manifest)?;
     for table in &mut manifest.catalog.tables {
         for range in &mut table.ranges {

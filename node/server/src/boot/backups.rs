@@ -94,6 +94,7 @@ pub(super) fn start_service(
             .min(request_bytes / 4)
             .min(IMPORT_BYTES_MAX),
         permits: Semaphore::new(chunks_at_once),
+        cuts: Arc::default(),
         restores: Default::default(),
         tasks: BackupTasks::new(&node.env),
         job_steps,
