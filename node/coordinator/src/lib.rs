@@ -74,7 +74,9 @@ pub use node_replica::{
     ReadPage, ReadPermit, Recording, RequestId, ResponseCounts, ShardResponse, ShardResult,
     ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
 };
-pub use node_strong::{LockSet, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX};
+pub use node_strong::{
+    LockSet, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, TablePause,
+};
 pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};
 pub use peer_schemas::PeerSchemas;

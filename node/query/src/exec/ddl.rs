@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
-use cql_schema::{Change, CreateIndex};
+use cql_schema::{Change, CreateIndex, Schema, Table};
 use cql_types::HostId;
-use node_coordinator::Coordinator;
+use node_coordinator::{Coordinator, TablePause};
 use node_group0::recovery::Markers;
-use node_group0::{Author, ChangeOutcome, Group0Handle};
+use node_group0::{Author, ChangeOutcome, Group0Error, Group0Handle};
 
 use crate::authorization::Requester;
 use crate::clients::Clients;
@@ -63,6 +63,33 @@ impl DdlExecutor {
         })
     }
 
+    /// A dropped table takes its votes with it, so its transactions end first.
+    async fn change_schema(
+        &self,
+        change: Change,
+        author: Author,
+        description: &str,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        let tables = dropped_tables(&change, &self.coordinator.local_shards().state().schema);
+        let pause = Box::pin(TablePause::begin(self.coordinator.strong(), tables)).await;
+        let mut outcome = self
+            .group0
+            .change_schema(change, author, description)
+            .await?;
+        if let Some(pause) = pause {
+            // A leader that has not applied the DROP would otherwise prepare again.
+            let _unconfirmed = self
+                .coordinator
+                .schema_agreement()
+                .wait(|state| state.schema.version())
+                .await;
+            if !pause.is_drained {
+                outcome.warnings.push("some transactions that use the dropped tables did not end within 10 s, and their other partitions decide them; see `messina nodetool transactions`".to_owned());
+            }
+        }
+        Ok(outcome)
+    }
+
     async fn commit(
         &self,
         statement: Group0Statement,
@@ -107,7 +134,7 @@ impl DdlExecutor {
                         .store()
                         .supports_table_options(),
                 };
-                log.follow(self.group0.change_schema(change, author, description))
+                log.follow(self.change_schema(change, author, description))
                     .await
                     .map_err(failed)?
             }
@@ -184,4 +211,32 @@ impl DdlExecutor {
         }
         downtimes
     }
+}
+
+/// The tables that a change removes. The transactions of their indexes have a partition in them too.
+fn dropped_tables(change: &Change, schema: &Schema) -> Vec<Arc<Table>> {
+    let table = match change {
+        Change::DropKeyspace(drop) => {
+            let keyspace = schema.keyspace(&drop.name).into_iter();
+            return keyspace
+                .flat_map(|one| one.tables.values())
+                .cloned()
+                .collect();
+        }
+        Change::DropTable(drop) => schema.table(&drop.keyspace, &drop.name),
+        Change::DropView(drop) => schema.table(&drop.keyspace, &drop.name),
+        Change::DropIndex(drop) => (schema.keyspace(&drop.keyspace))
+            .and_then(|keyspace| schema.table_by_id(keyspace.index(&drop.name)?.1.table?)),
+        Change::CreateKeyspace(_)
+        | Change::AlterKeyspace(_)
+        | Change::CreateTable(_)
+        | Change::AlterTable(_)
+        | Change::CreateType(_)
+        | Change::AlterType(_)
+        | Change::DropType(_)
+        | Change::CreateIndex(_)
+        | Change::CreateView(_)
+        | Change::AlterView(_) => None,
+    };
+    table.into_iter().cloned().collect()
 }
