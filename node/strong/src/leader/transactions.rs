@@ -15,7 +15,7 @@ use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal};
 use crate::transaction::archive_time;
 use crate::transaction::participant::{Action, LoggedChange, Participant};
-use crate::transaction::step::StepOutcome;
+use crate::transaction::step::{StepOutcome, bytes_of};
 
 /// A request with more reads does not get them within one turn.
 const SHORT_READS_MAX: usize = 16;
@@ -164,6 +164,11 @@ impl Leader {
         let outcome = if cx.state.last_truncation([scope.table]) > id.change_time() {
             participant.unlock(&request);
             StepOutcome::Refused
+        } else if let Some((_, lock)) = request.operation.lock()
+            && bytes_of(&rows) > lock.bytes_max as usize
+        {
+            participant.unlock(&request);
+            StepOutcome::Busy
         } else {
             let grant = Grant {
                 ticket: participant.ticket_of(&request),

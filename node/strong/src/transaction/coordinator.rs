@@ -1,6 +1,6 @@
 //! Runs a transaction, and runs it again as long as it has certainly had no effect.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,14 +18,18 @@ use node_transactions::{
 use tokio::sync::oneshot;
 
 use crate::client::StrongClient;
-use crate::transaction::requests::{Access, Requests, Resolver};
+use crate::transaction::requests::{Access, Requests, Resolver, reads_too_large};
 use crate::transaction::step::{
-    READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, only_key,
+    READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
+    only_key,
 };
 
 /// A commit does not begin with less time left, or with less than an eighth of a shorter timeout,
 /// because its outcome would be unknown.
 const COMMIT_TIME_MIN: Duration = Duration::from_millis(50);
+
+/// So many partitions that are locked already are read at a time. Each may return all that a transaction may read.
+const READS_IN_FLIGHT_MAX: usize = 8;
 
 /// What a transaction reads, and where it may write.
 #[derive(Debug, Clone, Default)]
@@ -59,6 +63,13 @@ fn check_limit(count: usize, max: usize, unit: &'static str) -> Result<(), Inter
     }
     let cause = WriteCause::TransactionTooLarge(length_u32(max), unit);
     Err(Interrupted::Failed(WriteError::Rejected(cause)))
+}
+
+fn check_read_bytes(bytes: usize) -> Result<(), Interrupted> {
+    if bytes > READ_BYTES_MAX {
+        return Err(Interrupted::Failed(reads_too_large()));
+    }
+    Ok(())
 }
 
 /// The table and mode of each partition, with the positions of its reads.
@@ -114,6 +125,7 @@ impl Transaction {
                 resolver,
                 context,
                 accesses: BTreeMap::new(),
+                bytes_left: Cell::new(READ_BYTES_MAX),
                 error: RefCell::default(),
             },
             schema: state.schema.clone(),
@@ -168,11 +180,11 @@ impl Transaction {
         found.extend(new.into_iter().zip(rows));
         let mut results = Vec::with_capacity(locks.reads.len());
         for (partition, rows) in found {
-            self.read_bytes += rows.iter().map(ReadResult::byte_count).sum::<usize>();
+            self.read_bytes += bytes_of(&rows);
             let positions = wanted.get(&partition).into_iter().flat_map(|one| &one.2);
             results.extend(positions.zip(rows));
         }
-        check_limit(self.read_bytes, READ_BYTES_MAX, "bytes of reads")?;
+        check_read_bytes(self.read_bytes)?;
         assert_eq!(results.len(), locks.reads.len(), "a read has no result");
         results.sort_by_key(|(position, _)| **position);
         let client = &self.requests.resolver.client;
@@ -193,11 +205,16 @@ impl Transaction {
             Locked::Granted(_, rows) => Ok((partition, rows)),
             Locked::Busy | Locked::Failed => Err(self.interruption()),
         };
-        let held = self.held.iter().filter(|(one, _)| has_reads(one));
-        join_all(Vec::from_iter(held.map(read)))
-            .await
-            .into_iter()
-            .collect()
+        let held = Vec::from_iter(self.held.iter().filter(|(one, _)| has_reads(one)));
+        let (mut found, mut bytes) = (Vec::new(), self.read_bytes);
+        for some in held.chunks(READS_IN_FLIGHT_MAX) {
+            for result in join_all(some.iter().map(|lock| read(lock))).await {
+                let (_, rows) = found.push_mut(result?);
+                bytes += bytes_of(rows);
+            }
+            check_read_bytes(bytes)?;
+        }
+        Ok(found)
     }
 
     /// The write for each lock.

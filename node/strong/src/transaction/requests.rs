@@ -1,6 +1,6 @@
 //! Sends the steps of one attempt of a transaction to the leaders of its partitions.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cql_mutation::{Mutation, ReadCommand, ReadResult};
 use cql_schema::Table;
-use cql_types::{Consistency, WriteTime};
+use cql_types::{Consistency, WriteTime, length_u32};
 use node_env::{Deadline, InjectedBugs, injected_bug};
 use node_replica::{MessageError, RequestContext, WriteCause, WriteError};
 use node_transactions::{
@@ -18,7 +18,7 @@ use node_transactions::{
 
 use crate::client::StrongClient;
 use crate::operation::{Operation, Outcome};
-use crate::transaction::step::{Lock, Step, StepOutcome};
+use crate::transaction::step::{Lock, READ_BYTES_MAX, Step, StepOutcome, bytes_of};
 
 /// The time for a step that no client waits for. It outlasts an election.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -95,6 +95,11 @@ impl Participants for Resolver {
     }
 }
 
+pub(crate) fn reads_too_large() -> WriteError {
+    let max = length_u32(READ_BYTES_MAX);
+    WriteError::Rejected(WriteCause::TransactionTooLarge(max, "bytes of reads"))
+}
+
 /// What a transaction does with a partition.
 pub(crate) struct Access {
     pub(crate) table: Arc<Table>,
@@ -108,6 +113,8 @@ pub(crate) struct Requests {
     pub(crate) resolver: Resolver,
     pub(crate) context: RequestContext,
     pub(crate) accesses: BTreeMap<Partition, Access>,
+    /// What the locks that are taken one by one may still read.
+    pub(crate) bytes_left: Cell<usize>,
     /// The last error. A step fails only if sending it again cannot help.
     pub(crate) error: RefCell<Option<WriteError>>,
 }
@@ -186,20 +193,32 @@ impl Leaders for Requests {
             let token = partition.token.0;
             client.note(|| format!("Waiting for the lock of token {token} in {keyspace}.{name}"));
         }
+        let bytes_max = if may_wait {
+            self.bytes_left.get()
+        } else {
+            READ_BYTES_MAX / self.accesses.len()
+        };
         let step = Step::Lock(Lock {
             mode: access.mode,
             may_wait,
             coordinator: client.state().local.host_id,
             timeout_millis: u32::try_from(deadline.remaining().as_millis()).unwrap_or(u32::MAX),
+            bytes_max: length_u32(bytes_max),
             reads: Arc::clone(&access.reads),
         });
-        self.locked(match self.send(partition, step).await {
+        let locked = self.locked(match self.send(partition, step).await {
             // Its leader has just responded to the attempt without a wait.
             Err(WriteError::Unreachable(WriteCause::NoLeader)) if may_wait => {
                 Err(WriteError::Unreachable(WriteCause::LockTimeout))
             }
+            Ok(Outcome::Step(StepOutcome::Busy)) if may_wait => Err(reads_too_large()),
             outcome => outcome,
-        })
+        });
+        if may_wait && let Locked::Granted(_, rows) = &locked {
+            self.bytes_left
+                .set(bytes_max.saturating_sub(bytes_of(rows)));
+        }
+        locked
     }
 
     fn release(&self, partition: Partition, ticket: Ticket) {

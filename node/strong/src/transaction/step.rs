@@ -28,6 +28,8 @@ pub struct Lock {
     pub(crate) coordinator: HostId,
     /// The time that the client's request has left. Without a record, the lock ends then.
     pub(crate) timeout_millis: u32,
+    /// The partition counts as busy if its rows are larger. The coordinator then asks one leader at a time, which bounds its memory.
+    pub(crate) bytes_max: u32,
     pub(crate) reads: Arc<[ReadCommand]>,
 }
 
@@ -81,6 +83,10 @@ pub(crate) fn only_key(command: &ReadCommand) -> Option<&PartitionKey> {
         Partitions::Keys(keys) => keys.first().filter(|_| keys.len() == 1),
         Partitions::Range { .. } => None,
     }
+}
+
+pub(crate) fn bytes_of(results: &[ReadResult]) -> usize {
+    results.iter().map(ReadResult::byte_count).sum()
 }
 
 impl Step {

@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::super::SECOND;
 use super::super::injected_bugs::assert_needed;
+use super::super::strong::{answer, strong_with};
 use super::{AFTER, Bank, RECEIVE_RAFT, SEND_RAFT, select, set, transaction};
 use crate::machine::run;
 
@@ -105,5 +106,29 @@ fn a_read_only_transaction_shows_no_write_that_is_then_lost() {
         bank.cluster.kill(1).await;
         sleep(5 * SECOND).await;
         bank.balances().await == [100, 20]
+    });
+}
+
+#[test]
+fn one_partition_may_take_most_of_what_a_transaction_reads_but_all_together_no_more() {
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 1, 1, 1).await;
+        let node = cluster.node(1);
+        node.run(Quorum, "CREATE TABLE k.u (p int PRIMARY KEY, t text)")
+            .await;
+        let keys = |count| Vec::from_iter((0..count).map(|key: i32| key.to_string())).join(", ");
+        let read = transaction(&format!("SELECT t FROM k.u WHERE p IN ({});", keys(256)));
+        let text = "x".repeat(20_000);
+        let update = |keys: String| format!("UPDATE k.u SET t = '{text}' WHERE p IN ({keys})");
+        node.run(Quorum, &update(keys(2))).await;
+        assert_eq!(answer(node, &read).await.unwrap().len(), 2);
+        for key in 2..220 {
+            node.run(Quorum, &update(key.to_string())).await;
+        }
+        node.set_options(|options| options.write_timeout = 20 * SECOND);
+        let error = node.request(Quorum, &read).await.unwrap_err().to_string();
+        assert!(error.contains("4194304 bytes of reads"), "{error}");
+        node.run(Quorum, "DELETE FROM k.u WHERE p = 0").await;
+        assert_eq!(node.node.shared.strong.counters().locks_expired.get(), 0);
     });
 }
