@@ -262,9 +262,14 @@ impl Leaders for Requests {
         if injected_bug!(self.resolver.bugs(), NoRecordForReads) && write.is_none() {
             return Vote::Prepared(grant.time);
         }
+        let is_dropped = |one: &Partition| self.resolver.is_dropped(*one);
         let step = Step::Prepare(grant, Arc::clone(partitions), write.unwrap_or_default());
         match self.send(partition, step).await.map(Outcome::into_step) {
             Ok(Some(StepOutcome::Status(Status::Prepared(time)))) => Vote::Prepared(time),
+            // A recovery by the remaining partitions would count it as prepared, so the coordinator must not abort.
+            _ if is_dropped(&partition) && !partitions.iter().all(is_dropped) => {
+                Vote::Prepared(WriteTime::MIN)
+            }
             other => self.failed_vote(other),
         }
     }

@@ -1,6 +1,7 @@
 //! The protocol of transactions, in scenarios that aim at one rule each.
 
 mod commits;
+mod procedures;
 mod reads;
 mod tablets;
 
@@ -52,6 +53,16 @@ fn transfer(from: i32, to: i32) -> String {
     ))
 }
 
+fn key_led_by(member: &Member, table: &str) -> i32 {
+    let state = member.state();
+    let table = state.schema.table("k", table).unwrap().id;
+    let map = state.tablets.get(table).unwrap();
+    let leader = |key| map.preferred_leader(table, token(&state, key)).unwrap();
+    (0..10_000)
+        .find(|key| leader(*key).host == member.host())
+        .unwrap()
+}
+
 impl Bank {
     async fn new(bugs: InjectedBugs) -> Self {
         Self::with_factor(bugs, 3).await
@@ -60,20 +71,7 @@ impl Bank {
     async fn with_factor(bugs: InjectedBugs, factor: usize) -> Self {
         let cluster = strong_with(bugs, 3, factor, 4).await;
         cluster.stop_balancer().await;
-        let state = cluster.node(1).state();
-        let table = state.schema.table("k", "t").unwrap().id;
-        let map = state.tablets.get(table).unwrap();
-        let leader = |key| {
-            map.preferred_leader(table, token(&state, key))
-                .unwrap()
-                .host
-        };
-        let [from, to] = [1, 2].map(|number| {
-            (0..10_000)
-                .find(|key| leader(*key) == cluster.node(number).host())
-                .unwrap()
-        });
-        drop(state);
+        let [from, to] = [1, 2].map(|number| key_led_by(cluster.node(number), "t"));
         Self::open(cluster, from, to).await
     }
 

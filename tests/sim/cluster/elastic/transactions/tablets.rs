@@ -2,6 +2,7 @@
 
 use cql_types::Consistency::Quorum;
 use messina_sim::tablets::{tablets, token};
+use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs};
 use node_topology::TabletChange;
 use tokio::time::{sleep, timeout};
@@ -10,7 +11,7 @@ use super::super::injected_bugs::assert_needed;
 use super::super::strong::strong_with;
 use super::super::strong_merges::{MIDDLE, resize};
 use super::super::{HOLD, SECOND, move_tablet};
-use super::{AFTER, Bank, LOCK, PREPARE, RESOLVE, transaction};
+use super::{AFTER, Bank, LOCK, PREPARE, QUERY, RESOLVE, key_led_by, set, transaction};
 use crate::machine::run;
 
 #[test]
@@ -98,4 +99,32 @@ fn a_truncation_comes_wholly_before_or_after_a_transaction() {
             );
         });
     }
+}
+
+#[test]
+fn coordinator_and_recovery_agree_on_a_transaction_whose_table_is_dropped() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let node = bank.node(3);
+        node.run(Quorum, "CREATE TABLE k.u (p int PRIMARY KEY, v int)")
+            .await;
+        sleep(4 * SECOND).await;
+        bank.set_timeout(25 * SECOND);
+        bank.node(2).inject(PREPARE, Action::Fail);
+        bank.inject_all(QUERY, Action::Fail);
+        bank.inject_all(RESOLVE, Action::Fail);
+        let both = transaction(&format!(
+            "{}; UPDATE k.u SET v = 1 WHERE p = {};",
+            set(bank.from, 0),
+            key_led_by(bank.node(2), "u")
+        ));
+        let (response, ()) = tokio::join!(node.request(Quorum, &both), async {
+            bank.node(2).hit(PREPARE).await;
+            bank.node(1).run(Quorum, "DROP TABLE k.u").await;
+        });
+        // Until the coordinator has given up resolving it.
+        sleep(3 * SECOND).await;
+        assert_eq!(bank.balances().await, [0, 20]);
+        response.unwrap();
+    });
 }
