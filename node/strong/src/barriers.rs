@@ -20,6 +20,9 @@ const TIMEOUT: Duration = Duration::from_millis(600);
 /// The same for a read that waits for transactions, in ticks.
 const BLOCKED_TICKS: u32 = 12;
 
+/// So many reads may wait for transactions. They do not count against the reads of other partitions.
+const BLOCKED_MAX: usize = 4_096;
+
 /// Later requests wait for the next barrier, which all of them share.
 const IN_FLIGHT_MAX: usize = 2;
 
@@ -81,7 +84,7 @@ impl Barriers {
     }
 
     pub(crate) fn waiting(&self) -> usize {
-        self.next.len() + self.blocked.len()
+        self.next.len()
     }
 
     pub(crate) fn add(&mut self, waiter: Waiter) {
@@ -122,6 +125,11 @@ impl Barriers {
             let passed = passed.filter(|(_, machine)| machine.first <= waiter.token);
             if passed.is_some() && !records.is_empty() {
                 let writers = waiter.writers(records);
+                if !writers.is_empty() && self.blocked.len() >= BLOCKED_MAX {
+                    let error = WriteError::Overloaded(WriteCause::TransactionUndecided);
+                    responses.push((waiter.responder, Err(Refusal::Failed(error))));
+                    continue;
+                }
                 if !writers.is_empty() {
                     self.blocked.push(Blocked {
                         waiter,

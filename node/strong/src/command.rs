@@ -7,7 +7,7 @@ use node_raft::GroupId;
 use node_replica::MessageError;
 
 use crate::sized::{put_mutations, put_sized, take_mutations, take_sized};
-use crate::transaction::records::{RecordChange, Records, put_records, take_records};
+use crate::transaction::records::{Listed, RecordChange, Records, put_records, take_records};
 
 const WRITE: u8 = 1;
 const SPLIT: u8 = 2;
@@ -67,7 +67,10 @@ impl Writes {
         out.extend(self.replicated.to_le_bytes());
         if has_records {
             put_sized(&mut out, |out| {
-                self.records.iter().for_each(|change| change.encode(out));
+                let mut listed = Listed::default();
+                for change in &self.records {
+                    change.encode(out, &mut listed);
+                }
             });
         }
         put_mutations(&mut out, &self.mutations);
@@ -104,9 +107,11 @@ impl Command {
                     mutations: Vec::new(),
                 };
                 if kind == WRITE_WITH_RECORDS {
-                    let mut changes = take_sized(&mut bytes)?;
+                    let (mut changes, mut listed) = (take_sized(&mut bytes)?, Listed::default());
                     while !changes.is_empty() {
-                        writes.records.push(RecordChange::decode(&mut changes)?);
+                        writes
+                            .records
+                            .push(RecordChange::decode(&mut changes, &mut listed)?);
                     }
                 }
                 writes.mutations = take_mutations(bytes)?;

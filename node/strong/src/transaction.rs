@@ -17,6 +17,7 @@ pub(crate) mod examples;
 pub(crate) mod injection_points;
 pub(crate) mod overdue;
 pub(crate) mod participant;
+pub(crate) mod record_budget;
 pub(crate) mod records;
 pub(crate) mod recoveries;
 pub(crate) mod report;

@@ -26,6 +26,9 @@ pub enum Attempt {
     Unknown,
 }
 
+/// After so many waits, the remaining locks are taken one by one, so that the requests do not grow with the square of their number.
+const PARALLEL_ROUNDS_MAX: usize = 8;
+
 type Held = Vec<(Partition, Grant)>;
 
 fn release_all(leaders: &impl Leaders, held: Held) {
@@ -34,7 +37,7 @@ fn release_all(leaders: &impl Leaders, held: Held) {
     }
 }
 
-/// Tries all locks at once. From the first that it does not get on, it takes them one by one.
+/// Tries all locks at once. It releases those behind the first that is busy, waits for that one, and tries the rest again.
 /// Returns `None`, and holds none of these locks, if a request fails.
 ///
 /// # Panics
@@ -50,29 +53,37 @@ pub async fn lock_all<L: Leaders>(
         partitions.is_sorted_by(|a, b| a < b),
         "the partitions of a transaction do not ascend"
     );
-    let tries = join_all(partitions.iter().map(|one| leaders.lock(*one, false))).await;
-    let has_failed = tries.iter().any(|locked| matches!(locked, Locked::Failed));
-    let (mut held, mut rows) = (Held::new(), Vec::new());
-    for (position, (partition, locked)) in partitions.iter().zip(tries).enumerate() {
-        match locked {
-            Locked::Granted(grant, read) if position == held.len() && !has_failed => {
-                held.push((*partition, grant));
-                rows.push(read);
-            }
-            Locked::Granted(grant, _) => leaders.release(*partition, grant.ticket),
-            Locked::Busy | Locked::Failed => {}
+    let (mut held, mut rows, mut waits) = (Held::new(), Vec::new(), 0);
+    while let Some(rest @ [_, ..]) = partitions.get(held.len()..) {
+        let mut results = Vec::new();
+        if waits == 0 || rest.len() > 1 && waits < PARALLEL_ROUNDS_MAX {
+            results = join_all(rest.iter().map(|one| leaders.lock(*one, false))).await;
         }
-    }
-    if has_failed {
-        return None;
-    }
-    while let Some(partition) = partitions.get(held.len()) {
-        let Locked::Granted(grant, read) = leaders.lock(*partition, true).await else {
+        let mut has_failed = results.iter().any(|one| matches!(one, Locked::Failed));
+        for (partition, locked) in rest.iter().zip(results) {
+            match locked {
+                Locked::Granted(grant, read) if partitions.get(held.len()) == Some(partition) => {
+                    held.push((*partition, grant));
+                    rows.push(read);
+                }
+                Locked::Granted(grant, _) => leaders.release(*partition, grant.ticket),
+                Locked::Busy | Locked::Failed => {}
+            }
+        }
+        if let Some(busy) = partitions.get(held.len()).filter(|_| !has_failed) {
+            waits += 1;
+            match leaders.lock(*busy, true).await {
+                Locked::Granted(grant, read) => {
+                    held.push((*busy, grant));
+                    rows.push(read);
+                }
+                Locked::Busy | Locked::Failed => has_failed = true,
+            }
+        }
+        if has_failed {
             release_all(leaders, held);
             return None;
-        };
-        held.push((*partition, grant));
-        rows.push(read);
+        }
     }
     Some((held, rows))
 }
@@ -90,7 +101,11 @@ async fn confirm_all(leaders: &impl Leaders, held: Held) -> bool {
     let confirmations = held
         .iter()
         .map(|(partition, grant)| leaders.confirm(*partition, grant.ticket));
-    !join_all(confirmations).await.contains(&false)
+    let is_confirmed = !join_all(confirmations).await.contains(&false);
+    if !is_confirmed {
+        release_all(leaders, held);
+    }
+    is_confirmed
 }
 
 /// The status of a partition after its vote. Without a vote it asks, and neither resends nor aborts.
@@ -133,7 +148,11 @@ pub async fn commit<L: Leaders>(
     {
         return match leaders.write(partition, grant.ticket, write).await {
             Some(true) => Attempt::Written,
-            Some(false) => Attempt::Failed,
+            Some(false) => {
+                // The leader may have refused the request without looking at its lock.
+                release_all(leaders, held);
+                Attempt::Failed
+            }
             None => Attempt::Unknown,
         };
     }

@@ -25,7 +25,7 @@ impl Leader {
     pub(super) fn advance_with_locks(&mut self, scope: &mut Scope<'_>, cx: &mut Context) {
         let last = (scope.group, self.term, scope.last_ticket);
         let new = || Box::new(Participant::new(last, scope.records, cx));
-        (self.participant.get_or_insert_with(new)).follow_split(scope.first);
+        (self.participant.get_or_insert_with(new)).follow_split(scope.first, cx);
         while let Some(participant) = &mut self.participant {
             if let Some(request) = participant.next_ready() {
                 self.admit(request, scope, cx);

@@ -28,6 +28,9 @@ use crate::transaction::step::{
 /// because its outcome would be unknown.
 const COMMIT_TIME_MIN: Duration = Duration::from_millis(50);
 
+/// A transaction that finds no room for its records is tried again so often, within half a second.
+const OVERLOAD_RETRIES_MAX: u32 = 12;
+
 /// So many partitions that are locked already are read at a time. Each may return all that a transaction may read.
 const READS_IN_FLIGHT_MAX: usize = 8;
 
@@ -343,6 +346,12 @@ impl StrongClient {
             drop(transaction);
             match result {
                 Ok(result) => return Ok(result),
+                // Records last only milliseconds, so a burst of large transactions soon has room.
+                Err(Interrupted::Failed(WriteError::Overloaded(
+                    WriteCause::TooManyTransactions,
+                ))) if retries < OVERLOAD_RETRIES_MAX && self.back_off(retries, deadline).await => {
+                    retries += 1;
+                }
                 Err(Interrupted::Failed(error)) => break error,
                 Err(Interrupted::Retry) if self.back_off(retries, deadline).await => retries += 1,
                 Err(Interrupted::Retry) => {

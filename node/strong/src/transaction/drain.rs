@@ -19,14 +19,14 @@ use crate::client::StrongClient;
 use crate::handle::StrongHandle;
 use crate::operation::{Operation, Outcome};
 use crate::transaction::shared::{PAUSE_MAX, Tables};
-use crate::transaction::step::{Step, StepOutcome};
+use crate::transaction::step::Step;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 const DROP_TIMEOUT: Duration = Duration::from_secs(10);
 const DROP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A DROP does without a node that takes longer. The other replicas of its tablets have its records too.
+/// A node that takes longer is asked again.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Has the leaders of this node refuse all prepares for `duration`, and waits until the deadline for those that they have accepted.
@@ -92,7 +92,7 @@ pub struct TablePause {
     pub is_drained: bool,
 }
 
-/// Sends a [`Step::Pause`] to nodes, and returns those that still have records.
+/// Sends a [`Step::Pause`] to nodes, and returns those that may still have records.
 async fn send(
     client: &StrongClient,
     table: &Arc<Table>,
@@ -104,8 +104,10 @@ async fn send(
         .iter()
         .map(|host| client.call_node(*host, table, pause, deadline));
     let responses = join_all(calls).await;
+    // A node that has not responded may still accept prepares, unless it is down.
+    let live = client.live_nodes();
     let busy = (hosts.into_iter().zip(responses))
-        .filter(|(_, one)| matches!(one, Ok(Outcome::Step(StepOutcome::Busy))));
+        .filter(|(host, one)| !matches!(one, Ok(Outcome::Done)) && live.contains(host));
     busy.map(|(host, _)| host).collect()
 }
 

@@ -12,7 +12,9 @@ use node_transactions::{
 use crate::command::{Command, Machine, Writes};
 use crate::operation::{Operation, Outcome};
 use crate::request::{self, Header};
-use crate::transaction::records::{RecordChange, Records, WriteIntent, record_bytes};
+use crate::transaction::records::{
+    RecordChange, Records, WriteIntent, partitions_bytes, record_bytes,
+};
 use crate::transaction::step::{Lock, Step, StepOutcome};
 
 const TIME: WriteTime = WriteTime(5);
@@ -111,6 +113,7 @@ pub(crate) fn encoded(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
     let changes = [
         (1, prepare(Mode::Exclusive, Some(intent))),
         (2, prepare(Mode::Shared, None)),
+        (2, prepare(Mode::Shared, None)),
         (2, Change::Resolve(Decision::Commit(TIME))),
         (3, Change::Resolve(Decision::Abort)),
         (4, Change::Forget { is_known: false }),
@@ -132,7 +135,7 @@ pub(crate) fn encoded(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
     };
     let (entry, snapshot) = (writes.encode(0), machine.encode(&records));
     let counted: usize = records.iter().map(|(_, _, one)| record_bytes(one)).sum();
-    assert!(Machine::records_in(&snapshot).len() <= counted);
+    assert!(Machine::records_in(&snapshot).len() <= counted + 2 * partitions_bytes(&partitions()));
     assert_eq!(Command::decode(&entry), Ok(Command::Write(writes)));
     assert_eq!(
         Machine::decode_with_records(&snapshot),

@@ -1,11 +1,9 @@
 //! The locks and records of a leader in one term. It decides each step of a transaction, and its `Leader` carries that out.
 
-use std::cell::Cell;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::Mutation;
-use cql_types::{HostId, Token, WriteTime, length_usize};
+use cql_types::{HostId, Token, WriteTime};
 use node_env::injected_bug;
 use node_raft::GroupId;
 use node_replica::{WriteCause, WriteError};
@@ -18,17 +16,16 @@ use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::schema_time;
 use crate::transaction::archive_time;
+use crate::transaction::record_budget::{RecordBudget, group_bytes_max};
 use crate::transaction::records::{
-    RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes, record_bytes,
+    RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes,
 };
 use crate::transaction::shared::{LockWait, short_key};
 use crate::transaction::step::{Lock, Step, StepOutcome, only_key};
 
-/// The most bytes of the records of one group. Its snapshot has them all, and is one message.
-const GROUP_RECORD_BYTES_MAX: usize = 4 << 20;
-
-/// The records of the groups that a shard leads may take this part of what its memtables may.
-const SHARD_RECORD_PART: u64 = 8;
+/// So many requests may wait for locks, with so many bytes. That is half of what a leader takes, so other partitions are still served.
+const WAITING_MAX: usize = 2_048;
+const WAITING_BYTES_MAX: usize = 16 << 20;
 
 /// The most locks without a record in one group.
 const LEASES_MAX: usize = 65_536;
@@ -88,8 +85,10 @@ pub(crate) struct Participant {
     leases: Vec<Lease>,
     /// The records after all entries of this leader, including those that are not proposed yet.
     records: Records,
-    record_bytes: usize,
-    shard_record_bytes: Rc<Cell<usize>>,
+    budget: RecordBudget,
+    /// The requests that wait for a lock, and their bytes.
+    waiting: usize,
+    waiting_bytes: usize,
     /// These wait for an entry that is needed anyway, or for the next tick.
     forgets: Vec<RecordChange>,
     has_ticked: bool,
@@ -149,20 +148,19 @@ impl Participant {
         } else {
             Locks::new(last, records)
         };
-        let mut participant = Self {
+        Self {
             locks,
             leases: Vec::new(),
             records: records.clone(),
-            record_bytes: 0,
-            shard_record_bytes: Rc::clone(&cx.record_bytes),
+            budget: RecordBudget::new(records, cx),
+            waiting: 0,
+            waiting_bytes: 0,
             forgets: Vec::new(),
             has_ticked: false,
             dropped: Vec::new(),
             first: Token::MIN,
             ticks: 0,
-        };
-        participant.count_record_bytes();
-        participant
+        }
     }
 
     pub(crate) const fn last_ticket(&self) -> Ticket {
@@ -193,25 +191,14 @@ impl Participant {
         }
     }
 
-    fn set_record_bytes(&mut self, bytes: usize) {
-        let others = self.shard_record_bytes.get() - self.record_bytes;
-        self.shard_record_bytes.set(others + bytes);
-        self.record_bytes = bytes;
-    }
-
-    fn count_record_bytes(&mut self) {
-        let sizes = self.records.iter().map(|(_, _, one)| record_bytes(one));
-        self.set_record_bytes(sizes.sum());
-    }
-
     /// Gives up the tokens below `first`, whose records a split hands to other groups.
-    pub(crate) fn follow_split(&mut self, first: Token) {
+    pub(crate) fn follow_split(&mut self, first: Token, cx: &Context) {
         if std::mem::replace(&mut self.first, first) < first {
             let waiting = self.locks.drop_below(first).into_iter();
             self.dropped.extend(waiting.map(|(request, _)| request));
             self.forgets.retain(|change| change.token >= first);
             self.records = self.records.extract(first..=Token::MAX);
-            self.count_record_bytes();
+            self.budget = RecordBudget::new(&self.records, cx);
         }
     }
 
@@ -239,6 +226,12 @@ impl Participant {
         });
     }
 
+    /// The refusal of a request that would have to wait, if too many do.
+    fn refuse_wait(&self) -> Option<Action> {
+        let is_full = self.waiting >= WAITING_MAX || self.waiting_bytes >= WAITING_BYTES_MAX;
+        is_full.then(|| fail(WriteError::Overloaded(WriteCause::TabletQueueFull)))
+    }
+
     /// Lets a request wait for the lock of its partition.
     pub(crate) fn enqueue(&mut self, request: Request, cx: &Context) {
         cx.handle.counters().lock_waits.add(1);
@@ -250,6 +243,8 @@ impl Participant {
                 key: short_key(request.operation.key().or(read.and_then(only_key))),
             }
         });
+        self.waiting += 1;
+        self.waiting_bytes += request.operation.write_bytes();
         let lock = request.operation.lock();
         let (owner, mode) = lock.map_or((PLAIN_WRITE, Mode::Exclusive), |(id, one)| (id, one.mode));
         self.locks
@@ -258,9 +253,14 @@ impl Participant {
 
     /// Takes a request whose wait is over. It must join the queue of its partition before any other does.
     pub(crate) fn next_ready(&mut self) -> Option<Request> {
-        let Some((token, ticket, (mut request, since))) = self.locks.next_granted() else {
-            return self.dropped.pop();
-        };
+        let request = self.next_granted().or_else(|| self.dropped.pop())?;
+        self.waiting -= 1;
+        self.waiting_bytes -= request.operation.write_bytes();
+        Some(request)
+    }
+
+    fn next_granted(&mut self) -> Option<Request> {
+        let (token, ticket, (mut request, since)) = self.locks.next_granted()?;
         match request.operation.lock() {
             Some((_, lock)) if !request.responder.is_abandoned() => {
                 self.lease(token, ticket, lock, since);
@@ -317,7 +317,11 @@ impl Participant {
         let token = request.token;
         let Operation::Transaction(id, step) = &*request.operation else {
             let must_wait = request.operation.is_write() && self.locks.is_locked(token);
-            return (!must_wait).then_some(Action::Proceed);
+            return if must_wait {
+                self.refuse_wait()
+            } else {
+                Some(Action::Proceed)
+            };
         };
         let id = *id;
         let change = |command| RecordChange { token, id, command };
@@ -335,7 +339,7 @@ impl Participant {
                         request.ticket = ticket.number;
                         Action::Proceed
                     }
-                    None if lock.may_wait => return None,
+                    None if lock.may_wait => return self.refuse_wait(),
                     None => Action::Respond(Ok(StepOutcome::Busy.into())),
                 }
             }
@@ -363,6 +367,7 @@ impl Participant {
             }
             Step::Prepare(grant, partitions, mutations) => {
                 let time = next_time(request).max(grant.time);
+                let partitions = self.budget.partitions(id).unwrap_or(partitions);
                 let prepared = prepared(
                     request,
                     partitions,
@@ -399,17 +404,13 @@ impl Participant {
         cx: &Context,
     ) -> Action {
         let (token, bytes, mut ticket) = (request.token, prepared_bytes(&prepared), grant.ticket);
-        // The snapshot must fit one commit log frame, beside the members of the group.
-        let group_max = GROUP_RECORD_BYTES_MAX.min(cx.entry_bytes_max() / 4 * 3);
-        let shard_max = length_usize(cx.replica.store().memtable_bytes() / SHARD_RECORD_PART);
+        let group_max = group_bytes_max(cx);
         if bytes > group_max {
             let cause = WriteCause::EntryTooLarge(bytes, group_max);
             return fail(WriteError::Rejected(cause));
         }
-        if self.record_bytes + bytes > group_max
-            || self.shard_record_bytes.get() + bytes > shard_max.max(2 * group_max)
-        {
-            return fail(WriteError::Overloaded(WriteCause::TooManyTransactions));
+        if !self.budget.has_room(bytes, cx) {
+            return Action::Respond(Ok(StepOutcome::Busy.into()));
         }
         if injected_bug!(cx.bugs, PrepareInAnotherTerm) && ticket.term != self.last_ticket().term {
             ticket = (self.locks.try_lock(token, id, prepared.mode)).unwrap_or(ticket);
@@ -450,10 +451,13 @@ impl Participant {
             }
             Command::Resolve(_) | Command::Forget { .. } => (WriteTime::MIN, RECORD_OVERHEAD),
         };
-        let before = self.records.get(token, id).map_or(0, record_bytes);
+        if let Some(record) = self.records.get(token, id) {
+            self.budget.remove(id, record);
+        }
         let write = self.records.apply(token, id, change.command.clone());
-        let after = self.records.get(token, id).map_or(0, record_bytes);
-        self.set_record_bytes(self.record_bytes - before + after);
+        if let Some(record) = self.records.get(token, id) {
+            self.budget.add(id, record);
+        }
         let write = write.filter(|(write, _)| {
             let tables = write.mutations.iter().map(|one| one.table);
             write.truncation == cx.state.last_truncation(tables)
@@ -485,11 +489,5 @@ fn prepared(
         write: write.map(Arc::new),
         time,
         archive_time,
-    }
-}
-
-impl Drop for Participant {
-    fn drop(&mut self) {
-        self.set_record_bytes(0);
     }
 }

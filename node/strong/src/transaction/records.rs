@@ -1,5 +1,6 @@
 //! The records of transactions in Raft entries and snapshots; see `docs/internals/transactions.md`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Buf as _;
@@ -58,7 +59,7 @@ fn by_table(partitions: &[Partition]) -> impl Iterator<Item = &[Partition]> {
     partitions.chunk_by(|a, b| a.table == b.table)
 }
 
-fn partitions_bytes(partitions: &[Partition]) -> usize {
+pub(crate) fn partitions_bytes(partitions: &[Partition]) -> usize {
     by_table(partitions).map(|run| 20 + 8 * run.len()).sum()
 }
 
@@ -69,15 +70,17 @@ pub(crate) fn prepared_bytes(prepared: &Prepared<Arc<WriteIntent>>) -> usize {
     RECORD_OVERHEAD + partitions_bytes(&prepared.partitions) + written
 }
 
-/// No encoding of the record is longer.
+/// No encoding of the record is longer, apart from its partitions.
 pub(crate) fn record_bytes(record: &Record<Arc<WriteIntent>>) -> usize {
     match record {
-        Record::Prepared(prepared) => prepared_bytes(prepared),
-        Record::Committed(_, partitions) => RECORD_OVERHEAD + partitions_bytes(partitions),
+        Record::Prepared(prepared) => {
+            prepared_bytes(prepared) - partitions_bytes(&prepared.partitions)
+        }
+        Record::Committed(..) => RECORD_OVERHEAD,
     }
 }
 
-/// Every record lists all partitions, so a table is named only once.
+/// Every prepare lists all partitions, so a table is named only once.
 pub(crate) fn put_partitions(out: &mut Vec<u8>, partitions: &[Partition]) {
     put_sized(out, |out| {
         for run in by_table(partitions) {
@@ -103,6 +106,31 @@ pub(crate) fn take_partitions(bytes: &mut &[u8]) -> Result<Arc<[Partition]>, Mes
     partitions.ok_or(MessageError::Inconsistent)
 }
 
+/// The partitions that an entry or a snapshot has listed so far. Further records of a transaction have an empty list.
+#[derive(Default)]
+pub(crate) struct Listed(BTreeMap<TransactionId, Arc<[Partition]>>);
+
+impl Listed {
+    fn put(&mut self, out: &mut Vec<u8>, id: TransactionId, partitions: &Arc<[Partition]>) {
+        let is_listed = self.0.insert(id, Arc::clone(partitions)).is_some();
+        put_partitions(out, if is_listed { &[] } else { partitions });
+    }
+
+    fn take(
+        &mut self,
+        bytes: &mut &[u8],
+        id: TransactionId,
+    ) -> Result<Arc<[Partition]>, MessageError> {
+        if let Some(listed) = self.0.get(&id) {
+            let partitions = take_sized(bytes)?.is_empty().then(|| Arc::clone(listed));
+            return partitions.ok_or(MessageError::Inconsistent);
+        }
+        Ok(Arc::clone(
+            self.0.entry(id).or_insert(take_partitions(bytes)?),
+        ))
+    }
+}
+
 fn put_key(out: &mut Vec<u8>, token: Token, id: TransactionId) {
     out.extend(token.0.to_le_bytes());
     out.extend(id.0.to_be_bytes());
@@ -113,11 +141,16 @@ fn take_key(bytes: &mut &[u8]) -> Result<(Token, TransactionId), MessageError> {
     Ok((token, TransactionId(bytes.try_get_u128()?)))
 }
 
-fn put_prepared(out: &mut Vec<u8>, prepared: &Prepared<Arc<WriteIntent>>) {
+fn put_prepared(
+    out: &mut Vec<u8>,
+    id: TransactionId,
+    prepared: &Prepared<Arc<WriteIntent>>,
+    listed: &mut Listed,
+) {
     out.push(PREPARED);
     out.extend(prepared.time.0.to_le_bytes());
     out.extend(prepared.archive_time.to_le_bytes());
-    put_partitions(out, &prepared.partitions);
+    listed.put(out, id, &prepared.partitions);
     put_sized(out, |out| {
         if let Some(write) = &prepared.write {
             out.extend(write.truncation.0.to_le_bytes());
@@ -126,9 +159,13 @@ fn put_prepared(out: &mut Vec<u8>, prepared: &Prepared<Arc<WriteIntent>>) {
     });
 }
 
-fn take_prepared(bytes: &mut &[u8]) -> Result<Prepared<Arc<WriteIntent>>, MessageError> {
+fn take_prepared(
+    bytes: &mut &[u8],
+    id: TransactionId,
+    listed: &mut Listed,
+) -> Result<Prepared<Arc<WriteIntent>>, MessageError> {
     let (time, archive_time) = (WriteTime(bytes.try_get_i64_le()?), bytes.try_get_i64_le()?);
-    let partitions = take_partitions(bytes)?;
+    let partitions = listed.take(bytes, id)?;
     let (mut intent, mut write, mut mode) = (take_sized(bytes)?, None, Mode::Shared);
     if !intent.is_empty() {
         mode = Mode::Exclusive;
@@ -164,10 +201,10 @@ impl RecordChange {
         }
     }
 
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>, listed: &mut Listed) {
         put_key(out, self.token, self.id);
         match &self.command {
-            Command::Prepare(prepared) => put_prepared(out, prepared),
+            Command::Prepare(prepared) => put_prepared(out, self.id, prepared, listed),
             Command::Resolve(Decision::Commit(time)) => {
                 out.push(COMMITTED);
                 out.extend(time.0.to_le_bytes());
@@ -177,10 +214,10 @@ impl RecordChange {
         }
     }
 
-    pub(crate) fn decode(bytes: &mut &[u8]) -> Result<Self, MessageError> {
+    pub(crate) fn decode(bytes: &mut &[u8], listed: &mut Listed) -> Result<Self, MessageError> {
         let (token, id) = take_key(bytes)?;
         let command = match bytes.try_get_u8()? {
-            PREPARED => Command::Prepare(take_prepared(bytes)?),
+            PREPARED => Command::Prepare(take_prepared(bytes, id, listed)?),
             COMMITTED => Command::Resolve(Decision::Commit(WriteTime(bytes.try_get_i64_le()?))),
             ABORTED => Command::Resolve(Decision::Abort),
             FORGOTTEN => Command::Forget {
@@ -198,14 +235,15 @@ pub(crate) fn put_records(out: &mut Vec<u8>, records: &Records) {
         out.push(SNAPSHOT_FORMAT);
         out.extend(records.archive_time.to_le_bytes());
     }
+    let mut listed = Listed::default();
     for (token, id, record) in records.iter() {
         put_key(out, token, id);
         match record {
-            Record::Prepared(prepared) => put_prepared(out, prepared),
+            Record::Prepared(prepared) => put_prepared(out, id, prepared, &mut listed),
             Record::Committed(time, partitions) => {
                 out.push(COMMITTED);
                 out.extend(time.0.to_le_bytes());
-                put_partitions(out, partitions);
+                listed.put(out, id, partitions);
             }
         }
     }
@@ -216,19 +254,19 @@ pub(crate) fn take_records(
     mut bytes: &[u8],
     last_time: WriteTime,
 ) -> Result<Records, MessageError> {
-    let mut records = Vec::new();
+    let (mut records, mut listed) = (Vec::new(), Listed::default());
     let archive_time = match bytes.try_get_u8() {
         Ok(SNAPSHOT_FORMAT) => bytes.try_get_i64_le()?,
         Ok(other) => return Err(MessageError::UnknownVersion(other.into())),
         Err(_) => 0,
     };
     while !bytes.is_empty() {
-        let key = take_key(&mut bytes)?;
+        let key @ (_, id) = take_key(&mut bytes)?;
         let record = match bytes.try_get_u8()? {
-            PREPARED => Record::Prepared(take_prepared(&mut bytes)?),
+            PREPARED => Record::Prepared(take_prepared(&mut bytes, id, &mut listed)?),
             COMMITTED => {
                 let time = WriteTime(bytes.try_get_i64_le()?);
-                Record::Committed(time, take_partitions(&mut bytes)?)
+                Record::Committed(time, listed.take(&mut bytes, id)?)
             }
             other => return Err(MessageError::UnknownVersion(other.into())),
         };

@@ -167,6 +167,7 @@ impl Requests {
     fn failed_vote(&self, outcome: Result<Option<StepOutcome>, WriteError>) -> Vote {
         let error = match outcome {
             Ok(Some(StepOutcome::Refused)) => return Vote::Refused,
+            Ok(Some(StepOutcome::Busy)) => WriteError::Overloaded(WriteCause::TooManyTransactions),
             Ok(_) => WriteError::Unknown(WriteCause::Malformed(MessageError::Inconsistent)),
             Err(error) => error,
         };

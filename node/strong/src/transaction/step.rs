@@ -69,7 +69,7 @@ pub enum Step {
 pub enum StepOutcome {
     /// The partition is locked, and these are the results of the reads.
     Granted(Grant, Vec<ReadResult>),
-    /// Another transaction has the lock.
+    /// Another transaction has the lock, or others have all the room for records. Nothing was done.
     Busy,
     /// Nothing was done, and this attempt of the transaction cannot commit.
     Refused,

@@ -2,6 +2,7 @@
 
 use cql_types::Consistency::Quorum;
 use futures_util::future::join_all;
+use messina_sim::tablets::token;
 use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs};
 use node_storage::Reserve;
@@ -12,7 +13,7 @@ use super::super::strong::answer;
 use super::super::strong_merges::write_ahead_of_clocks;
 use super::super::{HOLD, SECOND, until};
 use super::{
-    AFTER, BEFORE, Bank, PREPARE, QUERY, RECEIVE_RAFT, RESOLVE, SEND_RAFT, select, set,
+    AFTER, BEFORE, Bank, LOCK, PREPARE, QUERY, RECEIVE_RAFT, RESOLVE, SEND_RAFT, select, set,
     transaction, transfer,
 };
 use crate::machine::run;
@@ -49,6 +50,28 @@ fn contention_aborts_nothing_and_leaves_the_groups_idle() {
             assert_eq!(counters.transactions_recovered.get(), 0);
             assert_eq!(counters.locks_expired.get(), 0);
         }
+    });
+}
+
+#[test]
+fn wide_transactions_that_share_one_partition_all_commit_in_time() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let state = bank.node(1).state();
+        let mut keys = Vec::from_iter(-400..0);
+        keys.sort_by_key(|key| token(&state, *key));
+        let shared = keys.remove(0);
+        // Taken one by one, the locks of a transaction would need more than its timeout.
+        bank.inject_all(LOCK, Action::Delay(SECOND / 30));
+        let statements = Vec::from_iter(keys.chunks(100).map(|own| {
+            let updates = own.iter().chain([&shared]).map(|key| set(*key, 1) + ";");
+            transaction(&String::from_iter(updates))
+        }));
+        join_all(statements.iter().map(|one| bank.node(3).run(Quorum, one))).await;
+        assert_eq!(
+            bank.node(3).run(Quorum, "SELECT v FROM k.t").await.len(),
+            402
+        );
     });
 }
 
@@ -233,6 +256,10 @@ fn a_full_disk_refuses_a_prepare_and_still_resolves() {
         files.set_quota(Some(files.used()));
         until("the disk is full", || full.storage.disk().is_full()).await;
         assert_eq!(bank.balances().await, AFTER);
+        let alone = transaction(&format!("{};", set(bank.from, 0)));
+        bank.node(3).request(Quorum, &alone).await.unwrap_err();
+        sleep(3 * SECOND).await;
+        assert_eq!(full.strong.counters().locks_expired.get(), 0);
         let error = bank.transfer().await.unwrap_err();
         assert!(
             error.contains("disk") && !error.contains("may have been"),
