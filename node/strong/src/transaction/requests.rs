@@ -267,10 +267,8 @@ impl Leaders for Requests {
         let step = Step::Prepare(grant, Arc::clone(partitions), write.unwrap_or_default());
         match self.send(partition, step).await.map(Outcome::into_step) {
             Ok(Some(StepOutcome::Status(Status::Prepared(time)))) => Vote::Prepared(time),
-            // A recovery by the remaining partitions would count it as prepared, so the coordinator must not abort.
-            _ if is_dropped(&partition) && !partitions.iter().all(is_dropped) => {
-                Vote::Prepared(WriteTime::MIN)
-            }
+            // A recovery before the drop may have aborted it, and a later one counts this partition as prepared.
+            _ if is_dropped(&partition) && !partitions.iter().all(is_dropped) => Vote::Unknown,
             other => self.failed_vote(other),
         }
     }

@@ -102,7 +102,7 @@ fn a_truncation_comes_wholly_before_or_after_a_transaction() {
 }
 
 #[test]
-fn coordinator_and_recovery_agree_on_a_transaction_whose_table_is_dropped() {
+fn a_table_that_is_dropped_during_its_prepare_leaves_the_outcome_unknown() {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
         let node = bank.node(3);
@@ -125,6 +125,7 @@ fn coordinator_and_recovery_agree_on_a_transaction_whose_table_is_dropped() {
         // Until the coordinator has given up resolving it.
         sleep(3 * SECOND).await;
         assert_eq!(bank.balances().await, [0, 20]);
-        response.unwrap();
+        let error = response.unwrap_err().to_string();
+        assert!(error.contains("may have been"), "{error}");
     });
 }
