@@ -25,6 +25,8 @@ tests:
       - { series: 'messina_strong_tablets_unavailable{instance="leaderless"}', values: 0 0 0 }
       - { series: 'messina_strong_groups_leaderless{instance="leaderless"}', values: 0 2 2 }
       - { series: 'messina_strong_groups_failed{instance="failed"}', values: 0 0 1 }
+      - { series: 'messina_transaction_blocked_partitions{instance="blocked"}', values: 0 2 2 }
+      - { series: 'messina_transaction_blocked_partitions{instance="well"}', values: 0 2 0 }
       - { series: 'messina_strong_tablets_unavailable{instance="well"}', values: 0 3 0 }
       - { series: 'messina_strong_groups_failed{instance="well"}', values: 0 0 0 }
     promql_expr_test:
@@ -34,6 +36,7 @@ tests:
           - { labels: '{alertname="MessinaStrongTabletsUnavailable", instance="minority"}', value: 1 }
           - { labels: '{alertname="MessinaStrongTabletsUnavailable", instance="leaderless"}', value: 1 }
           - { labels: '{alertname="MessinaStrongGroupFailed", instance="failed"}', value: 1 }
+          - { labels: '{alertname="MessinaPartitionsBlocked", instance="blocked"}', value: 1 }
 
   - name: self-healing alerts when it stays blocked, and when rows were too old
     interval: 1m

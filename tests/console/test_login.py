@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 PASSWORD = "sésame:€"
 LOCKED = "Only superusers can see this"
-PROTECTED = ["hot_keys", "large_data", "statements", "errors", "slow_queries", "clients", "warnings"]
+PROTECTED = ["hot_keys", "transactions", "large_data", "statements", "errors", "slow_queries", "clients", "warnings"]
 
 
 @pytest.fixture(scope="module")

@@ -18,6 +18,7 @@ mod ring;
 mod roles;
 mod snapshots;
 mod tasks;
+mod transactions;
 mod views;
 
 pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict, TabletsLacking};
@@ -43,4 +44,5 @@ pub use snapshots::{
     ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots, SnapshotRequest, SnapshotTable,
 };
 pub use tasks::{ChildTask, TaskStatus};
+pub use transactions::{ListedPartition, ListedTransaction};
 pub use views::{ViewBuildStatus, ViewCheckResult};

@@ -47,6 +47,8 @@ pub enum Report {
     Schema,
     /// Its most requested partitions.
     HotKeys,
+    /// Its contended partitions, and a [`ListedTransaction`](crate::ListedTransaction) for each that is blocked or has lost a part.
+    Transactions,
     /// Its large partitions, rows and cells.
     LargeData,
     /// Its costliest statements.

@@ -7,6 +7,7 @@ import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { gather, groups, max, ratio, sum } from "./merge.js";
 import { hotKeysPanel, largeDataPanel } from "./partitions.js";
+import { transactionPanels } from "./transactions.js";
 import {
   empty,
   figures,
@@ -122,6 +123,7 @@ export function tablesPage(view) {
   sort.onchange = reload;
   hotKeysPanel(view);
   largeDataPanel(view);
+  transactionPanels(view);
 }
 
 /** @param {Cluster<Reports["tables"]>} cluster @param {Grid} grid */
@@ -168,6 +170,7 @@ export function tablePage(view) {
   view.livePanel({ title: "Size and requests", note: NOTE, controls }, () => report("tables", scope), summary);
   hotKeysPanel(view);
   largeDataPanel(view);
+  transactionPanels(view);
   view.protectedPanel(
     { title: "Schema" },
     () => schema(scope),

@@ -40,6 +40,7 @@
  *   cache_hits: Figure, cache_misses: Figure, errors: Figure, reads: Latency, writes: Latency,
  *   repair_age_seconds?: Figure, repair_blocked_by?: string[], is_strongly_consistent?: boolean}} TableStats
  * @typedef {TableName & {key: string, kind: string, rate: Figure, share: Figure}} HotKey
+ * @typedef {{id: string, partitions: (TableName & {token: string, key: string | null, is_blocked: boolean})[]}} Transaction
  * @typedef {TableName & {kind: string, partition_key: string, clustering_key: string | null, column: string | null,
  *   bytes: Figure, rows: Figure, elements: Figure}} LargeData
  * @typedef {Scope & {text: string, kind: string, count: Figure, errors: Figure, total_micros: Figure,
@@ -68,6 +69,7 @@
  * @property {Overview} overview
  * @property {{total: number, tables: TableStats[]}} tables
  * @property {{keys: HotKey[]}} hot_keys
+ * @property {{contended: HotKey[], transactions: Transaction[]}} transactions
  * @property {{records: LargeData[]}} large_data
  * @property {{statements: Statement[], system_statements?: Statement[], total?: number}} statements
  * @property {{kinds: Record<string, number>, total: number, failures: Failure[]}} errors

@@ -32,6 +32,7 @@ mod statements;
 pub(crate) mod tables;
 mod tablets;
 mod tasks;
+mod transactions;
 
 pub use context::ReportContext;
 pub use moves::MoveProgress;

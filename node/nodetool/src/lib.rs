@@ -33,6 +33,7 @@ mod table_stats;
 mod table_stats_lines;
 mod tls;
 mod top_partitions;
+mod transactions;
 mod unsupported;
 mod views;
 
@@ -75,6 +76,7 @@ pub fn command() -> Command {
         .subcommands(availability::commands())
         .subcommands([table_stats::command(), top_partitions::command()])
         .subcommand(report::command())
+        .subcommand(transactions::command())
         .subcommands(histograms::commands())
         .subcommands(compaction::commands())
         .subcommands(snapshots::commands())
@@ -176,6 +178,7 @@ async fn dispatch(
         "proxyhistograms" => histograms::of_coordinator(node).await,
         "importroles" => roles::run(node, given).await,
         "toppartitions" => top_partitions::run(node, given).await,
+        "transactions" => transactions::run(node).await,
         "report" => report::run(node, given).await,
         "recover" if given.get_flag("all") => recover_all::run(node, given, console).await,
         "recover" => recover::run(node, given, console).await,

@@ -18,7 +18,7 @@ use crate::operations::{Watched, with_progress};
 use crate::output::Output;
 use crate::progress::Console;
 use crate::recover::{RECOVERED, Situation};
-use crate::{data_at_risk, recover_tablets, repair};
+use crate::{data_at_risk, recover_tablets, repair, transactions};
 
 const AGAIN: &str = "messina nodetool recover --all";
 
@@ -55,6 +55,10 @@ pub(crate) async fn run(
     steps.repair().await?;
     let risk = data_at_risk::fetch(node, &[]).await?;
     let mut lines = data_at_risk::emptied(&risk);
+    // A tablet without any surviving replica has answered its transactions only since it began again.
+    if !risk.emptied.is_empty() {
+        lines.extend(transactions::affected(node, false).await);
+    }
     lines.push(
         "The cluster is recovered: every tablet has its replicas, and is repaired.".to_owned(),
     );
@@ -180,6 +184,7 @@ impl Steps<'_> {
             recovered.map_err(|why| format!("{why}\nNext: when that is settled, run: {AGAIN}"))?;
         if !recovered.is_empty() {
             self.say(recover_tablets::summary(&recovered));
+            self.say(transactions::affected(self.node, true).await);
         }
         Ok(())
     }

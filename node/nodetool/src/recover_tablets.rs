@@ -8,8 +8,8 @@ use node_api_types::LostTablet;
 
 use crate::arguments::flag;
 use crate::client::Client;
-use crate::data_at_risk;
 use crate::output::{Output, table};
+use crate::{data_at_risk, transactions};
 
 const PATH: &str = "/raft/tablet_recovery";
 
@@ -66,6 +66,9 @@ pub(crate) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
         risk.nodes.retain(|one| one.is_excluded && !lost.is_empty());
         lines.extend(risk.nodes.iter().map(data_at_risk::silence));
         lines.extend(data_at_risk::emptied(&risk));
+    }
+    if !lost.is_empty() {
+        lines.extend(transactions::affected(node, force).await);
     }
     if force && !lost.is_empty() {
         lines.push(format!(

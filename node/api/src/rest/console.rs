@@ -65,6 +65,7 @@ const FILES: &[(&str, &str)] = files![
     "poll.js",
     "statement-filter.js",
     "theme.js",
+    "transactions.js",
     "uPlot.LICENSE.txt",
     "uPlot.iife.min.js",
     "uPlot.min.css",

@@ -116,6 +116,12 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     )
     .with(&[KEYSPACE, TABLE]),
     Endpoint::get(
+        "/messina/cluster/transactions",
+        "each node's contended partitions, and the transactions that are blocked or may be applied in part",
+        handler!(Cluster(Report::Transactions)),
+    )
+    .with(&[KEYSPACE, TABLE, LIMIT]),
+    Endpoint::get(
         "/messina/cluster/large_data",
         "each node's largest partitions, rows and cells",
         handler!(Cluster(Report::LargeData)),

@@ -39,6 +39,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
 const PROTECTED_READS: [&str; 21] = [
     "/messina/backup/schedule",
     "/messina/cluster/hot_keys",
+    "/messina/cluster/transactions",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
     "/messina/cluster/errors",

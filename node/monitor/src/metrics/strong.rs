@@ -14,6 +14,22 @@ pub(super) fn metrics(node: &StatusContext, unavailable: u64) -> Vec<Metric> {
     [cluster, node.strong.metrics()].concat()
 }
 
+/// Anybody may read the status, so it names no keys. A bug report leaves out what follows the colon.
+fn blocked(node: &StatusContext) -> Option<String> {
+    const NAMED_MAX: usize = 3;
+    let transactions = node.strong.transactions();
+    let count = Some(transactions.blocked_partitions()).filter(|count| *count > 0)?;
+    let reports = transactions.reports();
+    let blocked = reports
+        .iter()
+        .flat_map(|one| &one.partitions)
+        .filter(|one| one.is_blocked);
+    let named = Vec::from_iter(blocked.take(NAMED_MAX).map(ToString::to_string)).join(", ");
+    Some(format!(
+        "{count} partitions are blocked by transactions that wait for a tablet without a leader, such as: {named}; start the nodes that are down, and see `messina nodetool transactions`"
+    ))
+}
+
 /// For the status of the node.
 pub(super) fn problems(
     node: &StatusContext,
@@ -53,5 +69,9 @@ pub(super) fn problems(
             "{count} strongly consistent replicas of this node may have lost writes, and are rebuilt as soon as the other replicas respond; start the nodes that are down, or remove them"
         )),
     };
-    quorum.into_iter().chain(failed).chain(suspended)
+    quorum
+        .into_iter()
+        .chain(failed)
+        .chain(suspended)
+        .chain(blocked(node))
 }

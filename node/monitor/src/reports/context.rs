@@ -17,6 +17,7 @@ use node_rpc::Endpoint;
 use node_snapshot::Snapshots;
 use node_storage::Storage;
 use node_streaming::Streams;
+use node_strong::StrongHandle;
 
 use crate::program::Program;
 use crate::table_storage::TableStorage;
@@ -55,6 +56,8 @@ pub struct ReportContext {
     pub table_storage: Arc<TableStorage>,
     /// The tablets that this node sends and receives.
     pub streams: Streams,
+    /// The Raft groups of strongly consistent tablets.
+    pub strong: StrongHandle,
     /// The repairs that this node coordinates.
     pub repairs: Arc<Repairs>,
 }

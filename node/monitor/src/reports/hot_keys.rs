@@ -54,8 +54,34 @@ impl HotKeys {
     pub(super) fn sample(&self, node: &ReportContext, elapsed: Duration) {
         let samples = Vec::from_iter(node.clients.stats.iter().map(|shard| shard.keys.take()));
         let requests = samples.iter().map(|sample| sample.requests).sum();
-        let keys = merged(samples.into_iter().flat_map(|sample| sample.keys)).into_iter();
-        let keys = keys
+        self.add(
+            samples.into_iter().flat_map(|sample| sample.keys),
+            requests,
+            elapsed,
+        );
+    }
+
+    /// Counts the requests that have waited for a lock on this node's leaders, in place of all that it coordinates.
+    pub(super) fn sample_lock_waits(&self, node: &ReportContext, elapsed: Duration) {
+        let mut waits = node.strong.transactions().take_lock_waits();
+        // The first sample of a partition gives its key, which a transaction that reads nothing does not name.
+        waits.sort_by_key(|(wait, _)| wait.key.is_empty());
+        let requests = waits.iter().map(|(_, count)| count).sum();
+        let keys = waits.into_iter().map(|(wait, count)| HotKey {
+            table: wait.table,
+            token: wait.token,
+            is_write: true,
+            key: wait.key,
+            count,
+            error: 0,
+            samples: 1,
+        });
+        self.add(keys, requests, elapsed);
+    }
+
+    fn add(&self, keys: impl Iterator<Item = HotKey>, requests: u64, elapsed: Duration) {
+        let keys = merged(keys)
+            .into_iter()
             .filter(|key| key.samples >= SAMPLES_MIN)
             .take(KEYS_PER_PERIOD)
             .collect();
@@ -180,19 +206,20 @@ fn merged(keys: impl Iterator<Item = HotKey>) -> Vec<HotKey> {
 }
 
 /// With colons between its columns, as `nodetool getendpoints` takes it.
+pub(super) fn format_key(table: &Table, key: &[u8]) -> Option<String> {
+    let (key, columns) = (
+        PartitionKey::from_bytes(key.to_vec().into()).ok()?,
+        table.partition_key(),
+    );
+    let values = columns.iter().zip(key.components(columns.len()).ok()?);
+    Some(
+        Vec::from_iter(values.map(|(column, value)| {
+            to_text(&column.ty, value).unwrap_or_else(|| to_literal(&column.ty, value))
+        }))
+        .join(":"),
+    )
+}
+
 fn key_text(table: &Table, key: &HotKey) -> String {
-    let text = || {
-        let (key, columns) = (
-            PartitionKey::from_bytes(key.key.clone().into()).ok()?,
-            table.partition_key(),
-        );
-        let values = columns.iter().zip(key.components(columns.len()).ok()?);
-        Some(
-            Vec::from_iter(values.map(|(column, value)| {
-                to_text(&column.ty, value).unwrap_or_else(|| to_literal(&column.ty, value))
-            }))
-            .join(":"),
-        )
-    };
-    text().unwrap_or_else(|| format!("(a long key with token {})", key.token.0))
+    format_key(table, &key.key).unwrap_or_else(|| format!("(a key with token {})", key.token.0))
 }

@@ -28,7 +28,7 @@ use super::sampler::Sampler;
 use super::statement_history::StatementHistory;
 use super::{
     clients, cluster, diagnostics, event_sources, findings, keyspaces, large_data, peer_history,
-    requests, statements, tables, tablets, tasks,
+    requests, statements, tables, tablets, tasks, transactions,
 };
 use crate::health::{HealthMonitor, StopCheck};
 
@@ -67,6 +67,7 @@ impl MonitorInit {
             history: RefCell::default(),
             events: RefCell::default(),
             hot_keys: HotKeys::default(),
+            contended_keys: HotKeys::default(),
             statements: StatementHistory::default(),
         };
         let serving = self.queues.map(|mut queue| {
@@ -97,6 +98,7 @@ struct Monitor {
     history: RefCell<History>,
     events: RefCell<Events>,
     hot_keys: HotKeys,
+    contended_keys: HotKeys,
     statements: StatementHistory,
 }
 
@@ -129,6 +131,7 @@ impl Monitor {
                 self.history.borrow_mut().add(own, next, sample);
                 sampled.send_replace(next);
                 self.hot_keys.sample(node, elapsed);
+                self.contended_keys.sample_lock_waits(node, elapsed);
                 self.statements.collect(node);
                 self.moves.observe(node);
                 warned = statements::warn_of_tombstones(node, warned);
@@ -250,6 +253,10 @@ impl Monitor {
                 json!({ "cql": table.map(|table| describe_table(table, Internals::Hide)) })
             }
             Report::HotKeys => json!({ "keys": self.hot_keys.hottest(&state, selection) }),
+            Report::Transactions => json!({
+                "contended": self.contended_keys.hottest(&state, selection),
+                "transactions": transactions::list(node, selection),
+            }),
             Report::LargeData => large_data::report(node, selection),
             Report::Statements => {
                 let activity = self.statements.since(node, selection.since);

@@ -153,6 +153,14 @@ groups:
           summary: "{{ $value }} replicas of strongly consistent tablets have stopped on {{ $labels.instance }}"
           description: "The log names the error. Restart or replace the node."
 
+      - alert: MessinaPartitionsBlocked
+        expr: messina_transaction_blocked_partitions > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Transactions block {{ $value }} partitions on {{ $labels.instance }}"
+          description: "They wait for a tablet without a leader. `messina nodetool transactions` lists them."
+
       - alert: MessinaNotReady
         expr: messina_ready == 0
         for: 5m

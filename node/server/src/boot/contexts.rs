@@ -257,6 +257,7 @@ impl NodeShared {
 
     pub(crate) fn report_context(&self) -> ReportContext {
         ReportContext {
+            strong: self.strong.clone(),
             env: self.env.clone(),
             program: PROGRAM,
             published: Arc::clone(&self.published),
