@@ -4,7 +4,9 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_schema::{Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_table_in};
+use cql_schema::{
+    Index, Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_table_in,
+};
 use cql_types::{TableId, Uuid, timeuuid_micros};
 use node_cluster::{ClusterState, load, reload_schema};
 use node_env::offload;
@@ -181,7 +183,11 @@ fn add_dropped(
                 losses.push(part(LossKind::View, &view.name, Some(create)));
             }
         }
-        for index in table.indexes() {
+        // A failed build drops its unique index, which must not hide an earlier statement from an undo.
+        let was_complete = |index: &&Index| {
+            !index.is_unique() || index.table.is_some_and(|id| before.is_view_built(id))
+        };
+        for index in table.indexes().iter().filter(was_complete) {
             if now
                 .indexes()
                 .iter()

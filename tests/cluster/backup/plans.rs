@@ -109,7 +109,7 @@ async fn another_consistency_or_replication_is_named_before_anything_changes() {
     let node = with_rows(&[]).await;
     let directory = location(&node);
     let script = "
-        CREATE MATERIALIZED VIEW k.v AS SELECT p FROM k.t WHERE p IS NOT NULL PRIMARY KEY (p)
+        CREATE MATERIALIZED VIEW k.v AS SELECT p FROM k.t WHERE p IS NOT NULL PRIMARY KEY (p) WITH synchronous_updates = false
         CREATE KEYSPACE bank WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND tablets = {'initial': 1} AND consistency = 'global'
         CREATE TABLE bank.accounts (p int PRIMARY KEY)";
     cql(&node, script).await;
@@ -180,4 +180,40 @@ async fn a_restore_warns_of_the_table_options_that_the_engine_ignores(
         "{said}"
     );
     assert_eq!(count(&node, "k.t").await, 40);
+}
+
+#[tokio::test]
+async fn a_restore_keeps_unique_indexes_and_strongly_consistent_views_exact() {
+    let node = with_rows(&[]).await;
+    let directory = location(&node);
+    let script = "
+        CREATE TABLE k.users (p int PRIMARY KEY, v int) WITH transactional_mode = 'full'
+        CREATE UNIQUE INDEX one_v ON k.users (v)
+        CREATE MATERIALIZED VIEW k.by_v AS SELECT p FROM k.users WHERE p IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p)
+        INSERT INTO k.users (p, v) VALUES (1, 1)";
+    cql(&node, script).await;
+    messina(&node, &format!("backup {directory}"))
+        .await
+        .unwrap();
+    let restore = format!("restore {directory} --only k.users");
+    refused(
+        &node,
+        &format!("{restore} --merge"),
+        "the unique index one_v",
+    )
+    .await;
+
+    messina(&node, &format!("{restore} --as k.copy"))
+        .await
+        .unwrap();
+    cql(&node, "TRUNCATE k.users").await;
+    messina(&node, "restore --undo k.users").await.unwrap();
+    for found in [
+        "k.copy WHERE v = 1",
+        "k.copy_by_v",
+        "k.users WHERE v = 1",
+        "k.by_v",
+    ] {
+        assert_eq!(count(&node, found).await, 1, "{found}");
+    }
 }

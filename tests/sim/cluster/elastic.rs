@@ -26,6 +26,7 @@ mod strong_merges;
 mod strong_retired;
 mod strong_shards;
 mod strong_times;
+mod strong_views;
 mod transactional_mode;
 mod transactions;
 mod vectors;

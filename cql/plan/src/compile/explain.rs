@@ -311,6 +311,7 @@ fn write(plan: &WritePlan) -> Vec<String> {
             ""
         };
         lines.push(format!("strongly consistent: {first}one Raft round for each partition, at any consistency level"));
+        lines.extend(strong_views(table));
         return lines;
     }
     if plan.conditions.is_some() {
@@ -335,6 +336,16 @@ fn write(plan: &WritePlan) -> Vec<String> {
     }
     lines.push(read_before_write(plan));
     lines
+}
+
+/// What the unique indexes and views of a strongly consistent table add to a write.
+fn strong_views(table: &Table) -> Option<String> {
+    let unique = table.indexes().iter().filter(|index| index.is_unique());
+    let mut all = Vec::from_iter(unique.map(|index| format!("unique index {}", index.name)));
+    all.extend((table.views().len() > all.len()).then(|| "a materialized view".to_owned()));
+    (!all.is_empty()).then(|| {
+        format!("a transaction if it changes {}: it locks and reads the rows, then locks their old and new keys", all.join(" or "))
+    })
 }
 
 fn read_before_write(plan: &WritePlan) -> String {

@@ -10,10 +10,11 @@ use cql_mutation::{
 };
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Seconds, decode_clustering, quoted, to_literal};
-use futures_util::{StreamExt as _, future, stream};
+use futures_util::{StreamExt as _, stream};
 use node_env::Deadline;
 use node_replica::{RequestContext, WriteError};
 use node_strong::{Interrupted, LockSet, Transaction};
+use tokio::time::sleep;
 
 use super::changes::{ViewChanges, Violation, with_skew};
 use super::writer::StrongViewWriter;
@@ -21,6 +22,9 @@ use super::writer::StrongViewWriter;
 /// The rows of one transaction. Each of its records names all partitions, and clients wait for its locks.
 const TRANSACTION_ROWS: usize = 8;
 const TRANSACTIONS_IN_FLIGHT: usize = 8;
+
+/// A row is tried once more after this time, in which the records of earlier transactions are forgotten.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A message quotes so many characters of a value.
 const LITERAL_CHARS_MAX: usize = 64;
@@ -54,32 +58,35 @@ impl Rewriter<'_> {
     /// Rewrites rows in small transactions. After an error, any of them may be done.
     pub(crate) async fn rewrite(&self, rows: &[Rewrite]) -> Result<Refused, WriteError> {
         let has_failed = Cell::new(false);
-        // Those in flight run to their ends, because a cancelled one would keep its locks for a while.
-        let mut results = stream::iter(rows.chunks(TRANSACTION_ROWS))
-            .take_while(|_| future::ready(!has_failed.get()))
-            .map(|chunk| self.rewrite_chunk(chunk))
-            .buffer_unordered(TRANSACTIONS_IN_FLIGHT);
-        let mut all = Ok(Refused::default());
-        while let Some(result) = results.next().await {
-            all = all.and_then(|mut all| {
-                let refused = result?;
-                all.skipped += refused.skipped;
-                all.violations.extend(refused.violations);
-                Ok(all)
-            });
-            has_failed.set(all.is_err());
+        // After a failure no more begin. Those in flight run to their ends, because a cancelled one would keep its locks for a while.
+        let attempt = async |chunk| {
+            if !has_failed.get() && matches!(self.transact(chunk).await, Ok(Ok(()))) {
+                return None;
+            }
+            has_failed.set(true);
+            Some(chunk)
+        };
+        let attempts = stream::iter(rows.chunks(TRANSACTION_ROWS)).map(attempt);
+        let left: Vec<_> = attempts
+            .buffer_unordered(TRANSACTIONS_IN_FLIGHT)
+            .collect()
+            .await;
+        // They may have overloaded a tablet together, and would do so again on every retry of the page.
+        let mut refused = Refused::default();
+        for chunk in left.into_iter().flatten() {
+            if !matches!(self.transact(chunk).await, Ok(Ok(()))) {
+                self.rewrite_each(chunk, &mut refused).await?;
+            }
         }
-        all
+        Ok(refused)
     }
 
-    async fn rewrite_chunk(&self, rows: &[Rewrite]) -> Result<Refused, WriteError> {
-        let mut refused = Refused::default();
-        match self.transact(rows).await {
-            Ok(Ok(())) => return Ok(refused),
-            Err(error) if !error.is_rejection() => return Err(error),
-            // One row is to blame, or they are too large together.
-            Ok(Err(_)) | Err(_) => {}
-        }
+    /// Gives each row its own transaction, since one of them is to blame, or they are too large together.
+    async fn rewrite_each(
+        &self,
+        rows: &[Rewrite],
+        refused: &mut Refused,
+    ) -> Result<(), WriteError> {
         for row in rows {
             let own = || self.describe(row.base.as_ref());
             match self.rewrite_row(row).await? {
@@ -98,11 +105,16 @@ impl Rewriter<'_> {
                 Err(error @ Violation::TooLarge) => return Err(error.into()),
             }
         }
-        Ok(refused)
+        Ok(())
     }
 
     async fn rewrite_row(&self, row: &Rewrite) -> Result<Result<(), Violation>, WriteError> {
-        match self.transact(slice::from_ref(row)).await? {
+        let mut outcome = self.transact(slice::from_ref(row)).await;
+        if outcome.as_ref().is_err_and(WriteError::is_retryable) {
+            sleep(RETRY_PAUSE).await;
+            outcome = self.transact(slice::from_ref(row)).await;
+        }
+        match outcome? {
             // After a loss of data, the other entry may be the wrong one.
             Err(Violation::Duplicate(_, entry)) => {
                 let other = Rewrite {

@@ -18,6 +18,11 @@ pub enum ViewCheckError {
     /// All replicas of a tablet are excluded.
     #[error("a tablet has no replica left")]
     NoReplica,
+    /// Its recovery decides which rows a strongly consistent tablet keeps.
+    #[error(
+        "a strongly consistent tablet has lost its majority; run `messina nodetool recovertablets` first"
+    )]
+    LostMajority,
     /// The stored definition of the view is damaged.
     #[error(transparent)]
     Definition(#[from] DecodeError),

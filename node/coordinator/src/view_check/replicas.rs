@@ -202,6 +202,9 @@ impl Replicas {
         with_pending: bool,
     ) -> Result<BTreeSet<HostId>, ViewCheckError> {
         let route = state.route(table.id).ok_or(ViewCheckError::Dropped)?;
+        if route.tablet(token).has_lost_majority(&state.topology) {
+            return Err(ViewCheckError::LostMajority);
+        }
         let sets = route.replica_sets(token);
         let written = sets.write.iter().chain(sets.pending.unwrap_or_default());
         let replicas = sets.read.iter().chain(written.filter(|_| with_pending));

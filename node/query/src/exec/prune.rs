@@ -33,7 +33,7 @@ fn failed(error: &ViewCheckError) -> ErrorBody {
         ViewCheckError::Read(error) => failure::read(error, Consistency::All),
         ViewCheckError::Write(error) => failure::write(error, Consistency::All, WriteType::Simple),
         ViewCheckError::Dropped => failure::invalid(error.to_string()),
-        ViewCheckError::Down(_) | ViewCheckError::NoReplica => {
+        ViewCheckError::Down(_) | ViewCheckError::NoReplica | ViewCheckError::LostMajority => {
             let kind = ErrorKind::Unavailable {
                 consistency: Consistency::All,
                 required: 1,

@@ -1,0 +1,201 @@
+//! Views that are created and dropped beside writes.
+
+use std::cell::Cell;
+
+use cql_types::Consistency::{One, Quorum};
+use futures_util::future::join_all;
+use node_env::InjectedBug;
+use node_env::injection::Action;
+use rstest::rstest;
+use tokio::time::sleep;
+
+use super::super::super::Member;
+use super::super::super::view_check::await_builds;
+use super::super::injected_bugs::assert_needed;
+use super::super::strong::strong_with;
+use super::super::{Cluster, KEYS, SECOND, all_keys, until};
+use super::{DUPLICATE, UNIQUE, VIEW, assert_exact, assert_refused, cluster_with, set};
+use crate::machine::run;
+
+fn inject_all(cluster: &Cluster, point: &str) {
+    cluster
+        .members
+        .iter()
+        .for_each(|member| member.inject(point, Action::Fail));
+}
+
+fn end_injections(cluster: &Cluster) {
+    cluster.members.iter().for_each(Member::end_injections);
+}
+
+#[rstest]
+#[case::plain("UPDATE k.t SET v = 1 WHERE p = 0")]
+#[case::one_phase("BEGIN TRANSACTION UPDATE k.t SET v = 1 WHERE p = 0; COMMIT TRANSACTION")]
+#[case::two_phases(
+    "BEGIN BATCH UPDATE k.t SET v = 1 WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH"
+)]
+fn a_coordinator_that_has_missed_a_view_waits_for_it(#[case] write: &str) {
+    assert_needed(InjectedBug::WriteWithoutNewView, async |bugs| {
+        let cluster = strong_with(bugs, 3, 1, 1).await;
+        cluster.stop_balancer().await;
+        let leader = cluster.node(cluster.leader().await);
+        let (_, others) = cluster.replicas(0);
+        let stale = others
+            .iter()
+            .find(|one| one.number != leader.number)
+            .unwrap();
+        stale.inject("rpc_receive_group0", Action::Fail);
+        stale.set_options(|options| options.write_timeout = 30 * SECOND);
+        leader.run(One, VIEW).await;
+        // By then the other nodes have built their tablets.
+        sleep(2 * SECOND).await;
+        assert!(stale.state().views().next().is_none());
+        tokio::join!(stale.run(One, write), async {
+            sleep(SECOND).await;
+            stale.end_injections();
+        });
+        await_builds(&cluster.members).await;
+        leader.run(Quorum, "SELECT p FROM k.by_v").await == [0]
+    });
+}
+
+#[test]
+fn a_build_waits_for_every_replica_that_could_lead() {
+    run(1, async {
+        let cluster = cluster_with(3, 3, &[]).await;
+        let leader = cluster.node(cluster.leader().await);
+        for key in all_keys() {
+            leader.run(One, &set(key, key)).await;
+        }
+        let stale = cluster.node(1 + leader.number % 3);
+        stale.inject("rpc_receive_group0", Action::Fail);
+        assert!(leader.warnings(VIEW).await.contains("cannot be read until"));
+        assert_refused(leader, "SELECT p FROM k.by_v", "until it is built").await;
+        for shard in cluster
+            .members
+            .iter()
+            .flat_map(|member| &member.node.shards)
+        {
+            assert_eq!(shard.replica.view_backlog().counters.built_rows.get(), 0);
+        }
+        stale.end_injections();
+        await_builds(&cluster.members).await;
+        assert_eq!(leader.run(Quorum, "SELECT p FROM k.by_v").await, all_keys());
+    });
+}
+
+#[test]
+fn no_write_fails_or_is_missed_while_views_come_and_go() {
+    run(crate::seeds(1).start, async {
+        let (cluster, is_done) = (cluster_with(3, 3, &[]).await, Cell::new(false));
+        let node = cluster.node(1);
+        for key in 0..3 * KEYS {
+            node.run(One, &set(key, -key - 1)).await;
+        }
+        let writers = cluster.members.iter().map(async |member| {
+            let values = (i32::from(member.number)..).step_by(3);
+            for value in values.take_while(|_| !is_done.get()) {
+                member.run(One, &set(value / 2 % KEYS, value)).await;
+                sleep(SECOND / 100).await;
+            }
+        });
+        tokio::join!(join_all(writers), async {
+            for statement in [
+                UNIQUE,
+                VIEW,
+                "DROP INDEX k.one_v",
+                "ALTER TABLE k.t ADD w int",
+                UNIQUE,
+            ] {
+                node.run(One, statement).await;
+            }
+            await_builds(&cluster.members).await;
+            is_done.set(true);
+        });
+        assert_exact(node, &["one_v", "by_v"]).await;
+    });
+}
+
+#[test]
+fn a_build_slows_down_for_rows_that_overload_a_tablet_together() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &["ALTER TABLE k.t ADD x text"]).await;
+        let (node, text) = (cluster.node(1), "x".repeat(2_000));
+        for key in 0..100 {
+            node.run(
+                One,
+                &format!("UPDATE k.t SET v = {key}, x = '{text}' WHERE p = {key}"),
+            )
+            .await;
+        }
+        assert_eq!(node.warnings(VIEW).await, "");
+        assert_eq!(node.run(Quorum, "SELECT p FROM k.by_v").await.len(), 100);
+    });
+}
+
+#[test]
+fn a_long_build_enforces_new_values_and_fails_after_a_restart() {
+    run(1, async {
+        let mut cluster = cluster_with(1, 1, &[&set(1, 1)]).await;
+        inject_all(&cluster, "view_build_step");
+        let node = cluster.node(1);
+        assert!(node.warnings(UNIQUE).await.contains("build_failure"));
+        // The first row has no entry yet.
+        node.run(One, &set(2, 1)).await;
+        assert_refused(node, &set(3, 1), DUPLICATE).await;
+        assert_eq!(
+            node.run(Quorum, "SELECT p FROM k.t WHERE v = 1").await,
+            [1, 2]
+        );
+        end_injections(&cluster);
+        let machine = cluster.kill(1).await;
+        cluster.start(1, machine).await;
+        let node = cluster.node(1);
+        until("the index is dropped", || {
+            node.state().views().next().is_none()
+        })
+        .await;
+        let state = node.state();
+        assert_eq!(
+            state
+                .index_build_failure(state.schema.table("k", "t").unwrap())
+                .unwrap(),
+            "Cannot build the unique index one_v: the rows (p = 1) and (p = 2) have the same value"
+        );
+    });
+}
+
+#[test]
+fn the_replay_of_an_older_batch_updates_views_and_loses_to_later_writes() {
+    run(1, async {
+        let other = "CREATE TABLE k.other (p int PRIMARY KEY)";
+        let cluster = cluster_with(3, 3, &[other, &set(4, 4)]).await;
+        let node = cluster.node(1);
+        inject_all(&cluster, "batch_logged");
+        inject_all(&cluster, "skip_batch_replay");
+        // Too many partitions for a transaction.
+        let filler = (0..256).map(|p| format!("INSERT INTO k.other (p) VALUES ({p})"));
+        let parts = Vec::from_iter((0..4).map(|p| set(p, p)).chain(filler)).join("; ");
+        let batch = format!("BEGIN BATCH {parts}; DELETE FROM k.t WHERE p = 4 APPLY BATCH");
+        node.request(One, &batch).await.unwrap_err();
+        for statement in [
+            UNIQUE,
+            VIEW,
+            &set(1, 11),
+            "DELETE FROM k.t WHERE p = 2",
+            &set(5, 3),
+        ] {
+            node.run(One, statement).await;
+        }
+        end_injections(&cluster);
+        for _ in 0..30 {
+            if node.keys("k.other").await.is_empty() {
+                sleep(5 * SECOND).await;
+            }
+        }
+        sleep(5 * SECOND).await;
+        assert_eq!(node.run(Quorum, "SELECT p FROM k.by_v").await, [0, 1, 5]);
+        assert_eq!(node.run(Quorum, "SELECT v FROM k.t").await, [0, 3, 11]);
+        assert_exact(node, &["one_v", "by_v"]).await;
+    });
+}
