@@ -7,3 +7,4 @@ mod properties;
 mod rows;
 mod single_row;
 mod support;
+mod transactions;

@@ -21,7 +21,7 @@ use goldenscript::{Command, Context, Runner};
 
 use crate::support::{Outcome, Session};
 
-type Store = BTreeMap<(TableId, Token, Vec<u8>), PartitionUpdate>;
+pub(crate) type Store = BTreeMap<(TableId, Token, Vec<u8>), PartitionUpdate>;
 
 /// Result rows as text.
 struct Text<'c> {
@@ -41,7 +41,7 @@ impl RowSink for Text<'_> {
     }
 }
 
-fn write(store: &mut Store, mutations: Vec<Mutation>) {
+pub(crate) fn write(store: &mut Store, mutations: Vec<Mutation>) {
     for mutation in mutations {
         let place = (
             mutation.table,
@@ -53,7 +53,7 @@ fn write(store: &mut Store, mutations: Vec<Mutation>) {
     }
 }
 
-fn read(store: &Store, table: &Table, command: &ReadCommand) -> ReadResult {
+pub(crate) fn read(store: &Store, table: &Table, command: &ReadCommand) -> ReadResult {
     let mut reconciler = Reconciler::new(command, table);
     for ((id, token, key), update) in store {
         let key = PartitionKey::from_bytes(key.clone().into()).unwrap();

@@ -1,0 +1,149 @@
+//! What a transaction reads, and its limits. `tests/golden` has its results.
+
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use cql_plan::{BindContext, KeyLimits, PlanError, PreparedKind, RowSink};
+use cql_types::{Bound, Seconds, WriteTime};
+
+use crate::rows::{Store, read, write};
+use crate::support::{Outcome, Session, Values};
+
+const CONTEXT: BindContext = BindContext {
+    timestamp: WriteTime(1),
+    node_time: 1,
+    now: Seconds(1),
+    unique: 1,
+    statement: 0,
+    key_limits: KeyLimits::DEFAULT,
+};
+
+const ROW: &str = "LET x = (SELECT * FROM t WHERE k = 1 AND c = 1);";
+
+struct Ignored;
+
+impl RowSink for Ignored {
+    fn begin_row(&mut self) {}
+
+    fn cell(&mut self, _: Option<&[u8]>) {}
+}
+
+struct Fixture(Session, Store);
+
+impl Fixture {
+    fn new() -> Self {
+        let mut session = Session::new();
+        session.run("CREATE TABLE t (k int, c int, v int, w int, s text, PRIMARY KEY (k, c)) WITH transactional_mode = 'full'");
+        Self(session, Store::new())
+    }
+
+    /// Runs a transaction, and returns how many columns each of its reads has.
+    fn run(&mut self, body: &str, values: &[Bound<&[u8]>]) -> Result<Vec<usize>, PlanError> {
+        let prepared = self
+            .0
+            .prepare(&format!("BEGIN TRANSACTION {body} COMMIT TRANSACTION"));
+        let PreparedKind::Transaction(plan) = prepared.kind else {
+            panic!("{body} is no transaction")
+        };
+        let (bound, keys) = plan.bind(&Values(values), &CONTEXT, &|_| false)?;
+        let found = Vec::from_iter(
+            keys.reads
+                .iter()
+                .map(|(table, command)| read(&self.1, table, command)),
+        );
+        write(&mut self.1, bound.evaluate(&found, &mut Ignored)?);
+        Ok(keys
+            .reads
+            .iter()
+            .map(|(_, command)| command.columns.iter().count())
+            .collect())
+    }
+
+    fn assert_refused(&mut self, body: &str, values: &[Bound<&[u8]>], reason: &str) {
+        let error = self.run(body, values).unwrap_err();
+        assert!(error.message.contains(reason), "{error}");
+    }
+}
+
+fn numbers(count: usize) -> String {
+    Vec::from_iter((0..count).map(|number| number.to_string())).join(", ")
+}
+
+#[test]
+fn a_row_is_read_once_with_the_columns_that_are_used() {
+    let body = format!(
+        "{ROW} SELECT v FROM t WHERE k = 1 AND c = 1 LIMIT 1; IF x.w > 0 THEN \
+         UPDATE t SET v += 1 WHERE k IN (1, 2) AND c = 1; UPDATE t SET v = x.v WHERE k = 3 AND c = 1; END IF"
+    );
+    assert_eq!(Fixture::new().run(&body, &[]), Ok(vec![2, 1]));
+}
+
+#[test]
+fn keys_and_statements_are_limited() {
+    let mut fixture = Fixture::new();
+    let delete = |count| format!("DELETE FROM t WHERE k IN ({})", numbers(count));
+    fixture
+        .run(&format!("{ROW} {};", delete(256)), &[])
+        .unwrap();
+    fixture.assert_refused(
+        &format!("SELECT v FROM t WHERE k = -1; {};", delete(256)),
+        &[],
+        "256 partitions",
+    );
+    fixture.assert_refused(
+        &format!("{} AND c IN ({});", delete(256), numbers(257)),
+        &[],
+        "65536 rows",
+    );
+    let many = format!(
+        "BEGIN TRANSACTION {} COMMIT TRANSACTION",
+        "DELETE FROM t WHERE k = 1;".repeat(1_025)
+    );
+    assert!(
+        matches!(fixture.0.run(&many), Outcome::Forbidden(_, why) if why.contains("1024 LETs"))
+    );
+    for (count, others) in [(256, Some(255)), (257, None)] {
+        let batch = format!(
+            "BEGIN BATCH DELETE FROM t WHERE k = 0 AND c = 0 IF EXISTS; {} APPLY BATCH",
+            delete(count)
+        );
+        let PreparedKind::Batch(plan) = fixture.0.prepare(&batch).kind else {
+            panic!("{batch} is no batch")
+        };
+        let bound = plan.bind_conditional(&Values(&[]), &CONTEXT);
+        assert_eq!(bound.ok().map(|bound| bound.others.len()), others);
+    }
+}
+
+#[test]
+fn bytes_are_limited() {
+    let (mut fixture, text) = (Fixture::new(), vec![b'a'; 600 << 10]);
+    let value = Bound::Value(text.as_slice());
+    fixture
+        .run("UPDATE t SET s = ? WHERE k = 1 AND c = 1;", &[value])
+        .unwrap();
+    fixture.assert_refused(
+        &format!("{ROW} SELECT x.v; IF x.s = ? AND x.s = ? THEN END IF"),
+        &[value, value],
+        "bytes of values",
+    );
+    fixture.assert_refused(
+        "UPDATE t SET s = ? WHERE k IN (1, 2) AND c = 1;",
+        &[value],
+        "write at most",
+    );
+    fixture.assert_refused(
+        &format!("{ROW} UPDATE t SET s += x.s WHERE k = 1 AND c = 1;"),
+        &[],
+        "write at most",
+    );
+    fixture.assert_refused(
+        &format!("{ROW} SELECT {};", ["x.s"; 100].join(", ")),
+        &[],
+        "counting each use",
+    );
+    fixture.assert_refused(
+        &format!("SELECT {} FROM t WHERE k = 1;", ["s"; 100].join(", ")),
+        &[],
+        "counting each use",
+    );
+}
