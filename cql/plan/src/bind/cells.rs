@@ -23,7 +23,7 @@ pub(crate) struct CellStamp {
     /// Whether Paxos or a Raft leader adds the write time later.
     pub(crate) is_unassigned: bool,
     pub(crate) timestamp: WriteTime,
-    /// The write time of deletions.
+    /// The write time at which collections, rows, ranges and partitions are deleted.
     pub(crate) deletion_time: WriteTime,
     pub(crate) ttl: u32,
     pub(crate) now: Seconds,
@@ -40,7 +40,7 @@ impl CellStamp {
 
     /// A deleted cell.
     pub(crate) fn tombstone(&self) -> CellRef<'static> {
-        CellRef::tombstone(self.deletion_time, self.now)
+        CellRef::tombstone(self.timestamp, self.now)
     }
 
     /// A deletion of everything up to this statement.

@@ -223,7 +223,7 @@ impl WritePlan {
         found: &PriorCells<'_>,
     ) -> Result<PartitionUpdate, PlanError> {
         let mut stamp = self.stamp(values, ctx, found.deferred.is_some())?;
-        // As in Cassandra, what a transaction writes survives all of its deletions.
+        // As in Cassandra, what a transaction writes survives its deletions of more than a cell.
         if found.is_in_transaction {
             stamp.deletion_time = stamp.timestamp.previous();
         }
