@@ -122,6 +122,8 @@ impl Context<'_> {
                 let words: Vec<_> = rest.iter().map(|token| token.text).collect();
                 return self.keywords(help::next_words(&words));
             }
+            // The parser does not list this word among those that it expects.
+            [first] if first.is("CREATE") => self.keywords(["UNIQUE"]),
             [first] if first.is("LOGIN") => return self.names(&Names::Roles, " "),
             [first, ..] if first.is("COPY") => return self.copy(),
             [first, ..] if commands::names().any(|name| first.is(name)) => {
@@ -136,6 +138,9 @@ impl Context<'_> {
                 return self.offer("{'class': ", "");
             }
             _ => {}
+        }
+        if let Some(names) = self.referenced_columns() {
+            return self.names(&names, "");
         }
         let Err(error) = cql_syntax::parse_statement(&format!("{before}{PROBE}")) else {
             return;
@@ -202,8 +207,13 @@ impl Context<'_> {
             }
             "a column" if !is_new => self.columns(),
             "a selector" | "a value" => {
-                let is_selector =
-                    starts(&["SELECT"]) && !self.before.iter().any(|token| token.is("FROM"));
+                let has = |word| self.innermost().iter().any(|token| token.is(word));
+                let is_selector = !is_new && has("SELECT") && !has("FROM");
+                if !has("WHERE") {
+                    for name in Vec::from_iter(self.lets().map(|(name, _)| name)) {
+                        self.offer(&quote_identifier(&name), "");
+                    }
+                }
                 if is_selector {
                     self.columns();
                 }
@@ -223,6 +233,9 @@ impl Context<'_> {
                     &TABLE_OPTIONS
                 };
                 options.iter().for_each(|name| self.offer(name, " = "));
+                if is_new && !is_keyspace {
+                    self.offer("transactional_mode", " = ");
+                }
             }
             _ => {}
         }
@@ -320,28 +333,59 @@ impl Context<'_> {
         }
     }
 
+    /// The tokens before the cursor, without the earlier statements of a batch or transaction.
+    fn innermost(&self) -> &[Token<'_>] {
+        let is_start =
+            |token: &Token<'_>| token.is_any(&["DELETE", "INSERT", "UPDATE", "SELECT", ";"]);
+        let start = self.before.iter().rposition(is_start).unwrap_or(0);
+        self.before.split_at(start).1
+    }
+
     /// Offers the columns of the table that the statement names, before or after the cursor.
     fn columns(&mut self) {
+        if let Some(names) = self.columns_of(self.innermost().iter().chain(&self.after)) {
+            self.names(&names, "");
+        }
+    }
+
+    /// The columns of the first table that these tokens name.
+    fn columns_of<'t>(&self, tokens: impl Iterator<Item = &'t Token<'t>>) -> Option<Names> {
         let introduces =
             |token: &Token<'_>| token.is_any(&["FROM", "INTO", "UPDATE", "TABLE", "ON", "COPY"]);
-        // In a batch, earlier statements have other tables.
-        let own = self
-            .before
-            .iter()
-            .rposition(|token| token.is_any(&["DELETE", "INSERT", "UPDATE"]))
-            .unwrap_or(0);
-        let tokens = self.before.iter().skip(own).chain(&self.after);
         let mut tokens = tokens
             .skip_while(|token| !introduces(token))
             .skip(1)
             .skip_while(|token| token.is_any(&["IF", "EXISTS"]));
-        let first = tokens.next().and_then(Token::name);
-        let table = match tokens.next() {
-            Some(dot) if dot.is(".") => first.zip(tokens.next().and_then(Token::name)),
-            _ => self.schema.keyspace().zip(first),
-        };
-        if let Some((keyspace, table)) = table {
-            self.names(&Names::Columns(keyspace, table), "");
+        let first = tokens.next()?.name()?;
+        Some(match tokens.next() {
+            Some(dot) if dot.is(".") => Names::Columns(first, tokens.next()?.name()?),
+            _ => Names::Columns(self.schema.keyspace()?, first),
+        })
+    }
+
+    /// The name of each `LET` before the cursor, with the tokens from it on.
+    fn lets(&self) -> impl Iterator<Item = (String, &[Token<'_>])> {
+        let rests = (0..self.before.len()).filter_map(|at| self.before.get(at..));
+        rests.filter_map(|rest| match rest {
+            [word, name, equals, ..] if word.is("LET") && equals.is("=") => {
+                Some((name.name()?, rest))
+            }
+            _ => None,
+        })
+    }
+
+    /// The columns that may follow `name.` if that is a reference, and not the keyspace of a table.
+    fn referenced_columns(&self) -> Option<Names> {
+        let qualifier = self.qualifier()?;
+        if self
+            .before
+            .iter()
+            .nth_back(2)?
+            .is_any(&["FROM", "INTO", "UPDATE"])
+        {
+            return None;
         }
+        let (_, tokens) = self.lets().find(|(name, _)| *name == qualifier)?;
+        self.columns_of(tokens.iter())
     }
 }

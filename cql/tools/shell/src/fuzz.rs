@@ -76,7 +76,7 @@ mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
-    const SCRIPT: &str = "(SELECT |FROM |BEGIN BATCH |APPLY BATCH|SHOW SESSION |LOGIN |COPY |ALTER ROLE |PASSWORD |desc |TO |WITH |SHOW CREATE |\\\\d|CREATE INDEX USING |caching = \\{|\\$\\$|/\\*|\\*/|--|[;'\"\n\r\t .(a1é東\x1b]){0,16}";
+    const SCRIPT: &str = "(SELECT |FROM |BEGIN BATCH |APPLY BATCH|BEGIN TRANSACTION |COMMIT |LET a = |a\\.|SHOW SESSION |LOGIN |COPY |ALTER ROLE |PASSWORD |desc |TO |WITH |SHOW CREATE |\\\\d|CREATE INDEX USING |caching = \\{|\\$\\$|/\\*|\\*/|--|[;'\"\n\r\t .(a1é東\x1b]){0,16}";
     const MESSAGE: &str = "line [0-3]:-?[0-9] x|x \\(line [0-3]:[0-9] '[a é']{0,3}'\\)(; y)?|Unknown identifier [aé]|";
     const CQLSHRC: &str =
         "(\\[copy\\]\n|\\[DEFAULT\\]\n|a = |%\\(a\\)s|[\\[\\]%(=:;\n\r \u{a0}afé.3]){0,16}";

@@ -1,6 +1,7 @@
 //! Cuts lines into statements.
 //!
-//! A statement ends with a semicolon, but a batch only after `APPLY BATCH`, and a shell command also with its line.
+//! A statement ends with a semicolon, but a batch only after `APPLY BATCH`, and a transaction after `COMMIT TRANSACTION`.
+//! A shell command also ends with its line.
 
 use crate::commands::ends_with_line;
 use crate::scan::{Kind, Token, scan};
@@ -17,6 +18,62 @@ pub(crate) struct Statement {
     pub(crate) offset: usize,
 }
 
+/// The tokens that open or close a [`Block`].
+const MARKERS: [&str; 13] = [
+    ";",
+    "APPLY",
+    "BATCH",
+    "BEGIN",
+    "COMMIT",
+    "COUNTER",
+    "END",
+    "IF",
+    "LOGGED",
+    "ROLLBACK",
+    "START",
+    "TRANSACTION",
+    "UNLOGGED",
+];
+
+/// A statement that holds other statements.
+///
+/// SQL's `BEGIN TRANSACTION; ...; ROLLBACK;` counts as one too. The server then refuses all of it, whereas its writes would
+/// succeed one by one.
+#[derive(Clone, Copy)]
+enum Block {
+    Batch,
+    Transaction,
+}
+
+impl Block {
+    fn opened_by(tokens: [&str; 3]) -> Option<Self> {
+        match tokens {
+            [_, "BEGIN", "BATCH" | "UNLOGGED" | "LOGGED" | "COUNTER"] => Some(Self::Batch),
+            [_, "BEGIN" | "START", "TRANSACTION"] => Some(Self::Transaction),
+            _ => None,
+        }
+    }
+
+    fn is_closed_by(self, tokens: [&str; 3]) -> bool {
+        match self {
+            Self::Batch => matches!(tokens, [_, "APPLY", "BATCH"]),
+            // These words are not reserved, so a statement inside may end with one of them.
+            Self::Transaction => matches!(
+                tokens,
+                [_, "COMMIT" | "END" | "ROLLBACK", "TRANSACTION"]
+                    | [";" | "IF", "COMMIT" | "END" | "ROLLBACK", ";"]
+            ),
+        }
+    }
+
+    const fn closing(self) -> &'static str {
+        match self {
+            Self::Batch => "APPLY BATCH",
+            Self::Transaction => "COMMIT TRANSACTION",
+        }
+    }
+}
+
 /// What the tokens of an unfinished statement have shown.
 #[derive(Default)]
 struct Progress {
@@ -25,8 +82,9 @@ struct Progress {
     tokens: usize,
     /// The number of leading tokens that are `EXPLAIN` or `EXPLAIN ANALYZE`.
     explain_tokens: usize,
-    is_in_batch: bool,
-    is_after_apply: bool,
+    block: Option<Block>,
+    /// The last tokens, each empty unless it is one of [`MARKERS`].
+    last: [&'static str; 3],
     /// From this many tokens on, the end of a line ends it.
     ends_with_line: Option<usize>,
 }
@@ -39,21 +97,19 @@ impl Progress {
             self.ends_with_line = ends_with_line(token);
         }
         if self.tokens == self.explain_tokens {
-            self.is_in_batch = token.is("BEGIN");
             let keyword = ["EXPLAIN", "ANALYZE"].get(self.tokens);
             self.explain_tokens += usize::from(keyword.is_some_and(|keyword| token.is(keyword)));
         }
         self.tokens += 1;
         self.end = token.end();
-        // Only `BEGIN BATCH` and its variants hold statements.
-        if self.tokens == self.explain_tokens + 2
-            && !token.is_any(&["BATCH", "UNLOGGED", "LOGGED", "COUNTER"])
-            || self.is_after_apply && token.is("BATCH")
-        {
-            self.is_in_batch = false;
+        let marker = MARKERS.into_iter().find(|marker| token.is(marker));
+        self.last = [self.last[1], self.last[2], marker.unwrap_or_default()];
+        if self.tokens == self.explain_tokens + 2 {
+            self.block = Block::opened_by(self.last);
+        } else {
+            self.block.take_if(|block| block.is_closed_by(self.last));
         }
-        self.is_after_apply = token.is("APPLY");
-        token.is(";") && !self.is_in_batch
+        token.is(";") && self.block.is_none()
     }
 }
 
@@ -130,11 +186,9 @@ impl Splitter {
         if let Some(open) = scan(&self.buffer, self.scanned).next() {
             progress.add(&open);
         }
-        let lacks = self.awaited.unwrap_or(if progress.is_in_batch {
-            "APPLY BATCH"
-        } else {
-            ";"
-        });
+        let lacks = self
+            .awaited
+            .unwrap_or(progress.block.map_or(";", Block::closing));
         (progress.tokens > 0).then(|| (self.cut(progress.start, progress.end), lacks))
     }
 
@@ -193,6 +247,36 @@ pub(crate) fn split(text: &str) -> (Vec<Statement>, Option<(Statement, &'static 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_transaction_is_one_statement() {
+        for text in [
+            "BEGIN TRANSACTION LET a = (b);\nIF c THEN d; END IF\nCOMMIT /* ; */\nTRANSACTION;",
+            "explain analyze begin transaction a; end transaction;",
+            "BEGIN TRANSACTION SELECT a.commit; IF end IS NULL THEN b = a.end; END IF END TRANSACTION;",
+            "BEGIN TRANSACTION a 'COMMIT TRANSACTION;'; APPLY BATCH; COMMIT TRANSACTION;",
+            "BEGIN TRANSACTION IF a THEN b; END IF; COMMIT TRANSACTION;",
+            "BEGIN TRANSACTION IF a THEN b; END IF COMMIT;",
+            "BEGIN TRANSACTION; a; ROLLBACK;",
+            "START TRANSACTION; a; COMMIT;",
+        ] {
+            let (statements, rest) = split(&format!("{text} next;"));
+            let texts = Vec::from_iter(statements.iter().map(|one| one.text.as_str()));
+            assert_eq!((texts, rest), (vec![text, "next;"], None));
+        }
+    }
+
+    #[test]
+    fn no_part_of_an_unfinished_transaction_is_a_statement() {
+        for (text, lacks) in [
+            ("BEGIN TRANSACTION;", "COMMIT TRANSACTION"),
+            ("BEGIN TRANSACTION a;\nb;", "COMMIT TRANSACTION"),
+            ("BEGIN TRANSACTION a; COMMIT TRANSACTION", ";"),
+        ] {
+            let (statements, rest) = split(text);
+            assert_eq!((statements.len(), rest.unwrap().1), (0, lacks), "{text}");
+        }
+    }
 
     #[test]
     fn statements_end_where_cqlsh_ends_them() {

@@ -63,6 +63,9 @@ pub(super) fn literals(before: &[Token<'_>]) -> Option<Vec<String>> {
     if last.is("USING") && before.iter().any(|token| token.is("INDEX")) {
         return Some(quoted(&["sai"], ""));
     }
+    if matches!(before, [.., option, _] if option.is("transactional_mode") && last.is("=")) {
+        return Some(quoted(&["full", "off"], ""));
+    }
     let open = before.iter().rposition(|token| token.is_any(&["{", "}"]))?;
     let ([.., option, _], [brace, inside @ ..]) = before.split_at(open) else {
         return None;

@@ -47,6 +47,43 @@ fn grammar_and_schema_give_the_candidates() {
             "BEGIN BATCH UPDATE orders SET total = 1 WHERE id = 1; DELETE l| FROM other.logs",
             "line",
         ),
+        ("BEGIN T|", "TRANSACTION "),
+        ("BEGIN TRANSACTION L|", "LET "),
+        (
+            "BEGIN TRANSACTION LET old = (SELECT * FROM orders WHERE id = 1); IF ol|",
+            "old",
+        ),
+        (
+            "BEGIN TRANSACTION LET old = (SELECT * FROM orders WHERE id = 1); IF old.|",
+            "id,total",
+        ),
+        (
+            "BEGIN TRANSACTION LET old = (SELECT * FROM orders WHERE id = 1); IF old.total > 0 TH|",
+            "THEN ",
+        ),
+        (
+            "BEGIN TRANSACTION LET old = (SELECT * FROM orders WHERE id = 1); SELECT li| FROM other.logs",
+            "line",
+        ),
+        (
+            "BEGIN TRANSACTION LET old = (SELECT * FROM orders WHERE id = 1); SELECT * FROM old.|",
+            "logs",
+        ),
+        (
+            "BEGIN TRANSACTION LET old = (SELECT * FROM orders WHERE id = 1); SELECT old.id; COM|",
+            "COMMIT ",
+        ),
+        ("CREATE UN|", "UNIQUE "),
+        ("CREATE UNIQUE INDEX ON orders (t|", "total"),
+        (
+            "CREATE TABLE t (a int PRIMARY KEY) WITH tr|",
+            "transactional_mode = ",
+        ),
+        (
+            "CREATE TABLE t (a int PRIMARY KEY) WITH transactional_mode = |",
+            "'full','off'",
+        ),
+        ("ALTER TABLE orders WITH tr|", ""),
         ("CREATE TABLE t (a a|", "address,ascii"),
         ("CREATE TABLE ord|", ""),
         ("CREATE INDEX ON orders (t|", "total"),

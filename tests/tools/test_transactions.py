@@ -1,0 +1,109 @@
+"""Transactions and transactional tables in the shell, schema files, `messina copy` and restores."""
+
+import subprocess
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+import pytest
+from cassandra import InvalidRequest
+from cassandra.cluster import Session
+from conftest import TIMEOUT
+from messina import Cluster, Node
+
+Run = Callable[..., str]
+
+COLUMNS = "id int PRIMARY KEY, name text, team int, seats frozen<list<int>>"
+USERS = f"""
+    CREATE TABLE users ({COLUMNS}) WITH transactional_mode = 'full';
+    CREATE UNIQUE INDEX ON users (name);
+    CREATE UNIQUE INDEX ON users (team, full(seats));
+    CREATE MATERIALIZED VIEW by_team AS SELECT * FROM users
+        WHERE team IS NOT NULL AND id IS NOT NULL PRIMARY KEY (team, id);
+    BEGIN TRANSACTION -- a comment; COMMIT TRANSACTION;
+        INSERT INTO users (id, name, team, seats) VALUES (1, 'ann', 1, [1]);
+        INSERT INTO users (id, name, team, seats) VALUES (2, 'END TRANSACTION;', 1, [2]);
+    COMMIT TRANSACTION;
+"""
+
+
+@pytest.fixture
+def run(binary: Path, tmp_path: Path) -> Run:
+    """Runs the program in the test's folder, checks its exit status, and returns all that it printed."""
+
+    def run(*arguments: str, status: int = 0) -> str:
+        done = subprocess.run(
+            [binary, *arguments], cwd=tmp_path, input="", capture_output=True, text=True, timeout=TIMEOUT, check=False
+        )
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    return run
+
+
+@pytest.fixture
+def users(run: Run, address: str, keyspace: str, tmp_path: Path) -> str:
+    """The full name of a table that a script has created and filled."""
+    (tmp_path / "users.cql").write_text(USERS)
+    run("cql", "--host", address, "-k", keyspace, "-e", "SOURCE 'users.cql'")
+    return f"{keyspace}.users"
+
+
+def check_users(session: Session, table: str) -> None:
+    """The table takes transactions, has its rows, and refuses a duplicate."""
+    read = f"BEGIN TRANSACTION SELECT name FROM {table} WHERE id IN (1, 2); COMMIT TRANSACTION"
+    assert session.execute(read).all() == [("ann",), ("END TRANSACTION;",)]
+    with pytest.raises(InvalidRequest, match="unique"):
+        session.execute(f"INSERT INTO {table} (id, name) VALUES (3, 'ann')")
+
+
+def test_the_shell_runs_no_part_of_a_malformed_transaction(run: Run, address: str, session: Session, users: str) -> None:
+    deletes = f"DELETE FROM {users} WHERE id = 1; DELETE FROM {users} WHERE id = 2;"
+    for script, advice in [
+        (f"BEGIN TRANSACTION; {deletes} ROLLBACK;", "a transaction is one statement"),
+        (f"BEGIN TRANSACTION {deletes}", "before the closing COMMIT TRANSACTION"),
+    ]:
+        assert advice in run("cql", "--host", address, "--continue-on-error", "-e", script, status=2)
+    check_users(session, users)
+
+
+@pytest.mark.usefixtures("users")
+def test_schema_files_create_the_same_schema(run: Run, address: str, session: Session, keyspace: str, tmp_path: Path) -> None:
+    describe = f"DESCRIBE KEYSPACE {keyspace}"
+    before = session.execute(describe).all()
+    text = run("schema", "import", "--keyspace", keyspace, "--host", address)
+    assert "on (team, seats) unique" in text
+    (tmp_path / "a.tables").write_text(text)
+    session.execute(f"DROP KEYSPACE {keyspace}")
+    run("schema", "apply", "a.tables", "--host", address)
+    assert session.execute(describe).all() == before
+
+
+def test_a_copy_keeps_the_mode_and_can_be_repeated(
+    run: Run,
+    address: str,
+    users: str,
+    start: Callable[[], Cluster],
+    connect: Callable[[str], AbstractContextManager[Session]],
+) -> None:
+    with start() as cluster:
+        target = f"{cluster.nodes[0].address}:{cluster.nodes[0].port}"
+        copy = "copy", "--from", address, "--to", target, "--jobs", "1", users.partition(".")[0]
+        run(*copy, "--only", "schema")
+        assert "with no difference" in run(*copy)
+        with connect(target) as session:
+            check_users(session, users)
+
+
+def test_a_restore_and_an_undo_keep_the_mode(run: Run, node: Node, session: Session, keyspace: str, users: str) -> None:
+    host = "--host", node.address, "--port", str(node.api_port)
+    rest = "--only", users, *host
+    run("backup", "saved", *rest)
+    run("restore", "saved", "--as", f"{keyspace}.twin", *rest)
+    check_users(session, f"{keyspace}.twin")
+    session.execute(f"CREATE TABLE {keyspace}.plain ({COLUMNS})")
+    plan = run("restore", "saved", "--as", f"{keyspace}.plain", "--dry-run", *rest)
+    assert "was saved with a transactional_mode" in plan
+    session.execute(f"DROP KEYSPACE {keyspace}")
+    run("restore", "--undo", keyspace, *host)
+    check_users(session, users)
