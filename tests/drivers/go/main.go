@@ -67,6 +67,50 @@ func counters(session *gocql.Session) {
 	expect("counters", rows, []row{{"hits": int64(10)}, {"hits": int64(-4)}})
 }
 
+// gocql sends values only with a prepared statement, and prepares one that starts with BEGIN only if its last word is "batch".
+const prepared = " -- batch\n"
+
+func transactions(session *gocql.Session) {
+	for _, statement := range []string{
+		"DROP KEYSPACE IF EXISTS dialogue_go_log",
+		"CREATE KEYSPACE dialogue_go_log WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		"CREATE TABLE dialogue_go.accounts (name text PRIMARY KEY, balance int) WITH transactional_mode = 'full'",
+		"CREATE TABLE dialogue_go_log.transfers (id int PRIMARY KEY, amount int) WITH transactional_mode = 'full'",
+	} {
+		must(session.Query(statement).Exec())
+	}
+	query := func(statement string, values ...any) *gocql.Query {
+		return session.Query(statement+prepared, values...).Consistency(gocql.Quorum)
+	}
+	open := `
+		BEGIN TRANSACTION
+		  INSERT INTO dialogue_go.accounts (name, balance) VALUES (?, ?);
+		  INSERT INTO dialogue_go.accounts (name, balance) VALUES (?, ?);
+		COMMIT TRANSACTION`
+	must(query(open, "ann", 100, "bob", 0).Exec())
+	transfer := `
+		BEGIN TRANSACTION
+		  LET payer = (SELECT balance FROM dialogue_go.accounts WHERE name = ?);
+		  LET earlier = (SELECT amount FROM dialogue_go_log.transfers WHERE id = ?);
+		  SELECT payer.balance, earlier.amount;
+		  IF earlier IS NULL AND payer.balance >= ? THEN
+		    UPDATE dialogue_go.accounts SET balance -= ? WHERE name = ?;
+		    UPDATE dialogue_go.accounts SET balance += ? WHERE name = ?;
+		    INSERT INTO dialogue_go_log.transfers (id, amount) VALUES (?, ?);
+		  END IF
+		COMMIT TRANSACTION`
+	// The second attempt finds the first, and changes nothing.
+	for _, want := range []row{{"payer.balance": 100, "earlier.amount": 0}, {"payer.balance": 70, "earlier.amount": 30}} {
+		got := row{}
+		must(query(transfer, "ann", 7, 30, 30, "ann", 30, "bob", 7, 30).MapScan(got))
+		expect("transfer", got, want)
+	}
+	read := "BEGIN TRANSACTION SELECT name, balance FROM dialogue_go.accounts WHERE name IN (?, ?); COMMIT TRANSACTION"
+	rows, err := query(read, "ann", "bob").Iter().SliceMap()
+	must(err)
+	expect("balances", rows, []row{{"name": "ann", "balance": 70}, {"name": "bob", "balance": 30}})
+}
+
 // Prints where each read goes, for ../routing.py.
 func routedReads(session *gocql.Session) {
 	keys, _ := strconv.Atoi(os.Getenv("DIALOGUE_ROUTED_KEYS")) // None if unset.
@@ -130,6 +174,9 @@ func main() {
 	}
 	conditionalWrites(session)
 	counters(session)
+	if os.Getenv("DIALOGUE_TRANSACTIONS") == "1" {
+		transactions(session)
+	}
 	routedReads(session)
 	fmt.Println("go: connect, create, insert, select ok")
 }

@@ -36,6 +36,39 @@ async function counters(client) {
   assert.deepStrictEqual(result.rows.map((row) => row.hits.toNumber()), [10, -4]);
 }
 
+async function transactions(client) {
+  await client.execute("DROP KEYSPACE IF EXISTS dialogue_node_log");
+  await client.execute("CREATE KEYSPACE dialogue_node_log WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}");
+  await client.execute("CREATE TABLE dialogue_node.accounts (name text PRIMARY KEY, balance int) WITH transactional_mode = 'full'");
+  await client.execute("CREATE TABLE dialogue_node_log.transfers (id int PRIMARY KEY, amount int) WITH transactional_mode = 'full'");
+  const options = { prepare: true, consistency: cassandra.types.consistencies.quorum };
+  const open = `
+    BEGIN TRANSACTION
+      INSERT INTO dialogue_node.accounts (name, balance) VALUES (?, ?);
+      INSERT INTO dialogue_node.accounts (name, balance) VALUES (?, ?);
+    COMMIT TRANSACTION`;
+  assert.strictEqual((await client.execute(open, ['ann', 100, 'bob', 0], options)).first(), null);
+  const transfer = `
+    BEGIN TRANSACTION
+      LET payer = (SELECT balance FROM dialogue_node.accounts WHERE name = :payer);
+      LET earlier = (SELECT amount FROM dialogue_node_log.transfers WHERE id = :id);
+      SELECT payer.balance, earlier.amount;
+      IF earlier IS NULL AND payer.balance >= :amount THEN
+        UPDATE dialogue_node.accounts SET balance -= :amount WHERE name = :payer;
+        UPDATE dialogue_node.accounts SET balance += :amount WHERE name = :payee;
+        INSERT INTO dialogue_node_log.transfers (id, amount) VALUES (:id, :amount);
+      END IF
+    COMMIT TRANSACTION`;
+  // The second attempt finds the first, and changes nothing.
+  for (const expected of [[100, null], [70, 30]]) {
+    const row = (await client.execute(transfer, { id: 7, payer: 'ann', payee: 'bob', amount: 30 }, options)).first();
+    assert.deepStrictEqual([row['payer.balance'], row['earlier.amount']], expected);
+  }
+  const read = 'BEGIN TRANSACTION SELECT name, balance FROM dialogue_node.accounts WHERE name IN (?, ?); COMMIT TRANSACTION';
+  const balances = await client.execute(read, ['ann', 'bob'], options);
+  assert.deepStrictEqual(balances.rows.map((row) => row.values()), [['ann', 70], ['bob', 30]]);
+}
+
 // Prints where the default policy, which is token-aware, sends each read, for ../routing.py.
 async function routedReads(client) {
   for (let key = 0; key < Number(process.env.DIALOGUE_ROUTED_KEYS || 0); key++) {
@@ -82,6 +115,7 @@ async function main() {
     assert.deepStrictEqual(table.columns.map((column) => column.name).sort(), ['ck', 'm', 'name', 'pk', 'tags']);
     await conditionalWrites(client);
     await counters(client);
+    if (process.env.DIALOGUE_TRANSACTIONS === '1') await transactions(client);
     await routedReads(client);
   } finally {
     await client.shutdown();

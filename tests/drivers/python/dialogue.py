@@ -16,7 +16,7 @@ import threading
 import uuid
 
 from cassandra import ConsistencyLevel, InvalidRequest, Unavailable
-from cassandra.cluster import Cluster, EXEC_PROFILE_DEFAULT, ExecutionProfile, NoHostAvailable
+from cassandra.cluster import Cluster, EXEC_PROFILE_DEFAULT, ExecutionProfile, NoHostAvailable, Session
 from cassandra.protocol import SyntaxException
 from cassandra.query import BatchStatement, BatchType, SimpleStatement, ValueSequence, named_tuple_factory
 from cassandra.util import Date, Duration, SortedSet, Time
@@ -428,6 +428,38 @@ def wait_for(condition):
     raise AssertionError("it did not happen within ten seconds")
 
 
+def transactions(session: Session) -> None:
+    session.execute("DROP KEYSPACE IF EXISTS dialogue_python_log")
+    session.execute("CREATE KEYSPACE dialogue_python_log WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+    session.execute("CREATE TABLE dialogue_python.accounts (name text PRIMARY KEY, balance int) WITH transactional_mode = 'full'")
+    session.execute("CREATE TABLE dialogue_python_log.transfers (id int PRIMARY KEY, amount int) WITH transactional_mode = 'full'")
+    opening = session.prepare("""
+        BEGIN TRANSACTION
+          INSERT INTO dialogue_python.accounts (name, balance) VALUES (?, ?);
+          INSERT INTO dialogue_python.accounts (name, balance) VALUES (?, ?);
+        COMMIT TRANSACTION""")
+    transfer = session.prepare("""
+        BEGIN TRANSACTION
+          LET payer = (SELECT balance FROM dialogue_python.accounts WHERE name = :payer);
+          LET earlier = (SELECT amount FROM dialogue_python_log.transfers WHERE id = :id);
+          SELECT payer.balance, earlier.amount;
+          IF earlier IS NULL AND payer.balance >= :amount THEN
+            UPDATE dialogue_python.accounts SET balance -= :amount WHERE name = :payer;
+            UPDATE dialogue_python.accounts SET balance += :amount WHERE name = :payee;
+            INSERT INTO dialogue_python_log.transfers (id, amount) VALUES (:id, :amount);
+          END IF
+        COMMIT TRANSACTION""")
+    read = session.prepare("BEGIN TRANSACTION SELECT name, balance FROM dialogue_python.accounts WHERE name IN (?, ?); COMMIT TRANSACTION")
+    for statement in (opening, transfer, read):
+        statement.consistency_level = ConsistencyLevel.QUORUM
+    assert rows(session, opening, ["ann", 100, "bob", 0]) == []
+    # The second attempt finds the first, and changes nothing.
+    for expected in [(100, None), (70, 30)]:
+        (row,) = rows(session, transfer, {"id": 7, "payer": "ann", "payee": "bob", "amount": 30})
+        assert (row.payer_balance, row.earlier_amount) == expected, row
+    assert rows(session, read, ["ann", "bob"]) == [("ann", 70), ("bob", 30)]
+
+
 def after(session, cluster):
     """What a restart must not change."""
     session.set_keyspace(KEYSPACE)
@@ -471,6 +503,8 @@ def main():
             for each in STEPS:
                 each(session, cluster)
                 print(f"python: {each.__name__} ok", flush=True)
+            if os.environ.get("DIALOGUE_TRANSACTIONS") == "1":
+                transactions(session)
         else:
             after(session, cluster)
             routed_reads(session)

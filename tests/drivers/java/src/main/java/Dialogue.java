@@ -52,6 +52,43 @@ public class Dialogue {
     check(session.execute(select).map(row -> row.getLong(0)).all().equals(List.of(10L, -4L)), "counters");
   }
 
+  static void transactions(CqlSession session) {
+    session.execute("DROP KEYSPACE IF EXISTS dialogue_java_log");
+    session.execute("CREATE KEYSPACE dialogue_java_log WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}");
+    session.execute("CREATE TABLE dialogue_java.accounts (name text PRIMARY KEY, balance int) WITH transactional_mode = 'full'");
+    session.execute("CREATE TABLE dialogue_java_log.transfers (id int PRIMARY KEY, amount int) WITH transactional_mode = 'full'");
+    PreparedStatement open = prepareAtQuorum(session, """
+        BEGIN TRANSACTION
+          INSERT INTO dialogue_java.accounts (name, balance) VALUES (?, ?);
+          INSERT INTO dialogue_java.accounts (name, balance) VALUES (?, ?);
+        COMMIT TRANSACTION""");
+    check(session.execute(open.bind("ann", 100, "bob", 0)).one() == null, "no result");
+    PreparedStatement transfer = prepareAtQuorum(session, """
+        BEGIN TRANSACTION
+          LET payer = (SELECT balance FROM dialogue_java.accounts WHERE name = :payer);
+          LET earlier = (SELECT amount FROM dialogue_java_log.transfers WHERE id = :id);
+          SELECT payer.balance, earlier.amount;
+          IF earlier IS NULL AND payer.balance >= :amount THEN
+            UPDATE dialogue_java.accounts SET balance -= :amount WHERE name = :payer;
+            UPDATE dialogue_java.accounts SET balance += :amount WHERE name = :payee;
+            INSERT INTO dialogue_java_log.transfers (id, amount) VALUES (:id, :amount);
+          END IF
+        COMMIT TRANSACTION""");
+    var bound = transfer.bind().setInt("id", 7).setString("payer", "ann").setString("payee", "bob").setInt("amount", 30);
+    Row first = session.execute(bound).one();
+    check(first.getInt("payer.balance") == 100 && first.isNull("earlier.amount"), first.getFormattedContents());
+    // The second attempt finds the first, and changes nothing.
+    Row second = session.execute(bound).one();
+    check(second.getInt("payer.balance") == 70 && second.getInt("earlier.amount") == 30, second.getFormattedContents());
+    PreparedStatement read = prepareAtQuorum(session,
+        "BEGIN TRANSACTION SELECT name, balance FROM dialogue_java.accounts WHERE name IN (?, ?); COMMIT TRANSACTION");
+    check(session.execute(read.bind("ann", "bob")).map(row -> row.getInt(1)).all().equals(List.of(70, 30)), "balances");
+  }
+
+  static PreparedStatement prepareAtQuorum(CqlSession session, String statement) {
+    return session.prepare(SimpleStatement.newInstance(statement).setConsistencyLevel(ConsistencyLevel.QUORUM));
+  }
+
   /** Prints where the default policy, which is token-aware, sends each read, for tests/drivers/routing.py. */
   static void routedReads(CqlSession session) {
     int keys = Integer.parseInt(System.getenv().getOrDefault("DIALOGUE_ROUTED_KEYS", "0"));
@@ -121,6 +158,7 @@ public class Dialogue {
           "metadata");
       conditionalWrites(session);
       counters(session);
+      if ("1".equals(System.getenv("DIALOGUE_TRANSACTIONS"))) transactions(session);
       routedReads(session);
       System.out.println("java: connect, create, insert, select ok");
     }
