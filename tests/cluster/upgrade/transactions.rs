@@ -36,8 +36,14 @@ async fn transactions_are_refused_until_all_nodes_support_them() {
     let old = nodes[0].address().ip().to_string();
     for statement in NEW {
         let refused = request(&nodes[1], Quorum, statement).await.unwrap_err();
+        // Only a schema change names the nodes.
+        let nodes = if statement.starts_with("BEGIN") {
+            "all nodes"
+        } else {
+            &old
+        };
         assert!(
-            refused.contains("upgrade") && refused.contains(&old),
+            refused.contains("upgrade") && refused.contains(nodes),
             "{statement}: {refused}"
         );
     }
