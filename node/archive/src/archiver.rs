@@ -198,7 +198,6 @@ impl Turns {
             let resolved = self.shared.now().min(self.shared.unresolved_since());
             // The state comes after the frames, so it has their spaces, and every change that was acknowledged before `until`.
             let (captured, until) = logs.capture().take();
-            let (agreed_at, until) = (until, until.min(resolved));
             self.note_state();
             let (mut states, has_dropped_state) =
                 (self.states.take(), self.has_dropped_state.take());
@@ -221,7 +220,7 @@ impl Turns {
                     has_dropped: captured.has_dropped || has_dropped_state,
                     until: later.first().map_or(until, |(_, seen)| until.min(*seen)),
                     is_last: end.is_some(),
-                    agreed_at,
+                    resolved: resolved.min(until),
                 };
                 let recorder = Arc::clone(&self.recorder);
                 let record = move || recorder.lock().record(turn);

@@ -44,6 +44,9 @@ pub(crate) struct Stored {
     pub(crate) positions: BTreeMap<u32, u64>,
     pub(crate) next: u64,
     pub(crate) until: i64,
+    /// The end of the chain by its names, if an unresolved transaction has kept that before `until`.
+    #[serde(default)]
+    held_at: Option<i64>,
     pub(crate) newest: i64,
     /// Why all writes since `until` are given up.
     pub(crate) lost: Option<Cause>,
@@ -91,6 +94,8 @@ pub(crate) struct ChainWriter {
     pub(crate) received: BTreeMap<u32, u64>,
     /// The length of the frames since the stored positions.
     pub(crate) held_bytes: usize,
+    /// Set once all frames of a turn are added: no transaction before this time is still to come.
+    pub(crate) resolved: Option<i64>,
     /// Objects that the stored state does not count yet.
     staged: Vec<Spooled>,
     is_dirty: bool,
@@ -115,6 +120,7 @@ impl ChainWriter {
             open_oldest: i64::MAX,
             received: stored.positions.clone(),
             held_bytes: 0,
+            resolved: None,
             staged: Vec::new(),
             is_dirty: true,
             stored,
@@ -138,6 +144,7 @@ impl ChainWriter {
             // This is beyond the numbers of earlier runs, if their state is lost.
             next: u64::from(generation) << 32,
             until: now,
+            held_at: None,
             newest: now,
             lost: None,
             lost_since: None,
@@ -216,10 +223,15 @@ impl ChainWriter {
             0 <= from && from <= until && until <= newest,
             "the times of an archived object are out of order"
         );
+        // A transaction holds back only the names, so that other writes are still uploaded in time.
+        let held_at = self.stored.held_at;
+        let resolved = self
+            .resolved
+            .map(|time| time.max(held_at.unwrap_or(self.stored.until)));
         let entry = Entry {
             sequence: self.stored.next,
-            from,
-            until,
+            from: from.min(held_at.unwrap_or(from)),
+            until: until.min(resolved.or(held_at).unwrap_or(until)),
             newest,
             kind,
         };
@@ -235,6 +247,7 @@ impl ChainWriter {
             }
         }
         self.stored.next += 1;
+        self.stored.held_at = Some(entry.until).filter(|end| *end < until);
         (self.stored.until, self.stored.newest, self.is_dirty) = (until, newest, true);
         true
     }

@@ -81,7 +81,10 @@ impl Archive {
     /// The age of the oldest write that the location may lack; `None` if writes are not archived.
     #[must_use]
     pub fn lag(&self) -> Option<Duration> {
-        let lag = self.0.now().saturating_sub(self.0.spool.uploaded_until()?);
+        // The hold of a node that is starting has no time.
+        let held = Some(self.0.unresolved_since()).filter(|since| *since > 0);
+        let until = self.0.spool.uploaded_until()?.min(held.unwrap_or(i64::MAX));
+        let lag = self.0.now().saturating_sub(until);
         Some(Duration::from_micros(u64::try_from(lag).unwrap_or(0)))
     }
 
@@ -90,20 +93,8 @@ impl Archive {
     /// # Cancel safety
     /// Safe; the upload goes on.
     pub async fn finish(&self, timeout: Duration) -> bool {
-        self.upload_until(self.0.now(), timeout).await
-    }
-
-    /// As [`Self::finish`], for a node whose shards have stopped, and so resolve no further transaction.
-    ///
-    /// # Cancel safety
-    /// Safe; the upload goes on.
-    pub async fn close(&self, timeout: Duration) -> bool {
-        let resolved = self.0.unresolved_since().saturating_sub(1);
-        self.upload_until(self.0.now().min(resolved), timeout).await
-    }
-
-    async fn upload_until(&self, now: i64, timeout: Duration) -> bool {
         let (shared, deadline) = (&self.0, Deadline::after(timeout));
+        let now = shared.now();
         shared.progress.lock().wanted_until = Some(now);
         let spool = &shared.spool;
         while spool.uploaded_until().is_some_and(|until| until <= now)

@@ -38,8 +38,8 @@ pub(crate) struct Turn {
     pub(crate) until: i64,
     /// Whether the timeline ends there.
     pub(crate) is_last: bool,
-    /// The time of the frames, which no transaction holds back.
-    pub(crate) agreed_at: i64,
+    /// No transaction before this time is still to come.
+    pub(crate) resolved: i64,
 }
 
 pub(crate) struct Recorder {
@@ -210,7 +210,7 @@ impl Recorder {
         if is_clock_wrong {
             chain.lose_to_clock();
         } else if self.env.clock.status() == ClockStatus::Agreed {
-            chain.stored.agreed_until = Some(turn.agreed_at.max(0));
+            chain.stored.agreed_until = Some(turn.until.max(0));
         }
         let has_damaged_file = std::mem::take(&mut self.shared.progress.lock().has_damaged_file);
         if has_damaged_file {
@@ -232,6 +232,7 @@ impl Recorder {
             chain.stored.until
         };
         let newest = chain.stored.newest;
+        chain.resolved = Some(turn.resolved);
         let has_gap_ended = chain.advance(until, is_clock_wrong);
         // The span cannot tell such a backup from one that is taken when its time comes again.
         if chain.stored.newest < newest
@@ -242,6 +243,7 @@ impl Recorder {
         if turn.is_last {
             chain.seal(until);
         }
+        chain.resolved = None;
         if has_gap_ended {
             self.described = None;
         }

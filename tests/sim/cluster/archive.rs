@@ -1,5 +1,7 @@
 //! The archive of writes has what was acknowledged before a time and nothing begun after it, across crashes and outages.
 
+mod transactions;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +15,7 @@ use node_backup_format::Backups;
 use node_cluster::backups::{self, BackupChange, BackupState, Schedule};
 use node_env::files::Crash;
 use node_env::injection::Action;
-use node_env::{Clock as _, Rng as _, SeededRng, SimClock};
+use node_env::{Clock as _, InjectedBugs, Rng as _, SeededRng, SimClock};
 use node_group0::NodeOperation;
 use node_repository::{Access, Location, Repository, SimFaults, SimStores};
 use node_snapshot::{Catalog, decode_document};
@@ -76,10 +78,19 @@ async fn between_writes(member: &Member) -> i64 {
 
 /// A cluster that archives its empty table `k.t`, and the base backup that this amounts to.
 async fn archiving(seed: u64, nodes: u8) -> (SimStores, Vec<Member>, Base) {
+    archiving_with(seed, nodes, InjectedBugs::NONE).await
+}
+
+async fn archiving_with(
+    seed: u64,
+    nodes: u8,
+    bugs: InjectedBugs,
+) -> (SimStores, Vec<Member>, Base) {
     let clock = Arc::new(SimClock::follow_tokio(SimClock::START_MICROS));
     let server = SimStores::new(seed, Arc::<SimClock>::clone(&clock));
     let table = ["CREATE TABLE k.t (p int PRIMARY KEY)"];
     let (_network, members) = cluster_with(nodes, seed, &table, |_, machine| {
+        machine.bugs = bugs;
         let own = &machine.sim.clock;
         own.jump_wall_micros(clock.wall_micros() - own.wall_micros());
         machine.options.backup_stores = Some(Arc::new(server.client()));

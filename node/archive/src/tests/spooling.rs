@@ -316,3 +316,20 @@ fn an_object_begins_at_a_transaction_that_the_chain_has_passed() {
         assert_eq!((entries[1].from, entries[2].from), (late, entries[1].until));
     });
 }
+
+#[test]
+fn an_unresolved_transaction_holds_back_the_names_and_not_the_objects() {
+    run(async {
+        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+        let archive = archive(&env);
+        let (mut chain, held) = (start(&archive, 1 << 20), archive.0.now() + SECOND);
+        for (position, resolved) in [(1, held), (2, held), (3, i64::MAX)] {
+            chain.resolved = Some(resolved);
+            write(&archive, &mut chain, position).await;
+        }
+        chain.commit();
+        let (_, entries) = archive.0.spool.current.oldest(4).unwrap();
+        let times = Vec::from_iter(entries[2..].iter().map(|one| (one.from, one.until)));
+        assert_eq!(times, [(held, held), (held, archive.0.now())]);
+    });
+}
