@@ -79,6 +79,8 @@ struct Serving {
     options: LiveOptions,
     /// The handles that announce the stop, and close the storage.
     node: DrainContext,
+    /// The cuts of backups, which must not delay the last flush.
+    cuts: Arc<node_snapshot::Cuts>,
     unsynced_file: UnsyncedFile,
     tasks: Rc<TaskGroup>,
     /// The thread of REST and metrics.
@@ -225,6 +227,7 @@ async fn start(
         local,
         options: node.live_options(),
         node: node.drain_context(),
+        cuts: Arc::clone(&node.backups().cuts),
         unsynced_file: node.unsynced_file,
         tasks,
         admin_thread,
@@ -345,6 +348,7 @@ impl Serving {
         announce_stop(&self.node).await;
         // It may delay the stop; there is nothing to fail.
         let _ = self.options.env.injections.pass(STOP_BEGINS).await;
+        self.cuts.close();
         self.closing.cancel();
         for shard in &self.shards {
             shard.stop();
@@ -354,7 +358,7 @@ impl Serving {
             shard.stopped().await;
         }
         self.unsynced_file.remove();
-        self.node.archive.close(ARCHIVE_TIMEOUT).await;
+        self.node.archive.finish(ARCHIVE_TIMEOUT).await;
         close(&self.local, "system tables", SYSTEM_FLUSH_TIMEOUT).await;
         self.tasks.close(Deadline::after(TASK_TIMEOUT)).await;
         let _ = Deadline::after(TASK_TIMEOUT)

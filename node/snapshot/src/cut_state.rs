@@ -1,6 +1,7 @@
 //! The cuts of one node, from their first round until their snapshots are verified. A restart loses them, which fails that check.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cql_types::{TableId, Token};
@@ -32,23 +33,46 @@ pub(crate) struct Cut {
 
 /// The latest cuts of a node.
 #[derive(Default)]
-pub struct Cuts(Mutex<VecDeque<Cut>>);
+pub struct Cuts {
+    latest: Mutex<VecDeque<Cut>>,
+    is_closed: AtomicBool,
+}
 
 impl Cuts {
     pub(crate) fn find(&self, tag: &str) -> Option<Cut> {
-        self.0.lock().iter().find(|one| one.tag == tag).cloned()
+        self.latest
+            .lock()
+            .iter()
+            .find(|one| one.tag == tag)
+            .cloned()
     }
 
     /// Forgets the cut with a tag, and lets the flushes go on that it has held.
     pub(crate) fn remove(&self, tag: &str) {
-        self.0
+        self.latest
             .lock()
             .retain(|one| one.tag != tag || one.hold.delays(false));
     }
 
+    /// Forgets all cuts.
+    pub(crate) fn clear(&self) {
+        for cut in self.latest.lock().drain(..) {
+            cut.hold.end();
+        }
+    }
+
+    /// Lets no cut hold a flush any more, because the node stops.
+    pub fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        self.clear();
+    }
+
     pub(crate) fn insert(&self, cut: Cut) {
         self.remove(&cut.tag);
-        let mut cuts = self.0.lock();
+        let mut cuts = self.latest.lock();
+        if self.is_closed.load(Ordering::SeqCst) {
+            cut.hold.end();
+        }
         cuts.push_back(cut);
         if cuts.len() > CUTS_MAX
             && let Some(oldest) = cuts.pop_front()
@@ -59,7 +83,7 @@ impl Cuts {
 
     /// Stores the progress of a cut, unless another attempt has replaced it.
     pub(crate) fn update(&self, cut: Cut) {
-        if let Some(known) = self.0.lock().iter_mut().find(|one| one.id == cut.id) {
+        if let Some(known) = self.latest.lock().iter_mut().find(|one| one.id == cut.id) {
             *known = cut;
         }
     }

@@ -467,6 +467,21 @@ impl BackupService {
         may_exist: bool,
         timeout: StallTimeout,
     ) -> Result<Arc<Manifest>, StepError> {
+        let cut = self.cuts.find(&take.tag);
+        let taken = Box::pin(self.flush_and_write(take, may_exist, timeout)).await;
+        // A snapshot that has failed, or was there already, has left the flushes held.
+        if let Some(cut) = cut {
+            cut.hold.end();
+        }
+        taken
+    }
+
+    async fn flush_and_write(
+        &self,
+        take: Take,
+        may_exist: bool,
+        timeout: StallTimeout,
+    ) -> Result<Arc<Manifest>, StepError> {
         let (
             Take {
                 tag,

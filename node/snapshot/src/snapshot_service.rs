@@ -52,7 +52,13 @@ impl BackupService {
             }
             SnapshotStep::Take(take) => self.take(take, false).await.map(|_| respond(()))?,
             SnapshotStep::List => respond(self.list_snapshots().await?),
-            SnapshotStep::Clear(tag, names) => respond(self.snapshots.clear(tag, names).await?),
+            SnapshotStep::Clear(tag, names) => {
+                match &tag {
+                    Some(tag) => self.cuts.remove(tag),
+                    None => self.cuts.clear(),
+                }
+                respond(self.snapshots.clear(tag, names).await?)
+            }
         })
     }
 }

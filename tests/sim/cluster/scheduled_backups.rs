@@ -2,6 +2,8 @@
 //!
 //! Nodes 1 and 2 upload pieces. Node 3 has an engine without them, and uploads rows.
 
+mod transactions;
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -178,9 +180,16 @@ impl Cluster {
         objects
     }
 
-    /// Checks that each node of a backup has saved so many rows. The nodes take turns at reading them.
+    /// Checks that each node of a backup has saved so many rows.
     async fn expect_rows(&self, root: &Root, rows: i32) {
-        let backups = self.open().await;
+        for chunks in self.chunks(root).await {
+            assert_eq!(count_partitions(&chunks), usize::try_from(rows).unwrap());
+        }
+    }
+
+    /// What each node of a backup has saved of the first table. The nodes take turns at reading it.
+    async fn chunks(&self, root: &Root) -> Vec<Vec<Chunk>> {
+        let (backups, mut all) = (self.open().await, Vec::new());
         let extents = ExtentReader::new(&backups);
         let table = backups.schema(root.id).await.unwrap().catalog.tables[0].id;
         let mut readers = self.members.iter().cycle();
@@ -203,8 +212,9 @@ impl Cluster {
                     }
                 }
             }
-            assert_eq!(count_partitions(&chunks), usize::try_from(rows).unwrap());
+            all.push(chunks);
         }
+        all
     }
 }
 
