@@ -17,6 +17,7 @@ from versus.scale_out import command as scale_out
 from versus.servers import Baseline, Cassandra, Messina, Server
 from versus.speed import command as speed
 from versus.tables import Tables
+from versus.transactions import command as transactions
 from versus.vectors import command as vectors
 from versus.workloads import WORKLOADS
 
@@ -54,6 +55,8 @@ def main() -> int:
         return vectors.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["raft-groups"]:
         return raft_groups.main(sys.argv[2:], cpus)
+    if sys.argv[1:2] == ["transactions"]:
+        return transactions.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)
     require("taskset", "util-linux")
     if options.profile:

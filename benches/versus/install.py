@@ -15,7 +15,7 @@ MATPLOTLIB_VERSION = "3.10.7"
 DOWNLOAD_TIMEOUT_S = 20 * 60
 COMPILE_TIMEOUT_S = 2 * 60 * 60
 
-POM = f"""\
+POM = """\
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>messina</groupId>
@@ -25,23 +25,23 @@ POM = f"""\
     <dependency>
       <groupId>org.apache.cassandra</groupId>
       <artifactId>cassandra-all</artifactId>
-      <version>{CASSANDRA_VERSION}</version>
+      <version>{version}</version>
     </dependency>
   </dependencies>
 </project>
 """
 
 
-def cassandra() -> Path:
+def cassandra(version: str = CASSANDRA_VERSION) -> Path:
     """The directory of Cassandra's jars."""
 
     def download(home: Path) -> None:
         require("mvn", "Maven")
-        (home / "pom.xml").write_text(POM)
+        (home / "pom.xml").write_text(POM.format(version=version))
         goal = ["dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=lib"]
         run("Maven", ["mvn", "--batch-mode", "--quiet", *goal], home, DOWNLOAD_TIMEOUT_S)
 
-    return cached(f"cassandra-{CASSANDRA_VERSION}", download) / "lib"
+    return cached(f"cassandra-{version}", download) / "lib"
 
 
 def latte() -> Path:

@@ -25,7 +25,7 @@ $XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR an
 For scans, disk space, data beyond the caches and tail latency, see `benches/versus/run speed --help`.
 For clusters that grow and shrink, see `benches/versus/run scale-out --help`; for indexes and views,
 `benches/versus/run indexes --help`; for backup and restore, `benches/versus/run backup --help`;
-for vector search, `benches/versus/run vectors --help`;
+for vector search, `benches/versus/run vectors --help`; for transactions, `benches/versus/run transactions --help`;
 for the failover and idle cost of strongly consistent tables, `benches/versus/run raft-groups --help`."""
 
 # Seconds: default, and with `--quick`.

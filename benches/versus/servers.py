@@ -109,6 +109,7 @@ class Baseline(Messina):
 class Cassandra:
     name: ClassVar[str] = "Cassandra"
     jars: Path
+    release: str = CASSANDRA_VERSION
 
     def version(self) -> str:
         require("java", "JDK 17")
@@ -116,7 +117,7 @@ class Cassandra:
         found = re.search(r'version "(17\b[^"]*)"', output)
         if not found:
             raise BenchmarkError(f"{shutil.which('java')} is not JDK 17; put one first in PATH")
-        return f"Cassandra {CASSANDRA_VERSION} (JDK {found[1]}, G1)"
+        return f"Cassandra {self.release} (JDK {found[1]}, G1)"
 
     def configure(self, options: Options, node: int, directory: Path) -> Command:
         command = self.jvm(options, directory, self.settings(options, node))

@@ -1,0 +1,1 @@
+"""Transactions over several partitions, beside their goals and beside Cassandra 6."""
