@@ -36,7 +36,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 21] = [
+const PROTECTED_READS: [&str; 22] = [
     "/messina/backup/schedule",
     "/messina/cluster/hot_keys",
     "/messina/cluster/transactions",
