@@ -8,9 +8,12 @@ use std::time::Duration;
 use node_snapshot::{Catalog, Dependent, Names, SavedTable, StepError};
 
 use crate::cluster::{Cluster, down};
-use crate::schema::{dependent_statements, is_unique_index};
+use crate::schema::{dependent_statements, has_raft_groups, is_unique_index};
 
 const BUILD_INTERVAL: Duration = Duration::from_millis(250);
+
+/// After so many looks at the builds, the operator is told how to find out whether one is stuck.
+const LONG_BUILD_POLLS: u64 = 240;
 
 /// Why views and indexes are missing or wrong, by `KEYSPACE.NAME`.
 pub(crate) type Failures = BTreeMap<String, String>;
@@ -63,9 +66,15 @@ pub(crate) async fn restore(
                 continue;
             };
             if !cluster.absent().is_empty() {
-                cluster.warn(&format!(
-                    "{keyspace}.{name} lacks the restored rows until you run `nodetool viewcheck --repair {keyspace} {name}`, which needs all nodes"
-                ));
+                let why = format!(
+                    "lacks the restored rows until you run `nodetool viewcheck --repair {keyspace} {name}`, which needs all nodes"
+                );
+                // Clients rely on a strongly consistent one to be exact.
+                if has_raft_groups(loaded.keyspaces.get(keyspace), table) {
+                    failures.insert(format!("{keyspace}.{name}"), format!("it {why}"));
+                } else {
+                    cluster.warn(&format!("{keyspace}.{name} {why}"));
+                }
                 continue;
             }
             cluster
@@ -82,7 +91,7 @@ pub(crate) async fn restore(
 }
 
 /// A table that lacks its unique index takes duplicates, so a warning would not do.
-fn add_missing_unique_indexes(
+pub(crate) fn add_missing_unique_indexes(
     saved: &Catalog,
     live: &Catalog,
     replaces: bool,
@@ -95,16 +104,22 @@ fn add_missing_unique_indexes(
     }
     for (table, target) in copies(saved, live, replaces) {
         for index in table.dependents.iter().filter(|one| is_unique_index(one)) {
-            if target
+            let why = match target
                 .dependents
                 .iter()
-                .all(|one| columns(one) != columns(index))
+                .find(|one| columns(one) == columns(index))
             {
-                let why = "its name is taken, or rows violate it; see build_failure in system.messina_indexes";
-                failures
-                    .entry(format!("{}.{}", table.keyspace, index.name))
-                    .or_insert_with(|| why.to_owned());
-            }
+                Some(live) if live.is_building => {
+                    "it admits duplicates until it is built; see `nodetool viewbuildstatus`"
+                }
+                Some(_) => continue,
+                None => {
+                    "its name is taken, or rows violate it; see build_failure in system.messina_indexes"
+                }
+            };
+            failures
+                .entry(format!("{}.{}", table.keyspace, index.name))
+                .or_insert_with(|| why.to_owned());
         }
     }
 }
@@ -144,7 +159,12 @@ async fn await_builds(cluster: &Cluster<'_>, names: &Names) -> Result<Catalog, S
             Some(_) | None => Ok(live),
         }
     };
+    let mut polls = 0;
     loop {
+        polls += 1;
+        if polls == LONG_BUILD_POLLS {
+            cluster.progress.note("views are still being built; on each node, `nodetool tasks list view_build` shows their progress and what they wait for");
+        }
         let live = match cluster.retry(&look).await {
             Ok(live) => live,
             Err(_) => cluster.describe(names).await?,

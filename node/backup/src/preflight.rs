@@ -157,11 +157,7 @@ impl Plan {
         }
         if has_raft_groups(live.keyspaces.get(&saved.keyspace), target) {
             self.warnings.extend(absent_replicas(cluster, target)?);
-            if target.dependents.iter().any(|one| one.view.is_some()) {
-                self.warnings.push(format!(
-                    "the views and unique indexes of {name} lack the restored rows until the command ends; keep clients away until then"
-                ));
-            }
+            self.warnings.extend(strong_views(cluster, target)?);
         }
         // Once totals are folded, a saved one would count twice, or one sum would replace the other.
         let may_merge =
@@ -194,7 +190,7 @@ impl Plan {
             self.replaced.push(name.clone());
             "replace all its rows; a snapshot keeps the present ones, and clients see only a part of the rows until the end"
         } else if may_merge {
-            check_unique_indexes(target)?;
+            check_unique_indexes(source, target, consent)?;
             self.merged.push(name.clone());
             "merge into a table that has data; newer writes and deletions win, but rows that were truncated, or whose tombstones are purged, return"
         } else {
@@ -299,21 +295,51 @@ fn check_columns(saved: &SavedTable, target: &SavedTable) -> Result<(), String> 
     Ok(())
 }
 
+/// What becomes of the views and unique indexes that a strongly consistent table has.
+fn strong_views(cluster: &Cluster<'_>, target: &SavedTable) -> Result<Option<String>, String> {
+    if target.dependents.iter().all(|one| one.view.is_none()) {
+        return Ok(None);
+    }
+    let name = target.full_name();
+    match cluster.absent().first() {
+        Some(host) => Err(format!(
+            "the views and unique indexes of {name} cannot get the restored rows without node {}; start, replace or remove that node, or use another name with --as",
+            cluster.address(*host)
+        )),
+        None => Ok(Some(format!(
+            "the views and unique indexes of {name} lack the restored rows until the command ends; keep clients away until then"
+        ))),
+    }
+}
+
 /// Imported rows pass no unique index, and present rows may have taken their values.
-fn check_unique_indexes(target: &SavedTable) -> Result<(), String> {
-    match target
+fn check_unique_indexes(
+    source: &Source,
+    target: &SavedTable,
+    consent: &Consent,
+) -> Result<(), String> {
+    let Some(index) = target
         .dependents
         .iter()
         .find(|one| schema::is_unique_index(one))
+    else {
+        return Ok(());
+    };
+    let name = target.full_name();
+    // After the DROP INDEX, an undo would mean that statement.
+    let again = match source
+        .name
+        .strip_prefix("snapshot ")
+        .filter(|_| consent.undoes)
     {
-        Some(index) => Err(format!(
-            "{} has data and the unique index {}, which merged rows could violate; drop the index and create it again afterwards, \
-             or use another name with --as",
-            target.full_name(),
-            index.name
-        )),
-        None => Ok(()),
-    }
+        Some(tag) => format!("run `messina restore --snapshot {tag} --only {name} --merge`"),
+        None => "repeat this command".to_owned(),
+    };
+    Err(format!(
+        "{name} has data and the unique index {}, which merged rows could violate. Use another name with --as; \
+         or drop the index, {again}, and create it again:\n{}",
+        index.name, index.create
+    ))
 }
 
 fn has_all_tokens(ranges: &[SavedRange]) -> bool {

@@ -182,6 +182,13 @@ async fn restore(
             load(cluster, &source, options.import_bytes).await?;
             dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
         } else {
+            let replaces = options.replaces.is_some();
+            dependents::add_missing_unique_indexes(
+                &source.catalog,
+                &live.catalog,
+                replaces,
+                &mut failures,
+            );
             dependents::warn_of_missing(cluster, &source.catalog, &live.catalog, &failures);
         }
         remove_markers(cluster, &source, &mut session).await?;

@@ -148,6 +148,7 @@ pub async fn node_status(
         && !is_transport_disabled;
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(disk.map(|(warning, _)| warning));
+    problems.extend(node.view_checks.problems(&state.schema));
     problems.extend(notices(node, &state, cluster, data));
     let clocks = clock_metrics(node, &mut problems);
     let parts = [

@@ -45,6 +45,7 @@ pub(crate) fn summary(lost: &[LostTablet]) -> Vec<String> {
     });
     let mut lines = table("  ", ["Table", "Tablets", "Best replicas"], rows);
     lines.push("Acknowledged writes to these tablets that only the excluded nodes had are lost, and writes whose outcome was unknown may appear.".to_owned());
+    lines.push("Their unique indexes and views can then differ from their tables. After the recovery, run `messina nodetool viewcheck --repair KEYSPACE` before clients return.".to_owned());
     lines
 }
 

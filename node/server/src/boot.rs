@@ -190,7 +190,7 @@ pub(crate) async fn boot_with(
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
     let (replayed, report) = shards::replay(&storage, &snapshots, &raft).await?;
-    let lacks_writes = may_lack_writes(&options.storage, &report);
+    let lacks_writes = may_lack_writes(&options.storage, &report) || raft_loss.exists();
     let unsynced_file = open_unsynced_file(&env, &options.storage)?;
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),

@@ -216,4 +216,17 @@ async fn a_restore_keeps_unique_indexes_and_strongly_consistent_views_exact() {
     ] {
         assert_eq!(count(&node, found).await, 1, "{found}");
     }
+
+    cql(
+        &node,
+        "TRUNCATE k.users\nINSERT INTO k.users (p, v) VALUES (2, 2)",
+    )
+    .await;
+    let error = messina(&node, "restore --undo k.users").await.unwrap_err();
+    let advice = error
+        .split('`')
+        .find_map(|part| part.strip_prefix("messina "));
+    cql(&node, "DROP INDEX k.one_v").await;
+    messina(&node, advice.expect(&error)).await.unwrap();
+    assert_eq!(count(&node, "k.by_v").await, 2);
 }

@@ -134,7 +134,7 @@ fn insert(member: &Member, p: i32, c: i32) -> Mutation {
 }
 
 /// Stores a mutation past the write path, on so many of its replicas.
-async fn store(members: &[Member], mutation: &Mutation, replicas: usize) {
+pub(super) async fn store(members: &[Member], mutation: &Mutation, replicas: usize) {
     let places = members.iter().filter_map(|member| {
         let state = member.node.shared.published.load();
         let shard = state.owner(mutation.table, mutation.token)?;

@@ -9,10 +9,10 @@ use cql_mutation::{
     IndexEntry, Partitions, PrimaryKey, ReadCommand, ReadResult, Slices, Statics, StrongView,
 };
 use cql_schema::Table;
-use cql_types::{Consistency, PartitionKey, Seconds, decode_clustering, quoted, to_literal};
+use cql_types::{Consistency, PartitionKey, Seconds, Token, decode_clustering, quoted, to_literal};
 use futures_util::{StreamExt as _, stream};
 use node_env::Deadline;
-use node_replica::{RequestContext, WriteError};
+use node_replica::{RequestContext, WriteCause, WriteError};
 use node_strong::{Interrupted, LockSet, Transaction};
 use tokio::time::sleep;
 
@@ -42,6 +42,8 @@ pub(crate) struct Rewrite {
 pub(crate) struct Refused {
     /// How many have values that make no key of the view.
     pub(crate) skipped: u64,
+    /// The base tokens of those that exceed the limits of a transaction by themselves.
+    pub(crate) too_large: Vec<Token>,
     /// How the others violate a unique index. The messages quote keys.
     pub(crate) violations: Vec<String>,
 }
@@ -102,7 +104,9 @@ impl Rewriter<'_> {
                 Err(Violation::Expiring(_)) => refused
                     .violations
                     .push(format!("the value of the row ({}) has a TTL", own())),
-                Err(error @ Violation::TooLarge) => return Err(error.into()),
+                Err(Violation::TooLarge) => refused
+                    .too_large
+                    .extend(row.base.as_ref().map(|key| key.token)),
             }
         }
         Ok(())
@@ -114,7 +118,14 @@ impl Rewriter<'_> {
             sleep(RETRY_PAUSE).await;
             outcome = self.transact(slice::from_ref(row)).await;
         }
-        match outcome? {
+        let outcome = match outcome {
+            // Nothing else makes a leader reject it, and one on another node sends only a text.
+            Err(WriteError::Rejected(cause)) if !matches!(cause, WriteCause::NoTable(_)) => {
+                Err(Violation::TooLarge)
+            }
+            other => other?,
+        };
+        match outcome {
             // After a loss of data, the other entry may be the wrong one.
             Err(Violation::Duplicate(_, entry)) => {
                 let other = Rewrite {

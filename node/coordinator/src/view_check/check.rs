@@ -337,7 +337,9 @@ impl ViewCheck {
             .rewrite(&rewrites),
         )
         .await?;
-        report.repaired += (rewrites.len() - refused.violations.len()) as u64 - refused.skipped;
+        report.repaired += (rewrites.len() - refused.violations.len() - refused.too_large.len())
+            as u64
+            - refused.skipped;
         self.replicas.write(view, repairs, truncation).await?;
         self.report = report;
         self.differing.truncate(start);

@@ -28,6 +28,9 @@ pub enum BuildError {
     /// A replica of a strongly consistent base table may still take writes without the view.
     #[error("node {0} has not confirmed that it knows the view")]
     Unconfirmed(HostId),
+    /// A base row with this token does not fit a transaction.
+    #[error("a row of the partition with token {} is too large for a transaction; shorten or delete it, or drop the view", .0.0)]
+    RowTooLarge(Token),
     /// The build has failed for good. The reason quotes keys, so it is not a part of the message.
     #[error("rows violate the unique index; see build_failure in system.messina_indexes")]
     Violated(String),

@@ -86,6 +86,9 @@ pub(super) async fn build_strong_page(
     if let Some(reason) = refused.violations.pop() {
         return Err(BuildError::Violated(reason));
     }
+    if let Some(token) = refused.too_large.pop() {
+        return Err(BuildError::RowTooLarge(token));
+    }
     let counters = &local.replica().view_backlog().counters;
     counters.built_rows.add(rows.len() as u64);
     counters.skipped.add(refused.skipped);

@@ -47,6 +47,12 @@ impl RaftLossFile {
         Ok(file)
     }
 
+    /// Whether the node may have lost Raft state, and has yet to deal with that.
+    #[must_use]
+    pub const fn exists(&self) -> bool {
+        self.exists
+    }
+
     fn are_logs_done(&self) -> Result<bool, FileError> {
         let path = self.directory.join(DONE_FILE);
         if self.files.entry(&path)?.is_none() {

@@ -1,10 +1,11 @@
 //! One shard's work in the builds of views.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use cql_schema::{Change, DropIndex, FailedBuild};
 use cql_types::TableId;
-use node_coordinator::{BuildError, Coordinator};
+use node_coordinator::{BuildError, Coordinator, TablePause};
 use node_env::Stopwatch;
 use node_group0::Author;
 
@@ -23,7 +24,7 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
             let watch = Stopwatch::start();
             let outcome = builder.build_page(view, &mut claim.cursor).await;
             if let Err(BuildError::Violated(reason)) = &outcome {
-                Box::pin(drop_index(&node, view, reason)).await;
+                Box::pin(drop_index(&node, &coordinator, view, reason)).await;
             }
             let is_built = outcome.is_ok();
             queue.release(view, claim, outcome.map_err(|error| error.to_string()));
@@ -37,10 +38,15 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
 
 /// Drops a unique index that rows violate, so that none stays which is enforced only for new rows. If that fails, the retry
 /// of the page comes here again.
-async fn drop_index(node: &ViewBuildContext, id: TableId, reason: &str) {
+async fn drop_index(node: &ViewBuildContext, coordinator: &Coordinator, id: TableId, reason: &str) {
     let Some(table) = node.published.load().schema.table_by_id(id).cloned() else {
         return;
     };
+    // A dropped table takes its votes with it, so its transactions end first.
+    let pause = TablePause::begin(coordinator.strong(), vec![Arc::clone(&table)]).await;
+    if pause.as_ref().is_some_and(|pause| !pause.is_drained) {
+        return;
+    }
     let (keyspace, index) = (&*table.keyspace, operator_name(&table));
     let change = Change::DropIndex(DropIndex {
         keyspace: keyspace.to_owned(),
@@ -65,4 +71,9 @@ async fn drop_index(node: &ViewBuildContext, id: TableId, reason: &str) {
             tracing::info!(target: LOGGER, keyspace, index, %error, "failed to drop a new unique index that rows violate; retrying")
         }
     }
+    // A leader that has not applied the DROP would prepare again once the pause ends.
+    let _unconfirmed = coordinator
+        .schema_agreement()
+        .wait(|state| state.schema.version())
+        .await;
 }

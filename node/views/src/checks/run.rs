@@ -45,6 +45,10 @@ pub(super) async fn run_check(
     } else {
         tracing::warn!(target: LOGGER, %keyspace, %view, unrepaired, repaired = report.repaired, "the view differs from its base table; see docs/operations/views.md");
     }
+    node.view_checks
+        .unrepaired
+        .lock()
+        .insert(task.job.view, unrepaired);
     node.view_checks.end(task, Ok(()));
     Ok(())
 }

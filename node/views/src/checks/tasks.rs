@@ -1,8 +1,9 @@
 //! The view checks that a node has queued, runs, or has ended lately.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::{Table, ViewKind};
+use cql_schema::{Schema, Table, ViewKind};
 use cql_types::{TableId, Uuid};
 use node_api::{AdminError, Task};
 use node_coordinator::ViewCheckReport;
@@ -118,6 +119,8 @@ pub struct ViewChecks {
     /// What they have done.
     pub counters: ViewCheckCounters,
     pub(super) needs: Needs,
+    /// The rows that the last complete check of each view has left different.
+    pub(super) unrepaired: Mutex<BTreeMap<TableId, u64>>,
     pub(super) rounds: Rounds,
     pub(super) tasks: TaskManager<CheckJob>,
 }
@@ -128,6 +131,7 @@ impl ViewChecks {
         Self {
             counters: ViewCheckCounters::default(),
             needs: Needs::default(),
+            unrepaired: Mutex::default(),
             rounds: Rounds::new(),
             tasks: TaskManager::new(env, "view checks", LIMITS),
         }
@@ -163,6 +167,27 @@ impl ViewChecks {
     pub fn required(&self) -> usize {
         let pending = self.tasks.pending();
         pending.iter().filter(|one| !one.is_requested()).count()
+    }
+
+    /// A problem for each strongly consistent view that still differed after its last complete check on this node.
+    pub fn problems(&self, schema: &Schema) -> Vec<String> {
+        let mut unrepaired = self.unrepaired.lock();
+        unrepaired.retain(|view, rows| {
+            *rows > 0
+                && schema
+                    .table_by_id(*view)
+                    .is_some_and(|view| view.is_strongly_consistent)
+        });
+        let problems = unrepaired.iter().filter_map(|(view, rows)| {
+            let view = schema.table_by_id(*view)?;
+            Some(format!(
+                "{}.{} differs from its strongly consistent table in {rows} rows; run `messina nodetool viewcheck --repair` on this node, \
+                 and if a unique index stays different, create it again to find the duplicates",
+                view.keyspace,
+                operator_name(view)
+            ))
+        });
+        problems.collect()
     }
 
     /// The metrics of the checks.

@@ -122,6 +122,28 @@ fn a_forced_copy_is_rebuilt_under_new_member_ids() {
 }
 
 #[test]
+fn a_forced_start_has_unique_indexes_checked() {
+    run(1, async {
+        let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 2).await;
+        cluster
+            .node(1)
+            .run(One, "CREATE UNIQUE INDEX ON k.t (v)")
+            .await;
+        let machine = cluster.kill(2).await;
+        let backup = Backup::of(&machine);
+        cluster.start(2, machine).await;
+        sleep(4 * SECOND).await;
+        let mut machine = cluster.kill(2).await;
+        backup.restore(&mut machine);
+        let why = rejection(&mut machine).await;
+        force(&mut machine, &why);
+        cluster.start(2, machine).await;
+        sleep(SECOND).await;
+        assert_eq!(cluster.node(2).node.shared.view_checks.required(), 1);
+    });
+}
+
+#[test]
 fn a_member_that_has_lost_entries_elects_no_leader_that_lacks_them() {
     assert_needed(InjectedBug::KeepMemberIdsAfterLoss, async |bugs| {
         // Two more nodes keep the quorum of group 0.

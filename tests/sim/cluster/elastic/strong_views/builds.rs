@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use cql_types::Consistency::{One, Quorum};
 use futures_util::future::join_all;
+use messina_sim::tablets;
 use node_env::InjectedBug;
 use node_env::injection::Action;
 use rstest::rstest;
@@ -130,6 +131,30 @@ fn a_build_slows_down_for_rows_that_overload_a_tablet_together() {
         }
         assert_eq!(node.warnings(VIEW).await, "");
         assert_eq!(node.run(Quorum, "SELECT p FROM k.by_v").await.len(), 100);
+    });
+}
+
+#[test]
+fn a_build_names_a_row_that_fits_no_transaction_and_goes_on_without_it() {
+    run(1, async {
+        let large = format!(
+            "UPDATE k.t SET v = 0, l = l + ['{}'] WHERE p = 0",
+            "x".repeat(20_000)
+        );
+        let cluster =
+            cluster_with(1, 1, &["ALTER TABLE k.t ADD l list<text>", &large, &large]).await;
+        let node = cluster.node(1);
+        node.run(One, VIEW).await;
+        let why = format!("token {} is too large", tablets::token(&node.state(), 0).0);
+        let builds = node.node.shared.view_builds.list();
+        assert!(
+            builds[0].description.contains(&why),
+            "{}",
+            builds[0].description
+        );
+        node.run(One, "DELETE l FROM k.t WHERE p = 0").await;
+        await_builds(&cluster.members).await;
+        assert_eq!(node.run(Quorum, "SELECT p FROM k.by_v").await, [0]);
     });
 }
 

@@ -3,7 +3,9 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuilder};
 use cql_types::Consistency::{One, Quorum};
+use cql_types::{PartitionKey, WriteTime};
 use futures_util::future::join_all;
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
@@ -11,7 +13,7 @@ use node_group0::NodeOperation;
 use tokio::time::{sleep, timeout};
 
 use super::super::super::disturb;
-use super::super::super::view_check::await_builds;
+use super::super::super::view_check::{await_builds, store};
 use super::super::strong::answer;
 use super::super::{SECOND, all_keys, until};
 use super::random::{DEFINITIONS, VIEWS, assert_views_match, statement};
@@ -168,5 +170,42 @@ fn views_are_repaired_after_tablets_have_lost_writes_with_their_majority() {
         assert!(checks().any(|one| one.counters.repaired.get() > 0));
         assert_exact(node, &["one_v", "by_v"]).await;
         assert_eq!(node.run(Quorum, "SELECT p FROM k.t WHERE v = 0").await, [0]);
+    });
+}
+
+#[test]
+fn a_duplicate_that_a_check_finds_is_a_problem_until_it_is_gone() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &[UNIQUE, &set(1, 7)]).await;
+        let (node, state) = (cluster.node(1), cluster.node(1).state());
+        let table = state.schema.table("k", "t").unwrap();
+        let row = RowBuilder::new()
+            .set(
+                table.column("v").unwrap().number,
+                WriteTime(1),
+                &7_i32.to_be_bytes(),
+            )
+            .take();
+        let key = PartitionKey::from_components(&[&2_i32.to_be_bytes()]).unwrap();
+        let duplicate = Mutation::new(
+            table,
+            key,
+            PartitionUpdate::of_row(ClusteringKey::default(), row),
+        );
+        store(&cluster.members, &duplicate, 1).await;
+        let problems = async || {
+            messina::check_view(&node.node.shared, "k", "one_v", true)
+                .await
+                .unwrap();
+            node.node
+                .shared
+                .view_checks
+                .problems(&state.schema)
+                .concat()
+        };
+        assert!(problems().await.starts_with("k.one_v differs"));
+        node.run(One, &set(1, 8)).await;
+        assert_eq!(problems().await, "");
+        assert_eq!(node.run(Quorum, "SELECT p FROM k.t WHERE v = 7").await, [2]);
     });
 }
