@@ -116,8 +116,10 @@ async fn create_keyspace(driver: &Driver, name: &str, factor: usize, options: &s
 
 /// Waits until the unique index and the view are built.
 pub(crate) async fn until_built(driver: &Driver) {
-    let select = "SELECT view_name FROM system.built_views WHERE keyspace_name = 'k'";
-    until(async || insist(driver, select).await.len() == 2).await;
+    for table in ["built_views", "\"IndexInfo\""] {
+        let select = format!("SELECT * FROM system.{table}");
+        until(async || !insist(driver, &select).await.is_empty()).await;
+    }
 }
 
 impl Load {

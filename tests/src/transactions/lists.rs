@@ -12,13 +12,14 @@ use super::context::{
     COMMITS, Client, Context, Failure, Row, choose, elements, insist, int, repeat, transaction,
 };
 
-/// The table, partition and row of each list. Two share a partition, and some share a token.
+/// The table, partition and row of each list. Two share a partition, and two of different tables a token.
+/// No two have the same primary key, because Cassandra 6.0-alpha2 takes those for one row even in different tables.
 const ROWS: [(usize, i32, i32); 6] = [
     (0, 0, 0),
     (0, 0, 1),
     (0, 1, 0),
     (0, 2, 0),
-    (1, 0, 0),
+    (1, 1, 1),
     (1, 3, 0),
 ];
 const LISTS: usize = ROWS.len();
