@@ -330,6 +330,9 @@ impl<'a> Operator<'a> {
             && tablets(&state)
                 .iter()
                 .all(|tablet| tablet.replicas.len() == factor)
+            && (!self.world.variant.is_strong
+                || (state.user_tablets().flat_map(|(_, map)| map.tablets().iter()))
+                    .all(|tablet| tablet.replicas.len() == factor))
             // A cancelled forced decommission may still be taking a voter away.
             && (!self.world.variant.is_strong
                 || (state.tablets.transitions())

@@ -8,7 +8,10 @@ use messina_sim::engines::Engines;
 use node_env::{FastPaths, InjectedBug, InjectedBugs};
 
 use crate::scenario::ScenarioConfig;
-use crate::{OPERATIONS, POINT_IN_TIME, STORAGE, config_of, run, seeds_of};
+use crate::{
+    CHURN_TRANSACTIONS, OPERATIONS, OPERATIONS_TRANSACTIONS, POINT_IN_TIME, STORAGE, TRANSACTIONS,
+    config_of, run, seeds_of,
+};
 
 /// Rules, each with the workload that misses it and the seed at which its search begins.
 /// Others have scenarios in `node/group0/src/tests`.
@@ -61,6 +64,22 @@ const STRONG_RULES: [(InjectedBug, &str, u64); 5] = [
     (InjectedBug::ReuseMemberId, "churn-strong-cas", 0),
     (InjectedBug::EvaluateBesideUnapplied, "strong-counter", 0),
     (InjectedBug::SkipTabletReadBarrier, "strong-cas", 0),
+];
+
+/// Rules of transactions, which show that their workloads can fail. These and the others also have scenarios, which are cheaper.
+const TRANSACTION_RULES: [(InjectedBug, &str, u64, &[&str]); 7] = [
+    (InjectedBug::ReadIgnoresRecords, TRANSACTIONS, 0, &[]),
+    (InjectedBug::LeadWithoutLocks, TRANSACTIONS, 0, &[]),
+    (InjectedBug::CommitKeepsWriteTime, TRANSACTIONS, 0, &[]),
+    (InjectedBug::ForgetCommitEarly, TRANSACTIONS, 0, &[]),
+    (InjectedBug::SnapshotWithoutRecords, TRANSACTIONS, 0, &[]),
+    (InjectedBug::SplitWithoutRecords, CHURN_TRANSACTIONS, 0, &[]),
+    (
+        InjectedBug::BackupWithoutDraining,
+        OPERATIONS_TRANSACTIONS,
+        0,
+        &["restore"],
+    ),
 ];
 
 /// Rules of operands and of concurrent flushes, each with the seed of [`STORAGE`] at which its search begins.
@@ -203,10 +222,13 @@ pub(crate) fn rules() -> impl Iterator<Item = Rule> {
         OPERATIONS_RULES.map(|(bug, seed, words)| rule((bug, OPERATIONS, seed), words));
     let of_restores =
         POINT_IN_TIME_RULES.map(|(bug, seed, words)| rule((bug, POINT_IN_TIME, seed), words));
+    let of_transactions =
+        TRANSACTION_RULES.map(|(bug, workload, seed, words)| rule((bug, workload, seed), words));
     plain
         .map(move |entry| rule(entry, &[]))
         .chain(of_operations)
         .chain(of_restores)
+        .chain(of_transactions)
 }
 
 pub(crate) fn bug_named(name: &str) -> Result<InjectedBug, String> {
