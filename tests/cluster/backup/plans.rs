@@ -195,6 +195,9 @@ async fn a_restore_keeps_unique_indexes_and_strongly_consistent_views_exact() {
     messina(&node, &format!("backup {directory}"))
         .await
         .unwrap();
+    // The repair of a view waits for two write timeouts.
+    let path = "/v2/config/write_request_timeout_in_ms?value=2000";
+    node.api("POST", path).await.unwrap();
     let restore = format!("restore {directory} --only k.users");
     refused(
         &node,
