@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{ConditionalUpdate, Mutation, PageLimit, ReadCommand, ReadResult};
-use cql_schema::{Schema, Table};
+use cql_schema::Table;
 use cql_types::{Token, length_u32};
 use futures_util::future::join_all;
 use node_cluster::ClusterFeature;
@@ -55,7 +55,6 @@ pub enum Interrupted {
 /// One attempt of a transaction. Dropping it releases its locks.
 pub struct Transaction {
     requests: Requests,
-    schema: Schema,
     held: Vec<(Partition, Grant)>,
     read_bytes: usize,
 }
@@ -131,16 +130,9 @@ impl Transaction {
                 bytes_left: Cell::new(READ_BYTES_MAX),
                 error: RefCell::default(),
             },
-            schema: state.schema.clone(),
             held: Vec::new(),
             read_bytes: 0,
         }
-    }
-
-    /// The schema at the start of this attempt.
-    #[must_use]
-    pub const fn schema(&self) -> &Schema {
-        &self.schema
     }
 
     /// Why an attempt that has had no effect has ended.
