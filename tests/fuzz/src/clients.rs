@@ -3,7 +3,9 @@
 use std::sync::{Arc, LazyLock};
 
 use bytes::BytesMut;
-use cql_plan::{BindContext, KeyLimits, LiteralValues, Paging, PlanError, PreparedKind, Writes};
+use cql_plan::{
+    BindContext, KeyLimits, LiteralValues, Paging, PlanError, PreparedKind, RowSink, Writes,
+};
 use cql_protocol::{Compression, FrameDecoder, Limits, Peer, Request, Segments};
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema, Table};
 use cql_types::{
@@ -25,19 +27,26 @@ static TYPES: LazyLock<Vec<CqlType>> = LazyLock::new(|| {
         .collect()
 });
 
-/// `t (pk, c1, c2)`, with a column of each type from `a` to `z`.
+/// `t (pk, c1, c2)`, with a column of each type from `a` to `z`, and a strongly consistent `s` like it.
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let mut table = Table::builder("k", "t")
+    let mut strong = table("s").to_parts();
+    strong.is_strongly_consistent = true;
+    let keyspace = Keyspace::new("k", KeyspaceKind::User, Replication::Simple { rf: 1 })
+        .with_table(table("t"))
+        .with_table(Table::from_parts(strong).expect("this is a table"));
+    Schema::from_parts(vec![keyspace], Uuid::nil())
+});
+
+fn table(name: &str) -> Table {
+    let mut table = Table::builder("k", name)
         .partition_key("pk", CqlType::Int)
         .clustering("c1", CqlType::Int, ComponentOrder::Desc)
         .clustering("c2", CqlType::Timestamp, ComponentOrder::Asc);
     for (name, ty) in ('a'..).zip(&*TYPES) {
         table = table.regular(&name.to_string(), ty.clone());
     }
-    let keyspace = Keyspace::new("k", KeyspaceKind::User, Replication::Simple { rf: 1 })
-        .with_table(table.build().expect("this is a table"));
-    Schema::from_parts(vec![keyspace], Uuid::nil())
-});
+    table.build().expect("this is a table")
+}
 
 const CONTEXT: BindContext = BindContext {
     timestamp: WriteTime(1),
@@ -135,6 +144,17 @@ fn parameterized(text: &str) -> Option<()> {
     Some(())
 }
 
+/// The cells of a result.
+struct Cells(Vec<Option<Vec<u8>>>);
+
+impl RowSink for Cells {
+    fn begin_row(&mut self) {}
+
+    fn cell(&mut self, value: Option<&[u8]>) {
+        self.0.push(value.map(<[u8]>::to_vec));
+    }
+}
+
 /// What a plan would read or write.
 fn effects(kind: &PreparedKind, values: &LiteralValues) -> Result<String, PlanError> {
     let mut writes = Writes::default();
@@ -149,6 +169,13 @@ fn effects(kind: &PreparedKind, values: &LiteralValues) -> Result<String, PlanEr
         PreparedKind::Batch(plan) if plan.is_conditional() => {
             let bound = plan.bind_conditional(values, &CONTEXT)?;
             return Ok(format!("{:?}", bound.update));
+        }
+        PreparedKind::Transaction(plan) => {
+            let (bound, keys) = plan.bind(values, &CONTEXT, &|_| true)?;
+            let reads = Vec::from_iter(keys.reads.iter().map(|(_, command)| command));
+            let mut cells = Cells(Vec::new());
+            let mutations = bound.evaluate(&vec![Default::default(); reads.len()], &mut cells)?;
+            return Ok(format!("{reads:?} {:?} {mutations:?}", cells.0));
         }
         PreparedKind::Write(plan) => plan.bind(values, &CONTEXT, &mut writes)?,
         PreparedKind::Batch(plan) => plan.bind(values, &CONTEXT, &mut writes)?,

@@ -298,6 +298,11 @@ impl<'a> Clients<'a> {
             ),
         }));
         if keys.len() > 1 {
+            // With more partitions than a transaction may have, the batch takes the batchlog, whose write times must not follow a clock.
+            if self.plan.has(Feature::Strong) && self.plan.has(Feature::Skew) && keys[0].1 == 0 {
+                let unused = Vec::from_iter((1_000..1_256).map(|p| p.to_string())).join(", ");
+                statement += &format!("DELETE FROM k.t WHERE p IN ({unused}) AND c = 0;");
+            }
             statement = format!("BEGIN BATCH {statement} APPLY BATCH");
         }
         let places = Vec::from_iter(
