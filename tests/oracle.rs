@@ -6,9 +6,10 @@
 //! ```
 //!
 //! `MESSINA_ORACLE_AGAINST=127.0.0.1:9142` names the Cassandra, and `MESSINA_ORACLE_SEEDS=0..400` the tables.
-//! `MESSINA_ORACLE_SEEDS=conditional:0..400`, `counters:0..400` and `indexed:0..400` choose the other workloads.
+//! `MESSINA_ORACLE_SEEDS=conditional:0..400`, `counters:0..400`, `indexed:0..400` and `transactions:0..400` choose the other workloads.
 //! Without one, the node is compared with `answers.txt`, which a run with `UPDATE_GOLDENFILES=1` records: a line for each program,
 //! in it a checksum of each answer of Cassandra, or `-` for a statement that is left out because its answers differ for a reason.
+//! Transactions need Cassandra 6, so `MESSINA_ORACLE_SEEDS=transactions` records them apart, in `answers_transactions.txt`.
 
 #![expect(
     clippy::unwrap_used,
@@ -24,6 +25,7 @@ mod indexes;
 mod reads;
 mod server;
 mod table;
+mod transactions;
 mod values;
 mod verdict;
 mod writes;
@@ -43,16 +45,31 @@ use crate::oracle::verdict::{ONLY_HERE, SAME, SAME_ERROR, is_error, verdict};
 
 const PROGRAMS: usize = 50;
 const STEPS: i64 = 50;
-/// The tables whose answers are recorded.
-const RECORDED: [(Workload, Range<u64>); 4] = [
-    (Workload::Plain, 0..40),
-    (Workload::Conditional, 0..20),
-    (Workload::Counters, 0..8),
-    (Workload::Indexed, 0..8),
-];
-/// The programs of each.
+
+/// A file of answers, and the tables that they are about.
+struct Recording {
+    path: &'static str,
+    tables: &'static [(Workload, Range<u64>)],
+}
+
+const CASSANDRA_5: Recording = Recording {
+    path: concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/answers.txt"),
+    tables: &[
+        (Workload::Plain, 0..40),
+        (Workload::Conditional, 0..20),
+        (Workload::Counters, 0..8),
+        (Workload::Indexed, 0..8),
+    ],
+};
+const CASSANDRA_6: Recording = Recording {
+    path: concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/oracle/answers_transactions.txt"
+    ),
+    tables: &[(Workload::Transactions, 0..5)],
+};
+/// The programs of each recorded table.
 const RECORDED_PROGRAMS: usize = 5;
-const RESPONSES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/answers.txt");
 const UNEXPLAINED: &str = "unexplained";
 
 struct Schema {
@@ -75,8 +92,11 @@ impl Schema {
                 Workload::Plain | Workload::Indexed if time <= 10 || generator.one_in(4) => {
                     writes::write(&table, generator)
                 }
-                Workload::Conditional if generator.one_in(8) => "SELECT * FROM t".to_owned(),
+                Workload::Conditional | Workload::Transactions if generator.one_in(8) => {
+                    "SELECT * FROM t".to_owned()
+                }
                 Workload::Conditional => conditions::write(&table, generator),
+                Workload::Transactions => transactions::transaction(&table, generator),
                 Workload::Counters if time <= 10 || generator.one_in(3) => {
                     counters::write(&table, time > counters::LAST_INCREMENT, generator)
                 }
@@ -131,7 +151,10 @@ impl ServerPair<'_> {
             let is_read = step.text.starts_with("SELECT");
             // What was not written there must not be written here. EXPLAIN checks a statement and its values.
             // A list index of a conditional statement is checked only when it runs.
-            let is_conditional = self.table.workload == Workload::Conditional;
+            let is_conditional = matches!(
+                self.table.workload,
+                Workload::Conditional | Workload::Transactions
+            );
             let ours = if is_error(&theirs)
                 && !is_read
                 && !(is_conditional && theirs == ["error INVALID"] && step.text.contains("[‹"))
@@ -208,6 +231,7 @@ fn parse_seeds(text: &str) -> (Workload, Range<u64>) {
         Some(("conditional", seeds)) => (Workload::Conditional, seeds),
         Some(("counters", seeds)) => (Workload::Counters, seeds),
         Some(("indexed", seeds)) => (Workload::Indexed, seeds),
+        Some(("transactions", seeds)) => (Workload::Transactions, seeds),
         Some((other, _)) => panic!("no workload is called {other}"),
     };
     let (first, end) = seeds.split_once("..").unwrap();
@@ -221,10 +245,12 @@ fn each_seed(tables: Vec<(Workload, Range<u64>)>) -> impl Iterator<Item = (Workl
 }
 
 async fn compare(node: SocketAddr, cassandra: SocketAddr) {
-    let (tables, programs) = var("MESSINA_ORACLE_SEEDS")
-        .map_or((RECORDED.to_vec(), RECORDED_PROGRAMS), |text| {
-            (vec![parse_seeds(&text)], PROGRAMS)
-        });
+    let recorded = |Recording { path, tables }| (tables.to_vec(), RECORDED_PROGRAMS, Some(path));
+    let (tables, programs, path) = match var("MESSINA_ORACLE_SEEDS").as_deref() {
+        Err(_) => recorded(CASSANDRA_5),
+        Ok("transactions") => recorded(CASSANDRA_6),
+        Ok(text) => (vec![parse_seeds(text)], PROGRAMS, None),
+    };
     let (mut counts, mut record) = (BTreeMap::<&str, u64>::new(), String::new());
     for (workload, seed) in each_seed(tables) {
         let schema = Schema::new(workload, seed);
@@ -255,20 +281,22 @@ async fn compare(node: SocketAddr, cassandra: SocketAddr) {
                 break;
             }
         }
-        both.theirs.close().await;
-        both.ours.close().await;
+        both.theirs.close(&schema.table).await;
+        both.ours.close(&schema.table).await;
     }
     println!("{} statements: {counts:#?}", counts.values().sum::<u64>());
     assert_eq!(counts.get(UNEXPLAINED), None);
-    if var("UPDATE_GOLDENFILES").is_ok() && programs == RECORDED_PROGRAMS {
-        std::fs::write(RESPONSES, record).unwrap();
+    if var("UPDATE_GOLDENFILES").is_ok()
+        && let Some(path) = path
+    {
+        std::fs::write(path, record).unwrap();
     }
 }
 
-async fn replay(node: SocketAddr) {
-    let record = std::fs::read_to_string(RESPONSES).unwrap();
+async fn replay(node: SocketAddr, recording: Recording) {
+    let record = std::fs::read_to_string(recording.path).unwrap();
     let mut lines = record.lines();
-    for (workload, seed) in each_seed(RECORDED.to_vec()) {
+    for (workload, seed) in each_seed(recording.tables.to_vec()) {
         let schema = Schema::new(workload, seed);
         let mut ours = Server::open(node, seed, &schema.definitions).await;
         for program in &schema.programs[..RECORDED_PROGRAMS] {
@@ -295,6 +323,10 @@ async fn responses_are_those_of_cassandra() {
     let node = Node::start(program(), 2, &["--commitlog-sync", "periodic"]).await;
     match var("MESSINA_ORACLE_AGAINST") {
         Ok(address) => compare(node.address(), address.parse().unwrap()).await,
-        Err(_) => replay(node.address()).await,
+        Err(_) => {
+            for recording in [CASSANDRA_5, CASSANDRA_6] {
+                replay(node.address(), recording).await;
+            }
+        }
     }
 }

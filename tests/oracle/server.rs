@@ -99,7 +99,11 @@ impl Server {
     }
 
     /// Drops the keyspace: many of them make Cassandra slow.
-    pub(crate) async fn close(mut self) {
+    pub(crate) async fn close(mut self, table: &Table) {
+        // Cassandra drops no keyspace that has such a table.
+        if table.workload == Workload::Transactions {
+            self.connection.query("DROP TABLE t").await.unwrap();
+        }
         self.connection
             .query(&format!("DROP KEYSPACE {}", self.keyspace))
             .await

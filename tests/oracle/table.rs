@@ -19,6 +19,7 @@ pub(crate) enum Workload {
     Conditional,
     Counters,
     Indexed,
+    Transactions,
 }
 
 pub(crate) struct Table {
@@ -115,11 +116,13 @@ impl Table {
                 })
                 .filter(|(value, _)| letter != 'p' || !value.contains("''") && value != "0x")
                 // Conditions must often find their row.
-                .take(if workload == Workload::Conditional {
-                    2
-                } else {
-                    3
-                })
+                .take(
+                    if matches!(workload, Workload::Conditional | Workload::Transactions) {
+                        2
+                    } else {
+                        3
+                    },
+                )
                 .collect();
                 Column {
                     name: format!("{letter}{number}"),
@@ -193,9 +196,17 @@ impl Table {
                 commas(self.order(false))
             )
         };
+        let mode = match (
+            self.workload == Workload::Transactions,
+            self.clustering.is_empty(),
+        ) {
+            (false, _) => "",
+            (true, true) => " WITH transactional_mode = 'full'",
+            (true, false) => " AND transactional_mode = 'full'",
+        };
         types
             .chain([format!(
-                "CREATE TABLE t ({columns}, PRIMARY KEY (({}){rest}",
+                "CREATE TABLE t ({columns}, PRIMARY KEY (({}){rest}{mode}",
                 names(&self.partition)
             )])
             .collect()
