@@ -12,7 +12,7 @@ use cql_types::{PartitionKey, WriteTime};
 
 use crate::read::{ReadCommand, ReadResult, RowName};
 use crate::row::RowRef;
-use crate::update::{PartitionUpdate, PartitionUpdateBuilder};
+use crate::update::{PartitionUpdate, PartitionUpdateBuilder, UNASSIGNED};
 
 pub use condition::{ColumnCondition, Condition, ConditionError, RowTest, ValueTest};
 pub use list_change::{ListChange, ListOperation};
@@ -46,7 +46,7 @@ pub enum ConditionalResult {
 
 impl ConditionalUpdate {
     /// Stands for the write time until there is one.
-    pub const UNASSIGNED: WriteTime = WriteTime(0);
+    pub const UNASSIGNED: WriteTime = UNASSIGNED;
 
     /// The most bytes that are read under a lock or sent with a Paxos promise. Larger rows take a read of their own.
     pub const SHORT_READ_BYTES: u64 = 64 << 10;

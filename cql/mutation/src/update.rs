@@ -25,6 +25,9 @@ const FLAG_DELETION: u8 = 0x01;
 const FLAG_STATIC: u8 = 0x02;
 const FLAG_RANGES: u8 = 0x04;
 
+/// Stands for the write time of an update until it has one.
+pub(crate) const UNASSIGNED: WriteTime = WriteTime(0);
+
 /// The flags of an update that has rows and nothing else.
 pub(crate) const ONLY_ROWS: u8 = 0;
 

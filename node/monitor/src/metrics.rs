@@ -148,7 +148,6 @@ pub async fn node_status(
         && !is_transport_disabled;
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(disk.map(|(warning, _)| warning));
-    problems.extend(node.view_checks.problems(&state.schema));
     problems.extend(notices(node, &state, cluster, data));
     let clocks = clock_metrics(node, &mut problems);
     let parts = [
@@ -198,6 +197,7 @@ fn notices(
     problems.extend(data.problems());
     problems.extend(healing::notices(node));
     problems.extend(strong::problems(node, state, data.strong_without_quorum()));
+    problems.extend(node.view_checks.problems(&state.schema));
     problems.extend(maintenance::notices(node));
     problems.extend(backups::notices(node));
     problems.extend(node.archive.problem());

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::Identity;
 use crate::operation::Refusal;
-use crate::transaction::archive_time;
+use crate::participant::archive_time;
 use crate::transaction::records::Records;
 
 pub(crate) const BEFORE_MEMBERS: InjectionPoint = InjectionPoint::new(

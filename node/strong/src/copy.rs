@@ -20,8 +20,8 @@ use crate::group::Group;
 use crate::handle::{ASK_AGAIN_INTERVAL, Request};
 use crate::membership::replica_of;
 use crate::operation::{FlushRequest, Operation, Outcome, Refusal};
+use crate::participant::archive_time;
 use crate::request::Header;
-use crate::transaction::archive_time;
 
 /// Begins to copy the rows of a snapshot that the leader offers.
 pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context) {

@@ -1,5 +1,8 @@
 //! The fuzz target of all that a strongly consistent tablet reads from other nodes and from its log.
 
+#[cfg(test)]
+mod transactions;
+
 use bytes::Bytes;
 use cql_types::{Uuid, WriteTime};
 use node_transactions::TransactionId;
@@ -177,7 +180,7 @@ mod tests {
             Machine::new(Token(1)).join(&[]).to_vec(),
             quiesce,
         ];
-        let transactions = crate::transaction::examples::encoded(&table, &mutation);
+        let transactions = transactions::encoded(&table, &mutation);
         requests
             .chain(responses)
             .chain(others)

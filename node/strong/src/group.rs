@@ -19,8 +19,8 @@ use crate::leader::{Leader, Proposal, REQUESTS_MAX, Scope};
 use crate::leader_returns::LeaderReturns;
 use crate::log_store::{GroupRows, Identity};
 use crate::operation::{Outcome, Refusal};
-use crate::transaction::archive_time;
-use crate::transaction::participant::Participant;
+use crate::participant::Participant;
+use crate::participant::archive_time;
 use crate::transaction::records::Records;
 
 /// The counters of a group that advance with ticks.

@@ -28,6 +28,7 @@ use tokio::sync::{Semaphore, oneshot};
 use crate::apply::BEFORE_MEMBERS;
 use crate::client::StrongClient;
 use crate::context::{AfterSync, Completed, Context, ENTRY_BYTES_MAX};
+use crate::coordinator::recoveries::Recoveries;
 use crate::envelope::{Content, peer};
 use crate::groups::Groups;
 use crate::handle::{Event, Inbox, Request};
@@ -37,8 +38,7 @@ use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
 use crate::membership::new_voters;
 use crate::receive::Receiver;
 use crate::request::Header;
-use crate::transaction::recoveries::Recoveries;
-use crate::transaction::survey::{Survey, has_records};
+use crate::survey::{Survey, has_records};
 use crate::{client, copy, dispatch, fence, log_store, shard_move};
 
 /// An election begins after 0.6 to 1.2 s without a leader.

@@ -22,7 +22,7 @@ use crate::handle::{Request, Responder};
 use crate::invariants::assert_time_rises;
 use crate::operation::{Operation, Outcome, Refusal};
 use crate::overlay::Overlay;
-use crate::transaction::participant::Participant;
+use crate::participant::Participant;
 use crate::transaction::records::Records;
 use crate::transaction::step::only_key;
 

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! * [`StrongClient`] finds the leader of a write, or a replica for a read, and retries what has certainly done nothing.
+//! * [`StrongClient::transact`] runs a transaction, for which each leader has a `participant`.
 //! * [`GroupHost`] runs all groups of one shard in one task, so that they share commit log frames, syncs and messages.
 //!
 //! # Invariants
@@ -22,6 +23,7 @@ mod barriers;
 mod client;
 mod command;
 mod context;
+mod coordinator;
 mod copy;
 mod copy_source;
 mod counters;
@@ -48,18 +50,22 @@ mod maintenance;
 mod membership;
 mod operation;
 mod overlay;
+mod participant;
 mod receive;
 mod recovery;
 mod request;
 mod service;
 mod shard_move;
 mod sized;
+mod survey;
 mod survivor;
 mod suspension;
 mod transaction;
 
 pub use client::StrongClient;
 pub use context::ENTRY_BYTES_MAX;
+pub use coordinator::drain::{TablePause, drain_replica, pause_transactions};
+pub use coordinator::{Interrupted, LockSet, Transaction};
 pub use counters::StrongCounters;
 pub use cover::Origin;
 pub use freeze::Freezing;
@@ -67,8 +73,6 @@ pub use handle::{Inbox, StrongHandle, Suspects};
 pub use handover::Handover;
 pub use host::{GroupHost, HostParts};
 pub use operation::{FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Standing};
-pub use transaction::coordinator::{Interrupted, LockSet, Transaction};
-pub use transaction::drain::{TablePause, drain_replica, pause_transactions};
 pub use transaction::report::{ReportedPartition, TransactionReport};
 pub use transaction::shared::{LockWait, NodeTransactions};
 pub use transaction::step::{

@@ -15,8 +15,8 @@ use crate::command::{Command, Machine};
 use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::{Identity, Stored};
+use crate::survey::{report_records, report_survivor};
 use crate::transaction::records::Records;
-use crate::transaction::survey::{report_records, report_survivor};
 
 pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
     let is_last = matches!(&tablet.replicas[..], [only] if only.host == cx.state.local.host_id);

@@ -15,8 +15,8 @@ use crate::command::Machine;
 use crate::context::{AfterSync, Context};
 use crate::group::Group;
 use crate::log_store::{GroupRows, Identity, Stored};
+use crate::survey::report_survivor;
 use crate::transaction::records::Records;
-use crate::transaction::survey::report_survivor;
 
 /// What is left of a suspended replica.
 pub(crate) struct Suspended(pub(crate) Stored);

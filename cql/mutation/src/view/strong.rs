@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use cql_schema::{ColumnId, ColumnNumber, MaterializedView, Table, View, ViewKind};
-use cql_types::{KeyError, PartitionKey, Seconds, WriteTime};
+use cql_types::{KeyError, PartitionKey, Seconds};
 use smallvec::SmallVec;
 
 use super::change::{NOTHING, RowChange};
@@ -16,14 +16,11 @@ use super::row::{is_void, without_value};
 use super::spelling;
 use crate::clustering::ClusteringKey;
 use crate::codec::DecodeError;
-use crate::conditional::ConditionalUpdate;
 use crate::global_index::{IndexEntry, unique_partition};
 use crate::large::cells;
 use crate::read::{ColumnSet, RowSelection};
 use crate::row::{CellRef, ColumnRef, Liveness, RowBuf, RowBuilder, RowRef};
-use crate::update::PartitionUpdate;
-
-const UNASSIGNED: WriteTime = ConditionalUpdate::UNASSIGNED;
+use crate::update::{PartitionUpdate, UNASSIGNED};
 
 /// Only what never expires is live in this second.
 const END_OF_TIME: Seconds = Seconds(i64::MAX);
@@ -31,7 +28,7 @@ const END_OF_TIME: Seconds = Seconds(i64::MAX);
 /// No two base cells compete for a row, so its liveness column needs only one element.
 const LIVENESS_PATH: [u8; 8] = [0; 8];
 
-/// The row that a view has for a base row, bound at [`ConditionalUpdate::UNASSIGNED`].
+/// The row that a view has for a base row, bound at [`crate::ConditionalUpdate::UNASSIGNED`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ViewRow {
     /// Its key in the view.

@@ -257,14 +257,8 @@ impl ShardInit {
         let answers = shared.monitor.clone().register_handlers(answers);
         let answers = shared.profile_context().register_handlers(answers);
         let (answers, streams) = start_streaming(&shared, &replica, answers, &tasks)?;
-        let groups = group_host(
-            &shared,
-            &replica,
-            &coordinator,
-            peers,
-            streams,
-            inbox.groups,
-        );
+        let client = Rc::clone(coordinator.strong());
+        let groups = group_host(&shared, &replica, client, peers, streams, inbox.groups);
         spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;
         let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
         let answers = super::healing::start_delivery(&shared, &coordinator, answers, &tasks)?;
@@ -300,7 +294,7 @@ impl ShardInit {
 fn group_host(
     shared: &NodeShared,
     replica: &Rc<Replica>,
-    coordinator: &Coordinator,
+    client: Rc<node_strong::StrongClient>,
     peers: Rc<Peers>,
     streams: Rc<StreamReceiver>,
     (inbox, handover): (node_strong::Inbox, Arc<Handover>),
@@ -310,7 +304,7 @@ fn group_host(
         replica: Rc::clone(replica),
         peers,
         streams,
-        client: Rc::clone(coordinator.strong()),
+        client,
         inbox,
         handover,
         clock_skews: shared.clock_skews.clone(),

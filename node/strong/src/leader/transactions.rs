@@ -13,8 +13,8 @@ use crate::barriers::Waiter;
 use crate::context::Context;
 use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal};
-use crate::transaction::archive_time;
-use crate::transaction::participant::{Action, LoggedChange, Participant};
+use crate::participant::archive_time;
+use crate::participant::{Action, LoggedChange, Participant};
 use crate::transaction::step::{StepOutcome, bytes_of};
 
 /// A request with more reads does not get them within one turn.

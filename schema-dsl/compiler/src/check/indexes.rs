@@ -121,19 +121,7 @@ fn index(
     written: &ast::Index,
     diagnostics: &mut Vec<Diagnostic>,
 ) -> Result<Index, Box<Diagnostic>> {
-    for name in &written.more_columns {
-        column(table, name)?;
-        if written.unique.is_none() {
-            let diagnostic = Diagnostic::error(
-                codes::S0603,
-                name.span,
-                "only a unique index has several columns",
-            );
-            return Err(Box::new(
-                diagnostic.help("add `unique`, or declare an index for each column"),
-            ));
-        }
-    }
+    check_more_columns(table, written)?;
     let column = column(table, &written.column)?;
     let part = written.part.as_ref().map(|part| {
         IndexPart::of_keyword(&part.text).ok_or_else(|| {
@@ -219,6 +207,23 @@ fn index(
         }
     }
     Ok(index)
+}
+
+fn check_more_columns(table: &Table, written: &ast::Index) -> Result<(), Box<Diagnostic>> {
+    for name in &written.more_columns {
+        column(table, name)?;
+        if written.unique.is_none() {
+            let diagnostic = Diagnostic::error(
+                codes::S0603,
+                name.span,
+                "only a unique index has several columns",
+            );
+            return Err(Box::new(
+                diagnostic.help("add `unique`, or declare an index for each column"),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Why CQL refuses to make the index unique, and what to do.

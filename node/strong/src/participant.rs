@@ -1,5 +1,8 @@
 //! The locks and records of a leader in one term. It decides each step of a transaction, and its `Leader` carries that out.
 
+pub(crate) mod archive_time;
+mod record_budget;
+
 use std::sync::Arc;
 
 use cql_mutation::Mutation;
@@ -14,9 +17,8 @@ use node_transactions::{
 use crate::context::{Context, TICK_MILLIS};
 use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal, Response};
+use crate::participant::record_budget::{RecordBudget, group_bytes_max};
 use crate::request::schema_time;
-use crate::transaction::archive_time;
-use crate::transaction::record_budget::{RecordBudget, group_bytes_max};
 use crate::transaction::records::{
     RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes,
 };

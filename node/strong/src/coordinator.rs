@@ -1,5 +1,9 @@
 //! Runs a transaction, and runs it again as long as it has certainly had no effect.
 
+pub(crate) mod drain;
+pub(crate) mod recoveries;
+mod requests;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,7 +22,7 @@ use node_transactions::{
 use tokio::sync::oneshot;
 
 use crate::client::StrongClient;
-use crate::transaction::requests::{Access, Requests, Resolver, reads_too_large};
+use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
 use crate::transaction::step::{
     READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
     only_key,

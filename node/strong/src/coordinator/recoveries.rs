@@ -8,8 +8,8 @@ use node_transactions::{Partition, TransactionId, recover};
 
 use crate::client::StrongClient;
 use crate::context::Context;
+use crate::coordinator::requests::Resolver;
 use crate::group::Group;
-use crate::transaction::requests::Resolver;
 
 /// The records are looked at once in so many ticks.
 const SWEEP_TICKS: u64 = 4;
