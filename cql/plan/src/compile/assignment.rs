@@ -45,22 +45,8 @@ pub(crate) fn assignment_action(
     if let (AstTarget::Column(name), CqlType::Counter) = (target, &column.ty) {
         return counter_action(column, name.span, op, value, variables);
     }
-    if variables.is_in_transaction()
-        && let Some(operator) = calculation(column, op)
-    {
-        // The grammar takes all behind the first sign for one operand, so `c - a - b` would add `b`.
-        if operator == ArithmeticOp::Subtract && value.is_sum() {
-            return Err(
-                PlanError::invalid(format!("Ambiguous subtraction from {}", column.name))
-                    .at(value.span)
-                    .help(format!(
-                        "put all that is subtracted in parentheses, as in {0} = {0} - (a + b)",
-                        column.name
-                    )),
-            );
-        }
-        return Term::compile(value, receiver(column), variables)
-            .map(|term| Action::Calculate(operator, term));
+    if let (AstTarget::Column(name), Some(operator)) = (target, calculation(column, op)) {
+        return calculation_action((column, name.span), operator, value, variables);
     }
     match (target, op) {
         (AstTarget::Column(_), AssignmentOp::Set) => {
@@ -150,6 +136,37 @@ pub(crate) fn assignment_action(
             target.column().span,
         )),
     }
+}
+
+/// Compiles `+=` or `-=` of a number or a text, which only a transaction can do.
+fn calculation_action(
+    (column, span): (&Column, Span),
+    operator: ArithmeticOp,
+    value: &Expr,
+    variables: &mut Variables,
+) -> Result<Action, PlanError> {
+    if !variables.is_in_transaction() {
+        let sign = if operator == ArithmeticOp::Subtract {
+            "-"
+        } else {
+            "+"
+        };
+        return Err(invalid_operation(column, sign).at(span).help(
+            "only a transaction can calculate with this column; put the statement between BEGIN TRANSACTION and COMMIT TRANSACTION",
+        ));
+    }
+    // The grammar takes all behind the first sign for one operand, so `c - a - b` would add `b`.
+    if operator == ArithmeticOp::Subtract && value.is_sum() {
+        return Err(
+            PlanError::invalid(format!("Ambiguous subtraction from {}", column.name))
+                .at(value.span)
+                .help(format!(
+                    "put all that is subtracted in parentheses, as in {0} = {0} - (a + b)",
+                    column.name
+                )),
+        );
+    }
+    Term::compile(value, receiver(column), variables).map(|term| Action::Calculate(operator, term))
 }
 
 /// The operator of `+=` or `-=`, if the column is a number or a text that has it.
@@ -258,10 +275,13 @@ pub(crate) fn compile_part(
     Term::compile(expr, Receiver { name, ty }, variables)
 }
 
-fn not_multi_cell(column: &Column, op: &str) -> PlanError {
+fn invalid_operation(column: &Column, op: &str) -> PlanError {
     PlanError::invalid(format!(
         "Invalid operation ({op}) for column {} of type {}",
         column.name, column.ty
     ))
-    .help("only elements of non-frozen collections and fields of non-frozen user types can be updated individually")
+}
+
+fn not_multi_cell(column: &Column, op: &str) -> PlanError {
+    invalid_operation(column, op).help("only elements of non-frozen collections and fields of non-frozen user types can be updated individually")
 }

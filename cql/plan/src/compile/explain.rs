@@ -344,7 +344,7 @@ fn strong_views(table: &Table) -> Option<String> {
     let mut all = Vec::from_iter(unique.map(|index| format!("unique index {}", index.name)));
     all.extend((table.views().len() > all.len()).then(|| "a materialized view".to_owned()));
     (!all.is_empty()).then(|| {
-        format!("a transaction if it changes {}: it locks and reads the rows, then locks their old and new keys", all.join(" or "))
+        format!("a transaction if it changes {}: it locks and reads the rows, locks their old and new keys, and takes two Raft rounds", all.join(" or "))
     })
 }
 

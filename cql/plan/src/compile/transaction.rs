@@ -113,7 +113,10 @@ fn check_read(select: &Select, plan: &ReadPlan) -> Result<(), PlanError> {
             "its rows come in the clustering order of the table",
         )
     } else if !plan.restrictions.names_partitions() {
-        ("scan a table", "restrict the whole partition key")
+        (
+            "scan a table or use an index",
+            "restrict the whole partition key",
+        )
     } else if plan.restrictions.has_partition_in() && plan.limit.is_some() {
         (
             "have both IN on the partition key and LIMIT",

@@ -155,10 +155,11 @@ fn referenced_element(
         CqlType::Set { element, .. } => ("value", CqlType::clone(element), element),
         CqlType::List { element, .. } => ("idx", CqlType::Int, element),
         ty => {
-            return Err(
-                PlanError::invalid(format!("{} of type {ty} has no elements", label(base)))
-                    .at(span),
-            );
+            return Err(PlanError::invalid(format!(
+                "{} of type {ty} has no elements",
+                label(base)
+            ))
+            .at(span));
         }
     };
     let (name, returns) = (

@@ -71,7 +71,7 @@ impl References {
             PlanError::invalid(format!("Cannot resolve reference to tuple '{}'", name.text))
                 .with_code(DiagnosticCode::Transaction)
                 .at(name.span)
-                .help(format!("begin with LET {name} = (SELECT ...)"))
+                .help("name a row with LET row = (SELECT ...), and refer to its columns as row.column")
         })
     }
 
