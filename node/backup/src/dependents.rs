@@ -59,7 +59,33 @@ pub(crate) async fn restore(
     let built = await_builds(cluster, &names).await?;
     add_missing_unique_indexes(saved, &built, replaces, failures);
     warn_of_missing(cluster, saved, &built, failures);
-    for table in &loaded.tables {
+    repair(cluster, &loaded, |_| true, failures).await
+}
+
+/// Finds the failures of a run that was interrupted after its load again, because they were only in its memory.
+pub(crate) async fn resume(
+    cluster: &Cluster<'_>,
+    (saved, live): (&Catalog, &Catalog),
+    replaces: bool,
+    failures: &mut Failures,
+) -> Result<(), String> {
+    add_missing_unique_indexes(saved, live, replaces, failures);
+    warn_of_missing(cluster, saved, live, failures);
+    let must_be_exact = |table: &SavedTable| {
+        saved.table(&table.keyspace, &table.name).is_some()
+            && has_raft_groups(live.keyspaces.get(&table.keyspace), table)
+            && !table.dependents.iter().any(|one| one.is_building)
+    };
+    repair(cluster, live, must_be_exact, failures).await
+}
+
+async fn repair(
+    cluster: &Cluster<'_>,
+    loaded: &Catalog,
+    is_chosen: impl Fn(&SavedTable) -> bool,
+    failures: &mut Failures,
+) -> Result<(), String> {
+    for table in loaded.tables.iter().filter(|table| is_chosen(table)) {
         let keyspace = &table.keyspace;
         for dependent in &table.dependents {
             let (Some(view), name) = (&dependent.view, &dependent.name) else {
@@ -77,9 +103,11 @@ pub(crate) async fn restore(
                 }
                 continue;
             }
-            cluster
-                .progress
-                .note(&format!("repairing the view {keyspace}.{view}"));
+            cluster.progress.note(&if is_unique_index(dependent) {
+                format!("repairing the unique index {keyspace}.{name}")
+            } else {
+                format!("repairing the view {keyspace}.{view}")
+            });
             if let left @ 1.. = cluster.repair_view(keyspace, view).await? {
                 let noun = if left == 1 { "row" } else { "rows" };
                 let why = format!("{left} {noun} cannot be repaired; drop it, and create it again");
@@ -91,7 +119,7 @@ pub(crate) async fn restore(
 }
 
 /// A table that lacks its unique index takes duplicates, so a warning would not do.
-pub(crate) fn add_missing_unique_indexes(
+fn add_missing_unique_indexes(
     saved: &Catalog,
     live: &Catalog,
     replaces: bool,
@@ -124,12 +152,7 @@ pub(crate) fn add_missing_unique_indexes(
     }
 }
 
-pub(crate) fn warn_of_missing(
-    cluster: &Cluster<'_>,
-    saved: &Catalog,
-    live: &Catalog,
-    failures: &Failures,
-) {
+fn warn_of_missing(cluster: &Cluster<'_>, saved: &Catalog, live: &Catalog, failures: &Failures) {
     for (table, target) in copies(saved, live, false) {
         for name in table.dependents.iter().map(|dependent| &dependent.name) {
             if target.dependents.iter().all(|one| one.name != *name)

@@ -332,7 +332,9 @@ fn check_unique_indexes(
         .strip_prefix("snapshot ")
         .filter(|_| consent.undoes)
     {
-        Some(tag) => format!("run `messina restore --snapshot {tag} --only {name} --merge`"),
+        Some(tag) => format!(
+            "run `messina restore --snapshot {tag} --only {name} --merge` with the same connection flags as now"
+        ),
         None => "repeat this command".to_owned(),
     };
     Err(format!(

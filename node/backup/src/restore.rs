@@ -183,13 +183,8 @@ async fn restore(
             dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
         } else {
             let replaces = options.replaces.is_some();
-            dependents::add_missing_unique_indexes(
-                &source.catalog,
-                &live.catalog,
-                replaces,
-                &mut failures,
-            );
-            dependents::warn_of_missing(cluster, &source.catalog, &live.catalog, &failures);
+            let catalogs = (&source.catalog, &live.catalog);
+            dependents::resume(cluster, catalogs, replaces, &mut failures).await?;
         }
         remove_markers(cluster, &source, &mut session).await?;
         if let Some(latest) = &options.latest {

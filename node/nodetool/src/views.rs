@@ -82,7 +82,7 @@ pub(crate) async fn check(
     }
     if unrepaired > 0 {
         lines.push(if repair {
-            format!("{unrepaired} rows could not be repaired: the view has newer writes than the base table. Write their base rows again, or create the view anew. In a unique index they are duplicates, which creating it anew names.")
+            format!("{unrepaired} rows could not be repaired: the view has newer writes than the base table. Write their base rows again, or create the view anew. In a unique index they are duplicates, which creating it anew names. First look in the logs of the nodes for a base row that is too large for a strongly consistent view.")
         } else {
             format!("{unrepaired} rows differ; repair them with --repair.")
         });

@@ -55,7 +55,8 @@ impl BackupService {
             SnapshotStep::Clear(tag, names) => {
                 match &tag {
                     Some(tag) => self.cuts.remove(tag),
-                    None => self.cuts.clear(),
+                    None if names.0.is_empty() => self.cuts.clear(),
+                    None => {}
                 }
                 respond(self.snapshots.clear(tag, names).await?)
             }

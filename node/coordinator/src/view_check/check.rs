@@ -337,6 +337,9 @@ impl ViewCheck {
             .rewrite(&rewrites),
         )
         .await?;
+        if let Some(token) = refused.too_large.first() {
+            tracing::warn!(keyspace = %view.keyspace, view = %view.name, token = token.0, "a base row is too large for a strongly consistent view; shorten or delete it, and repair the view again");
+        }
         report.repaired += (rewrites.len() - refused.violations.len() - refused.too_large.len())
             as u64
             - refused.skipped;

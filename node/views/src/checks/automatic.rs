@@ -211,7 +211,7 @@ impl AutomaticChecks<'_> {
                 }
                 Some(_) | None => return Ok(()),
             }
-            if next_save.has_passed() {
+            if next_save.has_passed() && !self.must_repeat(task) {
                 next_save = Deadline::after(SAVE_PERIOD);
                 self.store.save(task.job.view, &check).await?;
             }
@@ -258,6 +258,18 @@ impl AutomaticChecks<'_> {
             return Ok(());
         }
         self.pending.borrow_mut().remove(&view);
+        if self.must_repeat(&began.task) {
+            return Ok(());
+        }
         self.store.remove(view).await
+    }
+
+    /// Whether a strongly consistent view has rows that the check could not repair, such as duplicates. The stored check then
+    /// stays before them, so that a restart finds and reports them again.
+    fn must_repeat(&self, task: &CheckTask) -> bool {
+        let (state, report) = (self.node.published.load(), *task.job.report.lock());
+        let view = state.schema.table_by_id(task.job.view);
+        view.is_some_and(|view| view.is_strongly_consistent)
+            && report.differences() > report.repaired
     }
 }

@@ -176,7 +176,7 @@ fn views_are_repaired_after_tablets_have_lost_writes_with_their_majority() {
 #[test]
 fn a_duplicate_that_a_check_finds_is_a_problem_until_it_is_gone() {
     run(1, async {
-        let cluster = cluster_with(1, 1, &[UNIQUE, &set(1, 7)]).await;
+        let mut cluster = cluster_with(1, 1, &[UNIQUE, &set(1, 7)]).await;
         let (node, state) = (cluster.node(1), cluster.node(1).state());
         let table = state.schema.table("k", "t").unwrap();
         let row = RowBuilder::new()
@@ -193,6 +193,17 @@ fn a_duplicate_that_a_check_finds_is_a_problem_until_it_is_gone() {
             PartitionUpdate::of_row(ClusteringKey::default(), row),
         );
         store(&cluster.members, &duplicate, 1).await;
+        let is_reported = |cluster: &super::super::Cluster| {
+            let checks = &cluster.node(1).node.shared.view_checks;
+            !checks.problems(&state.schema).is_empty()
+        };
+        node.node.shared.view_checks.require(None, "a test").await;
+        until("the duplicate is found", || is_reported(&cluster)).await;
+        sleep(SECOND).await;
+        let machine = cluster.kill(1).await;
+        cluster.start(1, machine).await;
+        until("it is found again", || is_reported(&cluster)).await;
+        let node = cluster.node(1);
         let problems = async || {
             messina::check_view(&node.node.shared, "k", "one_v", true)
                 .await
