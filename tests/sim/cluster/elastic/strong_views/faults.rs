@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::super::super::disturb;
 use super::super::super::view_check::{await_builds, store};
 use super::super::strong::answer;
-use super::super::{SECOND, all_keys, until};
+use super::super::{Cluster, SECOND, all_keys, until};
 use super::random::{DEFINITIONS, VIEWS, assert_views_match, statement};
 use super::{DUPLICATE, UNIQUE, VIEW, assert_exact, cluster_with, set};
 use crate::machine::run;
@@ -193,7 +193,7 @@ fn a_duplicate_that_a_check_finds_is_a_problem_until_it_is_gone() {
             PartitionUpdate::of_row(ClusteringKey::default(), row),
         );
         store(&cluster.members, &duplicate, 1).await;
-        let is_reported = |cluster: &super::super::Cluster| {
+        let is_reported = |cluster: &Cluster| {
             let checks = &cluster.node(1).node.shared.view_checks;
             !checks.problems(&state.schema).is_empty()
         };
