@@ -6,6 +6,11 @@ use super::Group;
 use crate::entry::Snapshot;
 use crate::id::MemberId;
 
+/// A large snapshot is sent again at so many bytes for each tick, but after so many ticks at the latest. Its receiver may take
+/// minutes to copy the data behind it.
+const RETRY_BYTES_PER_TICK: u64 = 16 << 10;
+const RETRY_TICKS_MAX: u64 = 100;
+
 impl Group {
     pub(crate) fn snapshot_taken(&mut self, index: u64, data: bytes::Bytes) -> bool {
         if index != self.applied || self.failed.is_some() {
@@ -63,9 +68,11 @@ impl Group {
             .map(|(member, _)| *member)
             .collect();
         self.in_snapshot.retain(|member, _| sent.contains(member));
+        let for_size = self.stored_snapshot().data.len() as u64 / RETRY_BYTES_PER_TICK;
+        let interval = (self.settings.snapshot_ticks).max(for_size.min(RETRY_TICKS_MAX));
         for member in sent {
             let since = *self.in_snapshot.entry(member).or_insert(self.ticks);
-            if self.ticks.saturating_sub(since) >= self.settings.snapshot_ticks
+            if self.ticks.saturating_sub(since) >= interval
                 && let Some(member) = MemberId::new(member)
             {
                 self.report_snapshot(member, false);

@@ -200,6 +200,47 @@ fn a_lost_snapshot_is_sent_again() {
 }
 
 #[test]
+fn a_large_snapshot_is_sent_again_less_often() {
+    let sent_in_300_ticks = |bytes: usize| {
+        let settings = Settings {
+            snapshot_ticks: 20,
+            ..Settings::default()
+        };
+        let mut driver = Driver::new(settings, SeededRng::new(1));
+        let mut state = GroupState::initial(voters([1, 2]));
+        state.snapshot.data = vec![0; bytes].into();
+        driver.start(GROUP, member(1), state).unwrap();
+        driver.campaign_if_voter(GROUP);
+        let mut sent = 0;
+        for tick in 0..300 {
+            driver.tick(Duration::from_millis(50 * tick));
+            let out = driver.poll();
+            for write in out.writes {
+                driver.persisted(GROUP, write.number);
+            }
+            // The other member has an empty log, and never finishes its copy.
+            for PeerMessage(request) in out.messages.into_iter().map(|one| one.message) {
+                let (mut response, kind) = (Message::default(), request.get_msg_type());
+                sent += u32::from(kind == MessageType::MsgSnapshot);
+                response.set_msg_type(match kind {
+                    MessageType::MsgRequestPreVote => MessageType::MsgRequestPreVoteResponse,
+                    MessageType::MsgRequestVote => MessageType::MsgRequestVoteResponse,
+                    MessageType::MsgHeartbeat => MessageType::MsgHeartbeatResponse,
+                    MessageType::MsgAppend => MessageType::MsgAppendResponse,
+                    _ => continue,
+                });
+                (response.to, response.from, response.term) = (1, 2, request.term);
+                (response.index, response.reject) = (request.index, kind == MessageType::MsgAppend);
+                driver.receive(GROUP, PeerMessage(response));
+            }
+        }
+        sent
+    };
+    assert!(sent_in_300_ticks(16) > 10);
+    assert_eq!(sent_in_300_ticks(4 << 20), 3);
+}
+
+#[test]
 fn the_leader_can_be_moved() {
     let (mut world, leader) = settled(&[1, 2, 3]);
     let next = follower(&world, leader);
