@@ -59,7 +59,6 @@ pub trait Rng: Send {
 }
 
 /// Shuffles a slice in place (Fisher-Yates).
-#[cfg(any(test, feature = "simulation"))]
 pub fn shuffle<T>(rng: &mut dyn Rng, items: &mut [T]) {
     for last in (1..items.len()).rev() {
         items.swap(last, rng.index(last + 1));
