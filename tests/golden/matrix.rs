@@ -49,6 +49,10 @@ pub(crate) async fn check(address: SocketAddr, is_ours: bool) {
     ] {
         admin.query(statement).await.unwrap();
     }
+    if is_ours {
+        let strong = "CREATE TABLE s (p int PRIMARY KEY, v int) WITH transactional_mode = 'full'";
+        admin.query(strong).await.unwrap();
+    }
     let (all, mut roles) = (
         Vec::from_iter(Permission::all().map(Permission::word)),
         Vec::new(),

@@ -192,7 +192,7 @@ BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k = 1); COMMIT TRANSACTION;
 BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k = 1); LET x = (SELECT * FROM t WHERE k = 1); SELECT x.v; COMMIT TRANSACTION;
 -- error INVALID: The name x is already used by a LET (line 1:61 'x'); choose another name [errors#transaction]
 BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k = 1); SELECT y.v; COMMIT TRANSACTION;
--- error INVALID: Cannot resolve reference to tuple 'y' (line 1:64 'y'); begin with LET y = (SELECT ...) [errors#transaction]
+-- error INVALID: Cannot resolve reference to tuple 'y' (line 1:64 'y'); name a row with LET row = (SELECT ...), and refer to its columns as row.column [errors#transaction]
 BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k = 1); SELECT x; COMMIT TRANSACTION;
 -- error INVALID: the row x cannot be used as a value (line 1:64 'x'); name one of its columns, as x.column [errors#transaction]
 BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k = 1); SELECT 1; COMMIT TRANSACTION;
@@ -206,7 +206,7 @@ BEGIN TRANSACTION LET x = (SELECT * FROM r WHERE k = 1); SELECT x.v; COMMIT TRAN
 BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k IN (1, 2)); SELECT x.v; COMMIT TRANSACTION;
 -- error INVALID: A LET must select one row; restrict the whole primary key with =, or the partition key and add LIMIT 1 [errors#transaction]
 BEGIN TRANSACTION SELECT * FROM r; COMMIT TRANSACTION;
--- error INVALID: A SELECT in a transaction cannot scan a table (line 1:32 'r'); restrict the whole partition key [errors#transaction]
+-- error INVALID: A SELECT in a transaction cannot scan a table or use an index (line 1:32 'r'); restrict the whole partition key [errors#transaction]
 BEGIN TRANSACTION SELECT count(*) FROM r WHERE k = 1; COMMIT TRANSACTION;
 -- error INVALID: A SELECT in a transaction cannot have aggregates or GROUP BY (line 1:39 'r'); run this SELECT by itself [errors#transaction]
 BEGIN TRANSACTION SELECT * FROM r WHERE k = 1 ORDER BY c DESC; COMMIT TRANSACTION;

@@ -88,7 +88,8 @@ fn views_are_built_and_stay_exact_through_power_cuts_partitions_and_a_join() {
                     sleep(SECOND / 4).await;
                     match round {
                         1 => _ = answer(cluster.node(1), "TRUNCATE k.r").await,
-                        2 | 3 => _ = cluster.node(1).run(One, DEFINITIONS[round]).await,
+                        2 => _ = cluster.node(1).run(One, DEFINITIONS[2]).await,
+                        3 => _ = cluster.node(1).run(One, DEFINITIONS[3]).await,
                         _ => disturb(&cluster.network, 3, &mut rng),
                     }
                 };
