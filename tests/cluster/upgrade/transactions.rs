@@ -5,6 +5,7 @@ use messina_tests::node::Node;
 use messina_tests::program;
 
 use super::{INJECTIONS, start_old_cluster, until_features_are_enabled};
+use crate::cluster::released::answer;
 use crate::cluster::{post, request, texts, until_all_are_up};
 
 const NEW: [&str; 7] = [
@@ -67,4 +68,6 @@ async fn upgrade(nodes: &mut [Node], number: usize) {
     nodes[number].start_again(1).await;
     until_all_are_up(nodes).await;
     post(&nodes[number], "/raft/read_barrier").await;
+    // A write is not repeated, so it must not meet an election.
+    answer(&nodes[number], "SELECT JSON v FROM strong.t").await;
 }
