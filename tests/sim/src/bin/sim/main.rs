@@ -511,7 +511,8 @@ mod tests {
         for (workload, seeds, words) in [
             (TRANSACTIONS, 12, &[][..]),
             (CHURN_TRANSACTIONS, 2, &[]),
-            (OPERATIONS_TRANSACTIONS, 1, &["restore"]),
+            // A quarter of the restores only merge a table without transactions.
+            (OPERATIONS_TRANSACTIONS, 2, &["restore"]),
             (OPERATIONS_TRANSACTIONS, 1, &["recovery"]),
         ] {
             for seed in seeds_of(workload, 0, seeds, words) {
