@@ -110,15 +110,14 @@ async fn tables_have_the_columns_of_cassandra_and_real_values() {
     client.query("USE k").await.unwrap();
     client.query("INSERT INTO t (p) VALUES (1)").await.unwrap();
     node.nodetool(&["flush"]).await.unwrap();
-    client.query("SELECT * FROM t WHERE p = 1").await.unwrap();
+    // A read that must wait for the disk is not counted by the row cache.
+    for _ in 0..5 {
+        client.query("SELECT * FROM t WHERE p = 1").await.unwrap();
+    }
     let mut value = async |column: &str, rest: &str| {
-        select(
-            client,
-            &format!("{column} AS v FROM {rest} ALLOW FILTERING"),
-            None,
-        )
-        .await[0]["v"]
-            .take()
+        let query = format!("{column} AS v FROM {rest} ALLOW FILTERING");
+        let mut rows = select(client, &query, None).await;
+        rows.first_mut().expect(&query)["v"].take()
     };
     let own = "system_views.clients WHERE keyspace_name = 'k'";
     let requests = value("request_count", own).await.as_u64().unwrap();

@@ -70,8 +70,7 @@ pub(crate) fn assignment_action(
                     ListEnd::Back
                 }
             };
-            let term = Term::compile(value, receiver(column), variables)?;
-            Ok(Action::Add(term, place))
+            Term::compile(value, receiver(column), variables).map(|term| Action::Add(term, place))
         }
         (AstTarget::Column(name), AssignmentOp::Subtract) => match &column.ty {
             CqlType::Set { frozen: false, .. } => {
