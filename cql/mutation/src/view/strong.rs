@@ -31,9 +31,9 @@ const LIVENESS_PATH: [u8; 8] = [0; 8];
 /// The row that a view has for a base row, bound at [`crate::ConditionalUpdate::UNASSIGNED`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ViewRow {
-    /// Its key in the view.
+    /// The key of the row in the view.
     pub key: PrimaryKey,
-    /// Its content.
+    /// The content of the row.
     pub row: RowBuf,
 }
 
@@ -194,7 +194,7 @@ impl StrongView {
     /// The view row of a base row, which has the deletions around it as its own; `None` if it has none at `now`.
     ///
     /// # Errors
-    /// Its values make no key of the view.
+    /// The values of the row make no key of the view.
     pub fn row_of(
         &self,
         key: &PrimaryKey,

@@ -40,7 +40,7 @@ impl PlanSummary {
         Self::new(write(plan))
     }
 
-    /// Of a transaction.
+    /// The summary of a transaction.
     #[must_use]
     pub fn of_transaction(plan: &TransactionPlan) -> Self {
         Self::new(transaction(plan))

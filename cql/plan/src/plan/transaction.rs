@@ -24,7 +24,7 @@ pub struct TransactionPlan {
 #[derive(Debug)]
 pub(crate) struct LetPlan {
     pub(crate) name: Box<str>,
-    /// Its projection has one column for each of the references.
+    /// The projection of this read has one column for each of the references.
     pub(crate) read: ReadPlan,
     pub(crate) references: Vec<Reference>,
 }
@@ -106,7 +106,7 @@ impl TransactionPlan {
             .help("split it into several")
     }
 
-    /// Its `SELECT ... FROM`.
+    /// The `SELECT ... FROM` of the transaction.
     #[must_use]
     pub fn select(&self) -> Option<&ReadPlan> {
         match &self.result {
@@ -127,12 +127,12 @@ impl TransactionPlan {
         self.writes.is_empty()
     }
 
-    /// Its `LET`s and its `SELECT ... FROM`.
+    /// The `LET`s and the `SELECT ... FROM` of the transaction.
     pub fn reads(&self) -> impl Iterator<Item = &ReadPlan> {
         self.lets.iter().map(|row| &row.read).chain(self.select())
     }
 
-    /// Its writes.
+    /// The writes of the transaction.
     pub fn writes(&self) -> impl Iterator<Item = &WritePlan> {
         self.writes.iter().map(|write| &write.plan)
     }
