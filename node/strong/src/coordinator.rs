@@ -119,7 +119,7 @@ impl LockSet {
 }
 
 impl Transaction {
-    fn begin(client: &Rc<StrongClient>, context: RequestContext) -> Self {
+    fn begin(client: &Rc<StrongClient>, context: RequestContext, timeout: Duration) -> Self {
         let state = client.state();
         let resolver = Resolver {
             client: Rc::clone(client),
@@ -130,6 +130,7 @@ impl Transaction {
             requests: Requests {
                 resolver,
                 context,
+                timeout,
                 accesses: BTreeMap::new(),
                 bytes_left: Cell::new(READ_BYTES_MAX),
                 error: RefCell::default(),
@@ -325,10 +326,11 @@ impl StrongClient {
             return Err(WriteError::Rejected(WriteCause::TransactionsDisabled));
         }
         let (counters, deadline, mut retries) = (self.handle().counters(), context.deadline, 0);
-        let commit_time = COMMIT_TIME_MIN.min(deadline.remaining() / 8);
+        let timeout = deadline.remaining();
+        let commit_time = COMMIT_TIME_MIN.min(timeout / 8);
         counters.transactions.add(1);
         let error = loop {
-            let mut transaction = Transaction::begin(self, context);
+            let mut transaction = Transaction::begin(self, context, timeout);
             let result = match body(&mut transaction).await {
                 Ok(_) if deadline.remaining() < commit_time => {
                     break WriteError::Unreachable(WriteCause::LockTimeout);

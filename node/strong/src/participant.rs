@@ -4,6 +4,7 @@ pub(crate) mod archive_time;
 mod record_budget;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::Mutation;
 use cql_types::{HostId, Token, WriteTime};
@@ -249,8 +250,10 @@ impl Participant {
         self.waiting_bytes += request.operation.write_bytes();
         let lock = request.operation.lock();
         let (owner, mode) = lock.map_or((PLAIN_WRITE, Mode::Exclusive), |(id, one)| (id, one.mode));
+        let age = Duration::from_millis(lock.map_or(0, |(_, one)| one.age_millis.into()));
+        let began = cx.clock.monotonic().saturating_sub(age);
         self.locks
-            .enqueue(request.token, owner, mode, (request, self.ticks));
+            .enqueue(request.token, owner, mode, began, (request, self.ticks));
     }
 
     /// Takes a request whose wait is over. It must join the queue of its partition before any other does.

@@ -1,6 +1,7 @@
 //! The locks of one leader in one term.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use cql_types::Token;
 
@@ -9,7 +10,8 @@ use crate::types::{Mode, Ticket, TransactionId};
 
 #[derive(Debug)]
 enum State<T> {
-    Waiting(T),
+    /// The request waits, and its transaction began at this time.
+    Waiting(Box<T>, Duration),
     Held,
     /// A record is in the log, so only an outcome releases the lock.
     Prepared,
@@ -32,15 +34,19 @@ impl<T> Lock<T> {
         matches!(self.state, State::Prepared)
     }
 
+    fn is_younger_waiter(&self, than: Duration) -> bool {
+        matches!(self.state, State::Waiting(_, began) if began > than)
+    }
+
     fn into_request(self) -> Option<T> {
         match self.state {
-            State::Waiting(request) => Some(request),
+            State::Waiting(request, _) => Some(*request),
             State::Held | State::Prepared => None,
         }
     }
 }
 
-/// Grants locks first in, first out. `T` is a request that waits. The leader bounds the number of its requests, and the time for
+/// Grants each lock to its oldest waiter. `T` is a request that waits. The leader bounds the number of its requests, and the time for
 /// which a lock without a record is held.
 #[derive(Debug)]
 pub struct Locks<T> {
@@ -72,13 +78,19 @@ impl<T> Locks<T> {
     fn push(&mut self, token: Token, owner: TransactionId, mode: Mode, state: State<T>) {
         self.last.number += 1;
         let number = self.last.number;
+        let queue = self.queues.entry(token);
+        let queue = queue.or_insert_with(|| VecDeque::with_capacity(1));
+        let position = match state {
+            State::Waiting(_, began) => queue.partition_point(|one| !one.is_younger_waiter(began)),
+            State::Held | State::Prepared => queue.len(),
+        };
         let lock = Lock {
             number,
             owner,
             mode,
             state,
         };
-        self.queues.entry(token).or_default().push_back(lock);
+        queue.insert(position, lock);
     }
 
     /// Whether no partition is locked.
@@ -109,7 +121,8 @@ impl<T> Locks<T> {
 
     /// Takes some of the requests that wait out of their queues.
     pub fn take_waiting(&mut self, is_taken: impl Fn(&T) -> bool) -> Vec<T> {
-        let is_taken = |lock: &Lock<T>| matches!(&lock.state, State::Waiting(one) if is_taken(one));
+        let is_taken =
+            |lock: &Lock<T>| matches!(&lock.state, State::Waiting(one, _) if is_taken(one));
         let (mut requests, mut changed) = (Vec::new(), Vec::new());
         for (token, queue) in &mut self.queues {
             if queue.iter().any(is_taken) {
@@ -141,8 +154,18 @@ impl<T> Locks<T> {
     }
 
     /// Adds a request to the queue of a partition. [`Self::next_granted`] returns it once it has the lock.
-    pub fn enqueue(&mut self, token: Token, owner: TransactionId, mode: Mode, request: T) {
-        self.push(token, owner, mode, State::Waiting(request));
+    ///
+    /// It passes those that `began` later, by the leader's steady clock. A transaction that joined the end of each queue
+    /// would keep its first lock all that time, and starve the requests for that one.
+    pub fn enqueue(
+        &mut self,
+        token: Token,
+        owner: TransactionId,
+        mode: Mode,
+        began: Duration,
+        request: T,
+    ) {
+        self.push(token, owner, mode, State::Waiting(Box::new(request), began));
         self.grant(token);
     }
 
@@ -156,15 +179,15 @@ impl<T> Locks<T> {
         for (position, lock) in queue.enumerate() {
             let is_exclusive = lock.mode == Mode::Exclusive;
             if (position == 0 || !is_exclusive)
-                && matches!(lock.state, State::Waiting(_))
-                && let State::Waiting(request) = std::mem::replace(&mut lock.state, State::Held)
+                && matches!(lock.state, State::Waiting(..))
+                && let State::Waiting(request, _) = std::mem::replace(&mut lock.state, State::Held)
             {
                 let number = lock.number;
                 let ticket = Ticket {
                     number,
                     ..self.last
                 };
-                self.granted.push_back((token, ticket, request));
+                self.granted.push_back((token, ticket, *request));
             }
             if is_exclusive {
                 return;
@@ -182,8 +205,9 @@ impl<T> Locks<T> {
         let has_removed = queue.len() < before;
         if queue.is_empty() {
             self.queues.remove(&token);
+        } else {
+            self.grant(token);
         }
-        self.grant(token);
         has_removed
     }
 

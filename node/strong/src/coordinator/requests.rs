@@ -112,6 +112,8 @@ pub(crate) struct Access {
 pub(crate) struct Requests {
     pub(crate) resolver: Resolver,
     pub(crate) context: RequestContext,
+    /// The time that the request had left when its first attempt began.
+    pub(crate) timeout: Duration,
     pub(crate) accesses: BTreeMap<Partition, Access>,
     /// What the locks that are taken one by one may still read.
     pub(crate) bytes_left: Cell<usize>,
@@ -199,11 +201,14 @@ impl Leaders for Requests {
         } else {
             READ_BYTES_MAX / self.accesses.len()
         };
+        let millis = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
+        let remaining = deadline.remaining();
         let step = Step::Lock(Lock {
             mode: access.mode,
             may_wait,
             coordinator: client.state().local.host_id,
-            timeout_millis: u32::try_from(deadline.remaining().as_millis()).unwrap_or(u32::MAX),
+            timeout_millis: millis(remaining),
+            age_millis: millis(self.timeout.saturating_sub(remaining)),
             bytes_max: length_u32(bytes_max),
             reads: Arc::clone(&access.reads),
         });

@@ -1,7 +1,7 @@
 //! How a leader carries out the steps of transactions.
 //!
-//! A request first waits for the lock of its partition, and then in the queue of that partition. Both are first in, first out,
-//! so the holder of a lock reads behind all earlier writes. Its own write passes both, because no other can be ahead of it.
+//! A request first waits for the lock of its partition, and then in the queue of that partition. That queue is first in, first out,
+//! so the holder of a lock reads behind all earlier writes. Its own write passes the queue, because no other can be ahead of it.
 
 use cql_mutation::{Mutation, Order, ReadResult};
 use cql_types::WriteTime;

@@ -100,6 +100,7 @@ pub(crate) fn encode_step(step: &Step, out: &mut Vec<u8>) {
             out.extend([LOCK, is_exclusive.into(), lock.may_wait.into()]);
             out.extend(lock.coordinator.0.as_bytes());
             out.extend(lock.timeout_millis.to_le_bytes());
+            out.extend(lock.age_millis.to_le_bytes());
             out.extend(lock.bytes_max.to_le_bytes());
         }
         Step::Read(ticket, _) => put_ticket(out, READ, *ticket),
@@ -135,6 +136,7 @@ pub(crate) fn decode_step(mut body: &[u8]) -> Result<Step, MessageError> {
             may_wait: bytes.try_get_u8()? != 0,
             coordinator: HostId(Uuid::from_u128(bytes.try_get_u128()?)),
             timeout_millis: bytes.try_get_u32_le()?,
+            age_millis: bytes.try_get_u32_le()?,
             bytes_max: bytes.try_get_u32_le()?,
             reads: take_reads(bytes)?,
         }),

@@ -28,6 +28,8 @@ pub struct Lock {
     pub(crate) coordinator: HostId,
     /// The time that the client's request has left. Without a record, the lock ends then.
     pub(crate) timeout_millis: u32,
+    /// The time since the client's request began. The oldest waiter gets the lock first.
+    pub(crate) age_millis: u32,
     /// The partition counts as busy if its rows are larger. The coordinator then asks one leader at a time, which bounds its memory.
     pub(crate) bytes_max: u32,
     pub(crate) reads: Arc<[ReadCommand]>,

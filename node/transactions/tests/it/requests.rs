@@ -46,7 +46,12 @@ async fn lock(
 ) -> Option<Ticket> {
     let ticket = if may_wait {
         let (sender, receiver) = oneshot::channel();
-        leader.borrow_mut().locks.enqueue(token, id, mode, sender);
+        // No safety rule depends on the order of the waiters.
+        let began = TICK * u32::try_from(id.0 % 5).unwrap();
+        leader
+            .borrow_mut()
+            .locks
+            .enqueue(token, id, mode, began, sender);
         receiver.await.ok()?
     } else {
         leader.borrow_mut().locks.try_lock(token, id, mode)?

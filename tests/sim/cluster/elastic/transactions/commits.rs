@@ -54,6 +54,27 @@ fn contention_aborts_nothing_and_leaves_the_groups_idle() {
 }
 
 #[test]
+fn a_lock_goes_to_the_oldest_request_even_if_that_joins_the_queue_last() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        bank.set_timeout(10 * SECOND);
+        bank.transfer_unresolved().await;
+        bank.inject_all(LOCK, Action::Delay(SECOND / 10));
+        let older = transaction(&(set(bank.from, 1) + ";"));
+        let younger = async {
+            sleep(SECOND / 20).await;
+            bank.node(3).run(Quorum, &set(bank.from, 2)).await
+        };
+        let release = async {
+            sleep(SECOND / 2).await;
+            bank.end_injections();
+        };
+        tokio::join!(bank.node(3).run(Quorum, &older), younger, release);
+        assert_eq!(bank.balances().await, [2, AFTER[1]]);
+    });
+}
+
+#[test]
 fn wide_transactions_that_share_one_partition_all_commit_in_time() {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
