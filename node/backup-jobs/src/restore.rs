@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
 use node_backup_format::restore::{
     Action, Done, Failure, Order, Request, Status, Task, decode, encode,
@@ -68,20 +69,23 @@ struct Restores {
 ///
 /// # Cancel safety
 /// Safe; the thread ends too.
-pub async fn run_restores(
+pub fn run_restores(
     context: JobContext,
     tasks_at_once: usize,
     mut steps: mpsc::Receiver<RestoreStep>,
-) {
-    let first = steps.recv().await;
-    let (_running, stopped) = oneshot::channel::<()>();
-    let spawn = Arc::clone(&context.env.spawn);
-    let start = move || {
-        let serving = serve(context, tasks_at_once, (first, steps), stopped);
-        Box::pin(serving) as Pin<Box<dyn Future<Output = ()>>>
-    };
-    drop(spawn.shard("restores", Box::new(start)));
-    std::future::pending::<()>().await;
+) -> LocalBoxFuture<'static, ()> {
+    // With the box, this is compiled here, and not in each crate that awaits it.
+    Box::pin(async move {
+        let first = steps.recv().await;
+        let (_running, stopped) = oneshot::channel::<()>();
+        let spawn = Arc::clone(&context.env.spawn);
+        let start = move || {
+            let serving = serve(context, tasks_at_once, (first, steps), stopped);
+            Box::pin(serving) as Pin<Box<dyn Future<Output = ()>>>
+        };
+        drop(spawn.shard("restores", Box::new(start)));
+        std::future::pending::<()>().await;
+    })
 }
 
 async fn serve(

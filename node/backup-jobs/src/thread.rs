@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_cluster::backups::BackupState;
 use node_snapshot::JobStep;
@@ -19,22 +20,26 @@ fn has_schedule(state: &ClusterState) -> bool {
 ///
 /// # Cancel safety
 /// Safe; the thread ends too.
-pub async fn run(context: JobContext, steps: mpsc::Receiver<JobStep>) {
-    let left = context
-        .service
-        .snapshots
-        .tags_with_prefix(snapshots::PREFIX);
-    let mut states = context.service.states.subscribe();
-    while left.is_empty() && !has_schedule(states.load()) {
-        states.changed().await;
-    }
-    drop(states);
-    let (_running, stopped) = oneshot::channel::<()>();
-    let spawn = Arc::clone(&context.env.spawn);
-    let start =
-        move || Box::pin(run_jobs(context, steps, stopped)) as Pin<Box<dyn Future<Output = ()>>>;
-    drop(spawn.shard("backup jobs", Box::new(start)));
-    std::future::pending::<()>().await;
+pub fn run(context: JobContext, steps: mpsc::Receiver<JobStep>) -> LocalBoxFuture<'static, ()> {
+    // With the box, this is compiled here, and not in each crate that awaits it.
+    Box::pin(async move {
+        let left = context
+            .service
+            .snapshots
+            .tags_with_prefix(snapshots::PREFIX);
+        let mut states = context.service.states.subscribe();
+        while left.is_empty() && !has_schedule(states.load()) {
+            states.changed().await;
+        }
+        drop(states);
+        let (_running, stopped) = oneshot::channel::<()>();
+        let spawn = Arc::clone(&context.env.spawn);
+        let start = move || {
+            Box::pin(run_jobs(context, steps, stopped)) as Pin<Box<dyn Future<Output = ()>>>
+        };
+        drop(spawn.shard("backup jobs", Box::new(start)));
+        std::future::pending::<()>().await;
+    })
 }
 
 async fn run_jobs(

@@ -33,6 +33,8 @@ mod write;
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
+
 pub(crate) use manager::EntryQueues;
 pub use manager::{BatchlogLock, BatchlogManager};
 
@@ -41,11 +43,14 @@ impl BatchlogManager {
     ///
     /// # Cancel safety
     /// Safe: the next start does the rest.
-    pub async fn run(self: Rc<Self>) {
-        tokio::join!(
-            self.remove_applied(),
-            self.replay_failed(),
-            self.replay_periodically()
-        );
+    pub fn run(self: Rc<Self>) -> LocalBoxFuture<'static, ()> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            tokio::join!(
+                self.remove_applied(),
+                self.replay_failed(),
+                self.replay_periodically()
+            );
+        })
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cql_mutation::Mutation;
 use cql_types::{TableId, Uuid, WriteTime};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_env::Deadline;
 use node_replica::truncation::fence_of;
 use node_replica::{LocalShards, Recording, Step};
@@ -74,29 +74,37 @@ impl TraceStore {
     ///
     /// # Cancel safety
     /// Some nodes may have it.
-    pub async fn store(&self, id: Uuid, request: TracedRequest, recording: Recording) {
-        let rows = match self.trace_rows(id, request, recording.steps().await) {
-            Ok(rows) => rows,
-            Err(error) => unreachable!("a trace does not fit its tables: {error}"),
-        };
-        let (state, deadline) = (self.local.state(), Deadline::after(STORE_TIMEOUT));
-        let is_target = |host: &_| {
-            *host == state.local.host_id
-                || verb_supported(&state, &verb::TRACED) && self.remote.is_up(&state, *host)
-        };
-        let hosts = state
-            .topology
-            .present()
-            .map(|(host, _)| host)
-            .filter(is_target);
-        let writes = hosts.map(|host| {
-            self.remote
-                .writer(host, fence_of(&state, []), deadline)
-                .write(rows.clone())
-        });
-        for error in join_all(writes).await.into_iter().filter_map(Result::err) {
-            tracing::debug!(%id, %error, "failed to store a trace on a node");
-        }
+    pub fn store(
+        &self,
+        id: Uuid,
+        request: TracedRequest,
+        recording: Recording,
+    ) -> LocalBoxFuture<'_, ()> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let rows = match self.trace_rows(id, request, recording.steps().await) {
+                Ok(rows) => rows,
+                Err(error) => unreachable!("a trace does not fit its tables: {error}"),
+            };
+            let (state, deadline) = (self.local.state(), Deadline::after(STORE_TIMEOUT));
+            let is_target = |host: &_| {
+                *host == state.local.host_id
+                    || verb_supported(&state, &verb::TRACED) && self.remote.is_up(&state, *host)
+            };
+            let hosts = state
+                .topology
+                .present()
+                .map(|(host, _)| host)
+                .filter(is_target);
+            let writes = hosts.map(|host| {
+                self.remote
+                    .writer(host, fence_of(&state, []), deadline)
+                    .write(rows.clone())
+            });
+            for error in join_all(writes).await.into_iter().filter_map(Result::err) {
+                tracing::debug!(%id, %error, "failed to store a trace on a node");
+            }
+        })
     }
 
     /// The same for a trace that no client waits for. It is dropped while many others are on their way.

@@ -18,7 +18,7 @@ mod sender;
 use std::rc::Rc;
 
 use cql_types::HostId;
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::ClusterState;
 use node_env::Deadline;
 use node_rpc::{Handlers, Peers, Reply, verb};
@@ -60,8 +60,11 @@ impl DeliveryService {
     ///
     /// # Cancel safety
     /// Safe: a table is delivered again from its beginning.
-    pub async fn run(self) {
-        sender::run(&self.node).await;
+    pub fn run(self) -> LocalBoxFuture<'static, ()> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            sender::run(&self.node).await;
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cql_schema::Table;
 use cql_types::{ShardId, TableId, Token};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterFeature, TokenRanges};
 use node_env::Deadline;
 use node_rpc::{Handlers, Reply, verb};
@@ -75,16 +76,19 @@ impl RepairService {
     ///
     /// # Cancel safety
     /// Safe: the other nodes close its session.
-    pub async fn run(self, may_have_lost_writes: bool) {
-        let (node, (sender, orders)) = (&self.local.node, mpsc::channel(ORDERS_MAX));
-        let shard = node.coordinator.shard();
-        node.repairs.workers.lock().insert(shard, sender);
-        let leading = async {
-            if shard == ShardId(0) {
-                Box::pin(self.lead(may_have_lost_writes)).await;
-            }
-        };
-        tokio::join!(biased; worker::run(&self.local, orders), self.local.sweep(), leading);
+    pub fn run(self, may_have_lost_writes: bool) -> LocalBoxFuture<'static, ()> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let (node, (sender, orders)) = (&self.local.node, mpsc::channel(ORDERS_MAX));
+            let shard = node.coordinator.shard();
+            node.repairs.workers.lock().insert(shard, sender);
+            let leading = async {
+                if shard == ShardId(0) {
+                    Box::pin(self.lead(may_have_lost_writes)).await;
+                }
+            };
+            tokio::join!(biased; worker::run(&self.local, orders), self.local.sweep(), leading);
+        })
     }
 
     async fn lead(&self, may_have_lost_writes: bool) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cql_types::{HostId, TableId};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_cluster::{ClusterFeature, ClusterState, TabletMap, TabletReplica};
 use node_env::Deadline;
@@ -31,18 +31,25 @@ const REPLICAS_AT_ONCE: usize = 4;
 ///
 /// # Cancel safety
 /// Safe; a step can be repeated.
-pub async fn route(service: &BackupService, peers: &Peers, request: Bytes) -> Bytes {
-    let Message { value, chunks } = match Message::<LimitedRequest>::decode(request) {
-        Ok(request) => request,
-        Err(error) => return fail(StepError::from(error).context("the request")),
-    };
-    let router = Router {
-        service,
-        peers,
-        limits: value.limits,
-    };
-    let routed = router.route(&value.hosts, value.step, &chunks).await;
-    routed.unwrap_or_else(fail)
+pub fn route<'a>(
+    service: &'a BackupService,
+    peers: &'a Peers,
+    request: Bytes,
+) -> LocalBoxFuture<'a, Bytes> {
+    // With the box, this is compiled here, and not in each crate that awaits it.
+    Box::pin(async move {
+        let Message { value, chunks } = match Message::<LimitedRequest>::decode(request) {
+            Ok(request) => request,
+            Err(error) => return fail(StepError::from(error).context("the request")),
+        };
+        let router = Router {
+            service,
+            peers,
+            limits: value.limits,
+        };
+        let routed = router.route(&value.hosts, value.step, &chunks).await;
+        routed.unwrap_or_else(fail)
+    })
 }
 
 /// Has one node take a step, which may be this node. It stops waiting for a node that is down, or stalls for so many seconds.
@@ -60,21 +67,34 @@ pub async fn call_node<T: DeserializeOwned>(
     step: Step,
     stall_seconds: u32,
 ) -> Result<T, StepError> {
-    let limits = Limits {
-        stall_seconds: Some(stall_seconds),
-        ..Limits::default()
-    };
-    let router = Router {
-        service,
-        peers,
-        limits,
-    };
-    let response = if let Step::Cut(step) = &step {
-        Box::pin(router.cut(step)).await?
-    } else {
-        Box::pin(router.call(HostId(host.uuid()), step, &[])).await?
-    };
+    let response = send_step(service, peers, host, step, stall_seconds).await?;
     Message::<Result<T, StepError>>::decode(response)?.value
+}
+
+/// It is boxed and not generic, so that the steps are compiled here and not in the crate that calls [`call_node`].
+fn send_step<'a>(
+    service: &'a BackupService,
+    peers: &'a Peers,
+    host: Id,
+    step: Step,
+    stall_seconds: u32,
+) -> LocalBoxFuture<'a, Result<Bytes, StepError>> {
+    Box::pin(async move {
+        let limits = Limits {
+            stall_seconds: Some(stall_seconds),
+            ..Limits::default()
+        };
+        let router = Router {
+            service,
+            peers,
+            limits,
+        };
+        if let Step::Cut(step) = &step {
+            Box::pin(router.cut(step)).await
+        } else {
+            Box::pin(router.call(HostId(host.uuid()), step, &[])).await
+        }
+    })
 }
 
 /// Sends a [`Step::Import`] of chunks that this node has read to their replicas.
@@ -84,21 +104,24 @@ pub async fn call_node<T: DeserializeOwned>(
 ///
 /// # Cancel safety
 /// Safe; it can be repeated.
-pub async fn import_chunks(
-    service: &BackupService,
-    peers: &Peers,
-    step: &Step,
-    chunks: &[Chunk],
-    limits: &Limits,
-) -> Result<FullReplicas, StepError> {
-    assert!(matches!(step, Step::Import { .. }), "the step is an import");
-    let router = Router {
-        service,
-        peers,
-        limits: limits.clone(),
-    };
-    let response = Box::pin(router.route(&[], step.clone(), chunks)).await?;
-    Message::<Result<FullReplicas, StepError>>::decode(response)?.value
+pub fn import_chunks<'a>(
+    service: &'a BackupService,
+    peers: &'a Peers,
+    step: &'a Step,
+    chunks: &'a [Chunk],
+    limits: &'a Limits,
+) -> LocalBoxFuture<'a, Result<FullReplicas, StepError>> {
+    // With the box, this is compiled here, and not in each crate that awaits it.
+    Box::pin(async move {
+        assert!(matches!(step, Step::Import { .. }), "the step is an import");
+        let router = Router {
+            service,
+            peers,
+            limits: limits.clone(),
+        };
+        let response = Box::pin(router.route(&[], step.clone(), chunks)).await?;
+        Message::<Result<FullReplicas, StepError>>::decode(response)?.value
+    })
 }
 
 struct Router<'r> {

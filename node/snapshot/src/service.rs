@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_schema::KeyspaceKind;
 use cql_types::{HostId, TableId};
-use futures_util::future::try_join_all;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use node_auth::{describe_grants, describe_roles};
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{InjectionPoint, Published, offload};
@@ -141,28 +141,33 @@ impl BackupService {
     ///
     /// # Cancel safety
     /// Safe; a step can be repeated.
-    pub async fn serve(&self, request: Bytes) -> Bytes {
-        match Message::<LimitedRequest>::decode(request) {
-            // The peer's REST API may be open to anybody.
-            Ok(request)
-                if matches!(
-                    request.value.step,
-                    Step::Execute { .. } | Step::Truncate { .. }
-                ) =>
-            {
-                fail(StepError::Permanent(
-                    "statements are not taken from other nodes".to_owned(),
-                ))
+    pub fn serve(&self, request: Bytes) -> LocalBoxFuture<'_, Bytes> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            match Message::<LimitedRequest>::decode(request) {
+                // The peer's REST API may be open to anybody.
+                Ok(request)
+                    if matches!(
+                        request.value.step,
+                        Step::Execute { .. } | Step::Truncate { .. }
+                    ) =>
+                {
+                    fail(StepError::Permanent(
+                        "statements are not taken from other nodes".to_owned(),
+                    ))
+                }
+                Ok(Message { value, chunks }) => {
+                    match self.check_export(&value.step, &value.limits) {
+                        Ok(()) => self
+                            .take_step(value.step, &chunks, &value.limits)
+                            .await
+                            .unwrap_or_else(fail),
+                        Err(error) => fail(error),
+                    }
+                }
+                Err(error) => fail(StepError::from(error).context("the request")),
             }
-            Ok(Message { value, chunks }) => match self.check_export(&value.step, &value.limits) {
-                Ok(()) => self
-                    .take_step(value.step, &chunks, &value.limits)
-                    .await
-                    .unwrap_or_else(fail),
-                Err(error) => fail(error),
-            },
-            Err(error) => fail(StepError::from(error).context("the request")),
-        }
+        })
     }
 
     /// Refuses the rows of a backup to a command that would store them in the clear. Release 0.4 says nothing of itself, but

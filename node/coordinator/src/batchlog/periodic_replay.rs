@@ -13,6 +13,7 @@ use std::time::Duration;
 use cql_mutation::{Mutation, Partitions, Slices};
 use cql_schema::TombstoneGcMode;
 use cql_types::{ShardId, TableId};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_env::Deadline;
 use node_replica::batchlog_entry::{age, keys};
@@ -125,36 +126,42 @@ impl BatchlogManager {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn flush(&self, table: TableId) -> Result<(), String> {
-        let _alone = self.scanning.0.lock().await;
-        let is_due = |row: &batchlog_v2::Row, mutations: &[Mutation]| {
-            tables_of(mutations).any(|one| one == table)
-                && age(&self.clock, row.written_at)
-                    .is_none_or(|age| age >= self.replay_age(mutations))
-        };
-        let stats = self
-            .replay_entries(entries_in(ALL_PARTITIONS), is_due)
-            .await;
-        stats
-            .and_then(ReplayStats::into_result)
-            .map(drop)
-            .map_err(|error| error.to_string())
+    pub fn flush(&self, table: TableId) -> LocalBoxFuture<'_, Result<(), String>> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let _alone = self.scanning.0.lock().await;
+            let is_due = |row: &batchlog_v2::Row, mutations: &[Mutation]| {
+                tables_of(mutations).any(|one| one == table)
+                    && age(&self.clock, row.written_at)
+                        .is_none_or(|age| age >= self.replay_age(mutations))
+            };
+            let stats = self
+                .replay_entries(entries_in(ALL_PARTITIONS), is_due)
+                .await;
+            stats
+                .and_then(ReplayStats::into_result)
+                .map(drop)
+                .map_err(|error| error.to_string())
+        })
     }
 
     /// Replays every entry of this node, however young, for a node that leaves. Returns whether none is left.
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn replay_all(&self) -> bool {
-        let stats = self
-            .replay_entries(entries_in(ALL_PARTITIONS), |_, _| true)
-            .await;
-        let replayed = stats.and_then(ReplayStats::into_result);
-        replayed
+    pub fn replay_all(&self) -> LocalBoxFuture<'_, bool> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let stats = self
+                .replay_entries(entries_in(ALL_PARTITIONS), |_, _| true)
+                .await;
+            let replayed = stats.and_then(ReplayStats::into_result);
+            replayed
             .inspect_err(
                 |error| tracing::warn!(%error, "failed to replay logged batches before leaving"),
             )
             .is_ok()
+        })
     }
 
     /// Returns how many batches it has replayed. Before `cleaned` the first stage is empty.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand};
 use cql_types::{Consistency, HostId, Seconds, WriteTime};
+use futures_util::future::LocalBoxFuture;
 use node_env::Deadline;
 use node_replica::batchlog_entry::{VERSION, age};
 use node_replica::truncation::tables_of;
@@ -74,20 +75,23 @@ impl BatchlogManager {
     ///
     /// # Cancel safety
     /// Safe: the next start does it.
-    pub async fn replay_at_startup(&self, pinned: AllPinned) {
-        let now = Timestamp::from(self.clock.write_time());
-        let recovery = Recovery::new(now, pinned);
-        self.queues.recovery.replace(Some(recovery));
-        let replaying = Deadline::after(STARTUP_TIMEOUT).run(self.replay_earlier_runs());
-        let error = match replaying.await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error,
-            Err(late) => late.into(),
-        };
-        tracing::warn!(%error,
-            "failed to replay the batchlog of the previous run; retrying in the background"
-        );
-        self.queues.has_failed.notify_one();
+    pub fn replay_at_startup(&self, pinned: AllPinned) -> LocalBoxFuture<'_, ()> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let now = Timestamp::from(self.clock.write_time());
+            let recovery = Recovery::new(now, pinned);
+            self.queues.recovery.replace(Some(recovery));
+            let replaying = Deadline::after(STARTUP_TIMEOUT).run(self.replay_earlier_runs());
+            let error = match replaying.await {
+                Ok(Ok(())) => return,
+                Ok(Err(error)) => error,
+                Err(late) => late.into(),
+            };
+            tracing::warn!(%error,
+                "failed to replay the batchlog of the previous run; retrying in the background"
+            );
+            self.queues.has_failed.notify_one();
+        })
     }
 
     async fn replay_earlier_runs(&self) -> Result<(), ReplayError> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cql_mutation::{PageLimit, Partitions};
 use cql_types::{Consistency, PartitionKey, TableId, Token};
+use futures_util::future::LocalBoxFuture;
 use node_env::Deadline;
 use node_paxos::{Ballot, Proposal, Value, state_row};
 use node_replica::{FencingToken, Operation, Update, Updated, Vote, WriteCause, WriteError};
@@ -23,12 +24,15 @@ impl Paxos {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn run(self: Rc<Self>) {
-        tokio::join!(
-            self.pruner.run(),
-            self.find_after_restart(),
-            self.settle_abandoned()
-        );
+    pub fn run(self: Rc<Self>) -> LocalBoxFuture<'static, ()> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            tokio::join!(
+                self.pruner.run(),
+                self.find_after_restart(),
+                self.settle_abandoned()
+            );
+        })
     }
 
     /// Finishes every value that this shard has accepted for these tokens without seeing its commit, and commits it to all
@@ -39,25 +43,28 @@ impl Paxos {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn settle(
+    pub fn settle(
         self: &Rc<Self>,
         table: TableId,
         tokens: RangeInclusive<Token>,
-    ) -> Result<usize, CasError> {
-        let mut count = 0;
-        let settle = async |key, _| {
-            // That can last for hours, and somebody waits.
-            if !self.ballots.clock.is_checked() {
-                let why = "the other nodes have not confirmed the clock of this node; synchronize the clocks";
-                let cause = WriteCause::ReplayUndecided(why.into());
-                return Err(CasError::Refused(WriteError::Failed(cause)));
-            }
-            count += 1;
-            self.settle_partition(table, key).await
-        };
-        self.for_each_undecided(table, tokens, settle)
-            .await
-            .map(|()| count)
+    ) -> LocalBoxFuture<'_, Result<usize, CasError>> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let mut count = 0;
+            let settle = async |key, _| {
+                // That can last for hours, and somebody waits.
+                if !self.ballots.clock.is_checked() {
+                    let why = "the other nodes have not confirmed the clock of this node; synchronize the clocks";
+                    let cause = WriteCause::ReplayUndecided(why.into());
+                    return Err(CasError::Refused(WriteError::Failed(cause)));
+                }
+                count += 1;
+                self.settle_partition(table, key).await
+            };
+            self.for_each_undecided(table, tokens, settle)
+                .await
+                .map(|()| count)
+        })
     }
 
     fn abandoned_after(&self) -> Duration {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cql_mutation::{RowBuf, ViewComparer};
 use cql_types::TableId;
+use futures_util::future::LocalBoxFuture;
 use node_env::{Deadline, InjectedBugs, Injections, Stopwatch, Throttle};
 use node_replica::truncation::request_truncation;
 use tokio::time::sleep;
@@ -146,21 +147,27 @@ impl ViewCheck {
     }
 
     /// Reads a page or a batch of rows, and then pauses for at least as long as that took.
-    async fn step(&mut self, mut step: Step<'_>) -> Result<(), ViewCheckError> {
-        let retry_until = Deadline::after(RETRY_TIMEOUT);
-        loop {
-            let watch = Stopwatch::start();
-            match self.try_step(&mut step).await {
-                Ok(()) => {
-                    let work = watch.elapsed();
-                    sleep(self.throttle.charge(work).max(work).max(PAUSE_MIN)).await;
-                    return Ok(());
+    fn step<'a>(
+        &'a mut self,
+        mut step: Step<'a>,
+    ) -> LocalBoxFuture<'a, Result<(), ViewCheckError>> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let retry_until = Deadline::after(RETRY_TIMEOUT);
+            loop {
+                let watch = Stopwatch::start();
+                match self.try_step(&mut step).await {
+                    Ok(()) => {
+                        let work = watch.elapsed();
+                        sleep(self.throttle.charge(work).max(work).max(PAUSE_MIN)).await;
+                        return Ok(());
+                    }
+                    Err(error) if matches!(error, ViewCheckError::Dropped) => return Err(error),
+                    Err(error) if retry_until.has_passed() => return Err(error),
+                    Err(_) => sleep(RETRY_INTERVAL).await,
                 }
-                Err(error) if matches!(error, ViewCheckError::Dropped) => return Err(error),
-                Err(error) if retry_until.has_passed() => return Err(error),
-                Err(_) => sleep(RETRY_INTERVAL).await,
             }
-        }
+        })
     }
 
     async fn try_step(&mut self, step: &mut Step<'_>) -> Result<(), ViewCheckError> {

@@ -18,7 +18,7 @@ use cql_mutation::{
     ReplicaRows, Statics, ViewUpdater, ViewUpdates,
 };
 use cql_types::{Consistency, HostId, TableId, Token, WriteTime};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use node_env::{Deadline, Injections, Throttle, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, RequestContext, Route, ShardView, WriteError};
@@ -65,35 +65,38 @@ impl ViewBuilder {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn build_page(
-        &self,
+    pub fn build_page<'a>(
+        &'a self,
         view: TableId,
-        cursor: &mut BuildCursor,
-    ) -> Result<(), BuildError> {
-        self.injections.pass(BUILD_VIEW_PAGE).await?;
-        let table = self
-            .delivery
-            .local
-            .state()
-            .schema
-            .table_by_id(view)
-            .cloned();
-        if let Some(view) = table.filter(|table| table.is_strongly_consistent) {
-            let timeout = self.delivery.options.get().write_timeout;
-            let rewriter = Rewriter {
-                writer: &self.strong,
-                view: &view,
-                timeout,
-            };
-            return Box::pin(build_strong_page(&rewriter, cursor)).await;
-        }
-        // One after the other: a read beside the writes would keep the shard from looking at its sockets between their turns.
-        let page = self.read_page(view, cursor.clone()).await?;
-        self.deliver(page.mutations, page.truncation).await?;
-        *cursor = page.next;
-        let counters = &self.delivery.local.replica().view_backlog().counters;
-        counters.built_rows.add(page.base_rows as u64);
-        Ok(())
+        cursor: &'a mut BuildCursor,
+    ) -> LocalBoxFuture<'a, Result<(), BuildError>> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            self.injections.pass(BUILD_VIEW_PAGE).await?;
+            let table = self
+                .delivery
+                .local
+                .state()
+                .schema
+                .table_by_id(view)
+                .cloned();
+            if let Some(view) = table.filter(|table| table.is_strongly_consistent) {
+                let timeout = self.delivery.options.get().write_timeout;
+                let rewriter = Rewriter {
+                    writer: &self.strong,
+                    view: &view,
+                    timeout,
+                };
+                return Box::pin(build_strong_page(&rewriter, cursor)).await;
+            }
+            // One after the other: a read beside the writes would keep the shard from looking at its sockets between their turns.
+            let page = self.read_page(view, cursor.clone()).await?;
+            self.deliver(page.mutations, page.truncation).await?;
+            *cursor = page.next;
+            let counters = &self.delivery.local.replica().view_backlog().counters;
+            counters.built_rows.add(page.base_rows as u64);
+            Ok(())
+        })
     }
 
     /// Pauses after a page that took `work`, for the budget and for this shard's flushes.

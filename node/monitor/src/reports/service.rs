@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_schema::{Internals, describe_table};
 use cql_types::{HostId, ShardId, WriteTime};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{StreamExt as _, poll_fn};
 use node_api::reports::{MonitorRequest, Report, Selection};
 use node_api::{AdminApi, AdminError};
@@ -54,35 +54,38 @@ pub struct MonitorInit {
 
 impl MonitorInit {
     /// Takes samples and responds to requests; never ends.
-    pub async fn run(self) {
-        let started = self.node.env.clock.request_time().millis();
-        let monitor = &Monitor {
-            started,
-            peers: Peers::new(self.node.endpoint.clone(), ShardId(0)),
-            stop_check: StopCheck::new(self.health.context().clone()),
-            health: self.health,
-            node: self.node,
-            admin: self.admin,
-            moves: self.moves,
-            history: RefCell::default(),
-            events: RefCell::default(),
-            hot_keys: HotKeys::default(),
-            contended_keys: HotKeys::default(),
-            statements: StatementHistory::default(),
-        };
-        let serving = self.queues.map(|mut queue| {
-            poll_fn(move |context| queue.poll_recv(context))
-                .for_each_concurrent(CONCURRENT_MAX, |job| monitor.serve(job))
-        });
-        let copying = monitor.peer_history();
-        monitor.history.borrow_mut().advance(started);
-        let (sampled, samples) = watch::channel((started / INTERVAL_MS - 1) * INTERVAL_MS);
-        tokio::join!(
-            monitor.take_samples(sampled),
-            event_sources::watch(&monitor.node, &monitor.events, started),
-            copying.run(samples),
-            join_all(serving),
-        );
+    pub fn run(self) -> LocalBoxFuture<'static, ()> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let started = self.node.env.clock.request_time().millis();
+            let monitor = &Monitor {
+                started,
+                peers: Peers::new(self.node.endpoint.clone(), ShardId(0)),
+                stop_check: StopCheck::new(self.health.context().clone()),
+                health: self.health,
+                node: self.node,
+                admin: self.admin,
+                moves: self.moves,
+                history: RefCell::default(),
+                events: RefCell::default(),
+                hot_keys: HotKeys::default(),
+                contended_keys: HotKeys::default(),
+                statements: StatementHistory::default(),
+            };
+            let serving = self.queues.map(|mut queue| {
+                poll_fn(move |context| queue.poll_recv(context))
+                    .for_each_concurrent(CONCURRENT_MAX, |job| monitor.serve(job))
+            });
+            let copying = monitor.peer_history();
+            monitor.history.borrow_mut().advance(started);
+            let (sampled, samples) = watch::channel((started / INTERVAL_MS - 1) * INTERVAL_MS);
+            tokio::join!(
+                monitor.take_samples(sampled),
+                event_sources::watch(&monitor.node, &monitor.events, started),
+                copying.run(samples),
+                join_all(serving),
+            );
+        })
     }
 }
 
