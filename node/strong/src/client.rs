@@ -383,6 +383,22 @@ impl StrongClient {
         result
     }
 
+    /// Sends an operation once to the last known leader of a token, which does not respond.
+    pub(crate) fn notify_leader(&self, table: TableId, token: Token, operation: Operation) {
+        let state = self.state();
+        let Some(table) = state.schema.table_by_id(table) else {
+            return;
+        };
+        let header = Header::new(table, state.last_truncation([table.id]));
+        let leader = self.choose(&state, table, token, &Attempts::new(&self.rng));
+        if leader == Some(state.local.host_id) {
+            self.service.notify(header, token, operation);
+        } else if let Some(peer) = leader.and_then(|host| peer(&state, host)) {
+            let body = request::encode(header, token, &operation);
+            self.peers.notify(peer, &verb::TABLET_OPERATION, &body);
+        }
+    }
+
     /// Commits an entry behind all that the leader of a token has taken, and returns the last token of its tablet.
     ///
     /// # Errors
@@ -454,7 +470,7 @@ impl StrongClient {
             };
             match response {
                 Ok(outcome) => {
-                    if attempts.count > 0 && (operation.is_write() || operation.lock().is_some()) {
+                    if attempts.count > 0 && (operation.is_write() || operation.is_transaction()) {
                         self.remember(table, token, host);
                     }
                     return Ok(outcome);

@@ -42,7 +42,10 @@ pub fn tablet_raft(bytes: &[u8]) {
         TransactionId(1),
         Step::Query(WriteTime(0)),
     ));
+    let is_one_way = request::is_one_way(bytes);
     if let Ok((header, token, operation)) = request::decode(bytes) {
+        let is_forget = matches!(operation, Operation::Transaction(_, Step::Forget { .. }));
+        assert_eq!(is_one_way, is_forget);
         let again = request::decode(&request::encode(header, token, &operation));
         assert_eq!(again, Ok((header, token, operation.clone())));
         operations.push(operation);

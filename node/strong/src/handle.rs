@@ -45,6 +45,11 @@ pub(crate) struct Request {
 pub(crate) struct Responder(oneshot::Sender<Response>);
 
 impl Responder {
+    /// Returns a responder that nobody waits for.
+    pub(crate) fn abandoned() -> Self {
+        Self(oneshot::channel().0)
+    }
+
     pub(crate) fn respond(self, response: Response) {
         // One who has given up takes no response.
         drop(self.0.send(response));

@@ -19,7 +19,9 @@ use node_transactions::TransactionId;
 use crate::operation::{
     FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Refusal, Response, Standing,
 };
-use crate::transaction::encoding::{decode_outcome, decode_step, encode_outcome, encode_step};
+use crate::transaction::encoding::{
+    FORGET, decode_outcome, decode_step, encode_outcome, encode_step,
+};
 use crate::transaction::step::only_key;
 
 /// What the coordinator knew of a table. A replica waits until it knows as much.
@@ -117,6 +119,12 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
         }
     }
     out
+}
+
+/// Whether an encoded operation gets no response. Only the step that forgets a transaction does not.
+pub(crate) fn is_one_way(mut bytes: &[u8]) -> bool {
+    Header::decode(&mut bytes).is_ok()
+        && matches!(bytes.get(size_of::<Token>()..), Some([TRANSACTION, rest @ ..]) if rest.get(size_of::<TransactionId>()) == Some(&FORGET))
 }
 
 pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), MessageError> {

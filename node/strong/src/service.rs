@@ -19,7 +19,7 @@ use node_replica::{
 use node_rpc::{Handlers, Reply, Request, verb};
 
 use crate::envelope::take_shard;
-use crate::handle::StrongHandle;
+use crate::handle::{self, Responder, StrongHandle};
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header, schema_time};
 use crate::transaction::injection_points;
@@ -147,6 +147,24 @@ impl StrongService {
         self.handle
             .call(shard, table, token, operation, deadline)
             .await
+    }
+
+    /// Queues an operation for this node's replica of a token, or drops it if that would have to wait.
+    pub(crate) fn notify(&self, header: Header, token: Token, operation: Operation) {
+        let state = self.local.state();
+        if let Some(table) = current_table(&state, header)
+            && let Some(shard) = state.owner(table.id, token)
+        {
+            let request = handle::Request {
+                table,
+                token,
+                truncation: header.truncation,
+                operation: Arc::new(operation),
+                ticket: 0,
+                responder: Responder::abandoned(),
+            };
+            self.handle.pass_on(shard, request);
+        }
     }
 
     /// Reads this node's replicas behind a barrier in each of their groups. It fails as stale if another replica may succeed.
@@ -301,6 +319,14 @@ impl StrongService {
     }
 
     fn reply_to_operation(self: &Rc<Self>, request: Request) -> Reply {
+        // The memory of one-way messages is not limited, so their handler must not wait.
+        if request::is_one_way(&request.body) {
+            let queued = request::decode(&request.body).map(|(header, token, operation)| {
+                self.notify(header, token, operation);
+                bytes::Bytes::new()
+            });
+            return Reply::Now(queued.map_err(|error| error.to_string()));
+        }
         let service = Rc::clone(self);
         Reply::later(async move {
             let response = service.serve_operation(request).await;

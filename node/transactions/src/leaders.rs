@@ -50,8 +50,8 @@ pub trait Participants {
     /// Logs the outcome, and returns whether that entry is known to be committed.
     fn resolve(&self, partition: Partition, decision: Decision) -> impl Future<Output = bool>;
 
-    /// Logs [`crate::Command::Forget`]. It does not wait for that entry.
-    fn forget(&self, partition: Partition, is_known: bool) -> impl Future<Output = ()>;
+    /// Logs [`crate::Command::Forget`]. Nobody waits for that, and a recovery repeats a request that is lost.
+    fn forget(&self, partition: Partition, is_known: bool);
 }
 
 /// The requests that only the coordinator sends.

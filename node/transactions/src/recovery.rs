@@ -37,8 +37,9 @@ async fn carry_out(
     on_resolved();
     // A partition that is still prepared would take a forgotten commit for an abort.
     if are_all_resolved && decision != Decision::Abort {
-        let forget = |one: &Partition| participants.forget(*one, is_known);
-        join_all(partitions.iter().map(forget)).await;
+        for partition in partitions {
+            participants.forget(*partition, is_known);
+        }
     }
     are_all_resolved
 }

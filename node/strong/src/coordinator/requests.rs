@@ -89,9 +89,10 @@ impl Participants for Resolver {
             || injected_bug!(self.bugs(), ForgetCommitEarly)
     }
 
-    async fn forget(&self, partition: Partition, is_known: bool) {
-        let step = Step::Forget { is_known };
-        self.send(partition, step).await;
+    fn forget(&self, partition: Partition, is_known: bool) {
+        let operation = Operation::Transaction(self.id, Step::Forget { is_known });
+        self.client
+            .notify_leader(partition.table, partition.token, operation);
     }
 }
 

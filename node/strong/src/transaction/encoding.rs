@@ -22,7 +22,7 @@ const PREPARE: u8 = 7;
 const QUERY: u8 = 8;
 const COMMIT: u8 = 9;
 const ABORT: u8 = 10;
-const FORGET: u8 = 11;
+pub(crate) const FORGET: u8 = 11;
 const PAUSE: u8 = 12;
 
 const GRANTED: u8 = 1;

@@ -161,7 +161,7 @@ impl Participants for Requests {
         self.world.call(token, handle).await.is_some()
     }
 
-    async fn forget(&self, Partition { token, .. }: Partition, is_known: bool) {
+    fn forget(&self, Partition { token, .. }: Partition, is_known: bool) {
         let entry = Entry::Record(token, self.id, Command::Forget { is_known });
         let handle =
             async move |_: Rc<World>, leader: Shared| Some(leader.borrow_mut().propose(entry));
