@@ -132,8 +132,9 @@ pub(crate) fn apply_writes(
             let archived_at =
                 archived_at.filter(|_| !injected_bug!(cx.bugs, ArchiveTransactionInParts));
             let times = archived_at.map_or_else(Vec::new, |at| vec![at; write.mutations.len()]);
+            let truncation = write.truncation;
             cx.frames
-                .push_writes((write.committed_at(time), times), member, write.truncation);
+                .push_writes((write.into_committed(time), times), member, truncation);
         }
     }
     if let Some(earliest) = earliest {

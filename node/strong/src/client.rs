@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,6 +55,8 @@ pub struct StrongClient {
     rng: RefCell<SeededRng>,
     /// The steps of transactions that no client waits for.
     tasks: TaskGroup,
+    /// The time of the newest change of group 0 in this state.
+    change_time: RefCell<(Weak<ShardView>, WriteTime)>,
 }
 
 /// The attempts of one request.
@@ -167,6 +169,7 @@ impl StrongClient {
             leaders: RefCell::default(),
             rng: RefCell::new(rng),
             tasks: TaskGroup::new("transactions"),
+            change_time: RefCell::new((Weak::new(), WriteTime::MIN)),
         }
     }
 
@@ -184,6 +187,15 @@ impl StrongClient {
 
     pub(crate) fn state(&self) -> Rc<ShardView> {
         self.service.local.state()
+    }
+
+    /// Every transaction asks for this, so it is read from the system tables only once for each state.
+    pub(crate) fn newest_change_time(&self) -> WriteTime {
+        let (state, mut cached) = (self.state(), self.change_time.borrow_mut());
+        if cached.0.as_ptr() != Rc::as_ptr(&state) {
+            *cached = (Rc::downgrade(&state), state.newest_change_time());
+        }
+        cached.1
     }
 
     /// Adds a step to the trace of the current request.

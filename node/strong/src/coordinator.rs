@@ -1,18 +1,17 @@
 //! Runs a transaction, and runs it again as long as it has certainly had no effect.
 
 pub(crate) mod drain;
+pub(crate) mod lock_set;
 pub(crate) mod recoveries;
 mod requests;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{ConditionalUpdate, Mutation, PageLimit, ReadCommand, ReadResult};
-use cql_schema::Table;
-use cql_types::{Token, length_u32};
+use cql_mutation::{Mutation, ReadResult};
+use cql_types::length_u32;
 use futures_util::future::join_all;
 use node_cluster::ClusterFeature;
 use node_replica::{RequestContext, WriteCause, WriteError};
@@ -22,10 +21,10 @@ use node_transactions::{
 use tokio::sync::oneshot;
 
 use crate::client::StrongClient;
+use crate::coordinator::lock_set::{LockSet, Use, reads_of, short_read};
 use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
 use crate::transaction::step::{
     READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
-    only_key,
 };
 
 /// A commit does not begin with less time left, or with less than an eighth of a shorter timeout,
@@ -37,15 +36,6 @@ const OVERLOAD_RETRIES_MAX: u32 = 12;
 
 /// So many partitions that are locked already are read at a time. Each may return all that a transaction may read.
 const READS_IN_FLIGHT_MAX: usize = 8;
-
-/// What a transaction reads, and where it may write.
-#[derive(Debug, Clone, Default)]
-pub struct LockSet {
-    /// Each command reads one partition. Its page limit is replaced, except that of tombstones.
-    pub reads: Vec<(Arc<Table>, ReadCommand)>,
-    /// The partitions that it may write.
-    pub writes: Vec<(Arc<Table>, Token)>,
-}
 
 /// Why an attempt of a transaction has no result.
 #[derive(Debug)]
@@ -78,52 +68,11 @@ fn check_read_bytes(bytes: usize) -> Result<(), Interrupted> {
     Ok(())
 }
 
-/// The table and mode of each partition, with the positions of its reads.
-type Wanted<'l> = BTreeMap<Partition, (&'l Arc<Table>, Mode, Vec<usize>)>;
-
-impl LockSet {
-    fn by_partition(&self) -> Wanted<'_> {
-        let mut wanted = Wanted::new();
-        let partition = |table: &Table, token| Partition {
-            table: table.id,
-            token,
-        };
-        for (table, token) in &self.writes {
-            let entry = (table, Mode::Exclusive, Vec::new());
-            wanted.insert(partition(table, *token), entry);
-        }
-        for (position, (table, command)) in self.reads.iter().enumerate() {
-            let Some(key) = only_key(command) else {
-                unreachable!("a read of a transaction does not name one partition")
-            };
-            let entry = wanted.entry(partition(table, table.token(key)));
-            let (_, _, positions) = entry.or_insert((table, Mode::Shared, Vec::new()));
-            positions.push(position);
-        }
-        wanted
-    }
-
-    /// A leader reads within these limits at once, and raises them for rows that are larger.
-    fn short_reads(&self, positions: &[usize]) -> Arc<[ReadCommand]> {
-        let reads = positions.iter().filter_map(|at| self.reads.get(*at));
-        Arc::from_iter(reads.map(|(_, command)| ReadCommand {
-            page: PageLimit {
-                bytes: ConditionalUpdate::SHORT_READ_BYTES,
-                row_bytes: ConditionalUpdate::SHORT_READ_BYTES,
-                tombstones: command.page.tombstones,
-                ..PageLimit::NONE
-            },
-            ..command.clone()
-        }))
-    }
-}
-
 impl Transaction {
     fn begin(client: &Rc<StrongClient>, context: RequestContext, timeout: Duration) -> Self {
-        let state = client.state();
         let resolver = Resolver {
             client: Rc::clone(client),
-            id: TransactionId::new(state.newest_change_time(), client.random()),
+            id: TransactionId::new(client.newest_change_time(), client.random()),
         };
         client.note(|| format!("Beginning transaction {}", resolver.id));
         Self {
@@ -131,7 +80,7 @@ impl Transaction {
                 resolver,
                 context,
                 timeout,
-                accesses: BTreeMap::new(),
+                accesses: Vec::new(),
                 bytes_left: Cell::new(READ_BYTES_MAX),
                 error: RefCell::default(),
             },
@@ -158,45 +107,79 @@ impl Transaction {
     /// # Cancel safety
     /// Safe; the locks end with the request's timeout.
     pub async fn lock(&mut self, locks: &LockSet) -> Result<Vec<ReadResult>, Interrupted> {
-        let (wanted, mut new) = (locks.by_partition(), Vec::new());
-        for (&partition, &(table, mode, ref positions)) in &wanted {
-            check_limit(positions.len(), READS_MAX, "reads in one partition")?;
-            let (table, reads) = (Arc::clone(table), locks.short_reads(positions));
-            if let Some(access) = self.requests.accesses.get_mut(&partition) {
+        let uses = locks.by_partition();
+        let new = self.add_accesses(&uses)?;
+        let found = self.read_held(&uses).await?;
+        let locked = lock_all(&self.requests, &new).await;
+        let (held, rows) = locked.ok_or_else(|| self.interruption())?;
+        if self.held.is_empty() {
+            self.held = held;
+        } else {
+            self.held.extend(held);
+        }
+        let mut results = Vec::from_iter(locks.reads.iter().map(|_| ReadResult::default()));
+        for (partition, rows) in found.into_iter().chain(new.into_iter().zip(rows)) {
+            self.read_bytes += bytes_of(&rows);
+            let reads = reads_of(&uses, partition);
+            assert_eq!(rows.len(), reads.len(), "a read has no result");
+            for ((position, _), rows) in reads.zip(rows) {
+                if let Some(result) = results.get_mut(position) {
+                    *result = rows;
+                }
+            }
+        }
+        check_read_bytes(self.read_bytes)?;
+        let client = &self.requests.resolver.client;
+        client.note(|| format!("Partitions locked and read: {}", self.held.len()));
+        Ok(results)
+    }
+
+    /// Notes the next reads of each partition, and returns those partitions that are not locked yet.
+    fn add_accesses(&mut self, uses: &[Use<'_>]) -> Result<Vec<Partition>, Interrupted> {
+        let (accesses, mut new) = (&mut self.requests.accesses, Vec::new());
+        let by_partition = uses.chunk_by(|a, b| a.partition == b.partition);
+        for &Use {
+            partition,
+            table,
+            read,
+        } in by_partition.filter_map(<[_]>::first)
+        {
+            let reads = reads_of(uses, partition);
+            check_limit(reads.len(), READS_MAX, "reads in one partition")?;
+            let (table, reads) = (
+                Arc::clone(table),
+                reads.map(|(_, one)| short_read(one)).collect(),
+            );
+            let position = accesses.partition_point(|one| one.partition < partition);
+            if let Some(access) = accesses
+                .get_mut(position)
+                .filter(|one| one.partition == partition)
+            {
                 // These reads may be of a newer version of the table.
                 (access.table, access.reads) = (table, reads);
             } else {
-                let access = Access { table, mode, reads };
-                self.requests.accesses.insert(partition, access);
+                let mode = read.map_or(Mode::Exclusive, |_| Mode::Shared);
+                accesses.insert(
+                    position,
+                    Access {
+                        partition,
+                        table,
+                        mode,
+                        reads,
+                    },
+                );
+                check_limit(accesses.len(), TRANSACTION_PARTITIONS_MAX, "partitions")?;
                 new.push(partition);
             }
         }
-        let count = self.requests.accesses.len();
-        check_limit(count, TRANSACTION_PARTITIONS_MAX, "partitions")?;
-        let mut found = self.read_held(&wanted).await?;
-        let locked = lock_all(&self.requests, &new).await;
-        let (held, rows) = locked.ok_or_else(|| self.interruption())?;
-        self.held.extend(held);
-        found.extend(new.into_iter().zip(rows));
-        let mut results = Vec::with_capacity(locks.reads.len());
-        for (partition, rows) in found {
-            self.read_bytes += bytes_of(&rows);
-            let positions = wanted.get(&partition).into_iter().flat_map(|one| &one.2);
-            results.extend(positions.zip(rows));
-        }
-        check_read_bytes(self.read_bytes)?;
-        assert_eq!(results.len(), locks.reads.len(), "a read has no result");
-        results.sort_by_key(|(position, _)| **position);
-        let client = &self.requests.resolver.client;
-        client.note(|| format!("Partitions locked and read: {count}"));
-        Ok(results.into_iter().map(|(_, rows)| rows).collect())
+        Ok(new)
     }
 
     async fn read_held(
         &self,
-        wanted: &Wanted<'_>,
+        uses: &[Use<'_>],
     ) -> Result<Vec<(Partition, Vec<ReadResult>)>, Interrupted> {
-        let has_reads = |partition| wanted.get(partition).is_some_and(|one| !one.2.is_empty());
+        let has_reads = |partition: &Partition| reads_of(uses, *partition).len() > 0;
         let read = async |&(partition, grant): &(Partition, Grant)| match self
             .requests
             .read(partition, grant.ticket)
@@ -219,21 +202,27 @@ impl Transaction {
 
     /// The write for each lock.
     fn divide(&self, mutations: Vec<Mutation>) -> Vec<Option<Vec<Mutation>>> {
-        let mut writes = BTreeMap::<_, Vec<Mutation>>::new();
+        let mut writes = vec![None; self.held.len()];
         for mutation in mutations {
             let (table, token) = (mutation.table, mutation.token);
             let partition = Partition { table, token };
-            let mode = self.requests.accesses.get(&partition).map(|one| one.mode);
-            assert_eq!(mode, Some(Mode::Exclusive), "{partition:?} is not locked");
-            writes.entry(partition).or_default().push(mutation);
+            let mode = self.requests.access(partition).mode;
+            assert_eq!(mode, Mode::Exclusive, "{partition:?} is only read");
+            let mut locks = self.held.iter().zip(&mut writes);
+            let Some((_, write)) = locks.find(|((one, _), _)| *one == partition) else {
+                unreachable!("{partition:?} is not locked")
+            };
+            write
+                .get_or_insert_with(|| Vec::with_capacity(1))
+                .push(mutation);
         }
-        Vec::from_iter(self.held.iter().map(|(one, _)| writes.remove(one)))
+        writes
     }
 
     /// With one replica, clients are used to reading their writes at ONE.
     fn has_sole_replica(&self) -> bool {
         let state = self.requests.resolver.client.state();
-        self.requests.accesses.keys().any(|one| {
+        self.requests.partitions().any(|one| {
             let route = state.route(one.table);
             route.is_some_and(|route| route.tablet(one.token).replicas.len() == 1)
         })
@@ -286,7 +275,7 @@ impl Transaction {
     /// Carries a decision out in the background. The receiver closes when the leaders have responded.
     fn finish(&self, decision: Decision) -> oneshot::Receiver<()> {
         let (resolver, (sender, resolved)) = (self.requests.resolver.clone(), oneshot::channel());
-        let partitions = Vec::from_iter(self.requests.accesses.keys().copied());
+        let partitions = Vec::from_iter(self.requests.partitions());
         let work = async move { finish(&resolver, &partitions, decision, || drop(sender)).await };
         (self.requests.resolver.client).spawn("end of a transaction", work);
         resolved
@@ -303,7 +292,7 @@ impl Drop for Transaction {
 
 impl StrongClient {
     /// Runs a transaction. `body` locks and reads, and returns the result and the mutations, whose
-    /// write times count from [`ConditionalUpdate::UNASSIGNED`]. It runs again for each attempt.
+    /// write times count from [`cql_mutation::ConditionalUpdate::UNASSIGNED`]. It runs again for each attempt.
     ///
     /// The rows may come from a deposed leader, so an error that follows from them must be a result
     /// without mutations. With `awaits_apply`, this also waits until the leaders have applied the writes.

@@ -6,6 +6,7 @@
 mod reads;
 mod transactions;
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,7 +24,7 @@ use crate::invariants::assert_time_rises;
 use crate::operation::{Operation, Outcome, Refusal};
 use crate::overlay::Overlay;
 use crate::participant::Participant;
-use crate::transaction::records::Records;
+use crate::transaction::records::{CommittedWrite, Records};
 use crate::transaction::step::only_key;
 
 /// Requests that may wait for one group.
@@ -45,7 +46,7 @@ const ENTRY_OVERHEAD: usize = 128;
 pub(crate) struct Batch {
     pub(crate) writes: Writes,
     /// The writes of the transactions that it commits, which the replicas have in their records.
-    committed: Vec<Mutation>,
+    committed: Vec<(Token, CommittedWrite)>,
     /// For its first mutations, the archive time of the first lock that may have read them. They must not get a later one.
     pub(crate) read_at: RefCell<Vec<i64>>,
     /// Of its writes, and of the rows in its outcomes.
@@ -53,6 +54,19 @@ pub(crate) struct Batch {
     write_bytes: usize,
     /// With the token that each has written to; a failed condition has none.
     pub(crate) waiters: Vec<(Option<Token>, Responder, Outcome)>,
+}
+
+impl Batch {
+    fn writes_to(&self, token: Token) -> impl Iterator<Item = Cow<'_, Mutation>> {
+        let committed = self.committed.iter().filter(move |(one, _)| *one == token);
+        let committed = committed.flat_map(|(_, (write, time))| write.committed_at(*time));
+        let plain = self
+            .writes
+            .mutations
+            .iter()
+            .filter(move |one| one.token == token);
+        committed.map(Cow::Owned).chain(plain.map(Cow::Borrowed))
+    }
 }
 
 /// An entry in the log of a leader, which a later leader may replace.
@@ -325,8 +339,7 @@ impl Leader {
         {
             let batches = unapplied_batches(scope.proposals, &self.unproposed);
             let current = batches.filter(|batch| batch.writes.truncation == truncation);
-            let writes =
-                current.flat_map(|batch| batch.committed.iter().chain(&batch.writes.mutations));
+            let writes = current.flat_map(|batch| batch.writes_to(request.token));
             *overlay = Overlay::of((request.token, key), truncation, writes);
         }
         let rows = overlay.as_ref()?.read(stored, &request.table, command);

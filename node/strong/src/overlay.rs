@@ -1,5 +1,6 @@
 //! The unapplied writes to a partition, merged, so that a condition behind them need not wait for their commit.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use cql_mutation::{
@@ -26,7 +27,7 @@ impl Overlay {
     pub(crate) fn of<'m>(
         (token, key): (Token, &PartitionKey),
         truncation: WriteTime,
-        writes: impl Iterator<Item = &'m Mutation>,
+        writes: impl Iterator<Item = Cow<'m, Mutation>>,
     ) -> Option<Box<Self>> {
         let (mut builder, mut bytes) = (PartitionUpdateBuilder::new(), 0);
         for write in writes.filter(|write| write.token == token && write.key == *key) {

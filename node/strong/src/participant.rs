@@ -21,7 +21,7 @@ use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::participant::record_budget::{RecordBudget, group_bytes_max};
 use crate::request::schema_time;
 use crate::transaction::records::{
-    RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes,
+    CommittedWrite, RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes,
 };
 use crate::transaction::shared::{LockWait, short_key};
 use crate::transaction::step::{Lock, Step, StepOutcome, only_key};
@@ -66,7 +66,7 @@ pub(crate) struct LoggedChange {
     /// The last write time must not be below this.
     pub(crate) time: WriteTime,
     /// What the replicas write when they apply it.
-    pub(crate) committed: Vec<Mutation>,
+    pub(crate) committed: Option<CommittedWrite>,
 }
 
 /// Bounds the time of a lock that has no record. Ending a lock early is always safe.
@@ -471,7 +471,7 @@ impl Participant {
             change,
             bytes,
             time,
-            committed: write.map_or_else(Vec::new, |(write, time)| write.committed_at(time)),
+            committed: write,
         }
     }
 }

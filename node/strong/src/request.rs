@@ -75,8 +75,16 @@ const ASK_STANDING: u8 = 18;
 const ASK_FROZEN: u8 = 19;
 const TRANSACTION: u8 = 20;
 
+/// Most steps of transactions and their outcomes fit into so many bytes, apart from their writes.
+const STEP_BYTES: usize = 256;
+
 pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec<u8> {
-    let mut out = Vec::with_capacity(64 + operation.write_bytes());
+    let overhead = if operation.is_transaction() {
+        STEP_BYTES
+    } else {
+        64
+    };
+    let mut out = Vec::with_capacity(overhead + operation.write_bytes());
     header.encode(&mut out);
     out.extend(token.0.to_le_bytes());
     let mut with_mutation = |front: &[u8], mutation: &Mutation| {
@@ -274,7 +282,8 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
             with(FROZEN, &[&term, &index, &log.last_time.0.to_le_bytes()])
         }
         Ok(Outcome::Step(outcome)) => {
-            let mut out = vec![OK, STEP];
+            let mut out = Vec::with_capacity(STEP_BYTES);
+            out.extend([OK, STEP]);
             encode_outcome(&outcome, &mut out);
             out.into()
         }

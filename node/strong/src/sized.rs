@@ -32,8 +32,19 @@ pub(crate) fn put_mutations(out: &mut Vec<u8>, mutations: &[Mutation]) {
 }
 
 /// Reads mutations up to the end of the bytes.
-pub(crate) fn take_mutations(mut bytes: &[u8]) -> Result<Vec<Mutation>, MessageError> {
-    let mut mutations = Vec::new();
+pub(crate) fn take_mutations(bytes: &[u8]) -> Result<Vec<Mutation>, MessageError> {
+    append_mutations(Vec::new(), bytes)
+}
+
+/// Reads the mutations of one token. There is only one, unless the tokens of two keys collide.
+pub(crate) fn take_partition_mutations(bytes: &[u8]) -> Result<Vec<Mutation>, MessageError> {
+    append_mutations(Vec::with_capacity(1), bytes)
+}
+
+fn append_mutations(
+    mut mutations: Vec<Mutation>,
+    mut bytes: &[u8],
+) -> Result<Vec<Mutation>, MessageError> {
     while !bytes.is_empty() {
         mutations.push(Mutation::decode(take_sized(&mut bytes)?)?);
     }

@@ -53,10 +53,13 @@ pub async fn lock_all<L: Leaders>(
         partitions.is_sorted_by(|a, b| a < b),
         "the partitions of a transaction do not ascend"
     );
-    let (mut held, mut rows, mut waits) = (Held::new(), Vec::new(), 0);
+    let mut held = Held::with_capacity(partitions.len());
+    let (mut rows, mut waits) = (Vec::with_capacity(partitions.len()), 0);
     while let Some(rest @ [_, ..]) = partitions.get(held.len()..) {
         let mut results = Vec::new();
-        if waits == 0 || rest.len() > 1 && waits < PARALLEL_ROUNDS_MAX {
+        if let [only] = partitions {
+            results = vec![leaders.lock(*only, false).await];
+        } else if rest.len() > 1 && waits < PARALLEL_ROUNDS_MAX {
             results = join_all(rest.iter().map(|one| leaders.lock(*one, false))).await;
         }
         let mut has_failed = results.iter().any(|one| matches!(one, Locked::Failed));

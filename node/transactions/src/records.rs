@@ -1,6 +1,7 @@
 //! The part of a group's state machine that transactions need. It belongs into the Raft snapshot.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -132,27 +133,32 @@ impl<W> Records<W> {
         id: TransactionId,
         command: Command<W>,
     ) -> Option<(W, WriteTime)> {
-        let (key, mut committed) = ((token, id), None);
-        let next = match (command, self.records.remove(&key)) {
-            (Command::Prepare(prepared), None) => Some(Record::Prepared(prepared)),
-            (Command::Resolve(Decision::Commit(time)), Some(Record::Prepared(prepared))) => {
-                debug_assert!(time >= prepared.time, "{id:?} commits before its record");
-                committed = prepared.write.map(|write| (write, time));
-                Some(Record::Committed(time, prepared.partitions))
-            }
-            (Command::Resolve(Decision::Abort), Some(Record::Prepared(_))) => None,
-            (Command::Forget { is_known }, Some(Record::Committed(time, _))) => {
-                if !is_known {
-                    self.forgotten = self.forgotten.max(time);
+        let mut entry = match self.records.entry((token, id)) {
+            Entry::Occupied(entry) => entry,
+            Entry::Vacant(entry) => {
+                if let Command::Prepare(prepared) = command {
+                    entry.insert(Record::Prepared(prepared));
                 }
-                None
-            }
-            (Command::Prepare(_) | Command::Resolve(_) | Command::Forget { .. }, unchanged) => {
-                unchanged
+                return None;
             }
         };
-        self.records.extend(next.map(|record| (key, record)));
-        committed
+        match (command, entry.get_mut()) {
+            (Command::Resolve(Decision::Commit(time)), Record::Prepared(prepared)) => {
+                debug_assert!(time >= prepared.time, "{id:?} commits before its record");
+                let (write, partitions) = (prepared.write.take(), Arc::clone(&prepared.partitions));
+                entry.insert(Record::Committed(time, partitions));
+                return write.map(|write| (write, time));
+            }
+            (Command::Resolve(Decision::Abort), Record::Prepared(_)) => drop(entry.remove()),
+            (Command::Forget { is_known }, Record::Committed(time, _)) => {
+                if !is_known {
+                    self.forgotten = self.forgotten.max(*time);
+                }
+                entry.remove();
+            }
+            (Command::Prepare(_) | Command::Resolve(_) | Command::Forget { .. }, _) => {}
+        }
+        None
     }
 
     /// The answer to a query. The leader must first [refuse](crate::Locks::refuse) the transaction, and then apply a new entry of its

@@ -1,7 +1,6 @@
 //! Sends the steps of one attempt of a transaction to the leaders of its partitions.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,9 +49,11 @@ impl Resolver {
         let target = (&table, state.last_truncation([table.id]));
         let context = RequestContext::new(&state, Consistency::Serial, deadline);
         drop(state);
-        let operation = Operation::Transaction(self.id, step);
-        let outcome = (self.client).submit(target, partition.token, operation, context);
-        outcome.await.ok()
+        let operation = Arc::new(Operation::Transaction(self.id, step));
+        (self.client)
+            .submit(target, partition.token, operation, context)
+            .await
+            .ok()
     }
 
     /// Releases a lock. If that fails, the lock ends with its lease.
@@ -78,8 +79,7 @@ impl Participants for Resolver {
         if self.is_dropped(partition) {
             return Some(Status::Prepared(WriteTime::MIN));
         }
-        let outcome = self.send(partition, Step::Query(since));
-        status_of(outcome.await?)
+        status_of(self.send(partition, Step::Query(since)).await?)
     }
 
     async fn resolve(&self, partition: Partition, decision: Decision) -> bool {
@@ -103,6 +103,7 @@ pub(crate) fn reads_too_large() -> WriteError {
 
 /// What a transaction does with a partition.
 pub(crate) struct Access {
+    pub(crate) partition: Partition,
     pub(crate) table: Arc<Table>,
     pub(crate) mode: Mode,
     /// The reads of its next step.
@@ -115,7 +116,8 @@ pub(crate) struct Requests {
     pub(crate) context: RequestContext,
     /// The time that the request had left when its first attempt began.
     pub(crate) timeout: Duration,
-    pub(crate) accesses: BTreeMap<Partition, Access>,
+    /// They are sorted by partition.
+    pub(crate) accesses: Vec<Access>,
     /// What the locks that are taken one by one may still read.
     pub(crate) bytes_left: Cell<usize>,
     /// The last error. A step fails only if sending it again cannot help.
@@ -123,19 +125,30 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    fn access(&self, partition: Partition) -> &Access {
-        match self.accesses.get(&partition) {
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = Partition> {
+        self.accesses.iter().map(|one| one.partition)
+    }
+
+    pub(crate) fn access(&self, partition: Partition) -> &Access {
+        let position = self
+            .accesses
+            .binary_search_by_key(&partition, |one| one.partition);
+        match position.ok().and_then(|at| self.accesses.get(at)) {
             Some(access) => access,
             None => unreachable!("{partition:?} is no part of {:?}", self.resolver.id),
         }
     }
 
-    async fn send(&self, partition: Partition, step: Step) -> Result<Outcome, WriteError> {
+    /// It is not `async`, so that its future holds no copy of the step.
+    fn send(
+        &self,
+        partition: Partition,
+        step: Step,
+    ) -> impl Future<Output = Result<Outcome, WriteError>> {
         let (client, table) = (&self.resolver.client, &self.access(partition).table);
         let target = (table, client.state().last_truncation([table.id]));
-        let operation = Operation::Transaction(self.resolver.id, step);
-        let outcome = client.submit(target, partition.token, operation, self.context);
-        outcome.await
+        let operation = Arc::new(Operation::Transaction(self.resolver.id, step));
+        client.submit(target, partition.token, operation, self.context)
     }
 
     fn note_error(&self, error: WriteError) {

@@ -65,7 +65,14 @@ impl Leader {
                 return self.write(request, mutations, (time, truncation), cx);
             }
             Action::Log(logged, outcome) => {
-                self.add_unapplied(token, &logged.committed, truncation);
+                // Only an overlay needs the mutations before they are applied.
+                let has_overlay = self
+                    .partitions
+                    .get(&token)
+                    .is_some_and(|one| one.overlay.is_some());
+                let committed = logged.committed.as_ref().filter(|_| has_overlay);
+                let mutations = committed.map(|(write, time)| write.committed_at(*time));
+                self.add_unapplied(token, &mutations.unwrap_or_default(), truncation);
                 self.log(logged, truncation, cx);
                 (Some(token), outcome)
             }
@@ -82,8 +89,10 @@ impl Leader {
         self.last_time = self.last_time.max(logged.time);
         let batch = self.batch_for(logged.bytes + ENTRY_OVERHEAD, truncation, cx);
         batch.write_bytes += logged.bytes;
+        batch
+            .committed
+            .extend(logged.committed.map(|write| (logged.change.token, write)));
         batch.writes.records.push(logged.change);
-        batch.committed.extend(logged.committed);
     }
 
     fn write(
@@ -129,7 +138,9 @@ impl Leader {
             Order::Forward => self.read_unapplied(&request, command, scope, cx),
             Order::Reverse => None,
         });
-        let rows: Option<Vec<_>> = short.collect();
+        let mut rows = Vec::with_capacity(commands.len().min(SHORT_READS_MAX));
+        rows.extend(short.map_while(|one| one));
+        let rows = Some(rows).filter(|rows| rows.len() == commands.len());
         if rows.is_none() && has_unapplied {
             return Some(request);
         }

@@ -8,7 +8,7 @@ use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_replica::MessageError;
 use node_transactions::{Decision, Grant, Mode, Status, Ticket};
 
-use crate::sized::{put_mutations, put_sized, take_mutations, take_sized};
+use crate::sized::{put_mutations, put_sized, take_partition_mutations, take_sized};
 use crate::transaction::records::{put_partitions, take_partitions};
 use crate::transaction::step::{Lock, READS_MAX, Step, StepOutcome};
 
@@ -81,7 +81,7 @@ fn put_reads(out: &mut Vec<u8>, reads: &[ReadCommand]) {
 }
 
 fn take_reads(mut bytes: &[u8]) -> Result<Arc<[ReadCommand]>, MessageError> {
-    let mut reads = Vec::new();
+    let mut reads = Vec::with_capacity(1);
     while !bytes.is_empty() {
         if reads.len() == READS_MAX {
             return Err(MessageError::Inconsistent);
@@ -144,10 +144,10 @@ pub(crate) fn decode_step(mut body: &[u8]) -> Result<Step, MessageError> {
         RELEASE => Step::Release(take_ticket(bytes)?),
         AWAIT_WRITES => Step::AwaitWrites(take_ticket(bytes)?),
         CONFIRM => Step::Confirm(take_ticket(bytes)?),
-        WRITE => Step::Write(take_ticket(bytes)?, take_mutations(bytes)?),
+        WRITE => Step::Write(take_ticket(bytes)?, take_partition_mutations(bytes)?),
         PREPARE => {
             let (grant, partitions) = (take_grant(bytes)?, take_partitions(bytes)?);
-            Step::Prepare(grant, partitions, take_mutations(bytes)?)
+            Step::Prepare(grant, partitions, take_partition_mutations(bytes)?)
         }
         PAUSE => {
             let (ids, []) = bytes.as_chunks() else {
@@ -190,7 +190,7 @@ pub(crate) fn decode_outcome(body: &Bytes, step: &Step) -> Result<StepOutcome, M
     let bytes = &mut &body[..];
     Ok(match bytes.try_get_u8()? {
         GRANTED => {
-            let (grant, mut results) = (take_grant(bytes)?, Vec::new());
+            let (grant, mut results) = (take_grant(bytes)?, Vec::with_capacity(step.reads().len()));
             for command in step.reads() {
                 let rows = body.slice_ref(take_sized(bytes)?);
                 results.push(ReadResult::decode_response(&rows, command)?);

@@ -9,7 +9,7 @@ use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_replica::MessageError;
 use node_transactions::{Command, Decision, Mode, Partition, Prepared, Record, TransactionId};
 
-use crate::sized::{put_mutations, put_sized, take_mutations, take_sized};
+use crate::sized::{put_mutations, put_sized, take_partition_mutations, take_sized};
 use crate::transaction::step::TRANSACTION_PARTITIONS_MAX;
 
 const PREPARED: u8 = 1;
@@ -43,7 +43,26 @@ pub(crate) struct RecordChange {
     pub(crate) command: Command<Arc<WriteIntent>>,
 }
 
+/// A write with its commit time.
+pub(crate) type CommittedWrite = (Arc<WriteIntent>, WriteTime);
+
 impl WriteIntent {
+    /// As [`Self::committed_at`], but without a copy if its own record has given the commit time.
+    pub(crate) fn into_committed(self: Arc<Self>, time: WriteTime) -> Vec<Mutation> {
+        let Self {
+            time: prepared,
+            mut mutations,
+            ..
+        } = match Arc::try_unwrap(self) {
+            Ok(write) => write,
+            Err(shared) => return shared.committed_at(time),
+        };
+        for one in mutations.iter_mut().filter(|_| time != prepared) {
+            one.update = one.update.delayed(time.0.saturating_sub(prepared.0));
+        }
+        mutations
+    }
+
     /// The mutations at the commit time. This needs no schema, so all replicas get the same.
     pub(crate) fn committed_at(&self, time: WriteTime) -> Vec<Mutation> {
         let delay = time.0.saturating_sub(self.time.0);
@@ -172,7 +191,7 @@ fn take_prepared(
         write = Some(Arc::new(WriteIntent {
             truncation: WriteTime(intent.try_get_i64_le()?),
             time,
-            mutations: take_mutations(intent)?,
+            mutations: take_partition_mutations(intent)?,
         }));
     }
     Ok(Prepared {
