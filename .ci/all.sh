@@ -104,10 +104,12 @@ lints
 step console-lints tests/console/lint
 step licenses cargo deny check licenses bans sources
 [[ ! -v due[rustdoc] ]] || step rustdoc documentation
+# Each build ends with the large server crate on one processor, so they run side by side.
+start test-build optimized nice cargo test --workspace --no-run
 step program build_programs
 export NODE_BINARY=$programs/messina
 [[ -z $release ]] || step breaking "$programs/schema-dsl" breaking --frozen --against "$release" system-tables/tables
-step test-build optimized cargo test --workspace --no-run
+await test-build
 
 # These mostly wait, so they run beside the cargo tests.
 await installation
@@ -115,12 +117,13 @@ start drivers optimized tests/drivers/run --binary "$NODE_BINARY"
 start tools with_pytest_skips tests/tools/run --binary "$NODE_BINARY"
 [[ ! -v due[console] ]] || start console with_pytest_skips tests/console/run --binary "$NODE_BINARY"
 step cargo-tests with_panics optimized cargo test --workspace --no-fail-fast
+[[ ! -v due[s3] ]] || start s3 optimized tests/s3/run "$NODE_BINARY"
 await last-release
 [[ -z $release ]] || step rolling-upgrade optimized rolling_upgrade
-[[ ! -v due[s3] ]] || step s3 optimized tests/s3/run "$NODE_BINARY"
 [[ ! -v due[packages] ]] || step packages packages
 await fuzz-build
 [[ ! -v due[fuzzing] ]] || step fuzzing fuzzing
+await s3
 await drivers
 await tools
 await console
