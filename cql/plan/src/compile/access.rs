@@ -294,14 +294,20 @@ pub(crate) fn explain(restrictions: &Restrictions, table: &Table, is_ordered: bo
         Some(Lookup::Range) | None => "the range",
     };
     let is_on_key = |other: &&Index| !matches!(other.column, ColumnId::Cell(_));
+    // Only strongly consistent tables have unique indexes, and they have no global ones.
+    let unattached = if table.indexes().iter().any(Index::is_unique) {
+        "unique"
+    } else {
+        "global"
+    };
     let why = match (intersected.is_empty() && unused.is_empty(), column.id()) {
         (true, _) => "no other index applies",
         (false, ColumnId::Cell(_)) if intersected.iter().chain(&unused).all(is_on_key) => {
             "it is likely the most selective: regular columns come before key columns"
         }
-        (false, ColumnId::Cell(_)) => {
-            "it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before global"
-        }
+        (false, ColumnId::Cell(_)) => &format!(
+            "it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before {unattached}"
+        ),
         (false, ColumnId::PartitionKey(_) | ColumnId::Clustering(_)) => {
             "it is likely the most selective on a key column"
         }
@@ -310,10 +316,8 @@ pub(crate) fn explain(restrictions: &Restrictions, table: &Table, is_ordered: bo
         |indexes: &[&Index]| Vec::from_iter(indexes.iter().map(|index| &*index.name)).join(", ");
     let placement = if index.is_attached() {
         "attached"
-    } else if index.is_unique() {
-        "unique"
     } else {
-        "global"
+        unattached
     };
     let mut lines = vec![format!(
         "index: {} ({placement}) serves {kind} on {}; {why}",
@@ -327,7 +331,7 @@ pub(crate) fn explain(restrictions: &Restrictions, table: &Table, is_ordered: bo
     }));
     lines.extend((!unused.is_empty()).then(|| {
         format!(
-            "not used: {} (a global index cannot be intersected)",
+            "not used: {} (a {unattached} index cannot be intersected)",
             names(&unused)
         )
     }));

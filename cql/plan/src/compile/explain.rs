@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cql_mutation::{ColumnSet, Order, Statics};
-use cql_schema::{Column, Table};
+use cql_schema::{Column, ColumnId, Index, Table};
 use cql_types::CqlType;
 
 use crate::compile::access;
@@ -311,7 +311,7 @@ fn write(plan: &WritePlan) -> Vec<String> {
             ""
         };
         lines.push(format!("strongly consistent: {first}one Raft round for each partition, at any consistency level"));
-        lines.extend(strong_views(table));
+        lines.extend(strong_views(plan));
         return lines;
     }
     if plan.conditions.is_some() {
@@ -339,10 +339,26 @@ fn write(plan: &WritePlan) -> Vec<String> {
 }
 
 /// What the unique indexes and views of a strongly consistent table add to a write.
-fn strong_views(table: &Table) -> Option<String> {
+fn strong_views(plan: &WritePlan) -> Option<String> {
+    let deletes_rows = match plan.target {
+        // No unique index or view has a static column.
+        Target::StaticCells => return None,
+        Target::Insert | Target::Cells => false,
+        Target::Rows | Target::Ranges | Target::Partitions => true,
+    };
+    let is_written = |id| (plan.operations.iter()).any(|one| id == ColumnId::Cell(one.number));
+    // An index of key columns alone depends on whether the row exists, which any cell can change.
+    let is_affected = |index: &&Index| {
+        deletes_rows
+            || index.columns().any(is_written)
+            || !index.columns().any(|id| matches!(id, ColumnId::Cell(_)))
+    };
+    let table = &*plan.table;
     let unique = table.indexes().iter().filter(|index| index.is_unique());
-    let mut all = Vec::from_iter(unique.map(|index| format!("unique index {}", index.name)));
-    all.extend((table.views().len() > all.len()).then(|| "a materialized view".to_owned()));
+    let has_views = table.views().len() > unique.clone().count();
+    let affected = unique.filter(is_affected);
+    let mut all = Vec::from_iter(affected.map(|index| format!("unique index {}", index.name)));
+    all.extend(has_views.then(|| "a materialized view".to_owned()));
     (!all.is_empty()).then(|| {
         format!("a transaction if it changes {}: it locks and reads the rows, locks their old and new keys, and takes two Raft rounds", all.join(" or "))
     })

@@ -319,8 +319,17 @@ impl fmt::Display for ReadPath<'_> {
             Self::OtherNode(_) => f.write_str("a point read sent to the nearest replica"),
             Self::ShortRow(_, replicas) => write!(f, "a read of one row from {replicas}"),
             Self::GlobalIndex(index, replicas) => {
-                let name = &index.condition.index.name;
-                write!(f, "a read by the global index {name} from {replicas}")
+                let index = &index.condition.index;
+                let kind = if index.is_unique() {
+                    "unique"
+                } else {
+                    "global"
+                };
+                write!(
+                    f,
+                    "a read by the {kind} index {} from {replicas}",
+                    index.name
+                )
             }
             Self::Paged(replicas) => write!(f, "a paged read from {replicas}"),
         }

@@ -74,6 +74,7 @@ fn a_value_belongs_to_one_row() {
         SELECT p FROM k.t WHERE v = 10 => [2]
         SELECT p FROM k.by_v WHERE v = 20 => [1]
         SELECT p FROM k.t WHERE v IN (10, 20, 30) => [1, 2]
+        EXPLAIN SELECT p FROM k.t WHERE v = 10 ~> a read by the unique index one_v
         EXPLAIN SELECT p FROM k.t WHERE v = 10 ~> one_v (unique)
         EXPLAIN DELETE FROM k.t WHERE p = 1 ~> unique index one_v or a materialized view
         DELETE FROM k.t WHERE p = 2
