@@ -51,6 +51,7 @@ mod remote_replicas;
 mod schema_agreement;
 mod schema_leases;
 mod shortfall;
+mod strong_batch;
 mod strong_views;
 mod strong_write;
 mod system_tables;

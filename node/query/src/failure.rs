@@ -5,7 +5,7 @@ use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
 use cql_syntax::{SyntaxError, SyntaxErrorKind};
 use node_auth::{AccessError, GuardrailViolation, Unauthorized};
-use node_coordinator::{CasError, ClockOutvoted, ReadError, Unavailable, WriteError};
+use node_coordinator::{CasError, ClockOutvoted, ReadError, Unavailable, WriteCause, WriteError};
 use node_group0::Group0Error;
 
 use crate::response::RequestKind;
@@ -105,6 +105,22 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
             error.to_string(),
         ),
     }
+}
+
+/// For a logged batch that has begun as a transaction, and may have fallen back to the batchlog.
+#[cold]
+pub(crate) fn transactional_batch(error: &WriteError, consistency: Consistency) -> ErrorBody {
+    let kind =
+        if error.is_failure() || matches!(error, WriteError::Unknown(WriteCause::BatchLogged(_))) {
+            WriteType::Batch
+        } else if error.may_be_applied() {
+            // `BATCH` would promise a replay, and after `BATCH_LOG` a driver could apply it twice.
+            WriteType::UnloggedBatch
+        } else {
+            // It has timed out without an effect, so drivers may send it again.
+            WriteType::BatchLog
+        };
+    write(error, consistency, kind)
 }
 
 /// For a conditional statement with a serial and a commit level.

@@ -80,6 +80,7 @@ impl Transaction {
                 resolver,
                 context,
                 timeout,
+                queue_max: None,
                 accesses: Vec::new(),
                 bytes_left: Cell::new(READ_BYTES_MAX),
                 error: RefCell::default(),
@@ -107,6 +108,7 @@ impl Transaction {
     /// # Cancel safety
     /// Safe; the locks end with the request's timeout.
     pub async fn lock(&mut self, locks: &LockSet) -> Result<Vec<ReadResult>, Interrupted> {
+        self.requests.queue_max = locks.queue_max;
         let uses = locks.by_partition();
         let new = self.add_accesses(&uses)?;
         let found = self.read_held(&uses).await?;

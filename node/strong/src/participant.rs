@@ -235,6 +235,12 @@ impl Participant {
         is_full.then(|| fail(WriteError::Overloaded(WriteCause::TabletQueueFull)))
     }
 
+    /// Plain writes do not count, because they do not keep the lock.
+    fn exceeds_queue_max(&self, token: Token, lock: &Lock) -> bool {
+        let mut transactions = self.locks.queue(token).filter(|one| *one != PLAIN_WRITE);
+        (lock.queue_max).is_some_and(|max| transactions.nth(usize::from(max.get()) - 1).is_some())
+    }
+
     /// Lets a request wait for the lock of its partition.
     pub(crate) fn enqueue(&mut self, request: Request, cx: &Context) {
         cx.handle.counters().lock_waits.add(1);
@@ -343,6 +349,9 @@ impl Participant {
                         self.lease(token, ticket, lock, self.ticks);
                         request.ticket = ticket.number;
                         Action::Proceed
+                    }
+                    None if self.exceeds_queue_max(token, lock) => {
+                        fail(WriteError::Overloaded(WriteCause::TabletQueueFull))
                     }
                     None if lock.may_wait => return self.refuse_wait(),
                     None => Action::Respond(Ok(StepOutcome::Busy.into())),

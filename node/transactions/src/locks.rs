@@ -105,6 +105,12 @@ impl<T> Locks<T> {
         self.queues.contains_key(&token)
     }
 
+    /// Lists those who hold the lock of a partition, and then those who wait for it.
+    pub fn queue(&self, token: Token) -> impl Iterator<Item = TransactionId> {
+        let queue = self.queues.get(&token).into_iter().flatten();
+        queue.map(|lock| lock.owner)
+    }
+
     /// The last ticket that was drawn.
     #[must_use]
     pub const fn last_ticket(&self) -> Ticket {

@@ -47,7 +47,7 @@ impl Lists {
             let count = least + rng.index(4 - least);
             choose(rng, count, LISTS)
         };
-        let (reads, writes, several) = (some(1), some(1), some(2));
+        let (reads, writes, mut several) = (some(1), some(1), some(2));
         let (one, has_condition) = (&writes[..1], rng.one_in(3));
         match rng.below(16) {
             0 | 1 => _ = self.transact(client, &several, &[], false).await,
@@ -65,6 +65,10 @@ impl Lists {
             13 => self.write(client, one, true).await,
             _ => {
                 let has_condition = has_condition && self.context.setup.has_conditional_batches;
+                // A batch is always isolated only with a `transactional_mode`, which the first table may lack.
+                if !has_condition && several.iter().all(|list| ROWS[*list].0 == 0) {
+                    several[0] = LISTS - 1;
+                }
                 self.write(client, &several, has_condition).await;
             }
         }

@@ -3,19 +3,19 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ConditionalUpdate, Mutation, ReadResult, is_one_partition};
+use cql_mutation::{ConditionalUpdate, Mutation, is_one_partition};
 use cql_types::{Consistency, ShardId, WriteTime};
 use node_env::Deadline;
 use node_replica::truncation::{check_same_tables, tables_of};
 use node_replica::{
     ApplyError, ApplyOutcome, Fallback, LogPosition, Origin, RequestContext, ShardResult,
-    ShardView, Write, WriteCause, WriteError, group_by_shard,
+    ShardView, Write, WriteError, group_by_shard,
 };
-use node_strong::LockSet;
 
 use super::Coordinator;
 use crate::options::RequestOptions;
 use crate::plan::{WriteKind, WritePath, plan_list_write, plan_write};
+use crate::strong_batch;
 use crate::strong_write::{StrongWrite, by_partition};
 use crate::write::{PendingWrite, WriteOutcome, WriteTargets};
 
@@ -41,7 +41,14 @@ impl Coordinator {
         level: Consistency,
         kind: WriteKind,
     ) -> Result<WritePath, WriteError> {
-        plan_write(self.planner(state), mutations, level, kind)
+        match plan_write(self.planner(state), mutations, level, kind) {
+            Ok(WritePath::Transaction)
+                if strong_batch::needs_batchlog(&self.local, state, mutations) =>
+            {
+                Ok(WritePath::StronglyConsistentBatchlog)
+            }
+            path => path,
+        }
     }
 
     /// Writes mutations; all of one partition become visible in one poll.
@@ -83,7 +90,14 @@ impl Coordinator {
         self.note_write(Some(&path), &mutations);
         let context = self.write_context(state, options);
         let writing = if path == WritePath::Transaction {
-            self.write_atomically(state, mutations, lists, context)?
+            strong_batch::write(
+                &self.batchlog,
+                &self.strong,
+                state,
+                mutations,
+                lists,
+                context,
+            )?
         } else {
             self.write_strong(state, mutations, lists, context)?
         };
@@ -210,9 +224,14 @@ impl Coordinator {
             WritePath::StronglyConsistent => {
                 self.write_strong(state, by_partition(mutations), Vec::new(), context())?
             }
-            WritePath::Transaction => {
-                self.write_atomically(state, by_partition(mutations), Vec::new(), context())?
-            }
+            WritePath::Transaction => strong_batch::write(
+                &self.batchlog,
+                &self.strong,
+                state,
+                by_partition(mutations),
+                Vec::new(),
+                context(),
+            )?,
             WritePath::StronglyConsistentBatchlog => {
                 let (batchlog, state) = (Rc::clone(&self.batchlog), Rc::clone(state));
                 let (mutations, context) = (by_partition(mutations), context());
@@ -379,62 +398,6 @@ impl Coordinator {
         }
         let writer = Rc::clone(&self.strong);
         Ok(Box::pin(async move { writer.write(writes, context).await }))
-    }
-
-    /// As [`Coordinator::write_strong`], in one transaction.
-    #[inline(never)]
-    fn write_atomically(
-        &self,
-        state: &ShardView,
-        mutations: Vec<Mutation>,
-        lists: Vec<ConditionalUpdate>,
-        context: RequestContext,
-    ) -> Result<PendingWrite, WriteError> {
-        let table_of = |id| {
-            state
-                .schema
-                .table_by_id(id)
-                .cloned()
-                .ok_or_else(|| WriteError::no_table(id))
-        };
-        let mut locks = LockSet {
-            reads: Vec::new(),
-            writes: Vec::new(),
-        };
-        for mutation in &mutations {
-            locks
-                .writes
-                .push((table_of(mutation.table)?, mutation.token));
-        }
-        for update in &lists {
-            let table = table_of(update.read.table)?;
-            locks
-                .writes
-                .push((Arc::clone(&table), table.token(&update.key)));
-            locks.reads.push((table, update.read.clone()));
-        }
-        let writer = Rc::clone(&self.strong.views);
-        Ok(Box::pin(async move {
-            let evaluate = |found: Vec<ReadResult>| {
-                let mut all = mutations.clone();
-                for ((update, (table, _)), rows) in lists.iter().zip(&locks.reads).zip(found) {
-                    match update.evaluate(table, rows, ConditionalUpdate::UNASSIGNED) {
-                        Ok((_, written)) => all.extend(
-                            written
-                                .map(|written| Mutation::new(table, update.key.clone(), written)),
-                        ),
-                        Err(error) => {
-                            return (
-                                Err(WriteError::Rejected(WriteCause::Condition(error))),
-                                Vec::new(),
-                            );
-                        }
-                    }
-                }
-                (Ok(()), all)
-            };
-            writer.transact(&locks, context, true, evaluate).await?
-        }))
     }
 
     /// Records the tables of a write in its trace, and its path unless it was rejected.

@@ -225,7 +225,7 @@ fn base_reads(view: &StrongView, rows: &[Rewrite], now: Seconds) -> LockSet {
         reads: keys
             .map(|key| (Arc::clone(view.base()), read(key)))
             .collect(),
-        writes: Vec::new(),
+        ..LockSet::default()
     }
 }
 

@@ -109,6 +109,7 @@ impl StrongViewWriter {
         let locks = LockSet {
             reads: reads.map(|read| (Arc::clone(&table), read)).collect(),
             writes: vec![(Arc::clone(&table), token)],
+            queue_max: None,
         };
         let mut found = transaction.lock(&locks).await?.into_iter();
         let evaluated = conditional.map(|one| {

@@ -46,6 +46,7 @@ pub(super) fn locks(parts: &[BoundConditional]) -> LockSet {
     let mut locks = LockSet {
         reads: Vec::new(),
         writes: Vec::with_capacity(parts.len()),
+        queue_max: None,
     };
     for BoundConditional { table, update, .. } in parts {
         locks

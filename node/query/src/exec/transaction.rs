@@ -178,6 +178,7 @@ impl TransactionRequest {
         let locks = LockSet {
             reads: keys.reads,
             writes: writes.collect(),
+            queue_max: None,
         };
         let evaluator = Evaluator {
             statement,

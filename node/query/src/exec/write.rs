@@ -330,6 +330,8 @@ impl WriteExecution {
             check_concealed_size(&measured)?;
         }
         self.admit(&measured)?;
+        // Whatever its size is, the batchlog cannot hold such a batch.
+        self.reply.is_transaction = self.reply.kind == WriteType::Batch;
         let (options, kind) = (self.reply.options, self.reply.write_kind());
         let written =
             match self

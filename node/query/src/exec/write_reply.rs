@@ -32,7 +32,7 @@ pub(crate) struct WriteReply {
     pub(super) is_counter: bool,
     /// Whether the result of a condition shows masks instead of values.
     pub(super) is_masked: bool,
-    /// Whether a logged batch runs as a transaction, which nobody replays.
+    /// Whether a logged batch begins as a transaction.
     pub(super) is_transaction: bool,
     /// Where these are counted.
     pub(super) counters: Option<Arc<RequestCounters>>,
@@ -76,7 +76,7 @@ impl WriteReply {
         }
     }
 
-    /// Finds out whether a batch runs as a transaction. Its errors are then those of a simple write too.
+    /// Finds out whether a batch runs as a transaction.
     pub(super) fn note_transaction(
         &mut self,
         coordinator: &Coordinator,
@@ -116,8 +116,6 @@ impl WriteReply {
     fn write_type(&self) -> WriteType {
         if self.is_counter {
             WriteType::Counter
-        } else if self.is_transaction {
-            WriteType::Simple
         } else {
             self.kind
         }
@@ -154,6 +152,9 @@ impl WriteReply {
     pub(super) fn failure(&self, error: &WriteError) -> ErrorBody {
         if let Some(counters) = self.counters.as_ref().filter(|_| error.may_be_applied()) {
             counters.counter_unknown.add(1);
+        }
+        if self.is_transaction {
+            return failure::transactional_batch(error, self.options.level);
         }
         failure::write(error, self.options.level, self.write_type())
     }

@@ -1,5 +1,6 @@
 //! The partitions that a transaction asks for at once. Pure.
 
+use std::num::NonZeroU8;
 use std::sync::Arc;
 
 use cql_mutation::{ConditionalUpdate, PageLimit, ReadCommand};
@@ -16,6 +17,8 @@ pub struct LockSet {
     pub reads: Vec<(Arc<Table>, ReadCommand)>,
     /// The partitions that it may write.
     pub writes: Vec<(Arc<Table>, Token)>,
+    /// If so many transactions hold or await one of its locks, it fails as overloaded instead of waiting.
+    pub queue_max: Option<NonZeroU8>,
 }
 
 /// One read or write of a [`LockSet`].

@@ -1,6 +1,7 @@
 //! Sends the steps of one attempt of a transaction to the leaders of its partitions.
 
 use std::cell::{Cell, RefCell};
+use std::num::NonZeroU8;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,6 +117,8 @@ pub(crate) struct Requests {
     pub(crate) context: RequestContext,
     /// The time that the request had left when its first attempt began.
     pub(crate) timeout: Duration,
+    /// It applies to the locks that are being taken; see [`LockSet::queue_max`](crate::LockSet::queue_max).
+    pub(crate) queue_max: Option<NonZeroU8>,
     /// They are sorted by partition.
     pub(crate) accesses: Vec<Access>,
     /// What the locks that are taken one by one may still read.
@@ -220,6 +223,7 @@ impl Leaders for Requests {
         let step = Step::Lock(Lock {
             mode: access.mode,
             may_wait,
+            queue_max: self.queue_max,
             coordinator: client.state().local.host_id,
             timeout_millis: millis(remaining),
             age_millis: millis(self.timeout.saturating_sub(remaining)),

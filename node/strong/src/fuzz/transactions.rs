@@ -48,6 +48,7 @@ fn messages(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
         may_wait: false,
         coordinator: HostId(Uuid::from_u128(9)),
         timeout_millis: 2_000,
+        queue_max: std::num::NonZeroU8::new(3),
         age_millis: 7,
         bytes_max: 4_096,
         reads: [read.clone(), read.clone()].into(),

@@ -1,5 +1,6 @@
 //! The steps of transactions and their outcomes, in the verb `tablet_operation`.
 
+use std::num::NonZeroU8;
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
@@ -98,6 +99,7 @@ pub(crate) fn encode_step(step: &Step, out: &mut Vec<u8>) {
         Step::Lock(lock) => {
             let is_exclusive = lock.mode == Mode::Exclusive;
             out.extend([LOCK, is_exclusive.into(), lock.may_wait.into()]);
+            out.push(lock.queue_max.map_or(0, NonZeroU8::get));
             out.extend(lock.coordinator.0.as_bytes());
             out.extend(lock.timeout_millis.to_le_bytes());
             out.extend(lock.age_millis.to_le_bytes());
@@ -134,6 +136,7 @@ pub(crate) fn decode_step(mut body: &[u8]) -> Result<Step, MessageError> {
                 1.. => Mode::Exclusive,
             },
             may_wait: bytes.try_get_u8()? != 0,
+            queue_max: NonZeroU8::new(bytes.try_get_u8()?),
             coordinator: HostId(Uuid::from_u128(bytes.try_get_u128()?)),
             timeout_millis: bytes.try_get_u32_le()?,
             age_millis: bytes.try_get_u32_le()?,

@@ -1,6 +1,7 @@
 //! What the leader of a partition is asked about a transaction, and its responses. Pure.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU8;
 use std::sync::Arc;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, ReadResult};
@@ -24,6 +25,8 @@ pub(crate) const READS_MAX: usize = 4_096;
 pub struct Lock {
     pub(crate) mode: Mode,
     pub(crate) may_wait: bool,
+    /// The request fails as overloaded if it would wait with so many transactions in the queue.
+    pub(crate) queue_max: Option<NonZeroU8>,
     /// The lock ends early if this node is down.
     pub(crate) coordinator: HostId,
     /// The time that the client's request has left. Without a record, the lock ends then.

@@ -581,7 +581,7 @@ fn an_error_says_whether_the_write_may_have_been_applied() {
             "BEGIN BATCH DELETE FROM k.t WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH";
         let large = format!("BEGIN BATCH {} APPLY BATCH", too_many_deletes());
         for (statement, words) in [
-            (batch, "write_type: Simple"),
+            (batch, "write_type: BatchLog"),
             (&large, "write_type: UnloggedBatch"),
             (
                 "BEGIN TRANSACTION DELETE FROM k.t WHERE p = 0; COMMIT TRANSACTION",
