@@ -66,18 +66,18 @@ const STRONG_RULES: [(InjectedBug, &str, u64); 5] = [
     (InjectedBug::SkipTabletReadBarrier, "strong-cas", 0),
 ];
 
-/// Rules of transactions, which show that their workloads can fail. These and the others also have scenarios, which are cheaper.
-const TRANSACTION_RULES: [(InjectedBug, &str, u64, &[&str]); 7] = [
+/// The rules of transactions that a seed is known to detect. Only `sim --rules` seeks them all. Tests rely on the scenarios
+/// that these and the others have, mostly in `tests/sim/cluster/elastic/transactions`.
+const TRANSACTION_RULES: [(InjectedBug, &str, u64, &[&str]); 6] = [
     (InjectedBug::ReadIgnoresRecords, TRANSACTIONS, 0, &[]),
-    (InjectedBug::LeadWithoutLocks, TRANSACTIONS, 0, &[]),
-    (InjectedBug::CommitKeepsWriteTime, TRANSACTIONS, 0, &[]),
-    (InjectedBug::ForgetCommitEarly, TRANSACTIONS, 0, &[]),
-    (InjectedBug::SnapshotWithoutRecords, TRANSACTIONS, 0, &[]),
-    (InjectedBug::SplitWithoutRecords, CHURN_TRANSACTIONS, 0, &[]),
+    (InjectedBug::LeadWithoutLocks, TRANSACTIONS, 2, &[]),
+    (InjectedBug::CommitKeepsWriteTime, TRANSACTIONS, 7, &[]),
+    (InjectedBug::ForgetCommitEarly, TRANSACTIONS, 23, &[]),
+    (InjectedBug::SplitWithoutRecords, CHURN_TRANSACTIONS, 2, &[]),
     (
         InjectedBug::BackupWithoutDraining,
         OPERATIONS_TRANSACTIONS,
-        0,
+        21,
         &["restore"],
     ),
 ];
@@ -260,6 +260,11 @@ mod tests {
             |rule| chosen.iter().any(|(bug, ..)| *bug == rule.bug),
             RULE_SEEDS,
         );
+    }
+
+    #[test]
+    fn the_workload_of_transactions_can_fail() {
+        detect(|rule| rule.bug == InjectedBug::ReadIgnoresRecords, 50);
     }
 
     #[test]
