@@ -9,6 +9,7 @@
 //! `MESSINA_ORACLE_SEEDS=conditional:0..400`, `counters:0..400`, `indexed:0..400` and `transactions:0..400` choose the other workloads.
 //! Without one, the node is compared with `answers.txt`, which a run with `UPDATE_GOLDENFILES=1` records: a line for each program,
 //! in it a checksum of each answer of Cassandra, or `-` for a statement that is left out because its answers differ for a reason.
+//! `--nocapture` shows those statements.
 //! Transactions need Cassandra 6, so `MESSINA_ORACLE_SEEDS=transactions` records them apart, in `answers_transactions.txt`.
 
 #![expect(
@@ -298,14 +299,16 @@ async fn replay(node: SocketAddr, recording: Recording) {
     let mut lines = record.lines();
     for (workload, seed) in each_seed(recording.tables.to_vec()) {
         let schema = Schema::new(workload, seed);
+        let definitions = schema.definitions.join(";\n");
+        println!("# {workload:?} seed {seed}\n{definitions};");
         let mut ours = Server::open(node, seed, &schema.definitions).await;
         for program in &schema.programs[..RECORDED_PROGRAMS] {
             ours.begin(&schema.table).await;
-            for (step, theirs) in program
-                .iter()
-                .zip(lines.next().unwrap().split(' '))
-                .filter(|(_, theirs)| *theirs != "-")
-            {
+            for (step, theirs) in program.iter().zip(lines.next().unwrap().split(' ')) {
+                if theirs == "-" {
+                    println!("# left out\n{}", step.script());
+                    continue;
+                }
                 let response = ours.request(step).await;
                 assert_eq!(
                     checksum(&response),

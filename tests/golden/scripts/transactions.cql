@@ -292,6 +292,14 @@ BEGIN TRANSACTION LET x = (SELECT l FROM m WHERE k = 3); SELECT x.l; UPDATE m SE
 -- differs from Cassandra: A reference can be assigned between the frozen and the non-frozen form of its type.
 -- x.l list<int>
 -- [0, 4, 2, 7, 6]
+BEGIN TRANSACTION LET x = (SELECT l FROM m WHERE k = 3); SELECT [applied]; IF x.l >= [] THEN DELETE FROM m WHERE k = 99; END IF COMMIT TRANSACTION;
+-- differs from Cassandra: A condition can compare a non-frozen collection with an empty one by `<`, `<=`, `>` or `>=`.
+-- [applied] boolean
+-- true
+BEGIN TRANSACTION LET x = (SELECT l FROM m WHERE k = 99); SELECT [applied]; IF x.l >= [] THEN DELETE FROM m WHERE k = 99; END IF COMMIT TRANSACTION;
+-- differs from Cassandra: A condition can compare a non-frozen collection with an empty one by `<`, `<=`, `>` or `>=`.
+-- [applied] boolean
+-- false
 BEGIN TRANSACTION UPDATE t SET v += 10 WHERE k IN (5, 6); UPDATE r SET st += 10 WHERE k = 1; COMMIT TRANSACTION;
 -- differs from Cassandra: `+=` changes every row that `IN` names, and a static column by itself.
 -- ok
