@@ -147,3 +147,38 @@ fn bytes_are_limited() {
         "counting each use",
     );
 }
+
+#[test]
+fn drivers_route_by_the_select_or_else_by_the_first_write() {
+    let Fixture(mut session, _) = Fixture::new();
+    session.run(
+        "CREATE TABLE u (a int, b int, v int, PRIMARY KEY ((a, b))) WITH transactional_mode = 'full'",
+    );
+    for (body, indexes) in [
+        (
+            "SELECT v FROM t WHERE k = ?; DELETE FROM t WHERE k = ?;",
+            &[0_u16][..],
+        ),
+        (
+            "LET x = (SELECT v FROM t WHERE k = ? LIMIT 1); DELETE FROM t WHERE k = ?; DELETE FROM t WHERE k = ?;",
+            &[1],
+        ),
+        (
+            "UPDATE u SET v = ? WHERE b = ? AND a = ?; DELETE FROM t WHERE k = 1;",
+            &[2, 1],
+        ),
+        // The markers of two statements do not make one key.
+        (
+            "DELETE FROM u WHERE a = ? AND b = 1; DELETE FROM u WHERE a = 1 AND b = ?;",
+            &[],
+        ),
+        // A driver would look the key up in the table of the first marker.
+        (
+            "LET x = (SELECT v FROM t WHERE k = ? LIMIT 1); DELETE FROM u WHERE a = ? AND b = ?;",
+            &[],
+        ),
+    ] {
+        let prepared = session.prepare(&format!("BEGIN TRANSACTION {body} COMMIT TRANSACTION"));
+        assert_eq!(prepared.pk_indexes, indexes, "{body}");
+    }
+}

@@ -4,6 +4,7 @@ mod commits;
 mod procedures;
 mod reads;
 mod tablets;
+mod waiters;
 
 use std::time::Duration;
 
