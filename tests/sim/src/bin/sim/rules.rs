@@ -70,9 +70,9 @@ const STRONG_RULES: [(InjectedBug, &str, u64); 5] = [
 /// that these and the others have, mostly in `tests/sim/cluster/elastic/transactions`.
 const TRANSACTION_RULES: [(InjectedBug, &str, u64, &[&str]); 6] = [
     (InjectedBug::ReadIgnoresRecords, TRANSACTIONS, 0, &[]),
-    (InjectedBug::LeadWithoutLocks, TRANSACTIONS, 2, &[]),
+    (InjectedBug::LeadWithoutLocks, TRANSACTIONS, 20, &[]),
     (InjectedBug::CommitKeepsWriteTime, TRANSACTIONS, 7, &[]),
-    (InjectedBug::ForgetCommitEarly, TRANSACTIONS, 23, &[]),
+    (InjectedBug::ForgetCommitEarly, TRANSACTIONS, 124, &[]),
     (InjectedBug::SplitWithoutRecords, CHURN_TRANSACTIONS, 2, &[]),
     (
         InjectedBug::BackupWithoutDraining,
