@@ -155,6 +155,7 @@ async fn one_command_leads_from_a_lost_majority_to_a_healthy_cluster() {
             "QUORUM, SERIAL",
             "every level",
             "single.t has no surviving replica",
+            "viewcheck --repair",
         ],
     );
     let confirmed = ["--confirm-dead", &dead.join(",")];
@@ -206,7 +207,11 @@ async fn one_command_leads_from_a_lost_majority_to_a_healthy_cluster() {
     start(&mut added, &[]).await;
     assert_says(
         &guide(&[]).await.unwrap(),
-        &["single.t had lost all replicas", "The cluster is recovered"],
+        &[
+            "single.t had lost all replicas",
+            "The cluster is recovered",
+            "can admit duplicates",
+        ],
     );
     assert_eq!(keys(&added, All).await, [1].into());
     assert_eq!(request(&added, All, "SELECT p FROM s.t").await, Ok(2));

@@ -10,6 +10,10 @@ use crate::output::table;
 /// A line names at most this many token ranges of a table; `--json` has all.
 const RANGES_MAX: usize = 8;
 
+/// The automatic check begins only after a delay, and clients rely on these views to be exact.
+pub(crate) const REPAIR_VIEWS: &str = "If strongly consistent tables have unique indexes or views, run `messina nodetool viewcheck --repair KEYSPACE` \
+    after the recovery, and keep clients away until it has ended. Until then a unique index can admit duplicates, and a view can be stale.";
+
 /// Asks what is lost with the excluded nodes and these, or with those that are down if none is named.
 pub(crate) async fn fetch(node: &Client<'_>, dead: &[&str]) -> Result<DataAtRisk, String> {
     let names = escaped(&dead.join(","));
@@ -95,6 +99,10 @@ pub(crate) fn describe(risk: &DataAtRisk) -> Vec<String> {
         ));
     }
     lines.extend(without_replica(risk));
+    // Such tablets begin again without `recovertablets`, which says this for the others.
+    if without_replica(risk).next().is_some() {
+        lines.push(REPAIR_VIEWS.to_owned());
+    }
     lines
 }
 

@@ -62,6 +62,8 @@ pub(crate) async fn run(
     lines.push(
         "The cluster is recovered: every tablet has its replicas, and is repaired.".to_owned(),
     );
+    // An earlier run may have recovered the tablets, and the cluster does not remember that.
+    lines.push(data_at_risk::REPAIR_VIEWS.to_owned());
     Ok(Output::new(lines, json!({ "emptied": risk.emptied })))
 }
 

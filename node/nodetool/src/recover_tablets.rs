@@ -45,7 +45,7 @@ pub(crate) fn summary(lost: &[LostTablet]) -> Vec<String> {
     });
     let mut lines = table("  ", ["Table", "Tablets", "Best replicas"], rows);
     lines.push("Acknowledged writes to these tablets that only the excluded nodes had are lost, and writes whose outcome was unknown may appear.".to_owned());
-    lines.push("Their unique indexes and views can then differ from their tables. After the recovery, run `messina nodetool viewcheck --repair KEYSPACE` before clients return.".to_owned());
+    lines.push(data_at_risk::REPAIR_VIEWS.to_owned());
     lines
 }
 
@@ -67,6 +67,9 @@ pub(crate) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
         risk.nodes.retain(|one| one.is_excluded && !lost.is_empty());
         lines.extend(risk.nodes.iter().map(data_at_risk::silence));
         lines.extend(data_at_risk::emptied(&risk));
+        if lost.is_empty() && !risk.emptied.is_empty() {
+            lines.push(data_at_risk::REPAIR_VIEWS.to_owned());
+        }
     }
     if !lost.is_empty() {
         lines.extend(transactions::affected(node, force).await);
