@@ -121,6 +121,8 @@ fn a_jump_that_the_others_contradict_is_not_followed_or_stops_the_node() {
         isolate(&network, 1);
         sleep(HEAL_TIMEOUT).await;
         assert!(first.is_refusing().await, "silence acquits nobody");
+        let skews = Option::clone(&first.node.shared.clock_skews.load()).unwrap();
+        assert!(skews.values().any(|skew| *skew < -DAY / 2), "{skews:?}");
 
         // When all clocks are corrected, all nodes follow.
         network.heal();

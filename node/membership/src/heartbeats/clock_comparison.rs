@@ -22,6 +22,7 @@ impl Liveness {
     pub(super) async fn compare_clocks(&self) {
         let (mut states, mut down) = (self.published.subscribe(), self.down.subscribe());
         let (mut readings, mut warned) = (BTreeMap::new(), BTreeSet::new());
+        let mut compared = BTreeMap::new();
         loop {
             while members(states.load()).next().is_none() {
                 states.changed().await;
@@ -35,7 +36,11 @@ impl Liveness {
             readings.retain(|_, (at, _)| now - *at <= READING_TTL);
             self.clock
                 .compare(readings.values().map(|(_, clock)| *clock).collect());
-            let skews = readings.iter().filter_map(|(host, (_, clock))| {
+            // A clock stays outvoted while all peers are silent, and transactions take their archive times from its skews.
+            if !readings.is_empty() || !self.clock.is_outvoted() {
+                compared.clone_from(&readings);
+            }
+            let skews = compared.iter().filter_map(|(host, (_, clock))| {
                 Some((
                     self.address_book.peer(*host)?.address.ip(),
                     self.clock.skew(clock),
@@ -49,6 +54,7 @@ impl Liveness {
             if members(states.load()).next().is_none() {
                 // The only survivor of a recovery would wait for a peer's clock until its next start.
                 self.clock.set_single_node();
+                self.clock_skews.publish(Some(BTreeMap::new()));
             }
         }
     }

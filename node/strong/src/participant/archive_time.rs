@@ -13,7 +13,8 @@ const AHEAD_MICROS_MAX: i64 = 20_000_000;
 /// A restore replays the 10 s before its base backup, which must include each transaction that is prepared after that backup.
 const AGE_MICROS_MAX: i64 = 5_000_000;
 
-/// The time of this node, or that of the others if they have outvoted it.
+/// The time of this node, or that of the others if they have outvoted it. Only readings of other clocks outvote one, and
+/// their skews stay published for as long as it is outvoted, even if those nodes fall silent.
 fn now(cx: &Context) -> i64 {
     let own = cx.clock.newest_time().0;
     if !cx.clock.is_outvoted() {
