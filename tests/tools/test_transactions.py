@@ -93,6 +93,11 @@ def test_a_copy_keeps_the_mode_and_can_be_repeated(
         assert "with no difference" in run(*copy)
         with connect(target) as session:
             check_users(session, users)
+            session.execute(f"DELETE FROM {users} WHERE id = 1")
+            session.execute(f"INSERT INTO {users} (id, name) VALUES (3, 'ann')")
+            assert "REFUSED the row id = 1: Duplicate value" in run(*copy, status=1)
+            session.execute(f"TRUNCATE {users}")
+            assert "with no difference" in run(*copy)
 
 
 def test_a_restore_and_an_undo_keep_the_mode(run: Run, node: Node, session: Session, keyspace: str, users: str) -> None:
