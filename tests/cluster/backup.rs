@@ -72,6 +72,11 @@ async fn count(node: &Node, from: &str) -> usize {
         .unwrap()
 }
 
+async fn assert_duplicate(node: &Node, write: &str) {
+    let error = node.connect().await.query(write).await.expect_err(write);
+    assert!(error.to_string().contains("Duplicate value"), "{error}");
+}
+
 /// Runs `messina` with the words of a line.
 async fn messina(node: &Node, line: &str) -> Result<String, String> {
     let words = Vec::from_iter(line.split(' '));
@@ -95,6 +100,13 @@ async fn until_hit(node: &Node, point: &str, times: usize) {
         < times
     {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+}
+
+async fn until_built(node: &Node, view: &str) {
+    while let Err(why) = node.nodetool(&["viewbuildstatus", view]).await {
+        assert!(why.contains("has not finished building"), "{why}");
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }
 }
 

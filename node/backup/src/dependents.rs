@@ -3,17 +3,12 @@
 //! Imports keep attached indexes right, but derive no view updates. So new views are built afterwards, and others are repaired.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use node_snapshot::{Catalog, Dependent, Names, SavedTable, StepError};
 
-use crate::cluster::{Cluster, down};
+use crate::builds::await_builds;
+use crate::cluster::Cluster;
 use crate::schema::{dependent_statements, has_raft_groups, is_unique_index};
-
-const BUILD_INTERVAL: Duration = Duration::from_millis(250);
-
-/// After so many looks at the builds, the operator is told how to find out whether one is stuck.
-const LONG_BUILD_POLLS: u64 = 240;
 
 /// Why views and indexes are missing or wrong, by `KEYSPACE.NAME`.
 pub(crate) type Failures = BTreeMap<String, String>;
@@ -56,38 +51,59 @@ pub(crate) async fn restore(
             Err(StepError::Transient(why)) => return Err(statement.failure(&why)),
         }
     }
-    let built = await_builds(cluster, &names).await?;
-    add_missing_unique_indexes(saved, &built, replaces, failures);
-    warn_of_missing(cluster, saved, &built, failures);
-    repair(cluster, &loaded, |_| true, failures).await
+    let (_, stalled) = finish_builds(cluster, saved, replaces, failures).await?;
+    // Nodes refuse to check a view that is being built.
+    let can_repair = |table: &SavedTable, dependent: &Dependent| {
+        !stalled.contains_key(&format!("{}.{}", table.keyspace, dependent.name))
+    };
+    repair(cluster, &loaded, can_repair, failures).await
 }
 
 /// Finds the failures of a run that was interrupted after its load again, because they were only in its memory.
 pub(crate) async fn resume(
     cluster: &Cluster<'_>,
-    (saved, live): (&Catalog, &Catalog),
+    saved: &Catalog,
     replaces: bool,
     failures: &mut Failures,
 ) -> Result<(), String> {
-    add_missing_unique_indexes(saved, live, replaces, failures);
-    warn_of_missing(cluster, saved, live, failures);
-    let must_be_exact = |table: &SavedTable| {
-        saved.table(&table.keyspace, &table.name).is_some()
-            && has_raft_groups(live.keyspaces.get(&table.keyspace), table)
-            && !table.dependents.iter().any(|one| one.is_building)
+    if saved.tables.is_empty() {
+        return Ok(());
+    }
+    let (live, _) = finish_builds(cluster, saved, replaces, failures).await?;
+    let must_be_exact = |table: &SavedTable, dependent: &Dependent| {
+        has_raft_groups(live.keyspaces.get(&table.keyspace), table) && !dependent.is_building
     };
-    repair(cluster, live, must_be_exact, failures).await
+    repair(cluster, &live, must_be_exact, failures).await
+}
+
+/// Waits for the builds, and reports what is missing after them. Returns the restored tables, and the builds that keep failing.
+async fn finish_builds(
+    cluster: &Cluster<'_>,
+    saved: &Catalog,
+    replaces: bool,
+    failures: &mut Failures,
+) -> Result<(Catalog, Failures), String> {
+    let names = Names(saved.tables.iter().map(SavedTable::full_name).collect());
+    let (built, stalled) = await_builds(cluster, &names).await?;
+    for (name, why) in &stalled {
+        // The repairs before the summary can take hours.
+        cluster.warn(&format!("{name}: {why}"));
+        failures.insert(name.clone(), why.clone());
+    }
+    add_missing_unique_indexes(saved, &built, replaces, failures);
+    warn_of_missing(cluster, saved, &built, failures);
+    Ok((built, Failures::from_iter(stalled)))
 }
 
 async fn repair(
     cluster: &Cluster<'_>,
     loaded: &Catalog,
-    is_chosen: impl Fn(&SavedTable) -> bool,
+    is_chosen: impl Fn(&SavedTable, &Dependent) -> bool,
     failures: &mut Failures,
 ) -> Result<(), String> {
-    for table in loaded.tables.iter().filter(|table| is_chosen(table)) {
+    for table in &loaded.tables {
         let keyspace = &table.keyspace;
-        for dependent in &table.dependents {
+        for dependent in table.dependents.iter().filter(|one| is_chosen(table, one)) {
             let (Some(view), name) = (&dependent.view, &dependent.name) else {
                 continue;
             };
@@ -164,48 +180,5 @@ fn warn_of_missing(cluster: &Cluster<'_>, saved: &Catalog, live: &Catalog, failu
                 ));
             }
         }
-    }
-}
-
-/// Builds go on without the command, so it does not wait for a node that stays down.
-async fn await_builds(cluster: &Cluster<'_>, names: &Names) -> Result<Catalog, StepError> {
-    let building = |catalog: &Catalog| {
-        let dependents = catalog.tables.iter().flat_map(|table| &table.dependents);
-        dependents.filter(|one| one.is_building).count()
-    };
-    let look = async || {
-        let live = cluster.describe(names).await?;
-        match down(&cluster.present(&live.members)).first() {
-            Some(node) if building(&live.catalog) > 0 => Err(StepError::Transient(format!(
-                "node {node} is down, and views are not built yet"
-            ))),
-            Some(_) | None => Ok(live),
-        }
-    };
-    let mut polls = 0;
-    loop {
-        polls += 1;
-        if polls == LONG_BUILD_POLLS {
-            cluster.progress.note("views are still being built; on each node, `nodetool tasks list view_build` shows their progress and what they wait for");
-        }
-        let live = match cluster.retry(&look).await {
-            Ok(live) => live,
-            Err(_) => cluster.describe(names).await?,
-        };
-        match (building(&live.catalog), down(&live.members).first()) {
-            (0, _) => return Ok(live.catalog),
-            (_, Some(node)) => {
-                cluster.warn(&format!(
-                    "node {node} is down, so views and global indexes are still being built; see `nodetool viewbuildstatus`"
-                ));
-                return Ok(live.catalog);
-            }
-            (_, None) if cluster.has_full_nodes() => {
-                cluster.warn("views and global indexes are built when all nodes have disk space; see `nodetool viewbuildstatus`");
-                return Ok(live.catalog);
-            }
-            (count, None) => cluster.progress.begin("views to build", count),
-        }
-        tokio::time::sleep(BUILD_INTERVAL).await;
     }
 }

@@ -12,6 +12,7 @@
 
 mod arguments;
 mod backup;
+mod builds;
 mod cluster;
 mod command;
 mod contact;

@@ -183,8 +183,7 @@ async fn restore(
             dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
         } else {
             let replaces = options.replaces.is_some();
-            let catalogs = (&source.catalog, &live.catalog);
-            dependents::resume(cluster, catalogs, replaces, &mut failures).await?;
+            dependents::resume(cluster, &source.catalog, replaces, &mut failures).await?;
         }
         remove_markers(cluster, &source, &mut session).await?;
         if let Some(latest) = &options.latest {

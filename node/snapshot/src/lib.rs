@@ -85,8 +85,8 @@ pub use service::BackupService;
 pub use settle::{Settlement, TabletRun};
 pub use snapshot_step::SnapshotStep;
 pub use step::{
-    Cursor, Description, Exported, FullReplicas, JobStep, KeptTable, LimitedRequest, Limits,
-    Member, Message, NEEDS_ENCRYPTION, Request, RestoreStep, Step, Take,
+    Cursor, Description, Exported, FailingBuild, FullReplicas, JobStep, KeptTable, LimitedRequest,
+    Limits, Member, Message, NEEDS_ENCRYPTION, Request, RestoreStep, Step, Take,
 };
 pub use step_queue::{QueuedStep, StepRouter};
 pub use store::{SYNC_SNAPSHOT, Snapshots};

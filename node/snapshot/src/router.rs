@@ -198,6 +198,14 @@ impl Router<'_> {
                     .to_owned(),
             ));
         }
+        if matches!(step, Step::FailingBuilds)
+            && !state.feature_enabled(ClusterFeature::Transactions)
+        {
+            return Err(StepError::Permanent(
+                "some nodes run a release without transactions; finish the upgrade first"
+                    .to_owned(),
+            ));
+        }
         if !state.feature_enabled(ClusterFeature::Backup) {
             return Err(StepError::Permanent(
                 "some nodes run a release without backups; finish the upgrade first".to_owned(),

@@ -38,8 +38,8 @@ use crate::restore_activity::RestoreActivity;
 use crate::settle::{Settlement, TabletRun, settle, tablet_runs};
 use crate::stall_timeout::StallTimeout;
 use crate::step::{
-    Cursor, Description, Exported, JobStep, LimitedRequest, Limits, Member, Message, RestoreStep,
-    Step, Take,
+    Cursor, Description, Exported, FailingBuild, JobStep, LimitedRequest, Limits, Member, Message,
+    RestoreStep, Step, Take,
 };
 use crate::store::{SNAPSHOTS_MAX, Snapshots};
 use crate::take::write_snapshot;
@@ -95,6 +95,8 @@ pub struct BackupService {
     pub permits: Semaphore,
     /// The cuts through transactions that its next snapshots show.
     pub cuts: Arc<Cuts>,
+    /// Lists the views that this node fails to build.
+    pub failing_builds: Box<dyn Fn() -> Vec<FailingBuild> + Send + Sync>,
     /// Which restores still run.
     pub restores: RestoreActivity,
     /// The backup commands that use this node.
@@ -259,6 +261,7 @@ impl BackupService {
             Step::HasData(table) => respond(self.has_data(TableId(table.uuid()), timeout).await?),
             Step::UploadProgress => respond(self.tasks.upload_progress()),
             Step::CheckLocation(check) => respond((self.check_location)(check).await?),
+            Step::FailingBuilds => respond((self.failing_builds)()),
             Step::ImportLimit => respond(self.import_bytes),
             Step::Execute {
                 statement,

@@ -179,6 +179,8 @@ pub enum Step {
     },
     /// Returns whether the node stores anything of this table.
     HasData(Id),
+    /// Returns a [`FailingBuild`] for each view that the node fails to build. It needs the cluster feature `transactions`.
+    FailingBuilds,
     /// Returns the bytes before compression that one import should have at most.
     ImportLimit,
     /// Changes schema or roles, and returns the warnings.
@@ -253,6 +255,17 @@ pub struct Take {
     pub ttl: u32,
     /// Whether it leaves out the memtables.
     pub skip_flush: bool,
+}
+
+/// A view whose build a node keeps retrying.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FailingBuild {
+    /// The keyspace of the view.
+    pub keyspace: String,
+    /// The table that has its rows.
+    pub view: String,
+    /// The error of the last attempt.
+    pub why: String,
 }
 
 /// A table in an automatic snapshot.

@@ -11,7 +11,9 @@ use tokio::time::sleep;
 
 use super::faults::with_kills;
 use super::keys::key_file;
-use super::{POINTS, count, cql, files, inject, messina, refused, single, with_rows};
+use super::{
+    POINTS, assert_duplicate, count, cql, files, inject, messina, refused, single, with_rows,
+};
 use crate::cluster::{OPTIONS, post};
 
 pub(super) const ALLOWED: &str = "--backup-allowed-locations";
@@ -119,7 +121,10 @@ async fn a_time_has_the_rows_counters_and_schema_of_that_time() {
         CREATE TABLE k.c (p int PRIMARY KEY, n counter)
         UPDATE k.c SET n = n + 5 WHERE p = 0
         CREATE TABLE k.e (p int PRIMARY KEY)
-        INSERT INTO k.e (p) VALUES (0)";
+        INSERT INTO k.e (p) VALUES (0)
+        CREATE TABLE k.u (p int PRIMARY KEY, v int) WITH transactional_mode = 'full'
+        CREATE UNIQUE INDEX ON k.u (v)
+        INSERT INTO k.u (p, v) VALUES (1, 1)";
     cql(&node, before_the_backup).await;
     back_up(&node, &location, true).await;
     let before_the_time = "
@@ -128,6 +133,7 @@ async fn a_time_has_the_rows_counters_and_schema_of_that_time() {
         INSERT INTO k.t (p, w) VALUES (40, 1)
         DELETE FROM k.t WHERE p = 0
         UPDATE k.c SET n = n + 2 WHERE p = 0
+        BEGIN TRANSACTION UPDATE k.u SET v = 2 WHERE p = 1; UPDATE k.u SET v = 1 WHERE p = 2; COMMIT TRANSACTION
         TRUNCATE k.e
         INSERT INTO k.e (p) VALUES (1)";
     cql(&node, before_the_time).await;
@@ -136,6 +142,7 @@ async fn a_time_has_the_rows_counters_and_schema_of_that_time() {
         DELETE FROM k.t USING TIMESTAMP 9000000000000000 WHERE p = 1
         INSERT INTO k.e (p) VALUES (2) USING TIMESTAMP 1
         UPDATE k.c SET n = n + 100 WHERE p = 0
+        BEGIN TRANSACTION UPDATE k.u SET v = 3 WHERE p = 1; DELETE FROM k.u WHERE p = 2; COMMIT TRANSACTION
         DROP TABLE k.t";
     cql(&node, after_the_time).await;
 
@@ -148,9 +155,12 @@ async fn a_time_has_the_rows_counters_and_schema_of_that_time() {
         ("past.c WHERE n = 7 ALLOW FILTERING", 1),
         ("past.e", 1),
         ("past.e WHERE p = 1", 1),
+        ("past.u WHERE v IN (1, 2)", 2),
     ] {
         assert_eq!(count(&node, from).await, rows, "{from}");
     }
+    assert_duplicate(&node, "UPDATE past.u SET v = 1 WHERE p = 1").await;
+    cql(&node, "UPDATE past.u SET v = 3 WHERE p = 3").await;
     for (time, why) in [
         ("2020-01-01T00:00Z", "The restorable span is"),
         ("2100-01-01T00:00Z", "The restorable span is"),

@@ -7,7 +7,9 @@ use cql_protocol::Consistency::{All, One, Quorum};
 use messina_tests::node::Node;
 use node_env::{Rng as _, SeededRng};
 
-use super::{POINTS, cql, files, inject, location, messina, refused};
+use super::{
+    POINTS, assert_duplicate, cql, files, inject, location, messina, refused, until_built,
+};
 use crate::cluster::recovery::recover;
 use crate::cluster::{cluster, keys, request, until_all_are_up};
 
@@ -127,11 +129,16 @@ async fn a_dead_node_stops_no_resumed_backup_no_undo_and_no_backup_after_a_recov
 }
 
 #[tokio::test]
-async fn a_replacement_is_refused_until_every_replica_can_keep_a_snapshot() {
+async fn a_replacement_and_a_unique_index_need_every_replica() {
     let options = [&OPTIONS[..], &["--auto-snapshot=false"]].concat();
     let mut nodes = cluster(&[1; 3], &options).await;
     let (directory, address) = (location(&nodes[0]), nodes[2].address().ip());
     cql(&nodes[0], "INSERT INTO k.t (p) VALUES (1)").await;
+    let unique = "
+        CREATE TABLE k.u (p int PRIMARY KEY, v int) WITH transactional_mode = 'full'
+        CREATE UNIQUE INDEX one_v ON k.u (v)
+        INSERT INTO k.u (p, v) VALUES (1, 1)";
+    cql(&nodes[0], unique).await;
     let backup = format!("backup {directory}");
     messina(&nodes[0], &backup).await.unwrap();
     cql(&nodes[0], "INSERT INTO k.t (p) VALUES (2)").await;
@@ -146,6 +153,20 @@ async fn a_replacement_is_refused_until_every_replica_can_keep_a_snapshot() {
     assert!(why.contains("Nothing was changed"), "{why}");
     assert_eq!(keys(&nodes[0], Quorum).await, [1, 2].into());
 
+    let unique = format!("restore {directory} --only k.u --skip-down-nodes");
+    refused(
+        &nodes[0],
+        &unique,
+        "cannot get the restored rows without node",
+    )
+    .await;
+    let (copy, build) = (format!("{unique} --as k.copy"), "view_build_step");
+    // The other nodes could end the build before the command looks at it.
+    inject(&nodes[0], build).await;
+    refused(&nodes[0], &copy, "copy_one_v: it admits duplicates").await;
+    let path = format!("{POINTS}/{build}");
+    nodes[0].api("DELETE", &path).await.unwrap();
+
     nodes[2].start_again(1).await;
     until_all_are_up(&nodes).await;
     messina(&nodes[0], &line).await.unwrap();
@@ -154,6 +175,8 @@ async fn a_replacement_is_refused_until_every_replica_can_keep_a_snapshot() {
         let listed = messina(node, "nodetool listsnapshots").await.unwrap();
         assert!(listed.contains("truncated-"), "{listed}");
     }
+    until_built(&nodes[0], "k.copy_one_v").await;
+    assert_duplicate(&nodes[0], "INSERT INTO k.copy (p, v) VALUES (2, 1)").await;
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! Commands that are killed, and commands that meet.
 
-use super::{POINTS, count, cql, inject, location, messina, refused, until_hit, with_rows};
+use super::{
+    POINTS, count, cql, inject, location, messina, refused, until_built, until_hit, with_rows,
+};
 
 #[tokio::test]
 async fn a_restore_that_is_killed_after_any_statement_resumes() {
@@ -52,6 +54,66 @@ async fn a_restore_that_is_killed_after_any_statement_resumes() {
         assert_eq!(count(&node, &unmarked).await, 2);
         refused(&node, &line, "has rows or tombstones").await;
     }
+}
+
+#[tokio::test]
+async fn a_resumed_restore_names_duplicates_and_a_row_that_is_too_large_for_a_view() {
+    const POINT: &str = "restore_after_statement";
+    let node = with_rows(&[]).await;
+    let directory = location(&node);
+    let table = |name| {
+        format!(
+            "CREATE TABLE k.{name} (p int PRIMARY KEY, v int, x text) WITH transactional_mode = 'full'"
+        )
+    };
+    let (saved, target, large) = (table("u"), table("copy"), "x".repeat(1_100_000));
+    let script = format!(
+        "{saved}
+        INSERT INTO k.u (p, v, x) VALUES (1, 1, '{large}')
+        INSERT INTO k.u (p, v) VALUES (2, 1)
+        {target}
+        CREATE UNIQUE INDEX one_v ON k.copy (v)"
+    );
+    cql(&node, &script).await;
+    // The repair of a view waits for two write timeouts.
+    let path = "/v2/config/write_request_timeout_in_ms?value=2000";
+    node.api("POST", path).await.unwrap();
+    cql(&node, "CREATE MATERIALIZED VIEW k.m AS SELECT * FROM k.u WHERE p IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p)").await;
+    messina(&node, &format!("backup {directory}"))
+        .await
+        .unwrap();
+
+    let line = format!("{directory} --only k.u --as k.copy --retry-timeout 2");
+    // The marker is set and changed, the view is created, and the marker is removed.
+    inject(
+        &node,
+        &format!("{POINT}?action=await_message&one_shot=true&skip=3"),
+    )
+    .await;
+    let mut command = node.spawn_tool("restore", &Vec::from_iter(line.split(' ')));
+    until_hit(&node, POINT, 4).await;
+    command.until_it_says("too large").await;
+    drop(command);
+    node.api("DELETE", &format!("{POINTS}/{POINT}"))
+        .await
+        .unwrap();
+    let error = messina(&node, &format!("restore {line}"))
+        .await
+        .unwrap_err();
+    for part in [
+        "only its end is left",
+        "k.one_v: 1 row cannot be repaired",
+        "k.copy_m: its build keeps failing",
+        "shorten or delete it",
+    ] {
+        assert!(error.contains(part), "{part}: {error}");
+    }
+    cql(&node, "DELETE x FROM k.copy WHERE p = 1").await;
+    until_built(&node, "k.copy_m").await;
+    assert_eq!(count(&node, "k.copy_m").await, 2);
+
+    let merge = format!("restore {directory} --only k.u --merge --retry-timeout 2");
+    refused(&node, &merge, "all else is restored:\nk.m: its build").await;
 }
 
 #[tokio::test]

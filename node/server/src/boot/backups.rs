@@ -5,13 +5,17 @@ use std::sync::Arc;
 use backend::{Capability, Factory};
 use node_archive::UndeliveredScan;
 use node_backup_jobs::JobContext;
+use node_cluster::ClusterState;
 use node_config::{Authenticator, Config};
 use node_coordinator::{Coordinator, serve_undelivered};
 use node_env::{Env, Published, TaskGroup};
 use node_maintenance::serve_settlements;
 use node_rpc::{Handlers, Reply, verb};
-use node_snapshot::{AutoSnapshots, BackupService, BackupTasks, Settlement, Snapshots};
+use node_snapshot::{
+    AutoSnapshots, BackupService, BackupTasks, FailingBuild, Settlement, Snapshots,
+};
 use node_storage::Storage;
+use node_views::ViewBuilds;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::shared::NodeShared;
@@ -57,6 +61,18 @@ pub(super) fn retention(
     Box::new(AutoSnapshots::new(snapshots, Box::new(ttl)))
 }
 
+fn failing_builds(builds: &ViewBuilds, state: &ClusterState) -> Vec<FailingBuild> {
+    let named = builds.errors().into_iter().filter_map(|(view, why)| {
+        let view = state.schema.table_by_id(view)?;
+        Some(FailingBuild {
+            keyspace: view.keyspace.to_string(),
+            view: view.name.to_string(),
+            why,
+        })
+    });
+    named.collect()
+}
+
 /// What a shard needs to take part.
 pub(super) struct ShardBackups {
     service: Arc<BackupService>,
@@ -76,6 +92,7 @@ pub(super) fn start_service(
     node.env.injections.register(BackupService::POINTS);
     let (settlers, queues): (_, Vec<_>) = node.requests.iter().map(|_| mpsc::channel(1)).unzip();
     let (streams, options) = (node.streams.clone(), node.balancing.clone());
+    let (builds, states) = (Arc::clone(&node.view_builds), Arc::clone(&node.published));
     let request_bytes = node.config.load().memory_split().large_requests;
     let service = Arc::new(BackupService {
         snapshots: Arc::clone(&node.snapshots),
@@ -95,6 +112,7 @@ pub(super) fn start_service(
             .min(IMPORT_BYTES_MAX),
         permits: Semaphore::new(chunks_at_once),
         cuts: Arc::default(),
+        failing_builds: Box::new(move || failing_builds(&builds, &states.load())),
         restores: Default::default(),
         tasks: BackupTasks::new(&node.env),
         job_steps,

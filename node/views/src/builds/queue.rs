@@ -62,6 +62,11 @@ impl BuildQueue {
         output
     }
 
+    pub(super) fn errors(&self) -> Vec<(TableId, String)> {
+        let error = |(view, parts): (&TableId, &Parts)| Some((*view, parts.error()?.to_owned()));
+        self.views.lock().parts.iter().filter_map(error).collect()
+    }
+
     pub(super) fn try_claim(&self) -> Option<(TableId, Claim)> {
         self.views.lock().claim()
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cql_schema::Table;
+use cql_types::TableId;
 use node_api::Task;
 use node_cluster::TokenRanges;
 use node_env::task_manager::{self, Abortable, Progress, TaskLimits};
@@ -45,6 +46,12 @@ impl ViewBuilds {
     #[must_use]
     pub fn list(&self) -> Vec<Task> {
         self.tasks.list().iter().map(|one| describe(one)).collect()
+    }
+
+    /// The views with a page that waits for its retry or is in it, each with the error.
+    #[must_use]
+    pub fn errors(&self) -> Vec<(TableId, String)> {
+        self.queue.errors()
     }
 
     /// Lists a build. It cannot be aborted, because its view would lack rows for ever.

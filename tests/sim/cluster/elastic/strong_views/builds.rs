@@ -191,6 +191,35 @@ fn a_long_build_enforces_new_values_and_fails_after_a_restart() {
 }
 
 #[test]
+fn a_violated_index_is_dropped_only_after_its_transactions() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &[]).await;
+        cluster.stop_balancer().await;
+        let (node, mut keys) = (cluster.node(1), all_keys());
+        // The build fails in the first tablet, so it does not wait for a transaction in the last.
+        keys.sort_by_key(|key| tablets::token(&node.state(), *key));
+        let (first, last) = (keys[0], keys[keys.len() - 1]);
+        let expiring = format!("UPDATE k.t USING TTL 3600 SET v = 1 WHERE p = {first}");
+        node.run(One, &expiring).await;
+        node.inject("view_build_step", Action::Fail);
+        node.run(One, UNIQUE).await;
+        node.inject("transaction_before_resolve", Action::Fail);
+        let _may_time_out = node.request(One, &set(last, 2)).await;
+        let shared = &node.node.shared;
+        shared.env.injections.disable("view_build_step").unwrap();
+        sleep(15 * SECOND).await;
+        let has_index = || node.state().views().next().is_some();
+        assert!(has_index());
+        let errors = shared.view_builds.errors();
+        assert!(errors[0].1.contains("rows violate"), "{errors:?}");
+        node.end_injections();
+        until("the index is dropped", || !has_index()).await;
+        node.run(One, &set(first, 2)).await;
+        assert_eq!(node.run(Quorum, "SELECT v FROM k.t").await, [2, 2]);
+    });
+}
+
+#[test]
 fn the_replay_of_an_older_batch_updates_views_and_loses_to_later_writes() {
     run(1, async {
         let other = "CREATE TABLE k.other (p int PRIMARY KEY)";
