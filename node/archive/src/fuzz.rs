@@ -54,6 +54,7 @@ pub fn archive(bytes: &[u8]) {
         begin: 0,
         end: 0,
         is_whole: true,
+        lacks_cut: false,
     };
     let merged = Span::of(&[index], &[base], &Scope::default()).merged(&[base]);
     assert!(merged.iter().all(|one| one.0 < one.1));

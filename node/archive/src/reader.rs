@@ -54,7 +54,7 @@ pub async fn units(repository: &Repository, base: &Base, time: i64) -> Result<Ve
         all.extend(runs.finish().into_iter().map(|run| Unit {
             name: run.first,
             bytes: run.bytes,
-            from: run.from,
+            from: base.loads_from(),
             until: run.until,
         }));
     }

@@ -23,6 +23,8 @@ pub struct Base {
     pub end: i64,
     /// Whether it has all replicas, and the undelivered writes of all nodes.
     pub is_whole: bool,
+    /// Whether its transactions did not drain.
+    pub lacks_cut: bool,
 }
 
 impl Base {
@@ -30,6 +32,17 @@ impl Base {
     #[must_use]
     pub const fn replays_from(&self) -> i64 {
         self.begin.saturating_sub(SKEW_MICROS)
+    }
+
+    /// The first time that counts in the objects that are replayed. A transaction that was blocked during the backup is in
+    /// a later object, but has the time of its locks.
+    #[must_use]
+    pub const fn loads_from(&self) -> i64 {
+        if self.lacks_cut {
+            i64::MIN
+        } else {
+            self.replays_from()
+        }
     }
 }
 

@@ -38,6 +38,7 @@ fn base(begin: i64, end: i64) -> Base {
         begin: begin * SECOND,
         end: end * SECOND,
         is_whole: true,
+        lacks_cut: false,
     }
 }
 

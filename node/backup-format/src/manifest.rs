@@ -34,6 +34,9 @@ pub struct Root {
     /// Whether a saved node has failed to archive its hints and batchlog entries again.
     #[serde(default)]
     pub lacks_undelivered: bool,
+    /// Whether its transactions did not drain, so that it may lack one that is older than the backup.
+    #[serde(default)]
+    pub lacks_cut: bool,
     /// What it lacks, for the operator.
     pub warnings: Vec<String>,
 }

@@ -109,6 +109,7 @@ impl Fixture {
             nodes: vec![node.clone()],
             left_out: Vec::new(),
             lacks_undelivered: false,
+            lacks_cut: false,
             warnings: Vec::new(),
         };
         let schema = SavedSchema {

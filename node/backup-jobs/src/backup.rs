@@ -215,7 +215,9 @@ async fn take_snapshots(
             }
         };
         let hosts = taken.iter().map(|node| node.host).collect();
-        if let Some(warning) = cut(leader, CutStep::Verify(scope(hosts))).await? {
+        let cut_warning: Option<String> = cut(leader, CutStep::Verify(scope(hosts))).await?;
+        let lacks_cut = cut_warning.is_some();
+        if let Some(warning) = cut_warning {
             failed_cuts += 1;
             if is_cut && failed_cuts < CUT_ATTEMPTS && attempt + 1 < ATTEMPTS {
                 sleep(ATTEMPT_PAUSE).await;
@@ -245,6 +247,7 @@ async fn take_snapshots(
             nodes: Vec::new(),
             left_out: failures.into_values().collect(),
             lacks_undelivered: !unarchived.is_empty(),
+            lacks_cut,
             warnings,
         };
         let schema = SavedSchema {

@@ -258,6 +258,7 @@ async fn read_bases(backups: &Backups, wanted: &Wanted) -> Result<Vec<(Root, Bas
                 begin,
                 end,
                 is_whole: root.is_whole(),
+                lacks_cut: root.lacks_cut,
             };
             all.push((root, base));
         }
@@ -401,7 +402,7 @@ async fn plan_time(
             first: run.first,
             last: run.last,
             objects: run.objects,
-            from: run.from,
+            from: base.loads_from(),
             until: run.until,
         })
     }));

@@ -122,6 +122,7 @@ mod tests {
             begin: 0,
             end: 0,
             is_whole,
+            lacks_cut: false,
         };
         [(BackupId::parse("20270104T000000.412Z").unwrap(), base)]
     }

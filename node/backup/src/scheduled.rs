@@ -19,6 +19,7 @@ pub(crate) fn base(root: &Root) -> Option<Base> {
         begin: root.began_at,
         end: root.ended_at,
         is_whole: root.is_whole(),
+        lacks_cut: root.lacks_cut,
     })
 }
 

@@ -104,6 +104,7 @@ async fn archiving_with(
         begin: now(&members[0]),
         end: now(&members[0]),
         is_whole: true,
+        lacks_cut: false,
     };
     (server, members, base)
 }
@@ -127,6 +128,7 @@ async fn later_backup(member: &Member) -> Vec<Base> {
             begin: root.began_at,
             end: root.ended_at,
             is_whole: root.is_whole(),
+            lacks_cut: root.lacks_cut,
         });
     }
     assert!(bases.last().unwrap().replays_from() > before, "{bases:?}");

@@ -11,7 +11,9 @@ use node_repository::SimStores;
 use tokio::time::sleep;
 
 use super::super::Member;
-use super::{UPLOADED, archiving_with, between_writes, keys_below, mutations, now, open};
+use super::{
+    UPLOADED, archiving_with, between_writes, keys_below, later_backup, mutations, now, open,
+};
 use crate::machine::run;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -77,6 +79,23 @@ fn parts_that_are_resolved_late_keep_the_time_of_their_transaction() {
             assert_eq!(count(&restarted, base, after).await == 12, !bugs.any());
         });
     }
+}
+
+#[test]
+fn a_transaction_that_is_blocked_during_a_base_backup_is_restored_from_it() {
+    run(1, async {
+        let (_server, members, _) = start(InjectedBugs::NONE).await;
+        for member in &members {
+            member.inject(RESOLVE, Action::Fail);
+        }
+        insert_all(&members[0], ("BEGIN TRANSACTION", "COMMIT TRANSACTION")).await;
+        let base = later_backup(&members[0]).await.pop().unwrap();
+        members.iter().for_each(Member::end_injections);
+        sleep(5 * SECOND).await;
+        let after = between_writes(&members[0]).await;
+        sleep(UPLOADED).await;
+        assert_eq!(count(&members[0], base, after).await, 12);
+    });
 }
 
 #[test]

@@ -50,6 +50,7 @@ async fn read_bases(world: &World) -> (Backups, Vec<Base>) {
             begin: root.began_at,
             end: root.ended_at,
             is_whole: root.is_whole(),
+            lacks_cut: root.lacks_cut,
         }));
     }
     (backups, bases)
