@@ -28,6 +28,9 @@ pub enum BuildError {
     /// A replica of a strongly consistent base table may still take writes without the view.
     #[error("node {0} has not confirmed that it knows the view")]
     Unconfirmed(HostId),
+    /// This node's clock would decide which cells of a strongly consistent table have expired.
+    #[error("the clock of this node is not confirmed by the other nodes; synchronize the clocks")]
+    UncheckedClock,
     /// A base row with this token does not fit a transaction.
     #[error("a row of the partition with token {} is too large for a transaction; shorten or delete it, or drop the view", .0.0)]
     RowTooLarge(Token),

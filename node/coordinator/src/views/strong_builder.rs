@@ -30,6 +30,14 @@ pub(super) async fn build_strong_page(
         clock,
         ..
     } = rewriter.writer;
+    // No other replica builds these rows, so none would make up for a wrong clock.
+    let check_clock = || {
+        clock
+            .is_checked()
+            .then_some(())
+            .ok_or(BuildError::UncheckedClock)
+    };
+    check_clock()?;
     let (state, first) = (local.state(), cursor.next_token());
     let base = rewriter
         .view
@@ -83,6 +91,7 @@ pub(super) async fn build_strong_page(
         })
     }));
     let mut refused = rewriter.rewrite(&rows).await?;
+    check_clock()?;
     if let Some(reason) = refused.violations.pop() {
         return Err(BuildError::Violated(reason));
     }

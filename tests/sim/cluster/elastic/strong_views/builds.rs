@@ -5,8 +5,8 @@ use std::cell::Cell;
 use cql_types::Consistency::{One, Quorum};
 use futures_util::future::join_all;
 use messina_sim::tablets;
-use node_env::InjectedBug;
 use node_env::injection::Action;
+use node_env::{InjectedBug, InjectedBugs};
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -82,6 +82,33 @@ fn a_build_waits_for_every_replica_that_could_lead() {
         stale.end_injections();
         await_builds(&cluster.members).await;
         assert_eq!(leader.run(Quorum, "SELECT p FROM k.by_v").await, all_keys());
+    });
+}
+
+#[test]
+fn a_node_whose_clock_is_ahead_leaves_no_live_row_out_of_a_view() {
+    const DAY_MICROS: i64 = 86_400_000_000;
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 3, 3, 16).await;
+        let (node, wrong) = (cluster.node(1), cluster.node(3));
+        for key in all_keys() {
+            let insert = format!("INSERT INTO k.t (p, v) VALUES ({key}, {key}) USING TTL 3600");
+            node.run(One, &insert).await;
+        }
+        let clock = &wrong.node.shared.env.clock;
+        let jump = |micros| {
+            wrong.machine.sim.clock.jump_wall_micros(micros);
+            clock.follow_wall();
+            clock.trust_wall();
+        };
+        jump(DAY_MICROS);
+        until("the clock is outvoted", || clock.is_outvoted()).await;
+        sleep(10 * SECOND).await;
+        node.warnings(VIEW).await;
+        sleep(10 * SECOND).await;
+        jump(-DAY_MICROS);
+        await_builds(&cluster.members).await;
+        assert_eq!(node.run(Quorum, "SELECT p FROM k.by_v").await, all_keys());
     });
 }
 
