@@ -57,6 +57,15 @@ def check_users(session: Session, table: str) -> None:
         session.execute(f"INSERT INTO {table} (id, name) VALUES (3, 'ann')")
 
 
+def test_a_trace_shows_the_steps_of_a_transaction(session: Session, users: str) -> None:
+    write = f"UPDATE {users} SET name = 'bob' WHERE id = 1"
+    for statement in (f"BEGIN TRANSACTION {write}; COMMIT TRANSACTION", write.replace("bob", "cat")):
+        trace = session.execute(statement, trace=True).get_query_trace(TIMEOUT)
+        steps = " ".join(event.description for event in trace.events)
+        for step in ("Beginning transaction", "Partitions locked and read", "Prepared all partitions"):
+            assert step in steps
+
+
 def test_the_shell_runs_no_part_of_a_malformed_transaction(run: Run, address: str, session: Session, users: str) -> None:
     deletes = f"DELETE FROM {users} WHERE id = 1; DELETE FROM {users} WHERE id = 2;"
     for script, advice in [
