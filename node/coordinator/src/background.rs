@@ -17,7 +17,7 @@ impl BackgroundTasks {
         }
     }
 
-    /// Runs work that no client waits for. It must have a deadline.
+    /// Runs work that goes on without its client. It must have a deadline.
     pub(crate) fn spawn(&self, name: &'static str, work: impl Future<Output = ()> + 'static) {
         // Only a shard that stops rejects it, and then it is as after a crash.
         let _ = match self.tracer.current() {

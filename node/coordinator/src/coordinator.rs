@@ -201,12 +201,12 @@ impl Coordinator {
             Arc::clone(&counters),
         ));
         let views = Rc::new(StrongViewWriter {
-            client: Rc::clone(&client),
+            client,
             local: Rc::clone(&local),
             remote: Rc::clone(&remote),
             clock: Arc::clone(&clock),
         });
-        let strong = Rc::new(StrongWriter { client, views });
+        let strong = Rc::new(StrongWriter::new(views));
         let tasks = Rc::new(BackgroundTasks::new(local.tracer().clone()));
 
         let system = Rc::new(SystemTableReader {

@@ -75,9 +75,11 @@ pub(crate) fn write(
         locks.reads.push((table, update.read.clone()));
     }
     let (writer, batchlog, planned) = (Rc::clone(&strong.views), Rc::clone(batchlog), state.time());
-    Ok(Box::pin(async move {
+    let mutations = Rc::new(mutations);
+    let for_batchlog = may_fall_back.then(|| Rc::clone(&mutations));
+    let transaction = Box::pin(async move {
         let evaluate = |found: Vec<ReadResult>| {
-            let mut all = mutations.clone();
+            let mut all = Vec::clone(&mutations);
             for ((update, (table, _)), rows) in lists.iter().zip(&locks.reads).zip(found) {
                 match update.evaluate(table, rows, ConditionalUpdate::UNASSIGNED) {
                     Ok((_, written)) => all.extend(
@@ -93,16 +95,24 @@ pub(crate) fn write(
             }
             (Ok(()), all)
         };
-        match writer.transact(&locks, context, true, evaluate).await {
+        writer.transact(&locks, context, true, evaluate).await?
+    });
+    Ok(Box::pin(async move {
+        match (batchlog.strong.run_as_task(transaction).await, for_batchlog) {
             // The transaction has had no effect. A full disk would refuse a part of the logged batch too.
-            Err(error @ WriteError::Overloaded(_)) if may_fall_back && !error.is_full_disk() => {
-                let (local, state) = (&writer.local, writer.local.state());
-                local.note(|| "Falling back to the batchlog, because of contention".to_owned());
+            (Err(error @ WriteError::Overloaded(_)), Some(mutations)) if !error.is_full_disk() => {
+                let local = &batchlog.strong.views.local;
+                let (state, mutations) = (local.state(), Rc::unwrap_or_clone(mutations));
                 check_same_tables(&state, &mutations, planned)?;
+                // A table may have gained a view during the wait.
+                if !may_use_batchlog(&state, &mutations) {
+                    return Err(error);
+                }
+                local.note(|| "Falling back to the batchlog, because of contention".to_owned());
                 let context = context.at_version(state.topology.version);
                 Box::pin(batchlog.write_strong(&state, mutations, context)).await
             }
-            result => result?,
+            (result, _) => result,
         }
     }))
 }

@@ -11,11 +11,17 @@ use cql_schema::Table;
 use cql_types::{TableId, Token, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
-use node_replica::{RequestContext, ShardView, WriteCause, WriteError};
+use node_replica::{NoResponse, RequestContext, ShardView, WriteCause, WriteError};
 use node_strong::{Operation, Outcome, StrongClient};
+use tokio::sync::{Semaphore, oneshot};
 
+use crate::background::BackgroundTasks;
 use crate::strong_views::StrongViewWriter;
 use crate::write::{CONCURRENCY, write_each};
+
+/// So many transactions of a shard go on after their clients have left, whose memory limits no longer count them.
+/// Further ones are cancelled, and their locks end with their timeouts.
+const ABANDONED_MAX: usize = 256;
 
 /// An operation on one partition or tablet, with what its coordinator knew of the table.
 pub(crate) struct StrongWrite {
@@ -91,9 +97,50 @@ pub(crate) fn by_partition(mutations: Vec<Mutation>) -> Vec<Mutation> {
 pub(crate) struct StrongWriter {
     pub(crate) client: Rc<StrongClient>,
     pub(crate) views: Rc<StrongViewWriter>,
+    /// The transactions of clients. They hold no reference to this writer, so they end with it.
+    transactions: BackgroundTasks,
+    abandoned: Rc<Semaphore>,
 }
 
 impl StrongWriter {
+    pub(crate) fn new(views: Rc<StrongViewWriter>) -> Self {
+        Self {
+            client: Rc::clone(&views.client),
+            transactions: BackgroundTasks::new(views.local.tracer().clone()),
+            abandoned: Rc::new(Semaphore::new(ABANDONED_MAX)),
+            views,
+        }
+    }
+
+    /// Runs a transaction in a task of its own. A connection polls no request once its client has left, or while
+    /// that does not read, and other clients would then wait for the locks.
+    pub(crate) async fn run_as_task<T: 'static>(
+        &self,
+        mut transaction: LocalBoxFuture<'static, Result<T, WriteError>>,
+    ) -> Result<T, WriteError> {
+        let ((mut sender, receiver), abandoned) = (oneshot::channel(), Rc::clone(&self.abandoned));
+        let work = async move {
+            tokio::select! {
+                biased;
+                result = &mut transaction => drop(sender.send(result)),
+                () = sender.closed() => {
+                    if let Ok(_permit) = abandoned.try_acquire() {
+                        drop(transaction.await);
+                    }
+                }
+            }
+        };
+        let (name, scheduler) = ("transaction", &self.views.local.shard_client().scheduler);
+        match scheduler.current() {
+            None => self.transactions.spawn(name, work),
+            Some(share) => {
+                let work = Rc::clone(scheduler).scope(share, work);
+                self.transactions.spawn(name, work);
+            }
+        }
+        receiver.await.map_err(|_| NoResponse::Dropped)?
+    }
+
     async fn submit(
         &self,
         write: StrongWrite,
@@ -112,9 +159,12 @@ impl StrongWriter {
             .await
         {
             Err(WriteError::Unreachable(WriteCause::AffectsViews)) => {
-                let writing: LocalBoxFuture<'_, _> =
-                    Box::pin(self.views.submit(target, token, &operation, context));
-                writing.await
+                let (views, table) = (Rc::clone(&self.views), Arc::clone(&table));
+                let writing = async move {
+                    let target = (&table, truncation);
+                    views.submit(target, token, &operation, context).await
+                };
+                self.run_as_task(Box::pin(writing)).await
             }
             other => other,
         };

@@ -332,9 +332,17 @@ impl StrongClient {
                 }
                 Err(interrupted) => Err(interrupted),
             };
+            let has_fallback = transaction.requests.queue_max.is_some();
             drop(transaction);
             match result {
                 Ok(result) => return Ok(result),
+                // The batchlog takes over and needs the remaining time, so this is no failure.
+                Err(Interrupted::Failed(error @ WriteError::Overloaded(_)))
+                    if has_fallback && !error.is_full_disk() =>
+                {
+                    counters.transaction_retries.add(1);
+                    return Err(error);
+                }
                 // Records last only milliseconds, so a burst of large transactions soon has room.
                 Err(Interrupted::Failed(WriteError::Overloaded(
                     WriteCause::TooManyTransactions,

@@ -30,7 +30,7 @@ node_env::counters! {
         transactions_unknown: node_env::Counter = "messina_transactions_unknown_total",
         /// Transactions that failed and were not applied.
         transactions_failed: node_env::Counter = "messina_transactions_failed_total",
-        /// Attempts of transactions that this node has repeated, because a leader had changed or refused them.
+        /// Attempts of transactions that this node has repeated, because a leader had changed or refused them, or has handed to the batchlog.
         transaction_retries: node_env::Counter = "messina_transaction_retries_total",
         /// Transactions that this node has ended in place of their coordinator.
         transactions_recovered: node_env::Counter = "messina_transactions_recovered_total",

@@ -216,9 +216,12 @@ impl Participant {
     /// Ends the locks and the waits that no coordinator needs any more.
     pub(crate) fn tick(&mut self, cx: &Context) {
         (self.ticks, self.has_ticked) = (self.ticks + 1, true);
-        let abandoned = (self.locks).take_waiting(|(request, _)| request.responder.is_abandoned());
+        let ended = self.locks.take_waiting(|(request, since)| {
+            let (lock, waited) = (request.operation.lock(), (self.ticks - since) * TICK_MILLIS);
+            request.responder.is_abandoned() || lock.is_some_and(|(_, one)| one.is_overdue(waited))
+        });
         self.dropped
-            .extend(abandoned.into_iter().map(|(request, _)| request));
+            .extend(ended.into_iter().map(|(request, _)| request));
         self.leases.retain(|lease| {
             let age = self.ticks - lease.since;
             let is_over = age > lease.ticks || age > DOWN_TICKS && !cx.is_up(lease.coordinator);
@@ -350,7 +353,7 @@ impl Participant {
                         request.ticket = ticket.number;
                         Action::Proceed
                     }
-                    None if self.exceeds_queue_max(token, lock) => {
+                    None if lock.is_overdue(0) || self.exceeds_queue_max(token, lock) => {
                         fail(WriteError::Overloaded(WriteCause::TabletQueueFull))
                     }
                     None if lock.may_wait => return self.refuse_wait(),

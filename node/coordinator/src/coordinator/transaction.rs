@@ -44,15 +44,18 @@ impl Coordinator {
         }
         let timeout = (options.timeout).unwrap_or_else(|| self.options.get().cas_timeout());
         let context = RequestContext::new(state, options.level, Deadline::after(timeout));
-        let writer = Rc::clone(&self.strong.views);
-        Box::pin(async move {
+        let (strong, writer) = (Rc::clone(&self.strong), Rc::clone(&self.strong.views));
+        let transaction = Box::pin(async move {
             let body = |rows| {
                 let (result, mutations) = evaluate(rows);
                 (result, by_partition(mutations))
             };
-            let result = writer
+            writer
                 .transact(&locks, context, options.awaits_apply, body)
-                .await;
+                .await
+        });
+        Box::pin(async move {
+            let result = strong.run_as_task(transaction).await;
             result.map_err(CasError::of_single_call)
         })
     }

@@ -18,6 +18,7 @@ pub struct LockSet {
     /// The partitions that it may write.
     pub writes: Vec<(Arc<Table>, Token)>,
     /// If so many transactions hold or await one of its locks, it fails as overloaded instead of waiting.
+    /// It then also fails so if it still waits after a quarter of its timeout.
     pub queue_max: Option<NonZeroU8>,
 }
 

@@ -130,6 +130,13 @@ impl Leader {
             self.refuse(request, Refusal::Retry(None));
             return None;
         }
+        // It has left the queue without the lock, because it was overdue. Tickets count from 1.
+        if request.ticket == 0 {
+            self.end_wait(&request);
+            let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
+            self.refuse(request, Refusal::Failed(error));
+            return None;
+        }
         let commands = request.operation.transaction_reads();
         let has_unapplied = self.has_unapplied(request.token);
         let short = commands.iter().map(|command| match command.order {

@@ -25,7 +25,7 @@ pub(crate) const READS_MAX: usize = 4_096;
 pub struct Lock {
     pub(crate) mode: Mode,
     pub(crate) may_wait: bool,
-    /// The request fails as overloaded if it would wait with so many transactions in the queue.
+    /// The request fails as overloaded if it would wait with so many transactions in the queue, or [for too long](Self::is_overdue).
     pub(crate) queue_max: Option<NonZeroU8>,
     /// The lock ends early if this node is down.
     pub(crate) coordinator: HostId,
@@ -36,6 +36,14 @@ pub struct Lock {
     /// The partition counts as busy if its rows are larger. The coordinator then asks one leader at a time, which bounds its memory.
     pub(crate) bytes_max: u32,
     pub(crate) reads: Arc<[ReadCommand]>,
+}
+
+impl Lock {
+    /// Whether a request with a `queue_max` has used a quarter of its time. Its coordinator needs the rest for the batchlog.
+    pub(crate) fn is_overdue(&self, waited_millis: u64) -> bool {
+        let (age, left) = (u64::from(self.age_millis), u64::from(self.timeout_millis));
+        self.queue_max.is_some() && age + waited_millis > (age + left) / 4
+    }
 }
 
 /// A request about one partition of a transaction. Write times count from 0.

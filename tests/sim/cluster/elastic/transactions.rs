@@ -1,5 +1,6 @@
 //! The protocol of transactions, in scenarios that aim at one rule each.
 
+mod batches;
 mod commits;
 mod procedures;
 mod reads;

@@ -6,6 +6,7 @@ use messina_sim::tablets::token;
 use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs};
 use node_storage::Reserve;
+use rstest::rstest;
 use tokio::time::{sleep, timeout};
 
 use super::super::injected_bugs::assert_needed;
@@ -93,6 +94,25 @@ fn wide_transactions_that_share_one_partition_all_commit_in_time() {
             bank.node(3).run(Quorum, "SELECT v FROM k.t").await.len(),
             402
         );
+    });
+}
+
+#[rstest]
+#[case::transaction("BEGIN TRANSACTION", "COMMIT TRANSACTION")]
+#[case::batch("BEGIN BATCH", "APPLY BATCH")]
+fn a_client_that_disconnects_leaves_no_lock(#[case] begin: &str, #[case] end: &str) {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        bank.set_timeout(20 * SECOND);
+        // One lock is granted before the client leaves, and the other after that.
+        bank.node(2).inject(LOCK, Action::Delay(SECOND / 5));
+        let statement = format!("{begin} {}; {}; {end}", set(bank.from, 1), set(bank.to, 2));
+        let request = bank.node(3).request(Quorum, &statement);
+        timeout(SECOND / 10, request).await.unwrap_err();
+        sleep(SECOND / 5).await;
+        bank.end_injections();
+        timeout(SECOND / 2, bank.transfer()).await.unwrap().unwrap();
+        assert_eq!(bank.balances().await, [0, 3]);
     });
 }
 
