@@ -318,12 +318,15 @@ fn check_unique_indexes(
     target: &SavedTable,
     consent: &Consent,
 ) -> Result<(), String> {
-    let Some(index) = target
+    let indexes = target
         .dependents
         .iter()
-        .find(|one| schema::is_unique_index(one))
-    else {
-        return Ok(());
+        .filter(|one| schema::is_unique_index(one));
+    let (names, creates): (Vec<_>, Vec<_>) = indexes.map(|one| (&*one.name, &*one.create)).unzip();
+    let (noun, pronoun) = match names.len() {
+        0 => return Ok(()),
+        1 => ("index", "it"),
+        _ => ("indexes", "them"),
     };
     let name = target.full_name();
     // After the DROP INDEX, an undo would mean that statement.
@@ -338,9 +341,10 @@ fn check_unique_indexes(
         None => "repeat this command".to_owned(),
     };
     Err(format!(
-        "{name} has data and the unique index {}, which merged rows could violate. Use another name with --as; \
-         or drop the index, {again}, and create it again:\n{}",
-        index.name, index.create
+        "{name} has data and the unique {noun} {}, which merged rows could violate. Use another name with --as; \
+         or drop the {noun}, {again}, and create {pronoun} again:\n{}",
+        names.join(", "),
+        creates.join("\n")
     ))
 }
 
