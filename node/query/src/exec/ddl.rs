@@ -183,10 +183,11 @@ impl DdlExecutor {
                 "the change is committed, but some nodes have not confirmed it ({nodes}); they use the previous {subject} until they catch up"
             ));
         }
-        if let Some((build, done)) = build.zip(outcome.done.as_ref()) {
-            outcome
-                .warnings
-                .extend(build.wait(coordinator, done).await?);
+        if let Some(build) = build {
+            outcome.warnings.extend(match &outcome.done {
+                Some(done) => build.wait(coordinator, done).await?,
+                None => build.skipped_warning(&coordinator.local_shards().state()),
+            });
         }
         Ok(outcome)
     }

@@ -23,19 +23,34 @@ const SHORT_STRONG_BUILD: Duration = Duration::from_secs(5);
 pub(super) struct NewBuild {
     /// The columns, if it is of a unique index.
     unique: Vec<IndexedColumn>,
+    /// The keyspace and the table, if it is of an index.
+    indexed: Option<(String, String)>,
     login: Option<Login>,
 }
 
 impl NewBuild {
     pub(super) fn of(statement: &Group0Statement, login: Option<&Login>) -> Option<Self> {
-        let unique = if let Group0Statement::Schema(Change::CreateIndex(create)) = statement {
-            create.unique.clone()
-        } else {
-            matches!(statement, Group0Statement::Schema(Change::CreateView(_))).then(Vec::new)?
-        };
+        let (unique, indexed) =
+            if let Group0Statement::Schema(Change::CreateIndex(create)) = statement {
+                let table = (create.keyspace.clone(), create.table.clone());
+                (create.unique.clone(), Some(table))
+            } else {
+                matches!(statement, Group0Statement::Schema(Change::CreateView(_)))
+                    .then_some((Vec::new(), None))?
+            };
         Some(Self {
             unique,
+            indexed,
             login: login.cloned(),
+        })
+    }
+
+    /// The warning for a statement that has done nothing, if its client would wrongly take the values for unique.
+    pub(super) fn skipped_warning(&self, state: &ClusterState) -> Option<String> {
+        let (keyspace, table) = self.indexed.as_ref()?;
+        let table = state.schema.table(keyspace, table)?;
+        (!self.unique.is_empty() && self.index(table).is_none()).then(|| {
+            "No unique index was created, because another index has its name; drop that one, or choose another name".to_owned()
         })
     }
 

@@ -113,6 +113,19 @@ fn a_node_whose_clock_is_ahead_leaves_no_live_row_out_of_a_view() {
 }
 
 #[test]
+fn a_unique_index_whose_name_another_index_has_is_skipped_with_a_warning() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &["CREATE INDEX plain ON k.t (v)"]).await;
+        let create = |name| format!("CREATE UNIQUE INDEX IF NOT EXISTS {name} ON k.t (v)");
+        let warning = cluster.node(1).warnings(&create("plain")).await;
+        assert!(warning.contains("No unique index was created"), "{warning}");
+        for _ in 0..2 {
+            assert_eq!(cluster.node(1).warnings(&create("one_v")).await, "");
+        }
+    });
+}
+
+#[test]
 fn no_write_fails_or_is_missed_while_views_come_and_go() {
     run(crate::seeds(1).start, async {
         let (cluster, is_done) = (cluster_with(3, 3, &[]).await, Cell::new(false));
