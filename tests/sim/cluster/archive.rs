@@ -120,6 +120,12 @@ async fn later_backup(member: &Member) -> Vec<Base> {
     sleep(UPLOADED).await;
     change(member, BackupChange::Request).await;
     sleep(UPLOADED * 2).await;
+    let bases = base_backups(member).await;
+    assert!(bases.last().unwrap().replays_from() > before, "{bases:?}");
+    bases
+}
+
+async fn base_backups(member: &Member) -> Vec<Base> {
     let (backups, mut bases) = (Backups::new(open(member).await), Vec::new());
     for id in backups.ids().await.unwrap() {
         let root = backups.root(id).await.unwrap();
@@ -131,7 +137,6 @@ async fn later_backup(member: &Member) -> Vec<Base> {
             lacks_cut: root.lacks_cut,
         });
     }
-    assert!(bases.last().unwrap().replays_from() > before, "{bases:?}");
     bases
 }
 

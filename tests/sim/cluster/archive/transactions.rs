@@ -12,7 +12,8 @@ use tokio::time::sleep;
 
 use super::super::Member;
 use super::{
-    UPLOADED, archiving_with, between_writes, keys_below, later_backup, mutations, now, open,
+    BackupChange, UPLOADED, archiving_with, base_backups, between_writes, change, keys_below,
+    mutations, now, open,
 };
 use crate::machine::run;
 
@@ -89,12 +90,22 @@ fn a_transaction_that_is_blocked_during_a_base_backup_is_restored_from_it() {
             member.inject(RESOLVE, Action::Fail);
         }
         insert_all(&members[0], ("BEGIN TRANSACTION", "COMMIT TRANSACTION")).await;
-        let base = later_backup(&members[0]).await.pop().unwrap();
+        sleep(UPLOADED).await;
+        change(&members[0], BackupChange::Request).await;
+        // The backup first waits two minutes for the archive, which the transaction holds back.
+        sleep(UPLOADED * 6).await;
+        let base = base_backups(&members[0]).await.pop().unwrap();
         members.iter().for_each(Member::end_injections);
         sleep(5 * SECOND).await;
         let after = between_writes(&members[0]).await;
         sleep(UPLOADED).await;
         assert_eq!(count(&members[0], base, after).await, 12);
+        // The transaction is older than what a drained backup replays.
+        let drained = Base {
+            lacks_cut: false,
+            ..base
+        };
+        assert_eq!(count(&members[0], drained, after).await, 0);
     });
 }
 

@@ -63,7 +63,8 @@ fn a_lock_goes_to_the_oldest_request_even_if_that_joins_the_queue_last() {
         bank.inject_all(LOCK, Action::Delay(SECOND / 10));
         let older = transaction(&(set(bank.from, 1) + ";"));
         let younger = async {
-            sleep(SECOND / 20).await;
+            // The age of the older request does not include the delay of its second attempt to lock.
+            sleep(SECOND * 3 / 20).await;
             bank.node(3).run(Quorum, &set(bank.from, 2)).await
         };
         let release = async {
