@@ -19,8 +19,8 @@ use crate::background::BackgroundTasks;
 use crate::strong_views::StrongViewWriter;
 use crate::write::{CONCURRENCY, write_each};
 
-/// So many transactions of a shard go on after their clients have left, whose memory limits no longer count them.
-/// Further ones are cancelled, and their locks end with their timeouts.
+/// A shard finishes at most this many transactions of disconnected clients at a time, because no connection's memory
+/// limit counts them. It cancels further ones, and their locks end with their timeouts.
 const ABANDONED_MAX: usize = 256;
 
 /// An operation on one partition or tablet, with what its coordinator knew of the table.
