@@ -11,6 +11,7 @@ mod ddl;
 mod describe;
 mod drop_unsupported;
 mod explain;
+mod feed;
 mod fragments;
 mod group;
 mod list;

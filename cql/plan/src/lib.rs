@@ -20,9 +20,9 @@ mod expr;
 mod plan;
 
 pub use bind::{
-    APPLIED, BoundConditional, BoundTransaction, ConditionalBinder, DescribedObject, FailureResult,
-    FailureRows, Groups, ListUpdates, Paging, PlainRows, ReadBeforeWrite, RowContext, RowSink,
-    TransactionKeys, Writes,
+    APPLIED, BoundConditional, BoundFeed, BoundTransaction, ConditionalBinder, DescribedObject,
+    FailureResult, FailureRows, FeedFrom, Groups, ListUpdates, Paging, PlainRows, ReadBeforeWrite,
+    RowContext, RowSink, TransactionKeys, Writes,
 };
 pub use compile::{BatchContents, PlanSummary, prepare, prepare_parameterized};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};

@@ -11,8 +11,8 @@ mod write;
 
 pub use prepared::{DescribePlan, ExplainPlan, Prepared, PreparedKind};
 pub use projection::{Projection, ResultColumn};
-pub(crate) use read::NearestTerm;
 pub use read::ReadPlan;
+pub(crate) use read::{FeedPlan, NearestTerm, PositionTerm};
 pub use transaction::TransactionPlan;
 pub use write::{BatchPlan, WritePlan};
 

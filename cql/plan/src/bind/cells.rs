@@ -7,12 +7,13 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use cql_mutation::cdc::list_path;
 use cql_mutation::{
     CellRef, ColumnRef, ConditionalUpdate, Deletion, LIST_MIDDLE, ListChange, Liveness, ReadResult,
     RowBuilder, RowName, RowRef, element_cells, field_path,
 };
 use cql_syntax::ArithmeticOp;
-use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, WriteTime};
+use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, Uuid, WriteTime};
 
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{BindContext, BindValues, Invocation, Term, mix, operator};
@@ -192,6 +193,7 @@ impl Operation {
             | Action::SetElement(..)
             | Action::DeleteElement(_)
             | Action::SetIndex(..)
+            | Action::SetByKey(..)
             | Action::DeleteIndex(_)
             | Action::RemoveEqual(_)
             | Action::SetField(..)
@@ -267,6 +269,7 @@ impl Operation {
             Action::SetIndex(index, value) => {
                 self.change_index(index, Some(value), values, cells, row)
             }
+            Action::SetByKey(key, value) => self.set_by_key(key, value, values, cells, row),
             Action::DeleteIndex(index) => self.change_index(index, None, values, cells, row),
             Action::RemoveEqual(term) => self.remove_equal(term, values, cells, row),
             Action::SetField(index, value) => {
@@ -294,6 +297,45 @@ impl Operation {
                 Ok(())
             }
         }
+    }
+
+    /// Sets or deletes the element of a list that a CDC log shows under a key.
+    #[inline(never)]
+    fn set_by_key<V: BindValues + ?Sized>(
+        &self,
+        key: &Term,
+        value: &Term,
+        values: &V,
+        cells: &Cells<'_>,
+        row: &mut RowBuilder,
+    ) -> Result<(), PlanError> {
+        let invalid = |what: &str| {
+            PlanError::invalid(format!("Invalid {what} key in SCYLLA_TIMEUUID_LIST_INDEX"))
+                .with_code(DiagnosticCode::Value)
+                .help("use a key that the list has in a CDC log")
+        };
+        let path = match key.evaluate(values, cells.ctx)? {
+            Bound::Value(key) => list_path(&Uuid::from_slice(&key).map_err(|_| invalid("empty"))?),
+            Bound::Null => return Err(invalid("null")),
+            Bound::Unset => return Err(invalid("unset")),
+        };
+        // Paxos and Raft would take these for new elements, and move them to an end of the list.
+        if [LIST_MIDDLE - 1, LIST_MIDDLE]
+            .iter()
+            .any(|new| path.starts_with(&new.to_be_bytes()))
+        {
+            return Err(invalid("reserved"));
+        }
+        match value.evaluate(values, cells.ctx)? {
+            Bound::Value(bytes) => {
+                row.element(self.number, &path, cells.stamp.live(&bytes));
+            }
+            Bound::Null => {
+                row.element(self.number, &path, cells.stamp.tombstone());
+            }
+            Bound::Unset => {}
+        }
+        Ok(())
     }
 
     /// Sets a cell to the result of an operator on its value. As in Cassandra, nothing changes if an operand is null.

@@ -204,7 +204,7 @@ impl ReadPlan {
         Ok(position)
     }
 
-    fn row_limit<V: BindValues + ?Sized>(
+    pub(super) fn row_limit<V: BindValues + ?Sized>(
         &self,
         term: Option<&Term>,
         clause: &str,

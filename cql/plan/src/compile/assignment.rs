@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::Span;
-use cql_syntax::{ArithmeticOp, AssignmentOp, Expr, Target as AstTarget};
+use cql_syntax::{ArithmeticOp, AssignmentOp, Expr, ExprKind, QualifiedName, Target as AstTarget};
 use cql_types::CqlType;
 
 use crate::compile::resolve::column;
@@ -107,12 +107,7 @@ pub(crate) fn assignment_action(
             CqlType::List {
                 element,
                 frozen: false,
-            } => {
-                let index = Index::compile(key, column, variables)?;
-                let name = part_name("value", column);
-                let value = compile_part(value, &name, element, variables)?;
-                Ok(Action::SetIndex(index, value))
-            }
+            } => list_element_action((column, element), key, value, variables),
             _ => Err(not_multi_cell(column, "[]").at(name.span)),
         },
         (
@@ -134,6 +129,57 @@ pub(crate) fn assignment_action(
             "this assignment to an element or field",
             target.column().span,
         )),
+    }
+}
+
+fn list_element_action(
+    (column, element): (&Column, &CqlType),
+    subscript: &Expr,
+    value: &Expr,
+    variables: &mut Variables,
+) -> Result<Action, PlanError> {
+    let value = |variables: &mut Variables| {
+        compile_part(value, &part_name("value", column), element, variables)
+    };
+    Ok(match list_key(subscript, column, variables)? {
+        Some(key) => Action::SetByKey(key, value(variables)?),
+        None => Action::SetIndex(
+            Index::compile(subscript, column, variables)?,
+            value(variables)?,
+        ),
+    })
+}
+
+/// Whether a call in the subscript of a list names an element by its key in a CDC log.
+pub(crate) fn is_list_key(function: &QualifiedName) -> bool {
+    function.keyspace.is_none() && function.name.as_str() == "scylla_timeuuid_list_index"
+}
+
+/// Compiles the key in `SCYLLA_TIMEUUID_LIST_INDEX(key)`; `None` for any other subscript.
+fn list_key(
+    subscript: &Expr,
+    column: &Column,
+    variables: &mut Variables,
+) -> Result<Option<Term>, PlanError> {
+    let ExprKind::Call {
+        function,
+        arguments,
+    } = &subscript.kind
+    else {
+        return Ok(None);
+    };
+    match arguments.as_slice() {
+        _ if !is_list_key(function) => Ok(None),
+        [key] => compile_part(
+            key,
+            &part_name("idx", column),
+            &CqlType::TimeUuid,
+            variables,
+        )
+        .map(Some),
+        _ => Err(
+            PlanError::invalid("SCYLLA_TIMEUUID_LIST_INDEX takes one timeuuid").at(subscript.span),
+        ),
     }
 }
 
@@ -225,9 +271,10 @@ pub(crate) fn delete_action(
                 let element = compile_part(key, &part_name("value", column), ty, variables)?;
                 Ok(Action::DeleteElement(element))
             }
-            CqlType::List { frozen: false, .. } => {
-                Index::compile(key, column, variables).map(Action::DeleteIndex)
-            }
+            CqlType::List { frozen: false, .. } => match list_key(key, column, variables)? {
+                Some(key) => Ok(Action::SetByKey(key, Term::Null)),
+                None => Index::compile(key, column, variables).map(Action::DeleteIndex),
+            },
             _ => Err(not_multi_cell(column, "[]").at(name.span)),
         },
         AstTarget::Field {

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use cql_mutation::{ColumnSet, Order, Statics};
-use cql_schema::{Column, ColumnId, Index, Table};
+use cql_schema::{Column, ColumnId, Index, Preimage, Table};
 use cql_types::CqlType;
 
 use crate::compile::access;
 use crate::error::PlanError;
 use crate::plan::{
-    Action, ClusteringRestriction, Conditions, ExplainPlan, PrefixPart, PreparedKind, ReadPlan,
-    ResultColumn, Target, TransactionPlan, TupleSet, ValueSet, WritePlan,
+    Action, ClusteringRestriction, Conditions, ExplainPlan, FeedPlan, PositionTerm, PrefixPart,
+    PreparedKind, ReadPlan, ResultColumn, Target, TransactionPlan, TupleSet, ValueSet, WritePlan,
 };
 
 const FULL_SCAN: &str = "partitions: all (full scan)";
@@ -162,7 +162,31 @@ fn transaction(plan: &TransactionPlan) -> Vec<String> {
     lines
 }
 
+fn changes(feed: &FeedPlan) -> Vec<String> {
+    let start = match feed.position {
+        None => "start: the oldest change that is kept",
+        Some(PositionTerm::Now) => "start: now, so only a position is returned",
+        Some(PositionTerm::Blob(_)) => "start: after a position",
+    };
+    let streams = if feed.tokens.is_empty() {
+        "streams: all, merged by time"
+    } else {
+        "streams: those of a token range, merged by time"
+    };
+    let guarantee = if feed.base.is_strongly_consistent {
+        "strongly consistent: each committed write once, in order"
+    } else {
+        "eventually consistent: each write that was acknowledged at QUORUM, at least once"
+    };
+    let mut lines = vec![format!("read the changes of {}", name(&feed.base))];
+    lines.extend([start, streams, guarantee].map(str::to_owned));
+    lines
+}
+
 fn read(plan: &ReadPlan) -> Vec<String> {
+    if let Some(feed) = &plan.feed {
+        return changes(feed);
+    }
     let mut lines = rows_read(plan);
     if plan.table.options.transactional_mode.is_on() {
         lines.push("strongly consistent: at any level, one replica reads after a Raft read barrier for each tablet".to_owned());
@@ -290,7 +314,25 @@ fn rows_written(plan: &WritePlan) -> Vec<String> {
     if rows_matter && !table.clustering().is_empty() {
         lines.push(format!("rows: {}", rows(&plan.clustering, table)));
     }
+    if reads_images(plan) {
+        lines.push("CDC: the change is logged with images of its rows".to_owned());
+    } else if table.active_cdc_log().is_some() {
+        lines.push("CDC: the change is logged".to_owned());
+    }
     lines
+}
+
+fn reads_images(plan: &WritePlan) -> bool {
+    let (table, options) = (&plan.table, &plan.table.options.cdc);
+    let has_preimage = options.preimage != Preimage::Off;
+    table.active_cdc_log().is_some()
+        && match plan.target {
+            Target::Insert | Target::Cells | Target::StaticCells => {
+                has_preimage || options.postimage
+            }
+            Target::Rows => has_preimage,
+            Target::Ranges | Target::Partitions => has_preimage && table.clustering().is_empty(),
+        }
 }
 
 fn write(plan: &WritePlan) -> Vec<String> {
@@ -304,7 +346,10 @@ fn write(plan: &WritePlan) -> Vec<String> {
         });
     }
     if table.is_strongly_consistent {
-        let reads = plan.conditions.is_some() || plan.lists.is_some() || table.is_counter();
+        let reads = plan.conditions.is_some()
+            || plan.lists.is_some()
+            || table.is_counter()
+            || reads_images(plan);
         let first = if reads {
             "the leader reads the partition, then "
         } else {
@@ -371,6 +416,7 @@ fn read_before_write(plan: &WritePlan) -> String {
         .flat_map(ColumnSet::iter)
         .filter_map(|number| plan.table.column_by_number(number))
         .map(|column| &*column.name)
+        .chain(reads_images(plan).then_some("the rows for CDC images"))
         .collect();
     if lists.is_empty() {
         "no read-before-write".to_owned()

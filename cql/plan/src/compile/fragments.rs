@@ -9,6 +9,13 @@ use cql_syntax::{Expr, ExprKind, Name, Select, Selector, Selectors};
 use crate::error::PlanError;
 
 pub(super) fn rewrite(select: &Select, base: &Table) -> Result<(Select, Arc<Table>), PlanError> {
+    if base.is_cdc_log() {
+        return Err(PlanError::invalid(
+            "MUTATION_FRAGMENTS cannot read a CDC log, whose rows are not stored as they are shown",
+        )
+        .at(select.from.span())
+        .help("select from the log itself"));
+    }
     let clauses = [
         (select.distinct, "DISTINCT"),
         (!select.group_by.is_empty(), "GROUP BY"),

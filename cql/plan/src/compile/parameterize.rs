@@ -12,6 +12,7 @@ use cql_syntax::{
 };
 use cql_types::CqlType;
 
+use crate::compile::assignment::is_list_key;
 use crate::compile::prepare::prepare_with_markers;
 use crate::expr::{LiteralTypes, takes_constant};
 use crate::plan::{Prepared, PreparedKind};
@@ -230,6 +231,10 @@ impl<'s> Operands<'s> {
             | ExprKind::Set(items)
             | ExprKind::Tuple(items)
             | ExprKind::Token(items) => self.terms(items),
+            ExprKind::Call {
+                function,
+                arguments,
+            } if is_list_key(function) => self.terms(arguments),
             ExprKind::Map(entries) => {
                 for (key, value) in entries {
                     self.term(key);

@@ -170,7 +170,7 @@ fn tables(kind: &PreparedKind, schema: &Schema) -> Vec<(TableId, Uuid)> {
         PreparedKind::Write(plan) => vec![&plan.table],
         PreparedKind::Batch(batch) => batch.statements.iter().map(|one| &one.table).collect(),
         PreparedKind::Transaction(plan) => plan.tables().collect(),
-        PreparedKind::Read(plan) => vec![&plan.table],
+        PreparedKind::Read(plan) => [&plan.table].into_iter().chain(plan.changes_of()).collect(),
         PreparedKind::PruneView(plan) => vec![&plan.table],
         PreparedKind::Truncate(table, _) => vec![table],
         PreparedKind::Schema(Change::CreateView(create)) => {

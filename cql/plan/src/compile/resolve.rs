@@ -87,6 +87,12 @@ impl<'a> Scope<'a> {
                 "modify its base table {}",
                 self.schema.base_of(table).name
             ))),
+            KeyspaceKind::User if table.is_cdc_log() => {
+                let base = &self.schema.base_of(table).name;
+                Err(PlanError::invalid("Cannot directly modify a CDC log")
+                    .at(name.span())
+                    .help(format!("modify its base table {base}")))
+            }
             KeyspaceKind::User => Ok(table),
             KeyspaceKind::System if is_superuser_writable(&table.keyspace, &table.name) => {
                 Ok(table)

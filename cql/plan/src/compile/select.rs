@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use cql_mutation::{ColumnSet, Order, Statics};
 use cql_schema::{Column, ColumnKind, Keyspace, Table};
-use cql_syntax::{OrderBy, OrderByColumn, Select};
+use cql_syntax::{OrderBy, OrderByColumn, Select, TableFunction};
 use cql_types::{ComponentOrder, CqlType};
 
 use crate::compile::modify::UsingClause;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
 use crate::compile::selector::Masks;
-use crate::compile::{access, fragments, nearest};
+use crate::compile::{access, feed, fragments, nearest};
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
-use crate::plan::{FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
+use crate::plan::{FeedPlan, FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
 
 /// Plans a SELECT and names the columns of its result.
 pub(crate) fn select(
@@ -23,16 +23,43 @@ pub(crate) fn select(
     variables: &mut Variables,
 ) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError> {
     let source @ (keyspace, base) = scope.table(&select.from)?;
-    if select.fragments {
-        let (select, table) = fragments::rewrite(select, base)?;
-        let (mut plan, result) = plan(&select, (keyspace, &table), variables, Masks::Ignore)?;
-        plan.fragments_of = Some(Arc::clone(base));
-        return Ok((plan, result));
+    match select.function {
+        None => with_masks(variables, |variables, masks| {
+            plan(select, source, variables, masks)
+        }),
+        Some(TableFunction::MutationFragments) => {
+            let (select, table) = fragments::rewrite(select, base)?;
+            let (mut plan, result) = plan(&select, (keyspace, &table), variables, Masks::Ignore)?;
+            plan.fragments_of = Some(Arc::clone(base));
+            Ok((plan, result))
+        }
+        Some(TableFunction::Changes) => {
+            let (table, selection) = (feed::table(select, scope)?, feed::selection(select)?);
+            with_masks(variables, |variables, masks| {
+                let (mut plan, result) = plan(&selection, (keyspace, &table), variables, masks)?;
+                if plan.is_aggregate() {
+                    return Err(feed::unsupported("Aggregates"));
+                }
+                plan.feed = Some(Box::new(FeedPlan::compile(
+                    &select.relations,
+                    base,
+                    variables,
+                )?));
+                Ok((plan, result))
+            })
+        }
     }
+}
+
+/// Plans a read and, if its table has masks, the same for roles without UNMASK.
+fn with_masks(
+    variables: &mut Variables,
+    plan: impl Fn(&mut Variables, Masks) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError>,
+) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError> {
     let mut unused = variables.clone();
-    let (mut clear, result) = plan(select, source, variables, Masks::Ignore)?;
+    let (mut clear, result) = plan(variables, Masks::Ignore)?;
     if clear.table.has_masks() {
-        clear.masked = Some(Box::new(plan(select, source, &mut unused, Masks::Apply)?.0));
+        clear.masked = Some(Box::new(plan(&mut unused, Masks::Apply)?.0));
     }
     Ok((clear, result))
 }
@@ -139,6 +166,7 @@ pub(super) fn plan(
     let plan = ReadPlan {
         masked: None,
         fragments_of: None,
+        feed: None,
         restricted_masks: restrictions
             .columns(table)
             .chain(by_function.and_then(|by| table.clustering().get(by.columns)))

@@ -309,7 +309,16 @@ fn token(
     arguments: &[Expr],
     span: Span,
 ) -> Result<TypedSelector, PlanError> {
-    let keys = compiler.names.table.partition_key();
+    let table = compiler.names.table;
+    // The key of a feed's rows is their position, which has no token.
+    if table.is_cdc_log() && table.clustering().is_empty() {
+        return Err(
+            PlanError::invalid("token() cannot be selected from CHANGES")
+                .at(span)
+                .help("select \"cdc$stream_id\", which begins with the last token of the stream"),
+        );
+    }
+    let keys = table.partition_key();
     if arguments.len() != keys.len() {
         return Err(PlanError::invalid(format!(
             "Invalid number of arguments in call to function token: {} required but {} provided",

@@ -81,6 +81,8 @@ fn table<'s>(name: &QualifiedName, scope: &Scope<'s>) -> Result<&'s Arc<Table>, 
     let (_, table) = scope.table(name)?;
     let (what, help) = if table.view.is_some() {
         ("a materialized view", "use its base table")
+    } else if table.is_cdc_log() {
+        ("a CDC log", "use its base table")
     } else if table.is_counter() {
         (
             "a counter table",
@@ -101,12 +103,19 @@ fn table<'s>(name: &QualifiedName, scope: &Scope<'s>) -> Result<&'s Arc<Table>, 
     Err(PlanError::invalid(message).at(name.span()).help(help))
 }
 
+fn check_source(select: &Select) -> Result<(), PlanError> {
+    let Some(function) = select.function else {
+        return Ok(());
+    };
+    let message = format!("A SELECT in a transaction cannot read {}", function.name());
+    Err(PlanError::invalid(message)
+        .at(select.from.span())
+        .help("run this SELECT by itself"))
+}
+
 fn check_read(select: &Select, plan: &ReadPlan) -> Result<(), PlanError> {
-    let outside = "run this SELECT by itself";
-    let (what, help) = if select.fragments {
-        ("read MUTATION_FRAGMENTS", outside)
-    } else if plan.is_aggregate() {
-        ("have aggregates or GROUP BY", outside)
+    let (what, help) = if plan.is_aggregate() {
+        ("have aggregates or GROUP BY", "run this SELECT by itself")
     } else if !select.order_by.is_empty() {
         (
             "have ORDER BY",
@@ -137,6 +146,7 @@ fn named_row(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<ReadPlan, PlanError> {
+    check_source(select)?;
     let has_alias = matches!(&select.selectors, Selectors::List(list) if list.iter().any(|one| one.alias.is_some()));
     if has_alias
         || select.json
@@ -212,6 +222,7 @@ fn result(
     match &transaction.select {
         None => Ok((TransactionResult::Void, None)),
         Some(TransactionSelect::Rows(select)) => {
+            check_source(select)?;
             variables.begin_key(table(&select.from, scope)?);
             let (plan, columns) = select::select(select, scope, variables)?;
             check_read(select, &plan)?;

@@ -8,7 +8,7 @@ use cql_schema::{Column, Table, VectorIndex};
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::Term;
 use crate::plan::projection::Projection;
-use crate::plan::restrictions::Restrictions;
+use crate::plan::restrictions::{RangeOp, Restrictions};
 
 /// `ORDER BY column ANN OF vector`.
 #[derive(Debug)]
@@ -33,11 +33,28 @@ impl NearestTerm {
     }
 }
 
+/// The table and the WHERE clause of `CHANGES`.
+#[derive(Debug)]
+pub(crate) struct FeedPlan {
+    pub(crate) base: Arc<Table>,
+    pub(crate) position: Option<PositionTerm>,
+    /// At most one lower and one upper bound.
+    pub(crate) tokens: Vec<(RangeOp, Term)>,
+}
+
+/// The right side of `position >`.
+#[derive(Debug)]
+pub(crate) enum PositionTerm {
+    Now,
+    Blob(Term),
+}
+
 /// A planned SELECT.
 #[derive(Debug)]
 pub struct ReadPlan {
     pub(crate) table: Arc<Table>,
     pub(crate) fragments_of: Option<Arc<Table>>,
+    pub(crate) feed: Option<Box<FeedPlan>>,
     pub(crate) restrictions: Restrictions,
     pub(crate) projection: Projection,
     pub(crate) columns: ColumnSet,
@@ -69,6 +86,14 @@ impl ReadPlan {
     #[inline]
     pub fn fragments_of(&self) -> Option<&Arc<Table>> {
         self.fragments_of.as_ref()
+    }
+
+    /// The table in `CHANGES()`. [`ReadPlan::table`] then has the columns of its feed, and the plan
+    /// is bound by [`ReadPlan::bind_feed`].
+    #[must_use]
+    #[inline]
+    pub fn changes_of(&self) -> Option<&Arc<Table>> {
+        self.feed.as_ref().map(|feed| &feed.base)
     }
 
     /// Takes the plan for roles without UNMASK; `None` if the table has no masks.

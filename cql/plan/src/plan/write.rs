@@ -151,6 +151,9 @@ pub(crate) enum Action {
     DeleteElement(Term),
     /// `[index] = term`: sets or deletes an element of a list.
     SetIndex(Index, Term),
+    /// `[SCYLLA_TIMEUUID_LIST_INDEX(key)] = term`: sets the element of a list that has this key in
+    /// a CDC log; null deletes.
+    SetByKey(Term, Term),
     /// Deletes the element of a list at an index.
     DeleteIndex(Index),
     /// `-= term`: removes the elements of a list that equal one of these.
@@ -176,6 +179,7 @@ impl Action {
             | Self::Remove(term)
             | Self::SetElement(_, term)
             | Self::SetIndex(_, term)
+            | Self::SetByKey(_, term)
             | Self::RemoveEqual(term)
             | Self::SetField(_, term)
             | Self::Increment(term)
@@ -216,6 +220,7 @@ impl Operation {
             | Action::Add(..)
             | Action::Remove(_)
             | Action::SetElement(..)
+            | Action::SetByKey(..)
             | Action::DeleteElement(_)
             | Action::SetField(..)
             | Action::Increment(_)

@@ -54,6 +54,7 @@ const PAGING: Paging<'static> = Paging {
 #[case("batch")]
 #[case("conditional")]
 #[case("counter")]
+#[case("cdc")]
 #[case("select")]
 #[case("where")]
 #[case("filtering")]
@@ -231,6 +232,9 @@ fn bind(prepared: &Prepared, text: &str, values: &[Bound<&[u8]>], out: &mut Stri
             let tables: Vec<_> = plan.statements.iter().map(|one| one.table()).collect();
             show_writes(&writes, &tables, out);
         }),
+        PreparedKind::Read(plan) if plan.changes_of().is_some() => plan
+            .bind_feed(values, &CTX, &PAGING)
+            .map(|feed| writeln!(out, "{feed:?}").unwrap()),
         PreparedKind::Read(plan) => plan.bind(values, &CTX, &PAGING).map(|command| {
             show_command(&command, plan.table(), out);
             for warning in plan.warnings() {

@@ -16,8 +16,8 @@ pub struct Select {
     pub selectors: Selectors,
     /// The table read.
     pub from: QualifiedName,
-    /// `FROM MUTATION_FRAGMENTS(table)`: what the node stores, instead of the live rows.
-    pub fragments: bool,
+    /// What is read of the table instead of its live rows.
+    pub function: Option<TableFunction>,
     /// The relations, all of which must hold. Empty without `WHERE`.
     pub relations: Vec<Relation>,
     /// `GROUP BY`: columns or calls. Empty without it.
@@ -34,6 +34,26 @@ pub struct Select {
     pub bypass_cache: Option<Span>,
     /// `USING TIMEOUT`; no other parameter is accepted here.
     pub using: Using,
+}
+
+/// The function in `FROM function(table)`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TableFunction {
+    /// What the node stores of the table.
+    MutationFragments,
+    /// The change feed of the table.
+    Changes,
+}
+
+impl TableFunction {
+    /// The function as it is written in CQL.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::MutationFragments => "MUTATION_FRAGMENTS",
+            Self::Changes => "CHANGES",
+        }
+    }
 }
 
 /// The columns that a `SELECT` returns.
@@ -94,7 +114,7 @@ pub enum Left {
     Column(Name),
     /// `(a, b)`
     Columns(Vec<Name>),
-    /// `token(a, b)`
+    /// `token(a, b)`; without columns, the bare `token` of `CHANGES`.
     Token(Vec<Name>),
     /// `a[k]`
     Element {

@@ -19,6 +19,18 @@ pub(super) fn where_clause(input: Tokens<'_>) -> Parsed<'_, Vec<Relation>> {
     after([Keyword::Where], and_list(relation))(input)
 }
 
+/// The `WHERE` clause of `CHANGES`, in which `token` has no arguments.
+pub(super) fn changes_where_clause(input: Tokens<'_>) -> Parsed<'_, Vec<Relation>> {
+    after([Keyword::Where], and_list(changes_relation))(input)
+}
+
+fn changes_relation(input: Tokens<'_>) -> Parsed<'_, Relation> {
+    if input.keyword_at(0) == Some(Keyword::Token) && !input.is_symbol(1, Symbol::LeftParen) {
+        return tested(input, input.advance(), Left::Token(Vec::new()));
+    }
+    relation(input)
+}
+
 /// A relation of `WHERE`.
 pub(super) fn relation(input: Tokens<'_>) -> Parsed<'_, Relation> {
     match input.keyword_at(0) {

@@ -67,11 +67,17 @@ impl<'a> TokenContext<'a> {
 /// A hint for the token, which stands where `expected` should.
 pub(super) fn help(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
     transaction_hint(around, expected)
+        .or_else(|| changes_hint(around))
         .map(str::to_owned)
         .or_else(|| sql_dialect_hint(around, expected))
         .or_else(|| near_word(around, expected))
         .or_else(|| wrong_kind(around, expected))
         .or_else(|| near_word_before(around, expected))
+}
+
+fn changes_hint(around: &TokenContext<'_>) -> Option<&'static str> {
+    let is_call = around.is(-2, "FROM") && around.is(-1, "CHANGES") && around.is(0, "(");
+    is_call.then_some("only a SELECT statement can read CHANGES; name the table itself")
 }
 
 fn keywords(expected: &[Expected]) -> impl Iterator<Item = &'static str> {

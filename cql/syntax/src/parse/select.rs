@@ -4,12 +4,14 @@ use nom::Parser as _;
 use nom::branch::alt;
 use nom::combinator::opt;
 
-use super::clauses::{using, where_clause};
+use super::clauses::{changes_where_clause, using, where_clause};
 use super::expr::{integer_or_marker, selector, term};
 use super::tokens::{
     Parsed, Tokens, after, after_one, comma_list, keyword, name, phrase, qualified, symbol,
 };
-use crate::ast::{OrderBy, OrderByColumn, QualifiedName, Select, Selector, Selectors, UsingKind};
+use crate::ast::{
+    OrderBy, OrderByColumn, QualifiedName, Select, Selector, Selectors, TableFunction, UsingKind,
+};
 use crate::keyword::Keyword;
 use crate::token::{Symbol, TokenKind};
 
@@ -19,8 +21,11 @@ pub(super) fn select(input: Tokens<'_>) -> Parsed<'_, Select> {
     let (input, distinct) = modifier(input, Keyword::Distinct);
     let (input, selectors) = selectors(input)?;
     let (input, _) = keyword(Keyword::From)(input)?;
-    let (input, (from, fragments)) = source(input)?;
-    let (input, relations) = where_clause(input)?;
+    let (input, (from, function)) = source(input)?;
+    let (input, relations) = match function {
+        Some(TableFunction::Changes) => changes_where_clause(input)?,
+        Some(TableFunction::MutationFragments) | None => where_clause(input)?,
+    };
     let (input, group_by) = after([Keyword::Group, Keyword::By], comma_list(selector))(input)?;
     let (input, order_by) = after([Keyword::Order, Keyword::By], comma_list(ordering))(input)?;
     let (input, per_partition_limit) = after_one(
@@ -37,7 +42,7 @@ pub(super) fn select(input: Tokens<'_>) -> Parsed<'_, Select> {
         distinct,
         selectors,
         from,
-        fragments,
+        function,
         relations,
         group_by,
         order_by,
@@ -50,18 +55,18 @@ pub(super) fn select(input: Tokens<'_>) -> Parsed<'_, Select> {
     Ok((input, select))
 }
 
-/// The table, and whether it stands in `MUTATION_FRAGMENTS()`, which is also a fine name for one.
-fn source(input: Tokens<'_>) -> Parsed<'_, (QualifiedName, bool)> {
+/// The table, and the function that it stands in. A table may have the name of such a function.
+fn source(input: Tokens<'_>) -> Parsed<'_, (QualifiedName, Option<TableFunction>)> {
     let (input, first) = qualified("a table")(input)?;
-    let is_call = first.keyspace.is_none()
-        && first.name.as_str() == "mutation_fragments"
-        && input.is_symbol(0, Symbol::LeftParen);
-    if !is_call {
-        return Ok((input, (first, false)));
-    }
+    let is_call = first.keyspace.is_none() && input.is_symbol(0, Symbol::LeftParen);
+    let function = match first.name.as_str() {
+        "mutation_fragments" if is_call => TableFunction::MutationFragments,
+        "changes" if is_call => TableFunction::Changes,
+        _ => return Ok((input, (first, None))),
+    };
     let (input, table) = qualified("a table")(input.advance())?;
     let (input, _) = symbol(Symbol::RightParen)(input)?;
-    Ok((input, (table, true)))
+    Ok((input, (table, Some(function))))
 }
 
 /// Reads on behind `PRUNE`.
@@ -75,7 +80,7 @@ pub(super) fn pruned_rows(input: Tokens<'_>) -> Parsed<'_, Select> {
         distinct: false,
         selectors: Selectors::All(span),
         from,
-        fragments: false,
+        function: None,
         relations,
         group_by: Vec::new(),
         order_by: Vec::new(),

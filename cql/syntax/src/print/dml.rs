@@ -15,8 +15,8 @@ impl Display for Select {
         let json = flag(self.json, "JSON ");
         let distinct = flag(self.distinct, "DISTINCT ");
         write!(f, "SELECT {json}{distinct}{} FROM ", self.selectors)?;
-        if self.fragments {
-            write!(f, "MUTATION_FRAGMENTS({})", self.from)?;
+        if let Some(function) = self.function {
+            write!(f, "{}({})", function.name(), self.from)?;
         } else {
             write!(f, "{}", self.from)?;
         }
@@ -86,6 +86,7 @@ impl Display for Left {
         match self {
             Self::Column(column) => column.fmt(f),
             Self::Columns(columns) => in_parens(f, columns),
+            Self::Token(columns) if columns.is_empty() => f.write_str("token"),
             Self::Token(columns) => {
                 f.write_str("token")?;
                 in_parens(f, columns)

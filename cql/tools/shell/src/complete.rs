@@ -42,9 +42,10 @@ const FUNCTIONS: [&str; 22] = [
     "writetime",
 ];
 const KEYSPACE_OPTIONS: [&str; 2] = ["durable_writes", "replication"];
-const TABLE_OPTIONS: [&str; 8] = [
+const TABLE_OPTIONS: [&str; 9] = [
     "bloom_filter_fp_chance",
     "caching",
+    "cdc",
     "comment",
     "compaction",
     "compression",
@@ -99,6 +100,11 @@ pub(crate) fn complete(line: &str, at: usize, schema: &dyn Schema) -> (usize, Ve
     found.sort();
     found.dedup();
     (start, found)
+}
+
+/// Whether the tokens have `FROM CHANGES(`.
+fn reads_changes(tokens: &[Token<'_>]) -> bool {
+    tokens.windows(3).any(|three| matches!(three, [from, name, open] if from.is("FROM") && name.is("CHANGES") && open.is("(")))
 }
 
 struct Context<'a> {
@@ -184,7 +190,15 @@ impl Context<'_> {
             "a keyspace" if !is_new => self.names(&Names::Keyspaces, ""),
             "a role" if !is_new => self.names(&Names::Roles, ""),
             "a table" | "a view" | "an index" | "a name" if is_new => self.qualified(&[]),
-            "a table" if starts(&["SELECT"]) => self.qualified(&[Names::Tables, Names::Views]),
+            "a table" if starts(&["SELECT"]) && !reads_changes(&self.before) => {
+                self.qualified(&[Names::Tables, Names::Views]);
+                if !self.partial.is_empty()
+                    && self.before.last().is_some_and(|last| last.is("FROM"))
+                {
+                    let is_lower = self.partial.starts_with('c');
+                    self.offer(if is_lower { "changes" } else { "CHANGES" }, "(");
+                }
+            }
             "a table" => self.qualified(&[Names::Tables]),
             "a view" => self.qualified(&[Names::Views]),
             "an index" => self.qualified(&[Names::Indexes]),
@@ -204,6 +218,10 @@ impl Context<'_> {
                 } else {
                     self.qualified(&[Names::Types]);
                 }
+            }
+            "a column" if reads_changes(&self.before) => {
+                self.offer("position", " > ");
+                self.offer("token", " ");
             }
             "a column" if !is_new => self.columns(),
             "a selector" | "a value" => {
@@ -346,6 +364,9 @@ impl Context<'_> {
         if let Some(names) = self.columns_of(self.innermost().iter().chain(&self.after)) {
             self.names(&names, "");
         }
+        if reads_changes(&self.after) {
+            self.offer("position", "");
+        }
     }
 
     /// The columns of the first table that these tokens name.
@@ -355,11 +376,16 @@ impl Context<'_> {
         let mut tokens = tokens
             .skip_while(|token| !introduces(token))
             .skip(1)
-            .skip_while(|token| token.is_any(&["IF", "EXISTS"]));
-        let first = tokens.next()?.name()?;
+            .skip_while(|token| token.is_any(&["IF", "EXISTS"]))
+            .peekable();
+        let (mut first, mut suffix) = (tokens.next()?.name()?, "");
+        // A feed has the columns of the CDC log.
+        if reads_changes(&self.after) && tokens.next_if(|open| open.is("(")).is_some() {
+            (first, suffix) = (tokens.next()?.name()?, "_scylla_cdc_log");
+        }
         Some(match tokens.next() {
-            Some(dot) if dot.is(".") => Names::Columns(first, tokens.next()?.name()?),
-            _ => Names::Columns(self.schema.keyspace()?, first),
+            Some(dot) if dot.is(".") => Names::Columns(first, tokens.next()?.name()? + suffix),
+            _ => Names::Columns(self.schema.keyspace()?, first + suffix),
         })
     }
 

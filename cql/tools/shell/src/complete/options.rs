@@ -3,7 +3,7 @@
 use crate::scan::{Kind, Token};
 
 /// An option, the keys of its map, and the values of `'class'`.
-const MAPS: [(&str, &[&str], &[&str]); 5] = [
+const MAPS: [(&str, &[&str], &[&str]); 6] = [
     (
         "replication",
         &["class", "replication_factor"],
@@ -24,6 +24,11 @@ const MAPS: [(&str, &[&str], &[&str]); 5] = [
         &["class", "compression_level"],
         &["LZ4Compressor", "ZstdCompressor"],
     ),
+    (
+        "cdc",
+        &["enabled", "preimage", "postimage", "delta", "ttl"],
+        &[],
+    ),
     ("caching", &["keys", "rows_per_partition"], &[]),
     (
         "options",
@@ -41,7 +46,9 @@ const MAPS: [(&str, &[&str], &[&str]); 5] = [
 fn values(key: &str) -> &'static [&'static str] {
     match key {
         "keys" | "rows_per_partition" => &["ALL", "NONE"],
-        "ascii" | "case_sensitive" | "normalize" => &["false", "true"],
+        "ascii" | "case_sensitive" | "normalize" | "enabled" | "postimage" => &["false", "true"],
+        "preimage" => &["false", "full", "true"],
+        "delta" => &["full", "keys"],
         "similarity_function" => &["cosine", "dot_product", "euclidean"],
         _ => &[],
     }
