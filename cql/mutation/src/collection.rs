@@ -236,12 +236,12 @@ fn sort<T>(ty: &CqlType, parts: &mut [(&[u8], T)]) {
     }
 }
 
-fn put_part(out: &mut Vec<u8>, part: &[u8]) {
+pub(crate) fn put_part(out: &mut Vec<u8>, part: &[u8]) {
     put_len(out, part.len());
     out.extend_from_slice(part);
 }
 
 /// Those who read it take lengths and counts for signed ones: a row is far below 2 GiB.
-fn put_len(out: &mut Vec<u8>, len: usize) {
+pub(crate) fn put_len(out: &mut Vec<u8>, len: usize) {
     out.extend_from_slice(&length_u32(len).to_be_bytes());
 }

@@ -90,6 +90,7 @@ impl CounterUpdate {
             static_row: static_row
                 .map(|row| row_totals(row.as_ref(), found.get(&None), writer, now)),
             rows: rows.collect(),
+            capture: None,
         }
     }
 }

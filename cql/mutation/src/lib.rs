@@ -51,6 +51,7 @@ mod postings;
 mod read;
 mod terms;
 
+pub mod cdc;
 mod conditional;
 mod counter;
 mod fragments;

@@ -55,6 +55,7 @@ pub use cross_partition::{CrossPartitionMerge, CrossPartitionOrder};
 pub use direct::{DirectRead, LiveRowSink, WrittenRows};
 pub use filter::{Comparison, Filter, FilterColumn, FilterRow, Operator, Predicate};
 pub use indexed::{IndexedCondition, is_prefix_pattern};
+pub(crate) use items::OwnedItems;
 pub use named_rows::NamedRows;
 pub use narrow::{Narrowing, RowName};
 pub use nearest::Nearest;

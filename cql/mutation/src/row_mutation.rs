@@ -34,7 +34,10 @@ impl<'a> RowMutation<'a> {
         let [(clustering, row)] = &update.rows[..] else {
             return None;
         };
-        if update.deletion.is_some() || update.static_row.is_some() || !update.tombstones.is_empty()
+        if update.deletion.is_some()
+            || update.static_row.is_some()
+            || !update.tombstones.is_empty()
+            || update.capture.is_some()
         {
             return None;
         }

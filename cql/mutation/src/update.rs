@@ -1,7 +1,7 @@
 //! An update to one partition, and its encoding in the log and between nodes.
 //!
 //! ```text
-//! flags  [deletion]  [length, static row]  [range tombstones]  count of rows  (length, key; length, row) ...
+//! flags  [capture]  [deletion]  [length, static row]  [range tombstones]  count of rows  (length, key; length, row) ...
 //! ```
 //!
 //! An update is *normal* if its rows ascend without repeats and nothing in it is shadowed by its own
@@ -11,6 +11,7 @@
 use bytes::Bytes;
 use cql_types::WriteTime;
 
+use crate::cdc::Capture;
 use crate::clustering::ClusteringKey;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
 use crate::large::{RowParts, long_value, shadow, take_long};
@@ -24,6 +25,7 @@ use crate::view::liveness::generation;
 const FLAG_DELETION: u8 = 0x01;
 const FLAG_STATIC: u8 = 0x02;
 const FLAG_RANGES: u8 = 0x04;
+const FLAG_CAPTURE: u8 = 0x08;
 
 /// Stands for the write time of an update until it has one.
 pub(crate) const UNASSIGNED: WriteTime = WriteTime(0);
@@ -51,6 +53,8 @@ pub struct PartitionUpdate {
     pub tombstones: RangeTombstones,
     /// The rows, ascending by key, without repeats.
     pub rows: Vec<(ClusteringKey, RowBuf)>,
+    /// What its replicas need to write its CDC log. They take it out before they store the update.
+    pub capture: Option<Box<Capture>>,
 }
 
 /// A long value, taken out of its row.
@@ -212,7 +216,13 @@ impl PartitionUpdate {
         if !self.tombstones.is_empty() {
             flags |= FLAG_RANGES;
         }
-        out.push(flags);
+        match &self.capture {
+            None => out.push(flags),
+            Some(capture) => {
+                out.push(flags | FLAG_CAPTURE);
+                capture.encode(out);
+            }
+        }
         if let Some(deletion) = self.deletion {
             put_deletion(deletion, out);
         }
@@ -229,7 +239,8 @@ impl PartitionUpdate {
         }
     }
 
-    /// An upper bound of what [`PartitionUpdate::encode`] appends; exact but for a few bytes.
+    /// An upper bound of what [`PartitionUpdate::encode`] appends; exact but for a few bytes. With a capture it also covers
+    /// the change records, so that all limits and reservations count those.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         let row = |(key, row): &(ClusteringKey, RowBuf)| bytes_len(key) + bytes_len(row.as_bytes());
@@ -240,6 +251,7 @@ impl PartitionUpdate {
         };
         FIXED_BYTES_MAX
             + ranges
+            + self.capture.as_ref().map_or(0, |one| one.encoded_len())
             + self
                 .static_row
                 .as_ref()
@@ -267,13 +279,16 @@ impl PartitionUpdate {
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         const WHAT: &str = "a partition update";
         let flags = reader.byte().or_truncated(WHAT)?;
-        if flags & !(FLAG_DELETION | FLAG_STATIC | FLAG_RANGES) != 0 {
+        if flags & !(FLAG_DELETION | FLAG_STATIC | FLAG_RANGES | FLAG_CAPTURE) != 0 {
             return Err(DecodeError::UnknownFlags {
                 what: WHAT,
                 found: flags,
             });
         }
         let mut update = Self::default();
+        if flags & FLAG_CAPTURE != 0 {
+            update.capture = Some(Capture::decode(reader)?);
+        }
         if flags & FLAG_DELETION != 0 {
             update.deletion = Some(take_deletion(reader).or_truncated("a partition deletion")?);
         }
@@ -423,6 +438,10 @@ impl PartitionUpdateBuilder {
             self.static_row(row);
         }
         self.update.rows.extend(other.rows);
+        // Writes are captured after they are merged, so there is at most one.
+        if other.capture.is_some() {
+            self.update.capture = other.capture;
+        }
         self
     }
 

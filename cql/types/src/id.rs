@@ -102,12 +102,15 @@ pub fn compare_uuid(a: &Uuid, b: &Uuid) -> Ordering {
 }
 
 /// Two numbers that order like `timeuuid`; [`timeuuid_from_order`] is the inverse.
-pub(crate) fn timeuuid_order(uuid: &Uuid) -> (u64, u64) {
+#[must_use]
+pub fn timeuuid_order(uuid: &Uuid) -> (u64, u64) {
     let (high, low) = uuid.as_u64_pair();
     (time_first(high), low ^ SIGN_BITS)
 }
 
-pub(crate) fn timeuuid_from_order((high, low): (u64, u64)) -> Uuid {
+/// The first number has the version in its top four bits, and then the ticks.
+#[must_use]
+pub fn timeuuid_from_order((high, low): (u64, u64)) -> Uuid {
     Uuid::from_u64_pair(time_last(high), low ^ SIGN_BITS)
 }
 

@@ -21,6 +21,7 @@
 
 mod bound;
 mod calendar;
+mod cdc_stream;
 mod collections;
 mod compare;
 mod consistency;
@@ -50,6 +51,7 @@ mod varint;
 mod vint;
 
 pub use bound::Bound;
+pub use cdc_stream::CdcStream;
 pub use collections::{
     ListIter, MapIter, TupleIter, VectorIter, push_count, push_element, push_vector_element,
 };
@@ -62,7 +64,7 @@ pub use duration::CqlDuration;
 pub use error::ValueError;
 pub use id::{
     HostId, TableId, Uuid, compare_timeuuid, compare_uuid, table_id_for, timeuuid_from,
-    timeuuid_max, timeuuid_micros, timeuuid_min,
+    timeuuid_from_order, timeuuid_max, timeuuid_micros, timeuuid_min, timeuuid_order,
 };
 pub use identifier::quoted;
 pub use key::{

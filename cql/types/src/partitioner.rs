@@ -4,6 +4,7 @@
 //! the bytes of the tail (length modulo 16) are sign-extended before they are mixed in.
 //! It costs about one multiplication per four bytes and allocates nothing.
 
+use crate::cdc_stream::token_of_key;
 use crate::location::ShardId;
 use crate::token::Token;
 
@@ -17,10 +18,12 @@ pub enum Partitioner {
     ///
     /// The key has several components, and the first is the shard, a `smallint`. Tokens are never negative.
     FixedShard,
+    /// The first eight bytes of the key. Only CDC logs have it.
+    Cdc,
 }
 
 impl Partitioner {
-    /// All there are.
+    /// All that a table can be declared with.
     pub const ALL: [Self; 2] = [Self::Murmur3, Self::FixedShard];
 
     /// The class that the ecosystem knows it by.
@@ -29,13 +32,15 @@ impl Partitioner {
         match self {
             Self::Murmur3 => "org.apache.cassandra.dht.Murmur3Partitioner",
             Self::FixedShard => "com.scylladb.dht.FixedShardPartitioner",
+            Self::Cdc => "com.scylladb.dht.CDCPartitioner",
         }
     }
 
     /// The partitioner of that class.
     #[must_use]
     pub fn of_class(class: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| one.class() == class)
+        let mut all = Self::ALL.into_iter().chain([Self::Cdc]);
+        all.find(|one| one.class() == class)
     }
 
     /// The token of a serialized partition key (see [`PartitionKey`](crate::PartitionKey)).
@@ -51,6 +56,7 @@ impl Partitioner {
             Self::FixedShard => {
                 Token((i64::from(named_shard(key)) << HASH_BITS) | (hash & HASH_MASK))
             }
+            Self::Cdc => token_of_key(key),
         }
     }
 

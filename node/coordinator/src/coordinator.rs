@@ -29,6 +29,7 @@ use node_strong::{StrongClient, StrongHandle};
 use crate::audit::AuditStore;
 use crate::background::BackgroundTasks;
 use crate::batchlog::{BatchlogLock, BatchlogManager, EntryQueues};
+use crate::cdc::{Feed, LogReader};
 use crate::clock_check::{ClockOutvoted, check_clock};
 use crate::counter_write::CounterCoordinator;
 use crate::counters::CoordinatorCounters;
@@ -122,6 +123,7 @@ pub struct Coordinator {
     pub(crate) options: Setting<CoordinatorOptions>,
     pub(crate) background: BackgroundBudget,
     rows: Rc<InFlightReads>,
+    feed: Rc<Feed>,
     counter_coordinator: Rc<CounterCoordinator>,
     system: Rc<SystemTableReader>,
     is_virtual: Box<dyn Fn(TableId) -> bool>,
@@ -346,6 +348,7 @@ impl Coordinator {
         };
         Self {
             local,
+            feed: Rc::new(Feed::new(LogReader::new(Rc::clone(&reader)))),
             rows: Rc::new(InFlightReads::new(Rc::clone(&reader))),
             reader,
             writer,

@@ -31,6 +31,7 @@
 mod audit;
 mod background;
 mod batchlog;
+mod cdc;
 mod clock_check;
 mod coordinator;
 mod counter_write;
@@ -65,6 +66,7 @@ mod write;
 
 pub use audit::{AUDIT_LOGGER, AuditRecord, AuditStore};
 pub use batchlog::{BatchlogLock, BatchlogManager};
+pub use cdc::{FeedRequest, FeedStart};
 pub use clock_check::ClockOutvoted;
 pub use coordinator::transaction::TransactionOptions;
 pub use coordinator::{Coordinator, CoordinatorParts};

@@ -23,7 +23,9 @@ fn may_use_batchlog(state: &ShardView, mutations: &[Mutation]) -> bool {
     mutations.iter().all(|one| {
         let table = state.schema.table_by_id(one.table);
         table.is_some_and(|table| {
-            !table.options.transactional_mode.is_on() && table.views().is_empty()
+            !table.options.transactional_mode.is_on()
+                && table.views().is_empty()
+                && !table.options.cdc.enabled
         })
     })
 }

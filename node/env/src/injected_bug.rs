@@ -397,6 +397,20 @@ pub enum InjectedBug {
     ArchiveTransactionInParts,
     /// A leader takes a write whose coordinator does not know all views of the table.
     WriteWithoutNewView,
+    /// A replica logs the change records of a write in a later frame than the write.
+    CdcLogInOwnFrame,
+    /// A proposer that finishes the Paxos value of another leaves out its change records.
+    CdcPaxosRecoveryWithoutLog,
+    /// A read of a CDC stream skips the partitions that splits have left.
+    CdcMergeSkipsPartition,
+    /// A feed reads up to a time that not all tablets have committed.
+    CdcFeedWithoutEmptyEntry,
+    /// A feed does not check that the responses of tablets cover its tokens.
+    CdcFeedWithoutCoverage,
+    /// A write that is acknowledged late gets no copy for the feed.
+    CdcWithoutLateCopy,
+    /// A tablet moves without its CDC log.
+    CdcMoveWithoutLog,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.

@@ -16,7 +16,7 @@ use cql_mutation::{ColumnRef, PARTITION_END, PartitionUpdate, RowMutation, RowRe
 use cql_schema::{ColumnNumber, KeyspaceKind, Table};
 use cql_types::{
     ComponentOrder, CqlType, ListIter, MapIter, Seconds, TableId, TupleIter, UdtType, VectorIter,
-    decode_clustering,
+    decode_clustering, timeuuid_micros,
 };
 use node_cluster::ClusterState;
 use node_env::injected_bug;
@@ -31,6 +31,8 @@ const ORIGINAL_KEY: u8 = 0x80;
 pub(crate) struct KnownColumns {
     /// The numbers from here up to [`ColumnNumber::MAX`] are yet to be given out.
     next: u16,
+    /// The time of the table's version. A later generation of its CDC log is unknown.
+    version_time: Option<i64>,
     /// The table, if it has user types, to which `ALTER TYPE` adds fields.
     with_user_types: Option<Arc<Table>>,
 }
@@ -65,6 +67,7 @@ impl KnownColumns {
         let mut columns = table.columns().iter();
         Self {
             next,
+            version_time: timeuuid_micros(&table.version),
             with_user_types: columns
                 .any(|column| has_user_type(&column.ty))
                 .then(|| Arc::clone(table)),
@@ -75,7 +78,9 @@ impl KnownColumns {
     pub(crate) fn cover(&self, update: &PartitionUpdate) -> bool {
         let mut rows = update.rows.iter();
         let mut statics = update.static_row.iter();
-        statics.all(|row| self.cover_row(row.as_ref()))
+        let capture = update.capture.as_ref();
+        capture.is_none_or(|one| Some(one.generation().0) <= self.version_time)
+            && statics.all(|row| self.cover_row(row.as_ref()))
             && rows.all(|(key, row)| {
                 key.as_bytes() == PARTITION_END
                     || self.cover_row(row.as_ref()) && self.cover_key(key.as_bytes())
@@ -296,6 +301,7 @@ mod tests {
             for next in 0..70 {
                 let known = KnownColumns {
                     next,
+                    version_time: None,
                     with_user_types: None,
                 };
                 assert_eq!(known.cover_plain(columns), count <= next);

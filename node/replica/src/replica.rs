@@ -139,6 +139,13 @@ impl Replica {
         &self.store
     }
 
+    /// The node's clock.
+    #[must_use]
+    #[inline]
+    pub fn clock(&self) -> &NodeClock {
+        &self.clock
+    }
+
     /// Whether requests take their fast paths, which only a simulation disables.
     #[must_use]
     #[inline]

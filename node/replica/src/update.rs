@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cql_mutation::{
     ConditionalResult, ConditionalUpdate, CounterUpdate, CounterWriter, PartitionUpdate,
-    ReadCommand, ReadResult,
+    ReadCommand, ReadResult, cdc,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Seconds, Token, WriteTime};
@@ -126,7 +126,7 @@ impl Operation {
         match self {
             Self::Prepare { read, .. } => read.as_deref().map(Cow::Borrowed),
             Self::Propose(_) => None,
-            Self::Conditional(update) => Some(Cow::Borrowed(&update.read)),
+            Self::Conditional(update) => Some(cdc::widen(table, update)),
             Self::Increment(update) => Some(Cow::Owned(update.read(table, now))),
         }
     }
@@ -188,9 +188,19 @@ impl Operation {
                 let Some(rows) = rows.filter(|_| is_possible) else {
                     return Ok((Updated::Conditional(None), None));
                 };
-                let evaluated = conditional.evaluate(table, rows, ballot.0);
-                let (result, update) = evaluated
+                let evaluated = cdc::evaluate(table, conditional, rows, ballot.0);
+                let (result, mut update, old_rows) = evaluated
                     .map_err(|error| WriteError::Rejected(WriteCause::Condition(error)))?;
+                if let Some(update) = update.as_mut().filter(|_| table.options.cdc.enabled) {
+                    let id = cdc::id_of_write(table.token(&conditional.key), ballot.0);
+                    let capturer = cdc::Capturer {
+                        table,
+                        id,
+                        time,
+                        now: replica.now,
+                    };
+                    capturer.capture(&conditional.key, update, old_rows)?;
+                }
                 let change = update.map(|update| {
                     // A promise must be overruled, and a ballot ahead of the clock must outlive a restart.
                     if state.is_empty() && ballot.0 == time && (replica.may_omit_ballot)(time) {

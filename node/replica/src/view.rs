@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::{DecodeError, Mutation, PartitionUpdate, RowMutation, StrongView, ViewUpdater};
+use cql_schema::cdc::CdcLog;
 use cql_schema::{Replication, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
 use node_cluster::{
@@ -70,6 +71,8 @@ pub struct Route {
     shard_of_views: Option<ShardId>,
     /// The nodes of the data center that its keyspace prefers for Raft leaders, ascending.
     leader_hosts: Vec<HostId>,
+    /// The table, if it has a CDC log.
+    with_cdc_log: Option<Arc<Table>>,
 }
 
 /// The replicas that the keyspace of a table asks for.
@@ -178,6 +181,21 @@ impl Route {
     #[inline]
     pub fn strong_views(&self) -> &[StrongView] {
         &self.strong_views
+    }
+
+    /// Its CDC log, even if that is disabled.
+    #[must_use]
+    #[inline]
+    pub fn cdc_log(&self) -> Option<&CdcLog> {
+        self.with_cdc_log.as_ref()?.dependents.cdc_log.as_ref()
+    }
+
+    /// Its table, if the writes to that are captured.
+    #[must_use]
+    #[inline]
+    pub fn captured_table(&self) -> Option<&Arc<Table>> {
+        let table = self.with_cdc_log.as_ref();
+        table.filter(|table| table.options.cdc.enabled)
     }
 
     /// The nodes that are read for a token.
@@ -455,6 +473,9 @@ impl ShardView {
             (self.view_updaters(table, ViewUpdater::new), Vec::new())
         };
         Some(Route {
+            with_cdc_log: (self.schema.table_by_id(table))
+                .filter(|table| table.dependents.cdc_log.is_some())
+                .cloned(),
             strong_views,
             leader_hosts: self.leader_hosts(table).unwrap_or_default(),
             shard_of_views: self.sole_shard_of(&views),
@@ -550,6 +571,21 @@ impl ShardView {
         });
         let first = shards.next()?;
         first.filter(|_| shards.all(|shard| shard == first))
+    }
+
+    /// Whether any of these writes is to a table with CDC enabled.
+    #[must_use]
+    #[inline]
+    pub fn captures_any(&self, writes: &[Mutation]) -> bool {
+        let mut routes = writes.iter().filter_map(|one| self.route(one.table));
+        routes.any(|route| route.captured_table().is_some())
+    }
+
+    /// The spaces of a table and of its CDC log on this node.
+    #[must_use]
+    pub fn ranges_with_log(&self, table: TableId) -> Vec<SpaceRange> {
+        let routes = self.with_log(table).filter_map(|table| self.route(table));
+        routes.flat_map(|route| route.ranges().to_vec()).collect()
     }
 
     /// Whether the replicas of a table derive the updates of materialized views or global indexes.

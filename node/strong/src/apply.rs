@@ -1,11 +1,12 @@
 //! Applies committed entries, and responds to those who have proposed them.
 
-use cql_types::Token;
+use cql_types::{Token, WriteTime};
 use node_env::{InjectionPoint, injected_bug};
-use node_raft::{GroupId, GroupState, LogEntry, MemberId, Members, Payload};
+use node_raft::{GroupId, GroupState, LogEntry, Members, Payload};
 use node_replica::MessageError;
 use node_transactions::{Command as Change, Record};
 
+use crate::cdc::with_log;
 use crate::command::{Command, Machine, Split, Writes};
 use crate::context::Context;
 use crate::group::Group;
@@ -73,12 +74,7 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
                 let own = (group.proposals.front())
                     .filter(|own| (own.index, own.term) == (entry.index, entry.term));
                 let read_at = own.map(|own| own.batch.read_at.take()).unwrap_or_default();
-                apply_writes(
-                    (writes, read_at),
-                    &mut group.records,
-                    group.identity.member,
-                    cx,
-                );
+                apply_writes((writes, read_at), &mut group.records, group.identity, cx);
                 cx.handle.counters().entries_applied.add(1);
             }
             Some(Command::Split(split)) => {
@@ -91,6 +87,8 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
                     cx,
                 ));
                 group.splitting_in = None;
+                // Feeds must watch the children too.
+                group.watchers.notify(WriteTime::MAX);
             }
             None => has_new_members |= matches!(entry.payload, Payload::Members(_)),
         }
@@ -99,6 +97,7 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
     }
     group.watermarks().assert_follows(before, group.id);
     if group.applied > before.applied {
+        group.watchers.notify(group.last_time());
         cx.driver.applied(group.id, group.applied);
         cx.touched.insert(group.id);
     }
@@ -112,7 +111,7 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
 pub(crate) fn apply_writes(
     (writes, mut times): (Writes, Vec<i64>),
     records: &mut Records,
-    member: MemberId,
+    Identity { member, last, .. }: Identity,
     cx: &mut Context,
 ) {
     let earliest = archive_time::for_write(records, cx);
@@ -133,15 +132,21 @@ pub(crate) fn apply_writes(
                 archived_at.filter(|_| !injected_bug!(cx.bugs, ArchiveTransactionInParts));
             let times = archived_at.map_or_else(Vec::new, |at| vec![at; write.mutations.len()]);
             let truncation = write.truncation;
-            cx.frames
-                .push_writes((write.into_committed(time), times), member, truncation);
+            cx.frames.push_writes(
+                with_log((write.into_committed(time), times), last, &cx.state),
+                member,
+                truncation,
+            );
         }
     }
     if let Some(earliest) = earliest {
         times.resize(writes.mutations.len(), earliest);
     }
-    cx.frames
-        .push_writes((writes.mutations, times), member, writes.truncation);
+    cx.frames.push_writes(
+        with_log((writes.mutations, times), last, &cx.state),
+        member,
+        writes.truncation,
+    );
 }
 
 /// A leader still has the mutations of its own entries, and need not decode them.

@@ -434,6 +434,28 @@ impl StrongClient {
         }
     }
 
+    /// Waits until a replica of a token, this node's if it has one, has a write time above `after`.
+    /// Returns false after an error or the deadline.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn await_write(
+        &self,
+        target: (&Arc<Table>, WriteTime),
+        token: Token,
+        after: WriteTime,
+        context: RequestContext,
+    ) -> bool {
+        let operation = Arc::new(Operation::AwaitWrite(after));
+        if self.state().owner(target.0.id, token).is_some() {
+            let waiting = self
+                .service
+                .run(target, token, &operation, context.deadline);
+            return waiting.await.is_ok();
+        }
+        self.submit(target, token, operation, context).await.is_ok()
+    }
+
     async fn submit_until(
         &self,
         (table, truncation): (&Arc<Table>, WriteTime),
@@ -455,7 +477,7 @@ impl StrongClient {
                 .route(table.id)
                 .filter(|route| !route.has_replaced(table));
             let route = route.ok_or_else(|| WriteError::no_table(table.id))?;
-            if operation.affects_views(route.strong_views()) {
+            if operation.needs_transaction(&route) {
                 return Err(WriteError::Unreachable(WriteCause::AffectsViews));
             }
             self.check_majority(&state, route.tablet(token), level)

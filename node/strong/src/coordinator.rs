@@ -69,6 +69,14 @@ fn check_read_bytes(bytes: usize) -> Result<(), Interrupted> {
 }
 
 impl Transaction {
+    /// The random half of the ID of this attempt.
+    #[must_use]
+    pub fn random_bits(&self) -> u64 {
+        cql_types::Uuid::from_u128(self.requests.resolver.id.0)
+            .as_u64_pair()
+            .1
+    }
+
     fn begin(client: &Rc<StrongClient>, context: RequestContext, timeout: Duration) -> Self {
         let resolver = Resolver {
             client: Rc::clone(client),

@@ -1,5 +1,7 @@
 //! Gives a request to the group of its tablet, or to the shard that has that.
 
+use std::sync::Arc;
+
 use node_cluster::Tablet;
 use node_env::injected_bug;
 use node_raft::GroupId;
@@ -11,7 +13,7 @@ use crate::holders::Holder;
 use crate::operation::{Operation, Outcome, Response};
 use crate::{copy, freeze, survivor};
 
-pub(crate) fn dispatch(request: Request, groups: &mut Groups, cx: &mut Context) {
+pub(crate) fn dispatch(mut request: Request, groups: &mut Groups, cx: &mut Context) {
     let route = cx.state.route(request.table.id);
     let route = route.filter(|route| !route.has_replaced(&request.table));
     let tablet = route.as_ref().map(|route| route.tablet(request.token));
@@ -20,6 +22,15 @@ pub(crate) fn dispatch(request: Request, groups: &mut Groups, cx: &mut Context) 
         return request.responder.retry(None);
     };
     let id = id_of(recorded);
+    // A CDC log is read behind the barriers of its base table, whose newest options say what is captured.
+    let base = request
+        .table
+        .cdc_base
+        .and_then(|id| cx.state.schema.table_by_id(id));
+    let newest = base.or_else(|| route.as_ref()?.captured_table());
+    if let Some(table) = newest.filter(|table| !Arc::ptr_eq(table, &request.table)) {
+        request.table = Arc::clone(table);
+    }
     // An import repeats this with the state that it began with, which may name a former shard.
     if matches!(*request.operation, Operation::Advance(_))
         && let Some(Holder::Shard(shard)) = cx.holders.holder(id)
@@ -30,12 +41,31 @@ pub(crate) fn dispatch(request: Request, groups: &mut Groups, cx: &mut Context) 
     // Clients are served only on the shard that reads the rows of the tablet.
     let is_here = !groups.leaving.contains_key(&id);
     match *request.operation {
+        Operation::AwaitWrite(after) => match groups.running.get_mut(&id) {
+            Some(group) => {
+                group.watchers.add(after, request.responder);
+                group.watchers.notify(group.last_time());
+            }
+            None => request.responder.retry(None),
+        },
+        // A time that is committed stays so, and any member may tell.
+        Operation::AdvanceTo(time)
+            if let Some(group) = groups.running.get(&id)
+                && group
+                    .machine
+                    .is_some_and(|one| one.first <= request.token && time <= one.last_time)
+                && request.truncation == cx.state.last_truncation([request.table.id]) =>
+        {
+            let outcome = Outcome::Covered(time, group.identity.last);
+            request.responder.respond(Ok(outcome));
+        }
         Operation::Write(_)
         | Operation::Conditional(_)
         | Operation::Increment(_)
         | Operation::Logged(..)
         | Operation::Replay(_)
         | Operation::Transaction(..)
+        | Operation::AdvanceTo(_)
         | Operation::Advance(_) => {
             // A merge founds its group on the rows that the replicas had when they were asked.
             // It also needs the transactions to end, for which the leader refuses their prepares.
@@ -110,6 +140,8 @@ fn serve_held(
             | Operation::Logged(..)
             | Operation::Replay(_)
             | Operation::Advance(_)
+            | Operation::AdvanceTo(_)
+            | Operation::AwaitWrite(_)
             | Operation::Transaction(..)
             | Operation::ReadBarrier(_)
             | Operation::Barrier,

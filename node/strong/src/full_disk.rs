@@ -25,13 +25,14 @@ pub(crate) fn check_write(operation: &Operation, cx: &Context) -> Result<(), Wri
         | Operation::Logged(mutation, _)
         | Operation::Replay(mutation) => adds_data(mutation),
         Operation::Conditional(_) | Operation::Increment(_) => true,
-        Operation::Advance(_) => false,
+        Operation::Advance(_) | Operation::AdvanceTo(_) => false,
         Operation::Transaction(_, step) if step.is_write() => {
             step.mutations().iter().any(adds_data)
         }
         // A transaction that is prepared must be able to end.
         Operation::Transaction(..)
         | Operation::ReadBarrier(_)
+        | Operation::AwaitWrite(_)
         | Operation::Barrier
         | Operation::Flush(_)
         | Operation::Frozen(_)

@@ -121,6 +121,8 @@ mod tests {
             Operation::Logged(mutation.clone(), WriteTime(5)),
             Operation::Replay(mutation.clone()),
             Operation::Advance(WriteTime(5)),
+            Operation::AdvanceTo(WriteTime(5)),
+            Operation::AwaitWrite(WriteTime(5)),
             Operation::Raise(WriteTime(5)),
             Operation::Standing,
             Operation::Barrier,

@@ -10,6 +10,7 @@ use node_raft::{
 use node_replica::{WriteCause, WriteError};
 
 use crate::barriers::{Barriers, Waiter};
+use crate::cdc::Watchers;
 use crate::command::{Machine, Split};
 use crate::context::{AfterSync, CompletedRead, Context};
 use crate::full_disk;
@@ -57,6 +58,7 @@ pub(crate) struct Group {
     pub(crate) leader: Option<Box<Leader>>,
     pub(crate) proposals: VecDeque<Proposal>,
     pub(crate) barriers: Barriers,
+    pub(crate) watchers: Watchers,
     pub(crate) ticks: Ticks,
     pub(crate) returns: LeaderReturns,
     /// The term in which it has proposed a split that is not applied yet.
@@ -98,6 +100,7 @@ impl Group {
             leader: None,
             proposals: VecDeque::new(),
             barriers: Barriers::default(),
+            watchers: Watchers::default(),
             ticks: Ticks::default(),
             returns: LeaderReturns::default(),
             splitting_in: None,

@@ -17,6 +17,7 @@ use node_raft::GroupId;
 use node_replica::{WriteCause, WriteError};
 
 use crate::barriers::{Barriers, Waiter};
+use crate::cdc;
 use crate::command::Writes;
 use crate::context::{CompletedRead, Context};
 use crate::handle::{Request, Responder};
@@ -289,7 +290,7 @@ impl Leader {
             // The stored rows lack these writes. On those rows alone, two conditions could both
             // succeed, and an increment could overwrite another.
             if partition.unapplied > 0
-                && request.operation.needs_rows()
+                && request.operation.needs_rows(&request.table)
                 && !injected_bug!(cx.bugs, EvaluateBesideUnapplied)
             {
                 let command = request
@@ -430,8 +431,11 @@ impl Leader {
         }
         // Its coordinator has yet to hear of a view, and will then make a transaction of it.
         let route = cx.state.route(table.id);
-        if route.is_some_and(|route| request.operation.affects_views(route.strong_views()))
+        let captured = route.as_ref().and_then(|route| route.captured_table());
+        if route.as_ref().is_some_and(|route| request.operation.needs_transaction(route))
             && !injected_bug!(cx.bugs, WriteWithoutNewView)
+            // It has been queued, and has read its rows, under other CDC options.
+            || captured.is_some_and(|newest| newest.version != table.version)
         {
             return request.responder.retry(Some(cx.state.local.host_id));
         }
@@ -442,16 +446,14 @@ impl Leader {
         let last_time = self.last_time.max(scope.last_time);
         let (time, read_bytes) = (next_time(&request, last_time, cx), rows.byte_count());
         assert_time_rises(time, last_time, scope.group);
-        if matches!(*request.operation, Operation::Advance(_)) {
-            self.last_time = time;
-            let outcome = Outcome::Covered(time, scope.last);
-            let batch = self.batch_for(ENTRY_OVERHEAD, truncation, cx);
-            return batch.waiters.push((None, request.responder, outcome));
+        if matches!(
+            *request.operation,
+            Operation::Advance(_) | Operation::AdvanceTo(_)
+        ) {
+            return self.commit_time(request, (time, truncation), scope, cx);
         }
-        let (outcome, update) =
-            request
-                .operation
-                .evaluate(table, rows, time, cx.clock.expiry_seconds());
+        let now = cx.clock.expiry_seconds();
+        let (outcome, update, old_rows) = request.operation.evaluate(table, rows, time, now);
         let hidden = ConditionalResult::Applied {
             has_newer_cells: true,
         };
@@ -464,13 +466,20 @@ impl Leader {
         let Some((update, key)) = update.zip(request.operation.key()) else {
             return self.confirm(request, outcome, read_bytes, scope, cx);
         };
-        let mutation = Mutation {
+        let mut mutation = Mutation {
             table: table.id,
             key: key.clone(),
             token,
             partitioner: table.partitioner,
             update,
         };
+        if captured.is_some()
+            && let Err(error) = cdc::capture(table, &mut mutation, old_rows, (time, now))
+        {
+            return request
+                .responder
+                .respond(Err(Refusal::Failed(error.into())));
+        }
         let (bytes, max) = (
             mutation.encoded_len() + ENTRY_OVERHEAD,
             cx.entry_bytes_max(),
@@ -493,6 +502,32 @@ impl Leader {
         batch
             .waiters
             .push((Some(token), request.responder, outcome));
+    }
+
+    /// Puts a write time into the log: the `next` one, unless the request names its own.
+    fn commit_time(
+        &mut self,
+        request: Request,
+        (next, truncation): (WriteTime, WriteTime),
+        scope: &Scope<'_>,
+        cx: &Context,
+    ) {
+        let mut fence = None;
+        if let Operation::AdvanceTo(time) = *request.operation {
+            if request.truncation < truncation {
+                return request
+                    .responder
+                    .respond(Err(Refusal::Failed(WriteError::Stale)));
+            }
+            self.last_time = self.last_time.max(scope.last_time).max(time);
+        } else {
+            (self.last_time, fence) = (next, cdc::generation_fence(&request.table));
+        }
+        let outcome = Outcome::Covered(self.last_time, scope.last);
+        let bytes = ENTRY_OVERHEAD + fence.as_ref().map_or(0, Mutation::encoded_len);
+        let batch = self.batch_for(bytes, truncation, cx);
+        batch.writes.mutations.extend(fence);
+        batch.waiters.push((None, request.responder, outcome));
     }
 
     /// Responds to a failed condition once it is known that no other leader had taken over when it was evaluated.

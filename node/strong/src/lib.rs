@@ -20,6 +20,7 @@
 
 mod apply;
 mod barriers;
+mod cdc;
 mod client;
 mod command;
 mod context;

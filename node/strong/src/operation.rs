@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use cql_mutation::cdc::{self, OldRows};
 use cql_mutation::{
     ConditionError, ConditionalResult, ConditionalUpdate, CounterUpdate, CounterWriter, Mutation,
     PartitionUpdate, ReadCommand, ReadResult, StrongView,
 };
 use cql_schema::Table;
 use cql_types::{HostId, PartitionKey, Seconds, Token, Uuid, WriteTime};
-use node_replica::{WriteCause, WriteError};
+use node_replica::{Route, WriteCause, WriteError};
 use node_transactions::TransactionId;
 
 use crate::transaction::step::{Lock, Step, StepOutcome};
@@ -38,6 +39,10 @@ pub enum Operation {
     Replay(Mutation),
     /// Commits a write time above this one and all earlier writes, and writes nothing.
     Advance(WriteTime),
+    /// Commits exactly this write time, unless it or a later one is committed. It is stale after a truncation that its coordinator lacks.
+    AdvanceTo(WriteTime),
+    /// Waits until the replica has a later write time, and does not wake its group.
+    AwaitWrite(WriteTime),
     /// Makes it durable that the replica's last write time is not below this one, before it gets such rows outside the log.
     Raise(WriteTime),
     /// Asks whether the replica is suspended, and how far its log goes.
@@ -198,7 +203,11 @@ impl Operation {
             | Self::Logged(mutation, _)
             | Self::Replay(mutation) => Some(&mutation.key),
             Self::Conditional(conditional) => Some(&conditional.key),
-            Self::Advance(_) | Self::Raise(_) | Self::Standing => None,
+            Self::Advance(_)
+            | Self::Raise(_)
+            | Self::AwaitWrite(_)
+            | Self::AdvanceTo(_)
+            | Self::Standing => None,
             Self::ReadBarrier(_) | Self::Transaction(..) => None,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => None,
         }
@@ -221,6 +230,13 @@ impl Operation {
         })
     }
 
+    /// Whether only a transaction can write it. A replay keeps its old write time, which a feed has passed.
+    #[inline]
+    pub(crate) fn needs_transaction(&self, route: &Route) -> bool {
+        self.affects_views(route.strong_views())
+            || matches!(self, Self::Replay(_)) && route.captured_table().is_some()
+    }
+
     /// About how many bytes it writes.
     #[must_use]
     pub fn write_bytes(&self) -> usize {
@@ -233,26 +249,37 @@ impl Operation {
                 conditional.key.as_bytes().len() + conditional.write_bytes()
             }
             Self::Transaction(_, step) => step.mutations().iter().map(Mutation::encoded_len).sum(),
-            Self::Advance(_) | Self::Raise(_) | Self::Standing | Self::ReadBarrier(_) => 0,
+            Self::Advance(_)
+            | Self::Raise(_)
+            | Self::AwaitWrite(_)
+            | Self::AdvanceTo(_)
+            | Self::Standing
+            | Self::ReadBarrier(_) => 0,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => 0,
         }
     }
 
     /// Whether what it writes depends on the stored rows.
-    pub(crate) fn needs_rows(&self) -> bool {
+    pub(crate) fn needs_rows(&self, table: &Table) -> bool {
         matches!(self, Self::Conditional(_) | Self::Increment(_))
+            || table.options.cdc.has_images() && self.read(table, Seconds(0)).is_some()
     }
 
     /// The read of those rows.
     pub(crate) fn read(&self, table: &Table, now: Seconds) -> Option<Cow<'_, ReadCommand>> {
         match self {
-            Self::Conditional(conditional) => Some(Cow::Borrowed(&conditional.read)),
+            Self::Conditional(conditional) => Some(cdc::widen(table, conditional)),
             Self::Increment(increments) => Some(Cow::Owned(increments.read(table, now))),
+            Self::Write(write) | Self::Logged(write, _) if table.options.cdc.has_images() => {
+                cdc::read_for_images(table, &write.key, &write.update, now).map(Cow::Owned)
+            }
             Self::Write(_)
             | Self::Logged(..)
             | Self::Replay(_)
             | Self::Advance(_)
             | Self::Raise(_)
+            | Self::AwaitWrite(_)
+            | Self::AdvanceTo(_)
             | Self::Standing
             | Self::Barrier
             | Self::ReadBarrier(_)
@@ -272,6 +299,8 @@ impl Operation {
             | Self::Conditional(_)
             | Self::Increment(_)
             | Self::Raise(_)
+            | Self::AwaitWrite(_)
+            | Self::AdvanceTo(_)
             | Self::Standing
             | Self::Barrier
             | Self::ReadBarrier(_)
@@ -282,14 +311,14 @@ impl Operation {
         }
     }
 
-    /// Its outcome if it comes at `time` in the log and has read `rows`, and what it writes.
+    /// Its outcome if it comes at `time` in the log and has read `rows`, what it writes, and the old rows for its CDC images.
     pub(crate) fn evaluate(
         &self,
         table: &Table,
         rows: ReadResult,
         time: WriteTime,
         now: Seconds,
-    ) -> (Outcome, Option<PartitionUpdate>) {
+    ) -> (Outcome, Option<PartitionUpdate>, Option<OldRows>) {
         let update = match self {
             Self::Write(mutation) => mutation.update.at_time(table, time),
             Self::Logged(mutation, logged) => {
@@ -303,13 +332,15 @@ impl Operation {
             })
             .totals(&rows, COUNTER_WRITER, now),
             Self::Conditional(conditional) => {
-                return match conditional.evaluate(table, rows, time) {
-                    Ok((result, update)) => (Outcome::Conditional(Ok(result)), update),
-                    Err(error) => (Outcome::Conditional(Err(error)), None),
+                return match cdc::evaluate(table, conditional, rows, time) {
+                    Ok((result, update, old)) => (Outcome::Conditional(Ok(result)), update, old),
+                    Err(error) => (Outcome::Conditional(Err(error)), None, None),
                 };
             }
             Self::Advance(_)
             | Self::Raise(_)
+            | Self::AwaitWrite(_)
+            | Self::AdvanceTo(_)
             | Self::Standing
             | Self::Barrier
             | Self::ReadBarrier(_)
@@ -320,6 +351,11 @@ impl Operation {
                 unreachable!("{self:?} is evaluated as a write")
             }
         };
-        (Outcome::Done, Some(update))
+        let old = table
+            .options
+            .cdc
+            .has_images()
+            .then(|| cdc::old_rows(table, &update, &rows));
+        (Outcome::Done, Some(update), old)
     }
 }

@@ -86,6 +86,7 @@ impl Overlay {
                 .iter()
                 .filter_map(|slice| find(slice.single_row()?).cloned())
                 .collect(),
+            capture: None,
         };
         let sources = [stored, unapplied].map(|update| ReplicaRows {
             partitions: vec![PartitionRows {

@@ -112,11 +112,12 @@ fn fail(error: WriteError) -> Action {
 /// Whether the leader may still log the write of a transaction.
 fn accepts_write(request: &Request, id: TransactionId, cx: &Context) -> bool {
     cx.state.route(request.table.id).is_some_and(|route| {
-        // The coordinator derives the view updates, so it must know all views and their columns.
+        // The coordinator derives the view updates and captures the write, so it must know the newest schema.
         let base = route
             .strong_views()
             .first()
-            .map(|view| schema_time(view.base()));
+            .map(|view| schema_time(view.base()))
+            .or_else(|| route.captured_table().map(|table| schema_time(table)));
         if base > Some(id.change_time().0) && !injected_bug!(cx.bugs, WriteWithoutNewView) {
             return false;
         }

@@ -11,6 +11,7 @@ use node_raft::{
 use system_tables::types::TabletStage;
 
 use crate::apply::{Child, apply_writes};
+use crate::cdc::place_within;
 use crate::command::{Command, Machine};
 use crate::context::Context;
 use crate::group::Group;
@@ -171,7 +172,10 @@ pub(crate) fn bequeath(
                 machine.last_time = machine.last_time.max(writes.time);
                 writes.mutations.retain(|one| is_inherited(one.token));
                 writes.records.retain(|one| is_inherited(one.token));
-                apply_writes((writes, Vec::new()), &mut records, identity.member, cx);
+                for heir in &heirs {
+                    place_within(&mut writes.mutations, &(heir.first..=heir.identity.last));
+                }
+                apply_writes((writes, Vec::new()), &mut records, identity, cx);
             }
             Ok(Command::Split(_)) => {}
             Err(error) => {

@@ -74,6 +74,8 @@ const RAISE: u8 = 17;
 const ASK_STANDING: u8 = 18;
 const ASK_FROZEN: u8 = 19;
 const TRANSACTION: u8 = 20;
+const ADVANCE_TO: u8 = 21;
+const AWAIT_WRITE: u8 = 22;
 
 /// Most steps of transactions and their outcomes fit into so many bytes, apart from their writes.
 const STEP_BYTES: usize = 256;
@@ -104,6 +106,12 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
         }
         Operation::Advance(time) => out.extend([&[ADVANCE][..], &time.0.to_le_bytes()].concat()),
         Operation::Raise(time) => out.extend([&[RAISE][..], &time.0.to_le_bytes()].concat()),
+        Operation::AdvanceTo(time) => {
+            out.extend([ADVANCE_TO].into_iter().chain(time.0.to_le_bytes()))
+        }
+        Operation::AwaitWrite(time) => {
+            out.extend([AWAIT_WRITE].into_iter().chain(time.0.to_le_bytes()))
+        }
         Operation::Standing => out.push(ASK_STANDING),
         Operation::Barrier => out.push(BARRIER),
         Operation::ReadBarrier(_) => unreachable!("the barrier of a read is sent to another node"),
@@ -164,6 +172,8 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         }
         ADVANCE => Operation::Advance(WriteTime(bytes.try_get_i64_le()?)),
         RAISE => Operation::Raise(WriteTime(bytes.try_get_i64_le()?)),
+        ADVANCE_TO => Operation::AdvanceTo(WriteTime(bytes.try_get_i64_le()?)),
+        AWAIT_WRITE => Operation::AwaitWrite(WriteTime(bytes.try_get_i64_le()?)),
         TRANSACTION => {
             let (id, step) = (TransactionId(bytes.try_get_u128()?), decode_step(bytes)?);
             let (mut reads, mut writes) = (step.reads().iter(), step.mutations().iter());
@@ -337,10 +347,12 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             | Operation::Flush(_),
         ) => Outcome::Done,
         (STEP, Operation::Transaction(_, step)) => decode_outcome(&body, step)?.into(),
-        (COVERED, Operation::Advance(_) | Operation::Raise(_)) => Outcome::Covered(
-            WriteTime(body.try_get_i64_le()?),
-            Token(body.try_get_i64_le()?),
-        ),
+        (COVERED, Operation::Advance(_) | Operation::AdvanceTo(_) | Operation::Raise(_)) => {
+            Outcome::Covered(
+                WriteTime(body.try_get_i64_le()?),
+                Token(body.try_get_i64_le()?),
+            )
+        }
         (STANDING, Operation::Standing) => Outcome::Standing(Standing {
             is_suspended: body.try_get_u8()? != 0,
             voters: decode_voters(&mut body)?,
@@ -351,7 +363,9 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             index: body.try_get_u64_le()?,
             last_time: WriteTime(body.try_get_i64_le()?),
         }),
-        (TIME, Operation::Barrier) => Outcome::Time(WriteTime(body.try_get_i64_le()?)),
+        (TIME, Operation::Barrier | Operation::AwaitWrite(_)) => {
+            Outcome::Time(WriteTime(body.try_get_i64_le()?))
+        }
         (END, Operation::LogEnd) => Outcome::LogEnd(decode_end(&mut body)?),
         (APPLIED, Operation::Conditional(_)) => {
             Outcome::Conditional(Ok(ConditionalResult::Applied {

@@ -122,8 +122,7 @@ impl Departure {
         };
         // The member has applied entries since the new shard took the rows of its tablet over,
         // and so may the shards that it has come from.
-        let route = self.replica.state().route(identity.table);
-        let mut ranges = route.map_or(Vec::new(), |route| route.ranges().to_vec());
+        let mut ranges = self.replica.state().ranges_with_log(identity.table);
         for range in &mut ranges {
             range.first = range.first.max(self.first);
             range.last = range.last.min(identity.last);

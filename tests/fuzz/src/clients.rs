@@ -7,9 +7,11 @@ use cql_plan::{
     BindContext, KeyLimits, LiteralValues, Paging, PlanError, PreparedKind, RowSink, Writes,
 };
 use cql_protocol::{Compression, FrameDecoder, Limits, Peer, Request, Segments};
+use cql_schema::cdc::{CdcLog, log_table};
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema, Table};
 use cql_types::{
-    Bound, ComponentOrder, CqlType, Seconds, UdtType, Uuid, WriteTime, json, normalize, parse_type,
+    Bound, ComponentOrder, CqlType, Seconds, TableId, UdtType, Uuid, WriteTime, json, normalize,
+    parse_type,
 };
 
 static TYPES: LazyLock<Vec<CqlType>> = LazyLock::new(|| {
@@ -27,13 +29,23 @@ static TYPES: LazyLock<Vec<CqlType>> = LazyLock::new(|| {
         .collect()
 });
 
-/// `t (pk, c1, c2)`, with a column of each type from `a` to `z`, and a strongly consistent `s` like it.
+/// `t (pk, c1, c2)`, with a column of each type from `a` to `z`, and a strongly consistent `s` like it, which has a CDC log.
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let mut strong = table("s").to_parts();
     strong.is_strongly_consistent = true;
+    strong.options.cdc.enabled = true;
+    strong.dependents.cdc_log = Some(CdcLog {
+        table: TableId(Uuid::from_u128(1)),
+        created_at: WriteTime(1),
+        generation: WriteTime(1),
+        former_ttl: None,
+    });
+    let strong = Table::from_parts(strong).expect("this is a table");
+    let log = log_table(&strong).ok().flatten().expect("it has a log");
     let keyspace = Keyspace::new("k", KeyspaceKind::User, Replication::Simple { rf: 1 })
         .with_table(table("t"))
-        .with_table(Table::from_parts(strong).expect("this is a table"));
+        .with_table(strong)
+        .with_table(log);
     Schema::from_parts(vec![keyspace], Uuid::nil())
 });
 
@@ -115,6 +127,9 @@ pub(crate) fn cql(bytes: &[u8]) {
             PreparedKind::Batch(plan) if plan.is_conditional() => Ok(()),
             PreparedKind::Write(plan) => plan.bind(values, ctx, &mut Writes::default()),
             PreparedKind::Batch(plan) => plan.bind(values, ctx, &mut Writes::default()),
+            PreparedKind::Read(plan) if plan.changes_of().is_some() => {
+                plan.bind_feed(values, ctx, paging).map(drop)
+            }
             PreparedKind::Read(plan) if plan.is_aggregate() => plan
                 .groups(values, ctx, paging)?
                 .finish(&plan, &plan.row_context(values, ctx))
@@ -159,6 +174,9 @@ impl RowSink for Cells {
 fn effects(kind: &PreparedKind, values: &LiteralValues) -> Result<String, PlanError> {
     let mut writes = Writes::default();
     match kind {
+        PreparedKind::Read(plan) if plan.changes_of().is_some() => {
+            return Ok(format!("{:?}", plan.bind_feed(values, &CONTEXT, &PAGING)?));
+        }
         PreparedKind::Read(plan) => {
             return Ok(format!("{:?}", plan.bind(values, &CONTEXT, &PAGING)?));
         }

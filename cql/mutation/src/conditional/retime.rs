@@ -34,6 +34,10 @@ fn update(update: &PartitionUpdate, table: Option<&Table>, time: WriteTime) -> P
         rows: Vec::with_capacity(update.rows.len() + 1),
         ..PartitionUpdate::default()
     };
+    if let Some(capture) = &update.capture {
+        let capture = retimed.capture.insert(capture.clone());
+        capture.time = capture.time.map(|old| later(old, time));
+    }
     let rows = update.rows.iter();
     retimed
         .rows

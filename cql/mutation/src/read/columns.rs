@@ -51,6 +51,7 @@ impl ColumnSet {
             .iter()
             .chain(table.regulars())
             .map(|column| column.number)
+            .chain(table.is_cdc_log().then_some(cql_schema::cdc::RECORD))
             .collect()
     }
 

@@ -218,6 +218,7 @@ impl PartitionRows {
         let slices = slices_after(command, &self.key, resume);
         let slices = slices_up_to(&slices, command.order, self.complete_to.as_ref());
         let PartitionUpdate {
+            capture: _,
             deletion: _,
             static_row,
             tombstones,

@@ -9,6 +9,7 @@
 
 mod algebra;
 mod borrowed_batches;
+mod cdc;
 mod collections;
 mod conditional;
 mod counters;

@@ -15,6 +15,7 @@ use node_replica::{
 use system_tables::system::batchlog_v2;
 
 use super::Coordinator;
+use crate::cdc::FeedRequest;
 use crate::options::RequestOptions;
 use crate::plan::{InlineRows, ReadPath, Replicas, plan_read};
 use crate::read::{
@@ -119,6 +120,15 @@ impl Coordinator {
             command,
             options,
         )
+    }
+
+    /// Reads a page of `CHANGES(t)`. With nothing new, it waits for up to half of its timeout.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub fn read_changes(&self, request: FeedRequest, options: RequestOptions) -> PendingRead {
+        self.local.tracer().note_table(request.feed.id);
+        Box::pin(Rc::clone(&self.feed).read(request, options))
     }
 
     /// As [`Coordinator::read`], but always on a general path, and with all errors in the future.
@@ -272,6 +282,7 @@ impl Coordinator {
                 replicas,
             ),
             ReadPath::VectorSearch(replicas) => paged(RowSource::VectorSearch, replicas),
+            ReadPath::CdcLog(_) => self.read_cdc_log(table, command, options),
             ReadPath::Paxos => self.read_serial(table, command, options),
             ReadPath::CachedSystemTable => {
                 let result = self.system.read_cached(state, table, command)?;
@@ -391,6 +402,17 @@ impl Coordinator {
         };
         self.paxos
             .read(Arc::clone(table), keys.clone(), command.clone(), options)
+    }
+
+    #[inline(never)]
+    fn read_cdc_log(
+        &self,
+        log: &Arc<Table>,
+        command: &ReadCommand,
+        options: RequestOptions,
+    ) -> PendingRead {
+        let (feed, log, command) = (Rc::clone(&self.feed), Arc::clone(log), command.clone());
+        Box::pin(async move { feed.logs.read(&log, &command, options).await })
     }
 
     #[cold]

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use cql_mutation::cdc::{self, Capture, Capturer, OldRows};
 use cql_mutation::{
     ConditionError, ConditionalResult, ConditionalUpdate, Mutation, PartitionUpdate, ReadCommand,
     ReadResult,
@@ -20,6 +21,7 @@ use super::old_commit::update_to_resend;
 use super::prune::Committed;
 use super::round::Acceptors;
 use super::service::{CasOptions, Paxos};
+use crate::cdc::copy_late_commit;
 use crate::quorum::Quorum;
 use crate::read::PagedRead;
 use crate::write::{Derived, PendingWrite};
@@ -175,8 +177,17 @@ impl Attempt<'_> {
             )?));
         }
         self.paxos.counters.cas_recovered.add(1);
-        self.commit(self.ballot, &value, None, self.acceptors.quorum.clone())?
-            .await?;
+        let mut update = value.update().map_err(WriteError::from)?;
+        if injected_bug!(self.paxos.bugs, CdcPaxosRecoveryWithoutLog) {
+            update.capture = Capture::without_records(&self.acceptors.partition.table);
+        }
+        self.commit(
+            self.ballot,
+            &value,
+            Some(update),
+            self.acceptors.quorum.clone(),
+        )?
+        .await?;
         Ok(Progress::Again)
     }
 
@@ -199,12 +210,19 @@ impl Attempt<'_> {
                     Some(rows) => rows,
                     None => Box::pin(self.read_page(goal)).await?.into_result(),
                 };
-                match conditional.evaluate(&self.acceptors.partition.table, rows, self.ballot.0) {
-                    Ok((ConditionalResult::Applied { has_newer_cells }, update)) => {
+                match cdc::evaluate(
+                    &self.acceptors.partition.table,
+                    conditional,
+                    rows,
+                    self.ballot.0,
+                ) {
+                    Ok((ConditionalResult::Applied { has_newer_cells }, update, old_rows)) => {
                         memory.has_newer_cells = has_newer_cells;
-                        return self.write(update.unwrap_or_default(), memory).await;
+                        return self
+                            .write(update.unwrap_or_default(), old_rows, memory)
+                            .await;
                     }
-                    Ok((ConditionalResult::NotApplied(rows), _)) => Decided::NotApplied(Ok(rows)),
+                    Ok((ConditionalResult::NotApplied(rows), ..)) => Decided::NotApplied(Ok(rows)),
                     Err(error) => Decided::NotApplied(Err(error)),
                 }
             }
@@ -218,9 +236,22 @@ impl Attempt<'_> {
 
     async fn write(
         &self,
-        update: PartitionUpdate,
+        mut update: PartitionUpdate,
+        old_rows: Option<OldRows>,
         memory: &mut Memory,
     ) -> Result<Progress, Failure> {
+        // The capture is part of the value, so whoever finishes that logs it.
+        let (partition, clock) = (&self.acceptors.partition, &self.paxos.ballots.clock);
+        if partition.table.options.cdc.enabled {
+            let capturer = Capturer {
+                table: &partition.table,
+                id: cdc::id_of_write(partition.token, self.ballot.0),
+                time: clock.newest_time(),
+                now: clock.expiry_seconds(),
+            };
+            let captured = capturer.capture(&partition.key, &mut update, old_rows);
+            captured.map_err(WriteError::from)?;
+        }
         // Only now are the deletions of list elements known. A value that cannot be committed would block the partition.
         self.paxos
             .check_size(&self.acceptors.partition, update.encoded_len())?;
@@ -253,7 +284,7 @@ impl Attempt<'_> {
         let command = match goal {
             Goal::Write(conditional) => ReadCommand {
                 page: options.read_limit,
-                ..conditional.read.clone()
+                ..cdc::widen(&acceptors.partition.table, conditional).into_owned()
             },
             Goal::Read(command) => command.clone(),
             Goal::Settle(_) => unreachable!("settling reads no rows"),
@@ -351,6 +382,10 @@ impl Attempt<'_> {
                 .map_err(|error| WriteError::Failed(WriteCause::Paxos(error)))?,
         };
         let (table, key) = (&partition.table, partition.key.clone());
+        let captured = update
+            .capture
+            .is_some()
+            .then(|| Mutation::new(table, key.clone(), update.clone()));
         let mutation = Mutation {
             table: table.id,
             key: key.clone(),
@@ -377,9 +412,16 @@ impl Attempt<'_> {
             leader: None,
             on_all_acknowledged: Some(Box::new(move || pruner.add(id, key, committed))),
         };
-        Ok(self
-            .paxos
-            .writer
-            .write_derived(state, quorum, mutation, derived, *deadline))
+        let context = RequestContext::new(state, quorum.level(), *deadline);
+        let writer = Rc::clone(&self.paxos.writer);
+        let writing = writer.write_derived(state, quorum, mutation, derived, *deadline);
+        let Some(captured) = captured else {
+            return Ok(writing);
+        };
+        Ok(Box::pin(async move {
+            writing.await?;
+            let copying = copy_late_commit(&writer, captured, truncation, context);
+            copying.await.map_err(WriteError::into_partial)
+        }))
     }
 }

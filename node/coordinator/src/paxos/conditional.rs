@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation};
+use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, cdc};
 use cql_types::Consistency;
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
@@ -153,7 +153,9 @@ impl Paxos {
         options: &CasOptions,
         deadline: Deadline,
     ) -> Result<ConditionalResult, CasError> {
-        let short_read = Some(Arc::new(conditional.read.clone()));
+        let short_read = Some(Arc::new(
+            cdc::widen(&partition.table, conditional).into_owned(),
+        ));
         match Transaction::new(self, partition, options, deadline)
             .run(Goal::Write(conditional), short_read)
             .await?

@@ -5,6 +5,7 @@
 //! such replicas would look settled. But an old update must not undo a delete whose tombstone is purged. So an old commit
 //! carries what is left of its update on a replica that has applied it.
 
+use cql_mutation::cdc::Capture;
 use cql_mutation::{
     PartitionUpdate, PartitionUpdateBuilder, Partitions, ReadCommand, Slice, Slices,
 };
@@ -70,7 +71,11 @@ pub(super) async fn update_to_resend(
         return Ok(update);
     };
     match Box::pin(read_rows(paxos, acceptors, holder, &update)).await {
-        Ok(Some(stored)) => Ok(update.surviving_in(&stored, now)),
+        // What is left is not the write that the CDC log must show. Reads and repairs copy its records from the holders.
+        Ok(Some(stored)) => Ok(PartitionUpdate {
+            capture: Capture::without_records(table),
+            ..update.surviving_in(&stored, now)
+        }),
         // The partition must not stay blocked by a row that no response can hold.
         Ok(None) | Err(ReadError::RowOutgrowsPage | ReadError::Rejected(_)) => Ok(update),
         Err(error) => Err(WriteError::Unreachable(WriteCause::CommitUnreadable(

@@ -26,6 +26,8 @@ pub enum ReadPath<'p> {
     BatchlogV1,
     /// This node's mutation fragments of a base table are read, whatever the level is.
     MutationFragments(&'p Arc<Table>),
+    /// The stored partitions of each stream of a CDC log are merged.
+    CdcLog(Replicas),
     /// Replicas name their nearest rows, which are then read and scored again.
     VectorSearch(Replicas),
     /// The partitions are read at SERIAL or LOCAL_SERIAL.
@@ -136,6 +138,9 @@ pub(crate) fn plan_read<'p>(
     }
     check_level(state, &route, table, level)?;
     let replicas = Replicas::of(table, level);
+    if table.is_cdc_log() {
+        return Ok(ReadPath::CdcLog(replicas));
+    }
     if planner.uses_fast_paths
         && let Some((rows, [key, others @ ..])) = inline_rows(command)
     {
@@ -301,6 +306,7 @@ impl fmt::Display for ReadPath<'_> {
             Self::BatchlogV1 => f.write_str("a scan of the stored batchlog"),
             Self::MutationFragments(_) => f.write_str("a read of this node's mutation fragments"),
             Self::VectorSearch(replicas) => write!(f, "a vector search on {replicas}"),
+            Self::CdcLog(replicas) => write!(f, "a merge of CDC streams from {replicas}"),
             Self::Paxos => f.write_str("a read by Paxos"),
             Self::Inline { rows, shard, .. } => match rows {
                 InlineRows::Single => write!(f, "an inline read on shard {shard}"),

@@ -59,6 +59,16 @@ pub enum WritePath {
     Counter,
 }
 
+impl WritePath {
+    /// Whether Raft groups commit the write.
+    pub(crate) const fn is_strongly_consistent(self) -> bool {
+        matches!(
+            self,
+            Self::StronglyConsistent | Self::Transaction | Self::StronglyConsistentBatchlog
+        )
+    }
+}
+
 /// How a conditional update is decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CasPath {

@@ -29,7 +29,7 @@ const REPAIR_BACKOFF: Duration = Duration::from_secs(10);
 pub(crate) struct ReplicatedReader {
     pub(super) local: Rc<LocalShards>,
     pub(super) remote: Rc<RemoteReplicas>,
-    pub(super) strong: Rc<StrongClient>,
+    pub(crate) strong: Rc<StrongClient>,
     pub(super) counters: Arc<CoordinatorCounters>,
     pub(super) bugs: InjectedBugs,
     pub(super) clock: Arc<NodeClock>,

@@ -13,6 +13,7 @@ use node_strong::{Interrupted, LockSet, Operation, Outcome, StrongClient, Transa
 
 use super::changes::{ViewChanges, Violation, read_of_old_rows};
 use super::replay::{missed_part, read_stored};
+use crate::cdc::capture_transaction;
 use crate::remote_replicas::RemoteReplicas;
 
 /// The base rows that a mutation changes, with the route whose views they were read for.
@@ -139,7 +140,7 @@ impl StrongViewWriter {
         })
     }
 
-    /// Completes a part of a batch that was logged before its table had the view.
+    /// Completes a part of a batch that was logged before its table had the view, or whose table has CDC.
     async fn replay(
         &self,
         (table, truncation): (&Table, WriteTime),
@@ -192,6 +193,16 @@ impl StrongViewWriter {
                     mut mutations,
                     old_rows,
                 } = body(transaction).await?;
+                if self.local.state().captures_any(&mutations) {
+                    let now = self.clock.expiry_seconds();
+                    Box::pin(capture_transaction(
+                        &self.local,
+                        transaction,
+                        &mut mutations,
+                        now,
+                    ))
+                    .await?;
+                }
                 if self.has_views(&mutations) {
                     let updates = self.updates(transaction, &mutations, old_rows, &mut views);
                     match Box::pin(updates).await? {

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::{Consistency, HostId, WriteTime};
 use node_env::{Deadline, InjectedBugs, NodeClock, Setting, injected_bug};
+use node_replica::cdc::refresh_captures;
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::{fence_of, tables_of};
 use node_replica::{
@@ -131,7 +132,7 @@ impl InFlightWrites {
         let (id, request, origin) = self.open(
             state,
             &quorum,
-            &mutations,
+            &mut mutations,
             &attempt,
             derived.on_all_acknowledged,
             Client::Future(client),
@@ -182,8 +183,14 @@ impl InFlightWrites {
             writer,
             attempt,
         };
-        let (id, request, origin) =
-            self.open(state, &replicas.quorum, &mutations, &attempt, None, client);
+        let (id, request, origin) = self.open(
+            state,
+            &replicas.quorum,
+            &mut mutations,
+            &attempt,
+            None,
+            client,
+        );
         let (local_host, deadline) = (state.local.host_id, attempt.deadline);
         let mut applied = None;
         for (host, peer) in &replicas.peers {
@@ -212,7 +219,7 @@ impl InFlightWrites {
         &self,
         state: &Rc<ShardView>,
         quorum: &Quorum,
-        mutations: &[Mutation],
+        mutations: &mut [Mutation],
         attempt: &Attempt,
         on_all_acknowledged: Option<Box<dyn FnOnce()>>,
         client: Client,
@@ -221,6 +228,7 @@ impl InFlightWrites {
             quorum.is_reachable(),
             "a write requires more responses than it has replicas: {quorum:?}"
         );
+        refresh_captures(state, self.local.replica().clock(), mutations);
         let level = tables_of(mutations)
             .any(|table| state.has_views(table))
             .then_some(attempt.level);

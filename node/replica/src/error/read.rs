@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cql_mutation::PageLimit;
+use cql_mutation::cdc::{ExpandError, PositionError};
 use cql_schema::Table;
 use cql_types::{Consistency, HostId};
 use node_rpc::{CallError, RequestTooLarge, ResponseTooLarge};
@@ -70,6 +71,12 @@ pub enum ReadCause {
         "the paging state belongs to another statement, or to a partition that this node does not store; fetch all pages from one node"
     )]
     FragmentPagingState,
+    /// A feed cannot go on without a gap.
+    #[error(transparent)]
+    FeedPosition(PositionError),
+    /// A change record cannot be shown.
+    #[error(transparent)]
+    ChangeRecord(Box<ExpandError>),
     /// The level is for writes.
     #[error("{0} ConsistencyLevel is only supported for writes")]
     WriteOnlyConsistency(Consistency),
@@ -163,6 +170,22 @@ pub enum ReadCause {
     /// The read repair did not end in time.
     #[error("the replicas differ, and read repair timed out")]
     RepairTimedOut,
+}
+
+impl From<PositionError> for ReadError {
+    fn from(error: PositionError) -> Self {
+        Self::Rejected(ReadCause::FeedPosition(error))
+    }
+}
+
+impl From<ExpandError> for ReadError {
+    fn from(error: ExpandError) -> Self {
+        let kind = match error {
+            ExpandError::NewerSchema => Self::Timeout,
+            ExpandError::Damaged(_) => Self::Failed,
+        };
+        kind(ReadCause::ChangeRecord(Box::new(error)))
+    }
 }
 
 impl From<FetchError> for ReadCause {

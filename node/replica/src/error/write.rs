@@ -1,6 +1,7 @@
 //! Why a write failed, and whether it may have been applied.
 
 use cql_mutation::ConditionError;
+use cql_mutation::cdc::CaptureError;
 use cql_types::{HostId, KeyError, TableId};
 use node_env::{DeadlinePassed, Injected};
 use node_paxos::FormatError;
@@ -62,6 +63,12 @@ pub enum WriteCause {
     /// The table was dropped.
     #[error("unconfigured table (id {0})")]
     NoTable(TableId),
+    /// Its CDC log cannot hold it.
+    #[error(transparent)]
+    Capture(CaptureError),
+    /// The old rows cannot be read, for this reason.
+    #[error("the rows for the CDC images of the write cannot be read: {0}")]
+    CdcImages(Box<str>),
     /// The level is for lightweight transactions.
     #[error("You must use conditional updates for serializable writes")]
     SerialConsistency,
@@ -264,6 +271,12 @@ pub enum WriteCause {
     /// An injection point failed it.
     #[error(transparent)]
     Injected(Injected),
+}
+
+impl From<CaptureError> for WriteError {
+    fn from(error: CaptureError) -> Self {
+        Self::Rejected(WriteCause::Capture(error))
+    }
 }
 
 impl From<TableError> for WriteError {

@@ -39,7 +39,11 @@ impl ReplicaService {
         }
         let state = self.local.state();
         let mut wanted = Vec::with_capacity(mutations.len());
-        for (truncation, mutation) in truncations.into_iter().zip(mutations) {
+        for (truncation, mut mutation) in truncations.into_iter().zip(mutations) {
+            // The log partition that its coordinator chose may be in another tablet by now.
+            if let Some(capture) = &mut mutation.update.capture {
+                capture.token = None;
+            }
             // Rejecting what this node's log can never take would hold up all hints behind it.
             let fits = logged_bytes(std::slice::from_ref(&mutation)) <= self.local.batch_max();
             if !fits {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cql_mutation::{
     BorrowedBatch, ClusteringKey, Mutation, MutationHeader, PARTITION_END, RowBuf, RowMutation,
 };
-use cql_types::{Space, TableId, WriteTime};
+use cql_types::{CdcStream, Space, TableId, Token, WriteTime};
 use futures_util::future::select;
 use node_env::{Deadline, injected_bug};
 use node_paxos::state_row;
@@ -16,6 +16,7 @@ use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
 use super::views::ViewWriter;
+use crate::cdc::{log_token, refresh_captures, take_log_mutations};
 use crate::error::ApplyError;
 use crate::fallback::{ApplyOutcome, Fallback};
 use crate::fencing::{Fence, FencingToken, Origin};
@@ -25,7 +26,7 @@ use crate::messages::mutations::{borrow, single};
 use crate::messages::write::WriteRequest;
 use crate::request::Write;
 use crate::truncation::tables_of;
-use crate::view::ShardView;
+use crate::view::{Route, ShardView};
 use crate::view_updates::Applied;
 use crate::write_routing::logged_bytes;
 
@@ -150,6 +151,7 @@ impl Replica {
         let route = view.route(table)?;
         let is_ordinary = route.owner(token) == Some(self.shard)
             && route.views().is_empty()
+            && route.cdc_log().is_none()
             && !self.pending_tablets.borrow().any_pending()
             && !self.store.disk().is_full()
             && match origin.fencing_token {
@@ -208,7 +210,17 @@ impl Replica {
         origin: Origin,
     ) -> Result<LogPosition, ApplyError> {
         let view = self.state();
+        if matches!(origin.fencing_token, FencingToken::Planned(_)) {
+            refresh_captures(&view, &self.clock, &mut mutations);
+        }
+        // A quorum must have a change record in the same partition, or a read could miss it.
+        let lacks_log_partition = |one: &Mutation| {
+            let capture = one.update.capture.as_ref();
+            capture.is_some_and(|capture| capture.token.is_some())
+                && self.chosen_log_token(&view, one).is_none()
+        };
         match self.check(&view, &mut mutations, origin.fencing_token)? {
+            _ if mutations.iter().any(lacks_log_partition) => Err(ApplyError::Stale),
             _ if origin.fencing_token.is_replicated() && !view.knows_columns(&mutations) => {
                 Err(ApplyError::MustWait(mutations))
             }
@@ -266,9 +278,13 @@ impl Replica {
         let mut has_paxos_state = false;
         for mut mutation in mutations {
             let route = view.route(mutation.table);
-            let space = route.and_then(|route| route.space(mutation.token));
-            let space = space.ok_or(ApplyError::NoTable(mutation.table))?;
-            match state_row::take(&mut mutation.update) {
+            let place = route.and_then(|route| Some((route.space(mutation.token)?, route)));
+            let (space, route) = place.ok_or(ApplyError::NoTable(mutation.table))?;
+            let state = state_row::take(&mut mutation.update);
+            if mutation.update.capture.is_some() {
+                self.add_change_records(view, &route, &mut mutation, &mut batch)?;
+            }
+            match state {
                 None => batch.mutations.push((space, mutation)),
                 Some(state) => {
                     has_paxos_state = true;
@@ -276,12 +292,56 @@ impl Replica {
                 }
             }
         }
+        let mut later = Vec::new();
+        if injected_bug!(self.store.bugs(), CdcLogInOwnFrame) {
+            let is_record =
+                |(_, one): &mut (Space, Mutation)| one.partitioner == cql_types::Partitioner::Cdc;
+            later.extend(batch.mutations.extract_if(.., is_record));
+        }
         let position = self.store.apply(batch)?;
+        if !later.is_empty() {
+            self.store.apply(WriteBatch {
+                mutations: later,
+                assigned,
+            })?;
+        }
         if has_paxos_state && !injected_bug!(self.store.bugs(), SkipPaxosSync) {
             // A commit too: once a majority has it, the next proposal replaces the only other copy of its value.
             self.store.require_sync(position);
         }
         Ok(position)
+    }
+
+    /// The token that a coordinator has chosen for the change records of a write, if this shard serves it.
+    fn chosen_log_token(&self, view: &ShardView, write: &Mutation) -> Option<Token> {
+        let token = write.update.capture.as_ref()?.token?;
+        let pending_tablets = self.pending_tablets.borrow();
+        let is_served = view
+            .route(write.table)
+            .is_none_or(|route| route.owner(token) == Some(self.shard))
+            && (!pending_tablets.any_pending()
+                || pending_tablets.holds(write.table, token, self.address(view)));
+        (is_served && CdcStream::of(token) == CdcStream::of(write.token)).then_some(token)
+    }
+
+    /// Takes the capture out of a write, and adds its change records to the batch.
+    #[inline(never)]
+    fn add_change_records(
+        &self,
+        view: &ShardView,
+        route: &Route,
+        write: &mut Mutation,
+        batch: &mut WriteBatch,
+    ) -> Result<(), ApplyError> {
+        let own = || log_token(write.token, route.tablet(write.token).last_token);
+        let token = self.chosen_log_token(view, write).unwrap_or_else(own);
+        for record in take_log_mutations(route, write, token) {
+            let space = view.space(record.table, token);
+            batch
+                .mutations
+                .push((space.ok_or(ApplyError::NoTable(record.table))?, record));
+        }
+        Ok(())
     }
 
     /// Adds a mutation to a batch, and its Paxos state row in the companion space.

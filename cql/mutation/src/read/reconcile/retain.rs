@@ -330,6 +330,7 @@ impl<'c> Reconciler<'c> {
             static_row: None,
             tombstones: ranges.unwrap_or_default().in_slices(&read),
             rows: merged(rows),
+            capture: None,
         });
         update.static_row(RowBuf::merged_all(static_rows));
         let update = update.finish();

@@ -1,0 +1,13 @@
+//! Change data capture on a coordinator; see `docs/internals/cdc.md`.
+
+mod capture;
+mod feed;
+mod frontier;
+mod log_reader;
+mod transaction;
+
+pub(crate) use capture::{CapturedWrite, copy_late_commit, copy_late_writes};
+pub(crate) use feed::Feed;
+pub use feed::{FeedRequest, FeedStart};
+pub(crate) use log_reader::LogReader;
+pub(crate) use transaction::capture_transaction;

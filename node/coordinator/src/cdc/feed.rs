@@ -1,0 +1,364 @@
+//! `CHANGES(t)`: the changes after a position, up to a frontier that no acknowledged write can still precede.
+
+use std::cell::Cell;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::cdc::{
+    FeedKey, FeedPage, FeedPosition, MAX_DELAY_MICROS, PositionError, RecordMerge, oldest_kept,
+};
+use cql_mutation::{Order, Slice, Slices};
+use cql_schema::Table;
+use cql_types::{CdcStream, Consistency, WriteTime, length_u32};
+use node_env::Deadline;
+use node_replica::{
+    LogPosition, ReadCause, ReadDeadline, ReadError, ReadPage, RequestContext, WriteError,
+};
+use tokio::sync::Semaphore;
+
+use super::frontier::Groups;
+use super::log_reader::{LogRead, LogReader, Tokens};
+use crate::options::RequestOptions;
+
+const MICROS: i64 = 1_000_000;
+
+/// An eventually consistent feed stays this far behind its clock: the delay of a write, two seconds
+/// between the clocks of nodes, and one to spare.
+const LAG_MICROS: i64 = MAX_DELAY_MICROS + 3 * MICROS;
+
+/// Every step visits all tablets, so a reader that has caught up lets changes gather for this long.
+const EVENTUAL_STEP: Duration = Duration::from_secs(1);
+const STRONG_STEP: Duration = Duration::from_millis(100);
+
+/// The tablets of an idle table commit the time this often, so that positions do not expire.
+const RENEWAL_SECONDS: u32 = 60;
+
+/// The feeds of a shard watch at most so many tablets, because each may hold a call to another node. Further feeds poll.
+const WATCHES_MAX: usize = 256;
+
+/// What a client asks of a feed.
+#[derive(Debug, Clone)]
+pub struct FeedRequest {
+    /// The [feed table](cql_schema::cdc::feed_table) whose rows it wants.
+    pub feed: Arc<Table>,
+    /// Where they begin.
+    pub start: FeedStart,
+    /// The streams to merge.
+    pub streams: RangeInclusive<CdcStream>,
+    /// The page ends with the write or transaction that reaches so many rows.
+    pub limit: u64,
+}
+
+/// Where a page of a feed begins.
+#[derive(Debug, Clone)]
+pub enum FeedStart {
+    /// At the oldest change that is kept.
+    Oldest,
+    /// The page has only a position, which all writes that are acknowledged later follow.
+    Now,
+    /// After a position of an earlier page.
+    After(FeedPosition),
+}
+
+/// Serves the feeds of one shard.
+pub(crate) struct Feed {
+    pub(crate) logs: LogReader,
+    watches: Semaphore,
+}
+
+/// One request.
+struct Poll<'p> {
+    feed: &'p Feed,
+    request: &'p FeedRequest,
+    base: &'p Arc<Table>,
+    read: LogRead<'p>,
+    /// Until then it waits for changes.
+    waits_until: Deadline,
+}
+
+impl Feed {
+    pub(crate) const fn new(logs: LogReader) -> Self {
+        Self {
+            logs,
+            watches: Semaphore::const_new(WATCHES_MAX),
+        }
+    }
+
+    /// Reads a page.
+    pub(crate) async fn read(
+        self: Rc<Self>,
+        request: FeedRequest,
+        options: RequestOptions,
+    ) -> Result<ReadPage, ReadError> {
+        let reader = &self.logs.reader;
+        let timeout = options
+            .timeout
+            .unwrap_or_else(|| reader.options.get().read_timeout);
+        let (deadline, (base, log)) = (
+            ReadDeadline::after(timeout),
+            self.logs.tables(&request.feed)?,
+        );
+        // Drivers default to LOCAL_ONE, which would skip the writes that one replica lacks.
+        let level = Some(options.level)
+            .filter(|level| matches!(level, Consistency::LocalQuorum | Consistency::All))
+            .unwrap_or(Consistency::Quorum);
+        let poll = Poll {
+            feed: &self,
+            request: &request,
+            base: &base,
+            read: LogRead {
+                log: &log,
+                context: RequestContext::new(&reader.local.state(), level, deadline.at),
+                depends_on: Cell::new(LogPosition::NONE),
+            },
+            waits_until: Deadline::after(timeout / 2),
+        };
+        let page = deadline
+            .at
+            .run(poll.run())
+            .await
+            .map_err(|_| deadline.timed_out())??;
+        Ok(ReadPage::of(page.finish(), poll.read.depends_on.get()))
+    }
+}
+
+fn raft_failed(error: WriteError) -> ReadError {
+    match error {
+        WriteError::Unavailable(unavailable) => ReadError::Unavailable(unavailable),
+        error @ WriteError::Overloaded(_) => {
+            ReadError::Overloaded(ReadCause::Raft(Box::new(error)))
+        }
+        error => ReadError::Timeout(ReadCause::Raft(Box::new(error))),
+    }
+}
+
+impl Poll<'_> {
+    fn now(&self) -> WriteTime {
+        self.feed.logs.reader.local.replica().clock().newest_time()
+    }
+
+    fn truncation(&self) -> WriteTime {
+        self.feed
+            .logs
+            .reader
+            .local
+            .state()
+            .last_truncation([self.base.id])
+    }
+
+    fn tablets(&self) -> Result<Vec<Tokens>, ReadError> {
+        self.feed.logs.tablets(self.read.log, &self.request.streams)
+    }
+
+    fn groups<'g>(&'g self, tablets: &'g [Tokens], truncation: WriteTime) -> Groups<'g> {
+        let reader = &self.feed.logs.reader;
+        Groups {
+            client: &reader.replicated.strong,
+            table: self.base,
+            truncation,
+            tablets,
+            context: self.read.context,
+            bugs: reader.local.state().local.bugs,
+        }
+    }
+
+    async fn pause(&self, duration: Duration) {
+        tokio::time::sleep(duration.min(self.waits_until.remaining())).await;
+    }
+
+    async fn run(&self) -> Result<FeedPage, ReadError> {
+        let mut page = FeedPage::new(self.first_position().await?);
+        if matches!(self.request.start, FeedStart::Now) {
+            return Ok(page);
+        }
+        let mut may_renew = true;
+        loop {
+            self.let_changes_gather(page.position().key.time).await;
+            let is_current = self.check(page.position())?;
+            if self.truncation() > page.position().truncation {
+                return Ok(self.truncated(page.position().clone()));
+            }
+            // The client prepares its statement again, and gets the new columns.
+            if !is_current {
+                return Ok(page);
+            }
+            let has_caught_up = self.step(&mut page, std::mem::take(&mut may_renew)).await?;
+            if page.is_empty() && has_caught_up && self.base.is_strongly_consistent {
+                self.await_write(page.position()).await?;
+            }
+            if !page.is_empty() || self.waits_until.has_passed() {
+                return Ok(page);
+            }
+        }
+    }
+
+    async fn first_position(&self) -> Result<FeedPosition, ReadError> {
+        let streams = self.request.streams.clone();
+        if let FeedStart::After(position) = &self.request.start {
+            // Its last page came from a node that knew more of group 0 than this one does.
+            let known = self.feed.logs.reader.local.state().time();
+            if position.table == self.base.id
+                && known < position.generation.max(position.truncation)
+            {
+                return Err(ReadError::stale());
+            }
+            self.check(position)?;
+            return Ok(FeedPosition {
+                streams,
+                ..position.clone()
+            });
+        }
+        let log = self.base.active_cdc_log().ok_or(PositionError::Disabled)?;
+        let (mut key, truncation) = loop {
+            let (tablets, truncation) = (self.tablets()?, self.truncation());
+            if let Some(key) = self
+                .frontier(&self.groups(&tablets, truncation), None, true)
+                .await?
+            {
+                break (key, truncation);
+            }
+        };
+        if matches!(self.request.start, FeedStart::Oldest) {
+            key = key.min(oldest_kept(self.base, self.now()));
+        }
+        Ok(FeedPosition {
+            key,
+            table: self.base.id,
+            generation: log.generation,
+            truncation,
+            streams,
+        })
+    }
+
+    /// Checks that no gap follows a position, and returns whether the table is still that of the statement.
+    fn check(&self, position: &FeedPosition) -> Result<bool, ReadError> {
+        let (base, _) = self.feed.logs.tables(&self.request.feed)?;
+        position.check(&base, &self.request.streams, self.now())?;
+        Ok(base.version == self.request.feed.version)
+    }
+
+    fn truncated(&self, mut position: FeedPosition) -> FeedPage {
+        let truncation = self.truncation();
+        // A coordinator that had missed the truncation may have delivered later writes, which must come again.
+        if !self.base.is_strongly_consistent {
+            position.key = position
+                .key
+                .min(FeedKey::after(WriteTime(truncation.0 - LAG_MICROS)));
+        }
+        let mut page = FeedPage::new(position);
+        page.add_truncation(truncation);
+        page
+    }
+
+    async fn let_changes_gather(&self, since: WriteTime) {
+        let (lag, step) = if self.base.is_strongly_consistent {
+            (0, STRONG_STEP)
+        } else {
+            (LAG_MICROS, EVENTUAL_STEP)
+        };
+        let gathered = u64::try_from(self.now().0 - lag - since.0).unwrap_or(0);
+        if let Some(rest) = step.checked_sub(Duration::from_micros(gathered)) {
+            self.pause(rest).await;
+        }
+    }
+
+    /// The key up to which the log is complete, which it is known to be up to `known`. `None`, after
+    /// a pause, if this node and a Raft group disagree on a split, a merge or a truncation.
+    async fn frontier(
+        &self,
+        groups: &Groups<'_>,
+        known: Option<FeedKey>,
+        renews: bool,
+    ) -> Result<Option<FeedKey>, ReadError> {
+        if !self.base.is_strongly_consistent {
+            return Ok(Some(FeedKey::after(WriteTime(self.now().0 - LAG_MICROS))));
+        }
+        let finding = async {
+            let key = FeedKey::after(groups.last_write_time(renews).await?);
+            if Some(key) > known {
+                groups.advance_to(key.time).await?;
+            }
+            Ok(key)
+        };
+        match finding.await {
+            Ok(key) => Ok(Some(key)),
+            Err(WriteError::Stale) => {
+                tokio::time::sleep(STRONG_STEP).await;
+                Ok(None)
+            }
+            Err(error) => Err(raft_failed(error)),
+        }
+    }
+
+    fn needs_renewal(&self, position: &FeedPosition) -> bool {
+        let former = self.base.dependents.cdc_log.and_then(|log| log.former_ttl);
+        let ttls = former
+            .map(|(ttl, _)| ttl)
+            .into_iter()
+            .chain([self.base.options.cdc.ttl]);
+        let quarters = ttls.filter(|ttl| *ttl != 0).map(|ttl| ttl / 4);
+        self.now().0 - position.key.time.0
+            > i64::from(quarters.fold(RENEWAL_SECONDS, Ord::min)) * MICROS
+    }
+
+    /// Adds the next changes to an empty page, and returns whether it has reached the frontier.
+    async fn step(&self, page: &mut FeedPage, may_renew: bool) -> Result<bool, ReadError> {
+        let (position, tablets) = (page.position().clone(), self.tablets()?);
+        let groups = self.groups(&tablets, position.truncation);
+        let renews = may_renew && self.needs_renewal(&position);
+        let Some(frontier) = self.frontier(&groups, Some(position.key), renews).await? else {
+            return Ok(false);
+        };
+        if frontier <= position.key {
+            return Ok(true);
+        }
+        let FeedRequest {
+            feed,
+            streams,
+            limit,
+            ..
+        } = self.request;
+        let slices = Slices::new([Slice {
+            start: position.key.end(),
+            end: frontier.end(),
+        }]);
+        let stream_count = streams.end().index() - streams.start().index() + 1;
+        let partitions = tablets.len().max(stream_count.into()) as u64;
+        let merge = RecordMerge::new(slices, Order::Forward, true, *limit, partitions);
+        let merged = self
+            .feed
+            .logs
+            .merge(&self.read, &tablets, *streams.end(), merge)
+            .await?;
+        // Records may have expired during the read. A tablet that was split meanwhile may have logged
+        // a prepared transaction in the half that was read first.
+        let is_valid = self.check(&position)?
+            && self.truncation() == position.truncation
+            && (!self.base.is_strongly_consistent || self.tablets()? == tablets);
+        if is_valid {
+            page.add((self.base, feed), &merged, frontier, *limit)?;
+        }
+        Ok(page.position().key == frontier)
+    }
+
+    /// Returns when a strongly consistent table may have a write after a position.
+    async fn await_write(&self, position: &FeedPosition) -> Result<(), ReadError> {
+        let tablets = self.tablets()?;
+        let count = length_u32(tablets.len());
+        if let Ok(_permits) = self.feed.watches.try_acquire_many(count) {
+            let groups = self.groups(&tablets, position.truncation);
+            if let Ok(true) = self
+                .waits_until
+                .run(groups.await_write(position.key.time))
+                .await
+            {
+                return Ok(());
+            }
+        }
+        self.pause(STRONG_STEP.max(Duration::from_millis(count.into())))
+            .await;
+        Ok(())
+    }
+}
