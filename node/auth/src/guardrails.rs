@@ -352,6 +352,10 @@ fn changed<T>(diffs: &[Diff<T>], is_same: impl Fn(&T, &T) -> bool) -> impl Itera
 
 /// How many windows the default TTL of a table spans, if it is compacted by time windows.
 fn time_windows(table: &Table) -> Option<u64> {
+    // The user does not choose the compaction of a CDC log.
+    if table.is_cdc_log() {
+        return None;
+    }
     let option = |name| table.options.compaction.get(name).map(String::as_str);
     option("class").filter(|class| class.ends_with("TimeWindowCompactionStrategy"))?;
     let unit = match option("compaction_window_unit") {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use cql_schema::cdc::LOG_SUFFIX;
 use cql_schema::{KeyspaceKind, Schema, Table};
 use cql_syntax::Permission::{
     self, Alter, Authorize, Create, Describe, Drop, Execute, Modify, Select, SelectMasked, Unmask,
@@ -74,7 +75,20 @@ impl From<&Table> for Resource {
     }
 }
 
+/// The name in [`Resource::governing`].
+pub(crate) fn governing_name(table: &Table) -> Arc<str> {
+    match table.name.strip_suffix(LOG_SUFFIX) {
+        Some(base) if table.is_cdc_log() => base.into(),
+        Some(_) | None => Arc::clone(&table.name),
+    }
+}
+
 impl Resource {
+    /// The table whose permissions apply to a table: itself, or the base table of a CDC log.
+    pub(crate) fn governing(table: &Table) -> Self {
+        Self::Table(Arc::clone(&table.keyspace), governing_name(table))
+    }
+
     /// Itself, and all above it.
     pub(crate) fn chain(&self) -> impl Iterator<Item = Self> + use<> {
         std::iter::successors(Some(self.clone()), |below| {

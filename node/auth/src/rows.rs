@@ -110,7 +110,7 @@ pub fn permission_rows_for_schema_change(
     for diff in &delta.tables {
         match diff {
             // The permissions on its base table govern it.
-            Diff::Created(table) if table.view.is_some() => {}
+            Diff::Created(table) if table.view.is_some() || table.is_cdc_log() => {}
             Diff::Created(table) => writer.grant_to_creator(&Resource::from(&**table)),
             Diff::Dropped(table) if delta.schema.keyspace(&table.keyspace).is_some() => {
                 writer.revoke_from_all(&Resource::from(&**table))
@@ -137,6 +137,17 @@ pub(crate) fn check_grantable(
     resource: &Resource,
     schema: &Schema,
 ) -> Result<(), AccessError> {
+    if let Resource::Table(keyspace, name) = resource
+        && let Some(log) = schema.table(keyspace, name).filter(|one| one.is_cdc_log())
+    {
+        let error = SchemaError::invalid("A CDC log has the permissions of its base table")
+            .at(name)
+            .help(format!(
+                "grant them on {keyspace}.{}",
+                schema.base_of(log).name
+            ));
+        return Err(error.into());
+    }
     let forbidden = named.without(Permissions::from_iter([
         Permission::Select,
         Permission::Alter,

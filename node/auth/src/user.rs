@@ -6,11 +6,13 @@ use std::sync::Arc;
 use cql_schema::{Change, Schema, SchemaError, Table, is_superuser_writable};
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
-use system_tables::{system, system_schema, system_traces, system_virtual_schema};
+use system_tables::{
+    system, system_distributed, system_schema, system_traces, system_virtual_schema,
+};
 
 use crate::access::{Access, Role};
 use crate::error::AccessError;
-use crate::permission::{Permissions, Resource};
+use crate::permission::{Permissions, Resource, governing_name};
 
 /// How many tables a user remembers its permissions on.
 const RECENT_TABLES: usize = 8;
@@ -99,7 +101,7 @@ impl User {
                     &Resource::Table(Arc::clone(&table.keyspace), Arc::clone(&view.base_name)),
                 )?
             }
-            _ => self.check(permission, &table.into())?,
+            _ => self.check(permission, &Resource::governing(table))?,
         }
         for slot in &self.recent {
             newest = slot.replace(newest);
@@ -110,7 +112,8 @@ impl User {
     /// Whether it sees the values of a table's masked columns.
     #[must_use]
     pub fn may_unmask(&self, table: &Table) -> bool {
-        self.permissions(&table.into()).contains(Permission::Unmask)
+        self.permissions(&Resource::governing(table))
+            .contains(Permission::Unmask)
     }
 
     /// Rejects conditions on masked columns, by which their values could be guessed, without SELECT_MASKED or UNMASK.
@@ -126,7 +129,7 @@ impl User {
         if columns.is_empty()
             || self.may_unmask(table)
             || self
-                .permissions(&table.into())
+                .permissions(&Resource::governing(table))
                 .contains(Permission::SelectMasked)
         {
             return Ok(());
@@ -135,7 +138,7 @@ impl User {
             "User {} has no UNMASK nor SELECT_MASKED permission on table {}.{}, cannot query masked columns [{}]",
             self.login.role,
             table.keyspace,
-            table.name,
+            governing_name(table),
             columns.join(", ")
         )))
     }
@@ -219,10 +222,11 @@ pub fn check_schema_change(
     // An index or view is part of its base table. If it is missing there is nothing to protect.
     let alter_base =
         |base: Option<&Table>| base.map_or(Ok(()), |base| user.check(Alter, &Resource::from(base)));
-    let (all_tables, table) = (
-        Resource::AllTables(keyspace.into()),
-        Resource::Table(keyspace.into(), name.unwrap_or_default().into()),
-    );
+    let all_tables = Resource::AllTables(keyspace.into());
+    let table = match schema.table(keyspace, own) {
+        Some(table) => Resource::governing(table),
+        None => Resource::Table(keyspace.into(), own.into()),
+    };
     match change {
         Change::CreateKeyspace(_) => user.check(Create, &Resource::AllKeyspaces),
         Change::AlterKeyspace(_) => user.check(Alter, &Resource::Keyspace(keyspace.into())),
@@ -245,7 +249,7 @@ pub fn check_schema_change(
     }
 }
 
-/// Whether everybody may read a table, because drivers and shells cannot do without it.
+/// Whether everybody may read a table, because drivers, shells and CDC libraries cannot do without it.
 #[must_use]
 pub fn is_public(table: &Table) -> bool {
     let keyspaces = [
@@ -260,6 +264,10 @@ pub fn is_public(table: &Table) -> bool {
         system::table_estimates::TABLE.id(),
         system::unsupported_features::TABLE.id(),
         system::versions::TABLE.id(),
+        system::cdc_streams::TABLE.id(),
+        system::cdc_timestamps::TABLE.id(),
+        system_distributed::cdc_generation_timestamps::TABLE.id(),
+        system_distributed::cdc_streams_descriptions_v2::TABLE.id(),
         system_traces::sessions::TABLE.id(),
         system_traces::events::TABLE.id(),
     ];

@@ -12,6 +12,7 @@ use cql_types::Consistency;
 use node_auth::{Access, AccessError, Login, User, check_schema_change, is_public};
 use node_cluster::ClusterState;
 use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use crate::audit::AuditTrail;
 use crate::failure;
@@ -30,6 +31,8 @@ pub(crate) struct Caller {
     pub(crate) trail: Option<Arc<AuditTrail>>,
     /// Whether it has done more than a driver does to follow the cluster.
     pub(crate) is_data_connection: Cell<bool>,
+    /// Cancelled when the node closes the connection, which does not wait for the poll of a feed.
+    pub(crate) stop: CancellationToken,
     offload_lock: Arc<Mutex<()>>,
 }
 

@@ -111,6 +111,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         permissions_version: None,
         shed_after: None,
     };
+    connection.session.caller.stop = stop.clone();
     connection
         .client
         .update(|client| client.encrypted = encrypted);

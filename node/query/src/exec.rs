@@ -6,7 +6,7 @@
 //!                                                └─ DDL, many shards or pages, writes that read ─► a future
 //! ```
 //!
-//! `executor` dispatches to the file of each kind of statement: `read`, `write`, `conditional`, `batch`, `transaction`, `ddl`, `prune`, `describe`, `list`, `explain`.
+//! `executor` dispatches to the file of each kind of statement: `read`, `feed`, `write`, `conditional`, `batch`, `transaction`, `ddl`, `prune`, `describe`, `list`, `explain`.
 //! What this shard can do by itself runs inline and costs no task and no queue; what another shard can do costs an entry in
 //! its queue; only the rest becomes a future.
 //! The context of a response is one value, a `RowsReply` or a `WriteReply`, whether it is sent now or later.
@@ -27,6 +27,7 @@ mod execution;
 mod executor;
 mod explain;
 mod explain_path;
+mod feed;
 mod full_page;
 mod large_request;
 mod list;

@@ -129,7 +129,9 @@ impl Outbound {
         } in self.responses.drain(..)
         {
             let took = now.saturating_sub(began);
-            counters.latencies.add(took, requests);
+            if profile.class != RequestClass::Feed {
+                counters.latencies.add(took, requests);
+            }
             if profile.class == RequestClass::Lwt {
                 counters.lwt_latencies.add(took, requests);
             } else if profile.class == RequestClass::Counter {

@@ -260,6 +260,9 @@ impl Statement {
         let bytes = 2_048 + text.len() * 8 + items * ITEM_BYTES + metadata_bytes;
         let text: Arc<str> = Arc::from(text);
         let subject = match &kind {
+            PreparedKind::Read(plan) if plan.changes_of().is_some() => {
+                Some((plan.table(), RequestClass::Feed))
+            }
             PreparedKind::Read(plan) => Some((plan.table(), RequestClass::Read)),
             PreparedKind::Write(plan) => Some((plan.table(), RequestClass::Write)),
             PreparedKind::Transaction(plan) => {
@@ -460,7 +463,7 @@ impl StatementKind {
             (Some(&table.keyspace), Some(&table.name))
         }
         BTreeSet::from([match self {
-            Self::Read(select) => of(select.plan.table()),
+            Self::Read(select) => of(select.plan.changes_of().unwrap_or(select.plan.table())),
             Self::Write(_) if self.category() == "ADMIN" => (None, None),
             Self::Write(write) => {
                 return write.plans().iter().map(|plan| of(plan.table())).collect();

@@ -48,7 +48,7 @@ pub(super) fn series(node: &ReportContext) -> Vec<Series> {
         latencies.push(Series {
             labels: vec![kind()],
             metrics: metrics! {
-                /// Latency of client requests; `kind` is `read`, `scan`, `write`, `batch`, `lwt`, `counter`, `transaction` or `other`.
+                /// Latency of client requests; `kind` is `read`, `scan`, `write`, `batch`, `lwt`, `counter`, `transaction`, `feed` or `other`.
                 Histogram "messina_client_request_seconds" = &stats.latency,
             },
         });

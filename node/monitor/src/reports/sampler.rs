@@ -38,7 +38,7 @@ impl Requests {
                 | RequestClass::Lwt
                 | RequestClass::Transaction
                 | RequestClass::Counter => all.writes.merge(&stats.latency),
-                RequestClass::Other => all.others += stats.latency.count(),
+                RequestClass::Other | RequestClass::Feed => all.others += stats.latency.count(),
             }
             for (sum, count) in all.errors.iter_mut().zip(stats.errors) {
                 *sum += count;

@@ -8,6 +8,7 @@ use cql_protocol::{Consistency, ErrorBody};
 
 use super::describe::Page;
 use super::execution::Execution;
+use super::feed::FeedPoll;
 use super::read_reply::RowsReply;
 use super::transaction::TransactionRequest;
 use super::write_reply::WriteReply;
@@ -18,6 +19,7 @@ use crate::statement::{Explain, StatementKind, Utility};
 
 pub(super) enum Bound {
     Read(Box<(ReadCommand, RowsReply)>),
+    Feed(Box<FeedPoll>),
     /// With the text of the statement.
     Write(Arc<str>, WriteReply, Writes),
     /// With the serial consistency.
@@ -35,6 +37,9 @@ impl Execution<'_> {
         limits: &QueryLimits,
     ) -> Result<Option<Bound>, ErrorBody> {
         Ok(Some(match kind {
+            StatementKind::Read(select) if select.plan.changes_of().is_some() => {
+                Bound::Feed(FeedPoll::bind(self, self.caller.visible(select), limits)?)
+            }
             StatementKind::Read(select) => {
                 let select = self.caller.visible(select);
                 let command = self

@@ -20,6 +20,7 @@ use super::conditional::{self, Conditionals};
 use super::ddl::DdlExecutor;
 use super::describe::{self, Page};
 use super::execution::Execution;
+use super::feed::FeedPoll;
 use super::offload::OffloadQueue;
 use super::outcome::Outcome;
 use super::read::ReplyHandles;
@@ -366,6 +367,7 @@ impl Executor {
                     out,
                 )
             }
+            Bound::Feed(poll) => poll.run(&self.coordinator, self.reply_handles()),
             Bound::Conditional(reply, bound, serial) => conditional::run(
                 self.writing(state, reply),
                 *bound,
@@ -404,6 +406,10 @@ impl Executor {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let limits = self.limits.get();
+        if select.plan.changes_of().is_some() {
+            return FeedPoll::bind(&execution, select, &limits)?
+                .run(&self.coordinator, self.reply_handles());
+        }
         // A command is large: it stays where it is made.
         let command = execution.command(select, &limits);
         let command = command.as_ref();

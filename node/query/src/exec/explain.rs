@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use cql_mutation::Partitions;
 use cql_protocol::ErrorBody;
 use cql_schema::Table;
-use cql_types::{TableId, Token};
+use cql_types::{CdcStream, TableId, Token};
 use node_coordinator::{Counts, Step};
 
 use super::bound::Bound;
@@ -110,6 +110,7 @@ type Tokens = Vec<(TableId, RangeInclusive<Token>)>;
 fn tokens(bound: &Bound) -> Tokens {
     match bound {
         Bound::Read(read) => read_tokens(read.1.select.plan.table(), &read.0.partitions),
+        Bound::Feed(poll) => stream_tokens(&poll.request.feed, &poll.request.streams),
         Bound::Write(_, _, writes) => {
             let drafts = writes
                 .read_before_writes
@@ -136,6 +137,12 @@ fn tokens(bound: &Bound) -> Tokens {
     }
 }
 
+/// A stream lies in the tablets of the base table that overlap its range.
+fn stream_tokens(log: &Table, streams: &RangeInclusive<CdcStream>) -> Tokens {
+    let tokens = streams.start().first_token()..=streams.end().last_token();
+    Vec::from_iter(log.cdc_base.map(|base| (base, tokens)))
+}
+
 fn read_tokens(table: &Table, partitions: &Partitions) -> Tokens {
     let inside = |bound: &ops::Bound<Token>, step, end| match *bound {
         ops::Bound::Included(token) => token,
@@ -143,13 +150,18 @@ fn read_tokens(table: &Table, partitions: &Partitions) -> Tokens {
         ops::Bound::Unbounded => Token(end),
     };
     match partitions {
+        Partitions::Keys(keys) if table.is_cdc_log() => keys
+            .iter()
+            .filter_map(|key| CdcStream::from_id(key.as_bytes()))
+            .flat_map(|stream| stream_tokens(table, &(stream..=stream)))
+            .collect(),
         Partitions::Keys(keys) => keys
             .iter()
             .map(|key| table.token(key))
             .map(|token| (table.id, token..=token))
             .collect(),
         Partitions::Range { start, end } => vec![(
-            table.id,
+            table.cdc_base.unwrap_or(table.id),
             inside(start, 1, i64::MIN)..=inside(end, -1, i64::MAX),
         )],
     }

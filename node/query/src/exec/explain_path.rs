@@ -25,6 +25,11 @@ pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String
             let table = reply.select.plan.table();
             vec![line(coordinator.plan_read(state, table, command, level))]
         }
+        Bound::Feed(_) => {
+            vec![
+                "path: the change feed, which waits up to half the timeout for a change".to_owned(),
+            ]
+        }
         Bound::Write(_, reply, writes) => write_lines(coordinator, state, reply, writes),
         Bound::Transaction(_, request) => {
             let partitions =

@@ -81,13 +81,15 @@ pub(super) fn fetch(
         && let Partitions::Keys(keys) = &command.partitions
         && let [key] = &keys[..]
     {
-        reply.routing = Routing::unless_at(coordinator.shard(), &state, command.table, || {
-            reply.select.plan.table().token(key)
-        });
+        let table = reply.select.plan.table();
+        // A CDC log has the tablets of its base table.
+        let owner = table.cdc_base.unwrap_or(table.id);
+        reply.routing = Routing::unless_at(coordinator.shard(), &state, owner, || table.token(key));
     }
     if let Partitions::Keys(keys) = &command.partitions {
         let table = reply.select.plan.table();
-        for key in keys {
+        // Consumers poll all streams of a CDC log, which makes none of them a hot key.
+        for key in keys.iter().filter(|_| !table.is_cdc_log()) {
             recorder
                 .keys()
                 .observe(table.id, key, false, || table.token(key));

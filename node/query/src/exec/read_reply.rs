@@ -51,7 +51,8 @@ pub(crate) struct RowsReply {
     /// For a read whose page may end before its rows do.
     pub(super) full_page: Option<FullPage>,
     described: Described,
-    is_paged: bool,
+    /// Whether the limit for responses without paging does not apply.
+    pub(super) is_paged: bool,
     /// The most bytes of rows that a response without paging may hold.
     unpaged_bytes: u64,
     /// Above this many tombstones the client is warned.

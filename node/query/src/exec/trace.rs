@@ -117,8 +117,8 @@ impl TracedExecution {
                 sampling,
             } = self;
             (request.took, request.tables) = (trace.elapsed(), trace.tables());
-            request.slow_ttl =
-                (sampling.logs_slow && request.took >= sampling.threshold).then_some(sampling.ttl);
+            let is_slow = completer.recorder.is_slow(request.took, sampling.threshold);
+            request.slow_ttl = (sampling.logs_slow && is_slow).then_some(sampling.ttl);
             drop(trace);
             let error = error_code(&response.bytes);
             if error == Some(ErrorCode::SyntaxError) {

@@ -23,11 +23,13 @@ pub enum RequestClass {
     Counter,
     /// BEGIN TRANSACTION.
     Transaction,
+    /// A poll of `CHANGES`, which spends most of its time waiting.
+    Feed,
 }
 
 impl RequestClass {
     /// In the order of their discriminants.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Other,
         Self::Read,
         Self::Scan,
@@ -36,6 +38,7 @@ impl RequestClass {
         Self::Lwt,
         Self::Counter,
         Self::Transaction,
+        Self::Feed,
     ];
 
     /// As metrics label it.
@@ -50,6 +53,7 @@ impl RequestClass {
             Self::Lwt => "lwt",
             Self::Counter => "counter",
             Self::Transaction => "transaction",
+            Self::Feed => "feed",
         }
     }
 }

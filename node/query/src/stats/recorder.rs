@@ -274,13 +274,19 @@ impl Recorder {
             if profile.statement == 0 {
                 continue;
             }
+            // An idle feed would otherwise rank as the most expensive statement.
+            let is_poll = profile.class == RequestClass::Feed;
+            let micros = if is_poll { 0 } else { micros };
             if let Some(table) = recorded.tables.get_mut(profile.table as usize) {
                 table.record(profile, micros, *requests);
             }
             if let Some(statement) = recorded.statements.get_mut(&profile.statement) {
                 statement.stats.record(profile, micros, *requests, now);
             }
-            if (latency >= threshold || self.has_many_tombstones(profile)) && !profile.is_logged {
+            if (latency >= threshold || self.has_many_tombstones(profile))
+                && !profile.is_logged
+                && !is_poll
+            {
                 self.log(recorded, profile, micros, client, None, None);
             }
         }
@@ -299,7 +305,9 @@ impl Recorder {
             is_logged: true,
             ..self.current.get()
         };
-        if request.took >= self.sampling.get().threshold || self.has_many_tombstones(&profile) {
+        if self.is_slow(request.took, self.sampling.get().threshold)
+            || self.has_many_tombstones(&profile)
+        {
             let mut steps = recording.steps_so_far();
             if steps.len() > 2 * STEPS_PER_END {
                 steps.drain(STEPS_PER_END..steps.len() - STEPS_PER_END);
@@ -315,6 +323,11 @@ impl Recorder {
             );
             self.current.set(profile);
         }
+    }
+
+    /// Whether the request at hand is a slow query if it took so long.
+    pub(crate) fn is_slow(&self, took: Duration, threshold: Duration) -> bool {
+        took >= threshold && self.current.get().class != RequestClass::Feed
     }
 
     #[inline]

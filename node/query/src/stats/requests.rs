@@ -65,7 +65,7 @@ impl TableRequests {
             | RequestClass::Lwt
             | RequestClass::Transaction
             | RequestClass::Counter => &mut self.writes,
-            RequestClass::Other => return,
+            RequestClass::Other | RequestClass::Feed => return,
         };
         latency.record(micros, requests);
         self.count += requests;
