@@ -253,9 +253,9 @@ def test_a_rejected_statement_stops_the_run_before_anything_is_dropped(project):
     table = "keyspace KS { replication = 1 }\ntable KS.%s {\n%s\npartition id int\n}\n"
     project.write(table % ("old", ""))
     project.run("apply")
-    project.write(table % ("new", "options { cdc = true }"))
+    project.write(table % ("new", "options { memtable = trie }"))
     failure = project.run("apply", "--allow-destructive", status=2)
-    assert "cdc is not supported" in failure
+    assert "Memtable configuration" in failure
     assert f"in: CREATE TABLE IF NOT EXISTS {project.keyspace}.new" in failure
     assert project.cql("SELECT * FROM KS.old") == []
 

@@ -4,6 +4,7 @@
 //! builds the new object, and hands it to [`Transaction`], which makes the next schema and the delta.
 
 mod alter_table;
+mod cdc_log;
 mod follow_base;
 mod index;
 mod keyspace;
@@ -35,7 +36,7 @@ pub fn apply(
     proposer: &mut dyn Proposer,
 ) -> Result<Delta, SchemaError> {
     let mut transaction = Transaction { schema, proposer };
-    match change {
+    let delta = match change {
         Change::CreateKeyspace(create) => keyspace::create(create, &mut transaction),
         Change::AlterKeyspace(alter) => keyspace::alter(alter, &mut transaction),
         Change::DropKeyspace(drop) => keyspace::drop_keyspace(drop, &mut transaction),
@@ -50,5 +51,6 @@ pub fn apply(
         Change::CreateView(create) => view::create(create, &mut transaction),
         Change::AlterView(alter) => view::alter(alter, &mut transaction),
         Change::DropView(drop) => view::drop_view(drop, &mut transaction),
-    }
+    }?;
+    cdc_log::with_logs(delta, &mut transaction)
 }

@@ -27,7 +27,10 @@ pub fn describe_keyspace(keyspace: &Keyspace, internals: Internals) -> String {
         out.push_str("\n\n");
         out.push_str(&describe_type(def));
     }
-    let tables = keyspace.tables.values().filter(|table| !table.is_index());
+    let tables = keyspace
+        .tables
+        .values()
+        .filter(|table| !table.is_index() && !table.is_cdc_log());
     let (tables, views): (Vec<_>, Vec<_>) = tables.partition(|table| table.view.is_none());
     for table in tables.into_iter().chain(views) {
         out.push_str("\n\n");
@@ -140,8 +143,13 @@ pub fn describe_table(table: &Table, internals: Internals) -> String {
 }
 
 /// As [`describe_table`], but a `SELECT *` view names its columns if its base has since got a static one, which `*` would select.
+/// A CDC log is in a comment, because no statement makes it.
 #[must_use]
 pub fn describe_table_in(keyspace: &Keyspace, table: &Table, internals: Internals) -> String {
+    if table.is_cdc_log() {
+        let definition = describe_table(table, internals).replace("*/", "* /");
+        return format!("/*\nThe cdc option of its base table creates this log.\n{definition}\n*/");
+    }
     let view = table.view.as_ref().and_then(|view| view.materialized());
     let base = view.and_then(|view| keyspace.table(&view.base_name));
     table_or_view(table, internals, base.is_none_or(|base| !base.has_static()))
@@ -362,11 +370,15 @@ fn options(table: &Table) -> Vec<String> {
             double(options.bloom_filter_fp_chance)
         ),
         format!("caching = {}", map(&options.caching)),
-        // Those without a field can have one value only.
-        "cdc = false".to_owned(),
+        if options.cdc.enabled {
+            format!("cdc = {}", map(&options.cdc.entries().collect()))
+        } else {
+            "cdc = false".to_owned()
+        },
         format!("comment = {}", text(&options.comment)),
         format!("compaction = {}", map(&options.compaction)),
         format!("compression = {}", map(&options.compression)),
+        // Those without a field can have one value only.
         "memtable = 'default'".to_owned(),
         format!("crc_check_chance = {}", double(options.crc_check_chance)),
         format!("default_time_to_live = {}", options.default_time_to_live),

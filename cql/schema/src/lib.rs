@@ -21,6 +21,7 @@
 //! Materialized views and global indexes are tables of their keyspace too, and change in one delta with their base table.
 
 mod builder;
+pub mod cdc;
 mod column;
 mod derived;
 mod index;
@@ -68,8 +69,8 @@ pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
 pub use mask::Mask;
 pub use names::is_superuser_writable;
 pub use options::{
-    MAX_TTL_SECONDS, OptionMap, RateLimit, SpeculativeRetry, TableOptions, TabletOptions,
-    TombstoneGc, TombstoneGcMode, TransactionalMode,
+    CdcOptions, MAX_TTL_SECONDS, OptionMap, Preimage, RateLimit, SpeculativeRetry, TableOptions,
+    TabletOptions, TombstoneGc, TombstoneGcMode, TransactionalMode,
 };
 pub use persistent_map::{MapChange, MapEntries, MapKey, PersistentMap};
 pub use replication::{Replication, ReplicationError};

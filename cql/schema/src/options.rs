@@ -1,6 +1,7 @@
 //! Options of a table.
 
 mod caching;
+mod cdc;
 mod compaction;
 mod compression;
 mod ignored;
@@ -17,7 +18,9 @@ mod with;
 
 use cql_spec::options::{self as spec, defaults};
 
+pub use cdc::{from_extension, to_extension};
 pub use cql_spec::options::MAX_TTL_SECONDS;
+pub use cql_spec::options::cdc::{CdcOptions, Preimage};
 pub use map::OptionMap;
 pub(crate) use property::Reader;
 pub use rate_limit::RateLimit;
@@ -72,6 +75,8 @@ pub struct TableOptions {
     pub tablets: TabletOptions,
     /// Whether it is strongly consistent whatever its keyspace is. It never changes.
     pub transactional_mode: TransactionalMode,
+    /// Change data capture.
+    pub cdc: CdcOptions,
 }
 
 impl Default for TableOptions {
@@ -114,6 +119,7 @@ impl Default for TableOptions {
             large_data_guardrails_enabled: defaults::LARGE_DATA_GUARDRAILS_ENABLED,
             tablets: TabletOptions::default(),
             transactional_mode: TransactionalMode::Off,
+            cdc: CdcOptions::default(),
         }
     }
 }

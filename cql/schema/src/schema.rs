@@ -123,13 +123,17 @@ impl Schema {
         base.views().iter().filter_map(|id| self.table_by_id(*id))
     }
 
-    /// The table whose permissions govern a table: the base table of a view, else itself.
+    /// The CDC log of a table, even if CDC is disabled.
+    #[must_use]
+    pub fn cdc_log_of(&self, base: &Table) -> Option<&Arc<Table>> {
+        self.table_by_id(base.dependents.cdc_log?.table)
+    }
+
+    /// The table whose permissions govern a table: the base table of a view or CDC log, else itself.
     #[must_use]
     pub fn base_of<'a>(&'a self, table: &'a Table) -> &'a Table {
-        let base = table
-            .view
-            .as_ref()
-            .and_then(|view| self.table_by_id(view.base));
+        let id = table.view.as_ref().map(|view| view.base).or(table.cdc_base);
+        let base = id.and_then(|id| self.table_by_id(id));
         base.map_or(table, |base| base)
     }
 

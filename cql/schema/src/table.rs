@@ -8,6 +8,7 @@ use cql_types::{
     timeuuid_micros,
 };
 
+use crate::cdc::{self, CdcLog};
 use crate::column::{Column, ColumnId, ColumnKind, ColumnNumber, DroppedColumn};
 use crate::index::{Index, VectorIndex};
 use crate::options::TableOptions;
@@ -39,6 +40,8 @@ pub struct Table {
     pub view: Option<Arc<View>>,
     /// Whether each of its tablets has a Raft group, because of its keyspace or its `transactional_mode`.
     pub is_strongly_consistent: bool,
+    /// The table whose changes it has, if it is a CDC log. It shares the tablets of that table.
+    pub cdc_base: Option<TableId>,
     columns: Vec<Column>,
     partition_len: usize,
     clustering_len: usize,
@@ -66,6 +69,8 @@ pub struct Dependents {
     pub next_index: u32,
     /// Its materialized views and the tables of its global indexes, ascending.
     pub views: Vec<TableId>,
+    /// Its CDC log.
+    pub cdc_log: Option<CdcLog>,
 }
 
 /// The parts of a [`Table`], as read back from stored rows or as written by hand.
@@ -179,6 +184,7 @@ impl Table {
             dependents,
             view,
             is_strongly_consistent,
+            cdc_base: None,
             columns,
             partition_len,
             clustering_len,
@@ -234,7 +240,8 @@ impl Table {
         let mut types = self.columns.iter().map(|column| &column.ty).chain(dropped);
         self.is_counter = types.any(|ty| *ty == CqlType::Counter);
         let mut columns = self.statics().iter().chain(self.regulars());
-        let column_mask = columns.try_fold(0_u64, |mask, column| {
+        let hidden = u64::from(self.is_cdc_log()) << cdc::RECORD.0;
+        let column_mask = columns.try_fold(hidden, |mask, column| {
             Some(mask | 1_u64.checked_shl(column.number.0.into())?)
         });
         self.column_mask = column_mask;
@@ -375,6 +382,21 @@ impl Table {
     #[must_use]
     pub fn derives_view_updates(&self) -> bool {
         !self.views().is_empty() && !self.is_strongly_consistent
+    }
+
+    /// Whether it is the CDC log of another table.
+    #[must_use]
+    #[inline]
+    pub fn is_cdc_log(&self) -> bool {
+        self.partitioner == Partitioner::Cdc
+    }
+
+    /// Its CDC log, while its writes are captured.
+    #[must_use]
+    #[inline]
+    pub fn active_cdc_log(&self) -> Option<&CdcLog> {
+        let log = self.dependents.cdc_log.as_ref();
+        log.filter(|_| self.options.cdc.enabled)
     }
 
     /// Whether any column has a mask.

@@ -2,6 +2,7 @@
 //!
 //! `cql-schema` checks statements against these tables, and the schema compiler checks files.
 
+pub mod cdc;
 pub mod compaction;
 pub mod compression;
 pub mod defaults;
@@ -20,6 +21,8 @@ pub enum OptionKind {
     Number,
     /// `true` or `false`.
     Boolean,
+    /// `true`, `false` or a map.
+    BooleanOrMap,
     /// A text.
     Text,
     /// `all`, `keys`, `rows`, `none` or a map.
@@ -95,7 +98,11 @@ pub static OPTIONS: [OptionSpec; 24] = [
         OptionKind::Caching,
         DefaultValue::Map(&defaults::CACHING),
     ),
-    spec("cdc", OptionKind::Boolean, DefaultValue::Boolean(false)),
+    spec(
+        "cdc",
+        OptionKind::BooleanOrMap,
+        DefaultValue::Boolean(false),
+    ),
     spec("comment", OptionKind::Text, DefaultValue::Text("")),
     spec(
         "compaction",

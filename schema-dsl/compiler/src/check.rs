@@ -2,6 +2,7 @@
 //!
 //! Declarations of all files are collected first, so that their order, and the file they stand in, do not matter.
 
+mod cdc;
 mod checker;
 mod extensions;
 mod indexes;

@@ -10,6 +10,7 @@ use crate::ast::{Setting, Value};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
 
+pub use cql_spec::options::cdc::{CdcOptions, LOG_SUFFIX};
 pub use cql_spec::options::{OPTIONS, OptionKind, OptionSpec};
 #[doc(hidden)]
 pub use normal::{effective, is_same, without_defaults};
@@ -88,6 +89,13 @@ pub fn check(settings: &[Setting], owner: Owner, diagnostics: &mut Vec<Diagnosti
             Ok(value) => {
                 let mut found = Vec::new();
                 rules::check(setting, &value, &mut found);
+                if name == CdcOptions::NAME && owner == Owner::View && value.as_cdc().enabled {
+                    let message = "a view cannot have a CDC log";
+                    found.push(
+                        Diagnostic::error(codes::S0207, setting.name.span, message)
+                            .help("enable CDC on its table"),
+                    );
+                }
                 diagnostics.extend(found.into_iter().map(for_clusters_only));
                 options.set.push((spec, value));
             }
@@ -125,7 +133,7 @@ fn value(spec: &OptionSpec, value: &Value) -> Result<OptionValue, &'static str> 
         (OptionKind::Text, Value::Word(text) | Value::Number(text)) if spec.name != "comment" => {
             Ok(OptionValue::Text(text.text.clone()))
         }
-        (OptionKind::Boolean, Value::Word(word)) => word.text.parse().map(OptionValue::Boolean).or(Err("`true` or `false`")),
+        (OptionKind::Boolean | OptionKind::BooleanOrMap, Value::Word(word)) => word.text.parse().map(OptionValue::Boolean).or(Err("`true` or `false`")),
         (OptionKind::Boolean, _) => Err("`true` or `false`"),
         (OptionKind::Text, _) => Err("a quoted string"),
         (OptionKind::Caching, Value::Word(word)) => {
@@ -139,7 +147,8 @@ fn value(spec: &OptionSpec, value: &Value) -> Result<OptionValue, &'static str> 
             let entry = |key: &str, value: &str| (key.to_owned(), value.to_owned());
             Ok(OptionValue::Map(vec![entry("keys", keys), entry("rows_per_partition", rows)]))
         }
-        (OptionKind::Caching | OptionKind::Map, Value::Map(entries, _)) => flat(entries).map(OptionValue::Map),
+        (OptionKind::BooleanOrMap | OptionKind::Caching | OptionKind::Map, Value::Map(entries, _)) => flat(entries).map(OptionValue::Map),
+        (OptionKind::BooleanOrMap, _) => Err("`true`, `false` or a map"),
         (OptionKind::Caching, _) => Err("`all`, `keys`, `rows`, `none` or a map"),
         (OptionKind::Map, _) => Err("a map such as `{ class = \"SizeTieredCompactionStrategy\" }`"),
     }

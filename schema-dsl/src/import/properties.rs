@@ -125,13 +125,18 @@ fn set(reader: &mut Reader<'_>, property: &Property, with: &mut With) {
             }
         }
         (_, Value::Map(entries), Some(spec))
-            if matches!(spec.kind, OptionKind::Map | OptionKind::Caching) =>
+            if matches!(
+                spec.kind,
+                OptionKind::Map | OptionKind::BooleanOrMap | OptionKind::Caching
+            ) =>
         {
             with.options.set.push((spec, OptionValue::Map(entries)));
         }
         (_, Value::Scalar(text), Some(spec)) => {
             let value = match spec.kind {
-                OptionKind::Boolean => OptionValue::Boolean(text.eq_ignore_ascii_case("true")),
+                OptionKind::Boolean | OptionKind::BooleanOrMap => {
+                    OptionValue::Boolean(text.eq_ignore_ascii_case("true"))
+                }
                 OptionKind::Seconds | OptionKind::Milliseconds | OptionKind::Number => {
                     OptionValue::Number(text)
                 }

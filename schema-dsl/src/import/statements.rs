@@ -1,5 +1,7 @@
 //! The statements of a script, read one by one; one that cannot be read does not stop the next.
 
+use std::collections::BTreeSet;
+
 use cql_syntax::{CreateType, StatementKind};
 use schema_compiler::clause::tokens::{Kind, Token};
 
@@ -8,6 +10,7 @@ use super::{derived, properties, tables};
 use crate::codes;
 use crate::definition::{Schema, UserType};
 use crate::diagnostic::Diagnostic;
+use crate::options::LOG_SUFFIX;
 use crate::source::FileId;
 
 /// The first words of the statements to import. Others are not parsed, and may be of any dialect.
@@ -57,7 +60,23 @@ pub(super) fn read(file: FileId, text: &str, tokens: &[Token]) -> (Schema, Vec<D
         reader.statement = cql_syntax::Span::new(first.span.start, last.span.end).text(text);
         let _reported = statement(&mut reader, &mut schema);
     }
+    remove_cdc_logs(&mut schema);
     (schema, reader.diagnostics)
+}
+
+/// Tools that describe a schema from `system_schema` print a log like any table.
+fn remove_cdc_logs(schema: &mut Schema) {
+    let bases = schema
+        .tables
+        .iter()
+        .filter(|table| table.options.cdc().is_some());
+    let logs = BTreeSet::from_iter(
+        bases.map(|base| (base.keyspace.clone(), format!("{}{LOG_SUFFIX}", base.name))),
+    );
+    schema.tables.retain(|table| {
+        table.column("cdc$stream_id").is_none()
+            || !logs.contains(&(table.keyspace.clone(), table.name.clone()))
+    });
 }
 
 fn ends_transaction(tokens: &[Token]) -> bool {

@@ -12,6 +12,7 @@ use super::reader::{Imported, Reader};
 use crate::ast::{Order, Role};
 use crate::definition::{Column, Schema, Table, Type};
 use crate::model::Mask;
+use crate::options::LOG_SUFFIX;
 use crate::parse::DEPTH_MAX;
 use crate::{codes, names};
 
@@ -150,6 +151,11 @@ pub(super) fn alter(
     alter: &AlterTable,
     schema: &mut Schema,
 ) -> Imported<()> {
+    // ScyllaDB describes the options of a log in this way, without creating it.
+    let (keyspace, name) = reader.qualified_name(&alter.name)?;
+    if name.ends_with(LOG_SUFFIX) && schema.table(&keyspace, &name).is_none() {
+        return Ok(());
+    }
     let table = known_table(reader, &alter.name, schema)?;
     match &alter.action {
         AlterTableAction::Add { columns, .. } => add_columns(reader, columns, table),

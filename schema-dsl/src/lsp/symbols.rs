@@ -190,9 +190,9 @@ fn columns(model: &Model, table: Option<&Table>) -> impl Iterator<Item = Symbol>
 }
 
 fn is_boolean(name: &str) -> bool {
-    OPTIONS
-        .iter()
-        .any(|option| option.name == name && option.kind == OptionKind::Boolean)
+    OPTIONS.iter().any(|option| {
+        option.name == name && matches!(option.kind, OptionKind::Boolean | OptionKind::BooleanOrMap)
+    })
 }
 
 /// Whether a type follows this beginning of one.
@@ -228,6 +228,7 @@ fn options() -> Vec<Symbol> {
             }
             OptionKind::Number => "A number",
             OptionKind::Boolean => "`true` or `false`",
+            OptionKind::BooleanOrMap => "`true`, `false` or a map such as `{ enabled = true }`",
             OptionKind::Text => "A quoted string",
             OptionKind::Caching => "`all`, `keys`, `rows`, `none` or a map",
             OptionKind::Map => "A map",

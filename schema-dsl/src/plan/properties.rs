@@ -49,6 +49,9 @@ pub(super) fn alter(
         _ if grace(now.1) < grace(before.1) => step.breaks(
             "deleted data can return unless repairs finish within the shorter gc_grace".to_owned(),
         ),
+        _ if before.1.cdc().is_some() && now.1.cdc().is_none() => step.breaks(
+            "changes are no longer captured, and their readers lose their positions".to_owned(),
+        ),
         _ => step,
     })
 }

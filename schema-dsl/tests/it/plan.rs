@@ -277,3 +277,43 @@ fn what_transactions_cannot_do_is_found_without_a_cluster(
     let found = render(&sources, &compile(&sources).1);
     assert!(found.contains(cause), "{found}");
 }
+
+#[test]
+fn cdc_is_compared_by_its_meaning_and_its_log_is_left_alone() {
+    let live = described(
+        r#"CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 1, 'west': 1};
+        CREATE TABLE k.t (p int PRIMARY KEY) WITH cdc = {'delta': 'full', 'enabled': 'true', 'postimage': 'false', 'preimage': 'false', 'ttl': '86400'};
+        ALTER TABLE k.t_scylla_cdc_log WITH comment = 'CDC log for k.t';
+        CREATE TABLE k.t_scylla_cdc_log ("cdc$stream_id" blob PRIMARY KEY);"#,
+    );
+    let plan = |cdc: &str| {
+        let table = format!("table k.t {{\n options {{ cdc = {cdc} }}\n partition p int\n}}");
+        plan_for(
+            &live,
+            &format!("keyspace k {{ replication = 1 }}\n{table}"),
+            false,
+        )
+    };
+    for same in ["true", "{ enabled = true, preimage = off }"] {
+        assert_eq!(plan(same), Plan::default());
+    }
+    assert_eq!(
+        plan_for(&live, &import::write(&live), false),
+        Plan::default()
+    );
+    for (cdc, statement, is_safe) in [
+        (
+            "{ enabled = true, ttl = 0 }",
+            "WITH cdc = {'enabled': 'true', 'ttl': '0'}",
+            true,
+        ),
+        ("false", "WITH cdc = false", false),
+    ] {
+        let plan = plan(cdc);
+        assert!(
+            plan.steps.len() == 1 && plan.to_string().contains(statement),
+            "{plan}"
+        );
+        assert_eq!(plan.steps[0].risk == Risk::Safe, is_safe);
+    }
+}

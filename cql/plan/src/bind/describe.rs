@@ -290,7 +290,7 @@ fn base_tables(keyspace: &Keyspace) -> impl Iterator<Item = &Table> {
     keyspace
         .tables
         .values()
-        .filter(|table| table.view.is_none())
+        .filter(|table| table.view.is_none() && !table.is_cdc_log())
         .map(|table| &**table)
 }
 

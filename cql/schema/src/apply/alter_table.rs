@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType, WriteTime};
 
+use super::cdc_log::{check_not_log, follow_option};
 use super::follow_base::altered_views;
 use super::table::{
     MAX_COLUMNS, check_counters, check_tombstone_gc, checked_mask, find, read_column,
@@ -39,6 +40,7 @@ pub(super) fn alter(
         )
         .at(&alter.name));
     }
+    check_not_log(table, "alter")?;
     let mut parts = table.to_parts();
     let mut warnings = Vec::new();
     match &alter.action {
@@ -92,12 +94,13 @@ pub(super) fn alter(
         });
     }
     parts.version = transaction.proposer.version();
-    let (version, after) = (
+    let (version, mut after) = (
         parts.version,
         Table::from_parts(parts).map_err(|error| table_error(&error))?,
     );
     check_counters(&after)?;
     check_tombstone_gc(&after)?;
+    follow_option(Some(table), &mut after, transaction);
     let views = altered_views(transaction.schema, table, &after)?;
     let changes = views.into_iter().chain([after]).map(Into::into).collect();
     let mut delta = transaction.change_tables(&keyspace, version, changes);

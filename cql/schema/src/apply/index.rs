@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cql_types::CqlType;
 
+use super::cdc_log::check_not_log;
 use super::table::find;
 use super::transaction::{TableChange, Transaction, table_error};
 use crate::change::{CreateIndex, DropIndex, IndexedColumn};
@@ -172,6 +173,7 @@ fn custom_options(create: &CreateIndex) -> Result<OptionMap, SchemaError> {
 }
 
 fn check_table(table: &Table, create: &CreateIndex) -> Result<(), SchemaError> {
+    check_not_log(table, "create an index on")?;
     let refuse = |why: &str| Err(SchemaError::invalid(why).at(&create.table));
     let key = || table.partition_key().iter().map(|column| &*column.name);
     if table.is_counter() {

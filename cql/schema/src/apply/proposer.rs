@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use cql_types::{TableId, Uuid, WriteTime};
 
+use crate::table::Table;
+
 /// The source of everything in a change that is neither in the statement nor in the schema.
 pub trait Proposer {
     /// A fresh table id.
@@ -20,6 +22,11 @@ pub trait Proposer {
 
     /// Whether tables get their missing replicas when nodes join; decides what a factor above the nodes is warned of.
     fn adds_missing_replicas(&self) -> bool {
+        false
+    }
+
+    /// Whether a change of a table ends a restore, whose rows its CDC log lacks.
+    fn ends_restore(&self, _before: &Table, _after: &Table) -> bool {
         false
     }
 

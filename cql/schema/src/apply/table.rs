@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType, Partitioner, TableId, is_reversed};
 
+use super::cdc_log::{check_not_log, drop_log, follow_option};
 use super::transaction::{TableChange, Transaction, table_error};
 use crate::change::{ColumnDefinition, CreateTable, DropTable};
 use crate::column::{Column, ColumnKind, ColumnNumber};
@@ -41,6 +42,7 @@ pub(super) fn create(
             let Some(model) = find(transaction.keyspace(home)?, name, false)? else {
                 unreachable!("a missing table is an error")
             };
+            check_not_log(model, "create a table like")?;
             (
                 columns_like(model, create, &keyspace)?,
                 model.options.clone(),
@@ -82,7 +84,7 @@ pub(super) fn create(
         .iter()
         .filter(|column| column.number != ColumnNumber::KEY)
         .count();
-    let table = Table::from_parts(TableParts {
+    let mut table = Table::from_parts(TableParts {
         id,
         keyspace: Arc::clone(&keyspace.name),
         name: Arc::from(create.name.as_str()),
@@ -100,6 +102,7 @@ pub(super) fn create(
     .map_err(|error| table_error(&error))?;
     check_counters(&table)?;
     check_tombstone_gc(&table)?;
+    follow_option(None, &mut table, transaction);
     let mut delta = transaction.change_tables(&keyspace, table.version, vec![table.into()]);
     delta.warnings = altered.warnings;
     Ok(delta)
@@ -413,6 +416,9 @@ pub(super) fn drop_table(
             "Cannot use DROP TABLE on a materialized view. Please use DROP MATERIALIZED VIEW instead.",
         )
         .at(&drop.name));
+    }
+    if table.is_cdc_log() {
+        return drop_log(&keyspace, table, transaction);
     }
     let (indexes, views): (Vec<_>, Vec<_>) = transaction
         .schema

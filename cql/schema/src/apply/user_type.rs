@@ -255,7 +255,7 @@ fn change_type(
         }
     }
     let mut table_diffs = Vec::new();
-    for before in keyspace.tables.values() {
+    for before in keyspace.tables.values().filter(|table| !table.is_cdc_log()) {
         let Some(after) = retyped(before, &changed)? else {
             continue;
         };
@@ -370,6 +370,7 @@ fn users(keyspace: &Keyspace, def: &UdtType, columns: impl Fn(&Table) -> &[Colum
     keyspace
         .tables
         .values()
+        .filter(|table| !table.is_cdc_log())
         .filter(|table| {
             columns(table)
                 .iter()

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType};
 
+use super::cdc_log::check_not_log;
 use super::table::{check_tombstone_gc, new_id};
 use super::transaction::{TableChange, Transaction, table_error};
 use crate::change::{AlterView, CreateView, DropView, Properties};
@@ -83,6 +84,7 @@ pub(super) fn create(
 }
 
 fn check_base(base: &Table, transaction: &Transaction<'_>) -> Result<(), SchemaError> {
+    check_not_log(base, "create a materialized view of")?;
     let why = if base.is_counter() {
         "Materialized views are not supported on counter tables".to_owned()
     } else if base.view.is_some() {
@@ -272,6 +274,13 @@ fn options(
     );
     let altered = before.with(&others, transaction.proposer.supports_table_options())?;
     altered.check_same_mode(before)?;
+    if altered.options.cdc.enabled {
+        return Err(
+            SchemaError::invalid("Cannot enable CDC on a materialized view")
+                .at("cdc")
+                .help("enable it on the base table"),
+        );
+    }
     if altered.options.default_time_to_live > 0 {
         return Err(SchemaError::invalid(
             "Cannot set default_time_to_live for a materialized view. Data in a materialized view always expires at the same time as the corresponding data in the base table.",

@@ -14,7 +14,7 @@ use crate::options::property::{Reader, parse_boolean};
 use crate::options::rate_limit::RateLimit;
 use crate::options::rule::check_all;
 use crate::options::{
-    MAX_TTL_SECONDS, TableOptions, TabletOptions, TombstoneGc, TransactionalMode, ignored,
+    MAX_TTL_SECONDS, TableOptions, TabletOptions, TombstoneGc, TransactionalMode, cdc, ignored,
     speculative,
 };
 
@@ -123,6 +123,7 @@ impl AlteredOptions {
             }
             "crc_check_chance" => options.crc_check_chance = share(property)?,
             "caching" => options.caching = caching(property)?,
+            "cdc" => options.cdc = cdc::parse(property, options.cdc, &mut self.warnings)?,
             "compaction" => options.compaction = compaction(property)?,
             "compression" => options.compression = compression(property)?,
             "speculative_retry" => options.speculative_retry = speculative_retry(property)?,
@@ -227,7 +228,6 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
                 _ => key.ends_with("_enabled") && parse_boolean(value) == Some(true),
             }),
         "fast_path" => return fast_path_warning(property),
-        "cdc" => return reject_unless_off(property, "cdc is not supported yet"),
         unknown => {
             return Err(property
                 .syntax(format!("Unknown property '{unknown}'"))
@@ -269,21 +269,6 @@ pub(crate) fn fast_path_warning(property: Reader<'_>) -> Result<Option<String>, 
         Some(other) => Err(property
             .config(format!("Invalid value {other} for option 'fast_path'"))
             .help("remove the option")),
-    }
-}
-
-/// `false`, or a map with `enabled: false`.
-fn reject_unless_off(property: Reader<'_>, message: &str) -> Result<Option<String>, SchemaError> {
-    let on = match property.map() {
-        Ok(map) => map
-            .get("enabled")
-            .is_some_and(|text| parse_boolean(text) != Some(false)),
-        Err(_) => property.boolean()?,
-    };
-    if on {
-        Err(property.invalid(message.to_owned()))
-    } else {
-        Ok(None)
     }
 }
 

@@ -10,10 +10,10 @@
 use std::sync::Arc;
 
 use cql_schema::{
-    Change, DataCenter, Internals, Keyspace, KeyspaceKind, Proposer, Replication, Schema, apply,
-    describe_keyspace, describe_keyspace_only, describe_table,
+    Change, DataCenter, Diff, Internals, Keyspace, KeyspaceKind, Proposer, Replication, Schema,
+    apply, describe_keyspace, describe_keyspace_only, describe_table,
 };
-use cql_types::{TableId, Uuid, WriteTime};
+use cql_types::{TableId, Uuid, WriteTime, timeuuid_from};
 use goldenscript::{Block, Context, Runner};
 
 use crate::support::{self, Command};
@@ -27,6 +27,7 @@ use crate::support::{self, Command};
 #[case("describe")]
 #[case("tablets")]
 #[case("transactional_mode")]
+#[case("cdc")]
 fn script(#[case] name: &str) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
     goldenscript::run(&mut Session::new(), format!("{folder}/{name}")).unwrap();
@@ -59,17 +60,18 @@ struct Session {
 }
 
 struct Ids {
-    next: u128,
+    next: i64,
     data_centers: Vec<DataCenter>,
 }
 
 impl Proposer for Ids {
     fn table_id(&mut self) -> TableId {
-        TableId(self.version())
+        self.next += 1;
+        TableId(Uuid::from_u128(self.next.unsigned_abs().into()))
     }
     fn version(&mut self) -> Uuid {
         self.next += 1;
-        Uuid::from_u128(self.next)
+        timeuuid_from(self.next, [0; 6], 0)
     }
     fn write_time(&self) -> WriteTime {
         WriteTime(1_000_000)
@@ -181,6 +183,19 @@ impl Session {
                 support::diff("table", diff, |table| table.name.to_string())
             );
         }
+        for table in delta.tables.iter().filter_map(Diff::after) {
+            if let Some(log) = table.dependents.cdc_log {
+                let former = log
+                    .former_ttl
+                    .map(|(ttl, until)| format!(", TTL {ttl} until {until}"));
+                out += &format!(
+                    "log of {}, generation {}{}\n",
+                    log.created_at,
+                    log.generation,
+                    former.unwrap_or_default()
+                );
+            }
+        }
         for event in &delta.events {
             let name = event
                 .name
@@ -215,6 +230,8 @@ impl Session {
                     table,
                     self.schema.table_by_id(table.id).unwrap()
                 ));
+                let log = self.schema.cdc_log_of(table).map(|log| &**log);
+                assert_eq!(log, cql_schema::cdc::log_table(table).unwrap().as_ref());
                 for column in table.columns() {
                     column.ty.any(&|ty| {
                         if let cql_types::CqlType::Udt { def, .. } = ty {

@@ -541,6 +541,9 @@ impl Checker {
 
     /// Rules that need the tables before.
     fn check_table_conflicts(&mut self, table: Table) {
+        for diagnostic in super::cdc::check(&table, &self.model.tables) {
+            self.report(diagnostic);
+        }
         let same_name =
             |keyspace: &str, name: &str| table.keyspace == keyspace && table.name == name;
         let retired = self

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cql_spec::options::cdc::CdcOptions;
 use cql_spec::options::{DefaultValue, OPTIONS, OptionSpec, defaults, tablets, tombstone_gc};
 
 use super::values::{OptionValue, Options};
@@ -55,6 +56,7 @@ fn default(options: &Options, spec: &OptionSpec) -> OptionValue {
 
 fn normal(spec: &OptionSpec, value: &OptionValue) -> OptionValue {
     match value {
+        OptionValue::Map(_) if spec.name == CdcOptions::NAME => cdc(value.as_cdc()),
         OptionValue::Number(text) => OptionValue::Number(number(text)),
         OptionValue::Boolean(_) => value.clone(),
         OptionValue::Text(text) => OptionValue::Text(match spec.name {
@@ -70,6 +72,22 @@ fn normal(spec: &OptionSpec, value: &OptionValue) -> OptionValue {
             entries.sort_by_key(|(key, _)| key != "class");
             OptionValue::Map(entries)
         }
+    }
+}
+
+/// The boolean where it says all, because Cassandra takes no map.
+fn cdc(options: CdcOptions) -> OptionValue {
+    let pairs = options.entries().zip(CdcOptions::default().entries());
+    let mut entries = Vec::from_iter(
+        pairs
+            .filter(|(own, default)| own != default)
+            .map(|(own, _)| own),
+    );
+    entries.sort_by_key(|(key, _)| key != "enabled");
+    if options.enabled && entries.len() > 1 {
+        OptionValue::Map(entries)
+    } else {
+        OptionValue::Boolean(options.enabled)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Values of options that a cluster would refuse or ignore, found before anything is applied.
 
+use cql_spec::options::cdc::{CdcOptions, InvalidEntry};
 use cql_spec::options::compaction::STRATEGIES;
 use cql_spec::options::compression::COMPRESSORS;
 use cql_spec::options::{
@@ -85,6 +86,9 @@ pub(super) fn check(setting: &Setting, value: &OptionValue, diagnostics: &mut Ve
         {
             "a map with a `class`"
         }
+        ("cdc", OptionValue::Map(entries)) if entries.iter().all(|(key, _)| key != "enabled") => {
+            "a map with `enabled`"
+        }
         _ => return map(name, &setting.value, diagnostics),
     };
     let message = format!("invalid value for `{name}`");
@@ -104,6 +108,7 @@ fn map(name: &str, value: &Value, diagnostics: &mut Vec<Diagnostic>) {
             ("rows_per_partition", Rule::Any),
             ("enabled", BOOLEAN),
         ],
+        "cdc" => return diagnostics.extend(entries.iter().filter_map(check_cdc_entry)),
         "per_partition_rate_limit" => &RATE_LIMIT_KEYS.map(|key| (key, Rule::Whole)),
         "tablets" => &[
             (tablets::COUNT, Rule::Whole),
@@ -129,6 +134,24 @@ fn map(name: &str, value: &Value, diagnostics: &mut Vec<Diagnostic>) {
             .iter()
             .filter_map(|(key, value)| check_entry(name, key, value, keys)),
     );
+}
+
+fn check_cdc_entry((key, value): &(crate::ast::Name, Value)) -> Option<Diagnostic> {
+    match CdcOptions::default().set(&key.text, value.text()?).err()? {
+        InvalidEntry::Key => check_entry(
+            CdcOptions::NAME,
+            key,
+            value,
+            &CdcOptions::KEYS.map(|key| (key, Rule::Any)),
+        ),
+        InvalidEntry::Value(expected) => {
+            let message = format!("invalid value for `{}`", key.text);
+            Some(
+                Diagnostic::error(codes::S0208, value.span(), message)
+                    .help(format!("write {expected}")),
+            )
+        }
+    }
 }
 
 /// A class with a package of its own may be a plugin of Cassandra; any other must be known.

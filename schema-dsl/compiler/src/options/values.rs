@@ -1,5 +1,6 @@
 //! The values that a table gives its options.
 
+use cql_spec::options::cdc::CdcOptions;
 use cql_spec::options::{OptionSpec, defaults};
 
 /// The value of an option.
@@ -13,6 +14,22 @@ pub enum OptionValue {
     Boolean(bool),
     /// Keys and values, in the order written.
     Map(Vec<(String, String)>),
+}
+
+impl OptionValue {
+    /// Its meaning as the value of `cdc`.
+    pub(super) fn as_cdc(&self) -> CdcOptions {
+        let mut options = CdcOptions {
+            enabled: *self == Self::Boolean(true),
+            ..CdcOptions::default()
+        };
+        if let Self::Map(entries) = self {
+            for (key, value) in entries {
+                let _reported_by_check = options.set(key, value);
+            }
+        }
+        options
+    }
 }
 
 /// The options that a table sets.
@@ -35,6 +52,11 @@ impl Options {
     pub fn transactional_mode(&self) -> Option<String> {
         let mode = self.text("transactional_mode")?.to_lowercase();
         (mode != defaults::TRANSACTIONAL_MODE).then_some(mode)
+    }
+
+    /// The `cdc` option; none if it is off.
+    pub fn cdc(&self) -> Option<CdcOptions> {
+        Some(self.get(CdcOptions::NAME)?.as_cdc()).filter(|options| options.enabled)
     }
 
     /// A time in its unit.

@@ -1,0 +1,96 @@
+//! The `cdc` option in statements, and among the `extensions` of a table.
+
+use cql_spec::options::cdc::{CdcOptions, InvalidEntry};
+use cql_types::{length_u32, length_usize};
+
+use super::property::Reader;
+use crate::error::SchemaError;
+
+const NO_COMMIT_LOG_FILES: &str = "cdc = true keeps no commit log files in cdc_raw: read the changes with SELECT * FROM CHANGES(<table>), or from <table>_scylla_cdc_log";
+
+/// The option that replaces `before`. A table without CDC has the defaults, since none is stored.
+pub(super) fn parse(
+    property: Reader<'_>,
+    before: CdcOptions,
+    warnings: &mut Vec<String>,
+) -> Result<CdcOptions, SchemaError> {
+    let mut options = CdcOptions::default();
+    let Ok(map) = property.map() else {
+        set(&mut options, property, "enabled", property.text()?)?;
+        warnings.extend(options.enabled.then(|| NO_COMMIT_LOG_FILES.to_owned()));
+        return Ok(options);
+    };
+    if let Some(value) = map.get("enabled") {
+        set(&mut options, property, "enabled", value)?;
+    }
+    for (key, value) in &map {
+        match set(&mut options, property, key, value) {
+            // Released versions accept any map that leaves CDC off.
+            Err(error) if !before.enabled && !options.enabled => {
+                warnings.push(format!("ignored: {error}"));
+            }
+            checked => checked?,
+        }
+    }
+    if options.enabled {
+        return Ok(options);
+    }
+    if before.enabled && !map.contains_key("enabled") {
+        return Err(property
+            .invalid("The cdc option lacks the sub-option 'enabled'".to_owned())
+            .help("the map replaces all sub-options; add 'enabled': true or 'enabled': false"));
+    }
+    if options != CdcOptions::default() {
+        warnings.push("the sub-options of 'cdc' have no effect without 'enabled': true".to_owned());
+    }
+    Ok(CdcOptions::default())
+}
+
+fn set(
+    options: &mut CdcOptions,
+    property: Reader<'_>,
+    key: &str,
+    value: &str,
+) -> Result<(), SchemaError> {
+    options.set(key, value).map_err(|error| match error {
+        InvalidEntry::Key => property
+            .invalid(format!("Unknown cdc sub-option '{key}'"))
+            .one_of(key, CdcOptions::KEYS),
+        InvalidEntry::Value(expected) => property
+            .invalid(format!(
+                "Invalid value '{value}' for cdc sub-option '{key}'"
+            ))
+            .help(format!("write {expected}")),
+    })
+}
+
+/// The option as ScyllaDB's consumers read it: a count, then keys and values after their lengths,
+/// all little-endian. It is `None` while CDC is off, because drivers take any entry for enabled.
+#[must_use]
+pub fn to_extension(options: CdcOptions) -> Option<Vec<u8>> {
+    options.enabled.then(|| {
+        let mut bytes = length_u32(CdcOptions::KEYS.len()).to_le_bytes().to_vec();
+        for text in options.entries().flat_map(<[String; 2]>::from) {
+            bytes.extend(length_u32(text.len()).to_le_bytes());
+            bytes.extend(text.bytes());
+        }
+        bytes
+    })
+}
+
+/// Reads what [`to_extension`] has returned; `None` for other bytes.
+#[must_use]
+pub fn from_extension(bytes: &[u8]) -> Option<CdcOptions> {
+    let (_count, mut rest) = bytes.split_first_chunk::<4>()?;
+    let mut next_text = || {
+        let (len, after) = rest.split_first_chunk()?;
+        let text;
+        (text, rest) = after.split_at_checked(length_usize(u32::from_le_bytes(*len).into()))?;
+        str::from_utf8(text).ok()
+    };
+    let mut options = CdcOptions::default();
+    for _ in CdcOptions::KEYS {
+        options.set(next_text()?, next_text()?).ok()?;
+    }
+    (to_extension(options)? == bytes).then_some(options)
+}
