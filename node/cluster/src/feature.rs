@@ -53,6 +53,8 @@ cluster_features! {
     CommandFormat2 = "command_format_2",
     /// Tables may have counters.
     Counters = "counters",
+    /// Tables may have a CDC log, and writes carry what it needs.
+    ChangeDataCapture = "change_data_capture",
     /// Columns and fields may have custom types.
     CustomTypes = "custom_types",
     /// Replicas respond to digest reads.

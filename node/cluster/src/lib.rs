@@ -9,6 +9,7 @@
 //! A request loads the state once and uses it to its end; nothing here waits, locks or asks a clock.
 
 pub mod backups;
+mod cdc_rows;
 mod dependent_rows;
 mod drain;
 mod feature;
@@ -42,6 +43,7 @@ mod topology;
 mod transition;
 mod view_builds;
 
+pub use cdc_rows::{cdc_generation_rows, cdc_streams_timestamp};
 pub use drain::{Drain, VersionHold};
 pub use feature::ClusterFeature;
 pub use healing::Healing;

@@ -42,13 +42,16 @@ pub fn load(
     }
     keyspaces.extend(own);
     let schema = Schema::from_parts(keyspaces, schema_version(&system_cache)?);
-    let mut tablets = Vec::new();
+    let (mut tablets, mut logs) = (Vec::new(), Vec::new());
     let mut spaces = RedBlackTreeMapSync::default();
     let users = schema
         .keyspaces()
         .filter(|keyspace| keyspace.kind == KeyspaceKind::User);
     for table in users.flat_map(|keyspace| keyspace.tables.values()) {
-        tablets.push((table.id, load_tablets(&system_cache, table)?));
+        match table.cdc_base {
+            Some(base) => logs.push((table.id, base)),
+            None => tablets.push((table.id, load_tablets(&system_cache, table)?)),
+        }
         spaces.insert_mut(table.id, load_spaces(&system_cache, table)?);
     }
     for (space, table) in shard_tables() {
@@ -57,13 +60,17 @@ pub fn load(
         tablets.push((table.id(), map));
         spaces.insert_mut(table.id(), Arc::from([SpaceAssignment::whole(space)]));
     }
+    let mut tablets = crate::tablets::Tablets::from_iter(tablets);
+    for (log, base) in logs {
+        tablets.share(log, base);
+    }
     Ok(ClusterState {
         version: 1,
         schema,
         local,
         topology: load_topology(&system_cache)?,
         access: Access::load(&*system_cache)?,
-        tablets: tablets.into_iter().collect(),
+        tablets,
         spaces,
         system_cache,
     })

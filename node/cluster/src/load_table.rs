@@ -5,21 +5,23 @@ use std::sync::Arc;
 
 use cql_mutation::RowSelection;
 use cql_schema::{
-    Column, ColumnKind, ColumnNumber, Dependents, DroppedColumn, Index, IndexParts, Keyspace,
-    RateLimit, Table, TableOptions, TableParts, TabletOptions, TombstoneGc, TransactionalMode,
-    ViewParts, index_table,
+    CdcOptions, Column, ColumnKind, ColumnNumber, Dependents, DroppedColumn, Index, IndexParts,
+    Keyspace, RateLimit, Table, TableOptions, TableParts, TabletOptions, TombstoneGc,
+    TransactionalMode, ViewParts, cdc, index_table,
 };
 use cql_types::{ComponentOrder, Partitioner, TableId, UdtType, Uuid, WriteTime, parse_type};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{system, system_schema};
 
+use crate::cdc_rows::load_cdc_log;
 use crate::dependent_rows::{mask_of, options_of_view};
 use crate::load_error::{LoadError, invalid, non_negative};
 use crate::system_cache::SystemTableCache;
 
 pub(crate) type UserTypes = BTreeMap<Arc<str>, Arc<UdtType>>;
 
-/// A table, followed by its materialized views and the tables of its global indexes.
+/// A table, followed by its materialized views, the tables of its global indexes and its CDC log.
+/// The rows of a log give nothing, because they are only there for drivers.
 pub(crate) fn load_with_dependents(
     system_cache: &SystemTableCache,
     home: &Keyspace,
@@ -28,14 +30,18 @@ pub(crate) fn load_with_dependents(
     let (keyspace, types) = (&*home.name, &home.types);
     let (id, name) = (TableId(row.id), row.table_name.clone());
     let full = || format!("table {keyspace}.{name}");
-    let numbers = Numbers::load(system_cache, keyspace, &name)?;
-    let columns = load_columns(system_cache, keyspace, &name, types, &numbers)?;
     let Properties {
         version,
         partitioner,
         options,
     } = load_properties(system_cache, keyspace, row)?;
+    if partitioner == Partitioner::Cdc {
+        return Ok(Vec::new());
+    }
+    let numbers = Numbers::load(system_cache, keyspace, &name)?;
+    let columns = load_columns(system_cache, keyspace, &name, types, &numbers)?;
     let mut dependents = load_indexes(system_cache, keyspace, &name, &columns)?;
+    dependents.cdc_log = load_cdc_log(system_cache, keyspace, &name)?;
     let key = system::messina_views::Key {
         keyspace_name: keyspace.to_owned(),
         table_name: name.clone(),
@@ -72,6 +78,7 @@ pub(crate) fn load_with_dependents(
                 .map_err(|error| invalid(format!("a view of {}", full()), error))?,
         );
     }
+    tables.extend(cdc::log_table(&base).map_err(|error| invalid(full(), error))?);
     tables.insert(0, base);
     Ok(tables)
 }
@@ -224,12 +231,19 @@ fn load_properties(
         Some(bytes) => TransactionalMode::from_bytes(bytes)
             .ok_or_else(|| invalid(full.clone(), "unknown transactional_mode"))?,
     };
+    let cdc = match row.extensions.get(CdcOptions::NAME) {
+        None => default.cdc,
+        Some(bytes) => {
+            cdc::from_extension(bytes).ok_or_else(|| invalid(full.clone(), "unknown cdc"))?
+        }
+    };
     let option = |name: &str, value: i32| non_negative(value, || format!("{name} of {full}"));
     Ok(Properties {
         version: version.unwrap_or(row.id),
         partitioner,
         options: TableOptions {
             comment: row.comment,
+            cdc,
             default_time_to_live: option("default_time_to_live", row.default_time_to_live)?,
             gc_grace_seconds: option("gc_grace_seconds", row.gc_grace_seconds)?,
             tombstone_gc,

@@ -66,8 +66,18 @@ pub fn reload<'m>(
     let (mut tablets, mut spaces) = (before.tablets.clone(), before.spaces.clone());
     let local = before.local.host_id;
     for (id, rows) in places {
-        match schema.table_by_id(id) {
-            Some(table) => {
+        match schema.table_by_id(id).map(|table| (table, table.cdc_base)) {
+            Some((log, Some(base))) => {
+                let assigned = match before.space_assignments(id).filter(|_| !rows.is_whole()) {
+                    Some(old) => reload_spaces(&system_cache, log, old, &rows.spaces.keys)?,
+                    None => load_spaces(&system_cache, log)?,
+                };
+                tablets.share(id, base);
+                spaces.insert_mut(id, assigned);
+            }
+            Some((table, None)) => {
+                // The spaces of its log must follow these tablets too.
+                tables.extend(table.dependents.cdc_log.map(|log| log.table));
                 let (map, assigned) = reload_places(&system_cache, table, before, &rows)?;
                 tablets.set(id, Some(map), local);
                 spaces.insert_mut(id, assigned);
@@ -187,7 +197,7 @@ fn reload_places(
     Ok(places)
 }
 
-/// Adds to `parts` the views and global indexes of its tables, which are loaded with them.
+/// Adds to `parts` the views, global indexes and CDC logs of its tables, which are loaded with them.
 fn reload_keyspace(
     system_cache: &SystemTableCache,
     name: &str,
@@ -218,13 +228,17 @@ fn reload_keyspace(
         keyspace_name: name.to_owned(),
     };
     let named = Vec::from_iter(parts.tables.iter().cloned());
-    // A view that has changed has its base table among them.
+    // A view or CDC log that has changed has its base table among them.
     for base in named
         .iter()
         .filter_map(|name| old.tables.get(name.as_str()))
-        .filter(|table| table.view.is_none())
+        .filter(|table| table.view.is_none() && !table.is_cdc_log())
     {
-        for table in before.views_of(base).chain([base]) {
+        for table in before
+            .views_of(base)
+            .chain(before.cdc_log_of(base))
+            .chain([base])
+        {
             keyspace.tables.remove_mut(&table.name);
             parts.tables.insert(table.name.to_string());
         }

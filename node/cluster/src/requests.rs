@@ -13,7 +13,7 @@ use crate::state::ClusterState;
 pub struct TopologyRequest {
     /// Its id.
     pub id: Uuid,
-    /// `join`, `leave`, `remove`, `replace`, `truncate_table` or `keyspace_rf_change`.
+    /// `join`, `leave`, `remove`, `replace`, `truncate_table`, `new_cdc_generation` or `keyspace_rf_change`.
     pub kind: String,
     /// The node that has made it.
     pub initiator: Option<HostId>,

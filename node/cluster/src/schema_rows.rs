@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_schema::{
-    Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table, TombstoneGc, TransactionalMode,
+    CdcOptions, Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table, TombstoneGc,
+    TransactionalMode, cdc,
 };
 use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime, length_u32};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
 
+use crate::cdc_rows::cdc_rows;
 use crate::dependent_rows::{dependent_rows, view_row};
 
 /// The entry of `storage_options` that marks a vnode keyspace. Drivers take any `initial_tablets` to mean tablets.
@@ -181,7 +183,7 @@ fn type_row(ty: &UdtType, at: WriteTime) -> Change<Group0> {
 }
 
 fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
-    let mut change = Change::new();
+    let mut change = cdc_rows(diff, at);
     if let Diff::Dropped(table) = diff {
         change.add(system::tablets::delete_partition(
             &system::tablets::Key {
@@ -316,6 +318,7 @@ fn options_row(table: &Table) -> system_schema::tables::Row {
         default_time_to_live: int(options.default_time_to_live),
         extensions: BTreeMap::from_iter(
             [
+                (CdcOptions::NAME, cdc::to_extension(options.cdc)),
                 (RateLimit::NAME, options.rate_limit.to_bytes()),
                 (TombstoneGc::NAME, options.tombstone_gc.to_bytes()),
                 (
@@ -351,6 +354,8 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
     let row = options_row(table);
     let mut change = match view_row(table, &row, at) {
         Some(view) => view,
+        // Replicas store none of its columns.
+        None if table.is_cdc_log() => system_schema::tables::upsert(&key, &row, at),
         None => {
             let mut change = system_schema::tables::upsert(&key, &row, at);
             change.add(number_rows(table, at));
@@ -362,6 +367,7 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
     };
     let more = system_schema::scylla_tables::Row {
         version: Some(table.version),
+        cdc: options.cdc.enabled.then(|| options.cdc.entries().collect()),
         committed_by_group0: Some(true),
         // As the ecosystem has it, what is usual is absent.
         partitioner: (table.partitioner != Partitioner::Murmur3)

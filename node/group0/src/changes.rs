@@ -10,6 +10,7 @@
 
 mod backups;
 mod budget;
+mod capture;
 mod migration;
 mod prepare;
 mod propose;
@@ -26,6 +27,7 @@ use node_raft::RequestId;
 use node_topology::{JoinStatus, check_join};
 use system_tables::TableError;
 
+use self::capture::{PendingCapture, check_quorums};
 pub use self::migration::preview_import;
 use self::prepare::{CommandBuilder, Preparation, Prepared};
 pub use self::propose::preview_schema_change;
@@ -101,6 +103,8 @@ pub(crate) struct PendingChanges {
     in_flight: Option<(Change, Stage)>,
     /// It blocks no other change: the leader needs one to complete it.
     truncate: Option<PendingTruncate>,
+    /// Neither does this one.
+    capture: Option<PendingCapture>,
     builder: CommandBuilder,
 }
 
@@ -110,6 +114,7 @@ impl PendingChanges {
             queue: VecDeque::new(),
             in_flight: None,
             truncate: None,
+            capture: None,
             builder: CommandBuilder { rng, schema_max },
         }
     }
@@ -118,9 +123,9 @@ impl PendingChanges {
         self.queue.push_back(request);
     }
 
-    /// Whether a truncation waits for the other nodes.
-    pub(crate) const fn is_truncating(&self) -> bool {
-        self.truncate.is_some()
+    /// Whether a truncation, or the beginning of CDC, waits for the other nodes.
+    pub(crate) const fn awaits_all_nodes(&self) -> bool {
+        self.truncate.is_some() || self.capture.is_some()
     }
 
     pub(crate) fn rng(&mut self) -> &mut SeededRng {
@@ -134,7 +139,7 @@ impl PendingChanges {
             may_commit: true,
         };
         let refusal = || UpgradeState::Recovery.refusal();
-        if self.truncate.take().is_some() {
+        if self.truncate.take().is_some() || self.capture.take().is_some() {
             cx.out.push(Effect::Respond(Err(unknown())));
         }
         match self.in_flight.take() {
@@ -246,6 +251,13 @@ impl PendingChanges {
         }
         match self.builder.prepare(&change.request, cx.machine, cx.now) {
             Ok(Preparation::Command(prepared)) => {
+                let state = cx.machine.state();
+                if let Some(table) = prepared.outcome.captured
+                    && let Err(error) =
+                        check_quorums(state, table, &cx.peers.down(state, cx.now.tick), false)
+                {
+                    return change.respond(Err(error), cx.out);
+                }
                 let bytes = prepared.bytes;
                 cx.out.push(Effect::WaitForCapacity { bytes });
                 self.in_flight = Some((change, Stage::Capacity(prepared)));
@@ -299,7 +311,17 @@ impl PendingChanges {
         cx.machine.spaces.consume(prepared.spaces + for_tablets);
         let outcome = std::mem::take(&mut prepared.outcome);
         if is_local {
-            let outcome = change.is_awaited().then_some(outcome);
+            let outcome = if cx.machine.has_peers() {
+                self.defer_if_captured(
+                    &change,
+                    outcome,
+                    prepared.new_state_id,
+                    cx.machine.applied() + 1,
+                )
+            } else {
+                Some(outcome)
+            };
+            let outcome = outcome.filter(|_| change.is_awaited());
             return Some(LocalCommit { prepared, outcome });
         }
         cx.raft.submit(&prepared.command, cx.peers, cx.out);
@@ -330,7 +352,7 @@ impl PendingChanges {
             .filter(|_| change.is_awaited())
     }
 
-    /// The outcome of a change that is applied at `index` or before; `None` for a truncation, which must wait for its replicas.
+    /// The outcome of a change that is applied at `index` or before; `None` if it must wait for its replicas.
     fn complete(
         &mut self,
         change: &Change,
@@ -338,7 +360,12 @@ impl PendingChanges {
         index: u64,
     ) -> Option<ChangeOutcome> {
         let ChangeKind::Truncate(table) = change.request.kind else {
-            return Some(submitted.outcome);
+            return self.defer_if_captured(
+                change,
+                submitted.outcome,
+                submitted.new_state_id,
+                index,
+            );
         };
         self.truncate = Some(PendingTruncate {
             table,
@@ -349,14 +376,32 @@ impl PendingChanges {
         None
     }
 
-    /// Responds to a truncation that is complete, or has timed out.
-    pub(crate) fn poll_truncate(&mut self, cx: &mut Context<'_>) {
-        if let Some(response) = self
-            .truncate
-            .as_ref()
-            .and_then(|truncate| truncate.poll(cx))
-        {
-            self.truncate = None;
+    /// Gives the outcome back, unless it must wait until all writes to a table are captured.
+    fn defer_if_captured(
+        &mut self,
+        change: &Change,
+        outcome: ChangeOutcome,
+        request: Uuid,
+        index: u64,
+    ) -> Option<ChangeOutcome> {
+        let Some(table) = outcome.captured else {
+            return Some(outcome);
+        };
+        self.capture = Some(PendingCapture {
+            table,
+            outcome,
+            index,
+            request,
+            deadline: change.deadline,
+        });
+        None
+    }
+
+    /// Responds to a change that has reached the other nodes, or has timed out.
+    pub(crate) fn poll_barrier(&mut self, cx: &mut Context<'_>) {
+        let truncated = self.truncate.as_ref().and_then(|one| one.poll(cx));
+        if let Some(response) = truncated.or_else(|| self.capture.as_ref()?.poll(cx)) {
+            (self.truncate, self.capture) = (None, None);
             cx.out.push(Effect::Respond(response));
         }
     }

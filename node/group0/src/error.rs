@@ -128,6 +128,11 @@ pub enum TimeoutCause {
     /// A replica of a truncated table.
     #[error("host {0} is down and keeps its data of the table until it is back")]
     ReplicaDown(HostId),
+    /// A replica of a table that is to capture its changes, with enough others for a quorum.
+    #[error(
+        "host {0} is among unreachable replicas that could acknowledge writes without CDC; start or remove them, and repeat the statement"
+    )]
+    UncapturedQuorum(HostId),
     /// The node has installed a snapshot whose history does not tell whether the change was applied.
     #[error("too many other changes were applied in the meantime")]
     HistoryExpired,

@@ -36,6 +36,10 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             ClusterFeature::IndexesAndViews,
         ),
         (
+            system::messina_cdc_logs::TABLE.id(),
+            ClusterFeature::ChangeDataCapture,
+        ),
+        (
             system::messina_healing::TABLE.id(),
             ClusterFeature::SelfHealing,
         ),

@@ -296,7 +296,7 @@ impl Group0 {
 
     fn send_status(&mut self, to: Option<HostId>) {
         let report = self.coordinator.local_report(self.machine.state());
-        self.relays.is_truncating = self.changes.is_truncating();
+        self.relays.awaits_all_nodes = self.changes.awaits_all_nodes();
         self.status
             .send(to, &self.relays, &self.machine, report, &mut self.out);
     }
@@ -381,7 +381,7 @@ impl Group0 {
             if self.raft.has_unpersisted() && is_full() {
                 return self.persist_log();
             }
-            self.with_changes(PendingChanges::poll_truncate);
+            self.with_changes(PendingChanges::poll_barrier);
             if self.with_changes(PendingChanges::retry_if_superseded)?
                 || self.start_next_change()?
                 || self.raft.take_wanted_snapshot(self.machine.applied())

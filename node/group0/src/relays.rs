@@ -57,8 +57,8 @@ pub(crate) struct Leadership {
 #[derive(Debug, Default)]
 pub(crate) struct Relays {
     pub(crate) options: RelayOptions,
-    /// A truncation waits for the applied index of every node, which no summary has.
-    pub(crate) is_truncating: bool,
+    /// A truncation or the beginning of CDC waits for the applied index of every node, which no summary has.
+    pub(crate) awaits_all_nodes: bool,
     hosts: BTreeSet<HostId>,
     /// The nodes that this one hears itself: the relays, and on a voter the voters.
     direct: BTreeSet<HostId>,
@@ -160,7 +160,7 @@ impl Relays {
     pub(crate) fn gets_status(&self, host: HostId) -> bool {
         match self.role {
             Role::Direct | Role::Relay(_) | Role::Asking => true,
-            Role::Relayed(_) => self.is_truncating || self.direct.contains(&host),
+            Role::Relayed(_) => self.awaits_all_nodes || self.direct.contains(&host),
         }
     }
 
@@ -178,7 +178,7 @@ impl Relays {
                 (status.progress, status.summary) = (None, Some(summary.clone()))
             }
             Role::Relayed(loads) => {
-                status.wants_status = self.is_truncating;
+                status.wants_status = self.awaits_all_nodes;
                 if self.leader == Some(host) {
                     status.wanted_loads.clone_from(loads);
                 }
@@ -204,7 +204,7 @@ impl Relays {
         let silent = BTreeMap::from_iter(summary.silent);
         // A truncation must not wait for a node that only the relays reach.
         let relayed =
-            other_nodes(state).filter(|host| !self.is_truncating && !self.direct.contains(host));
+            other_nodes(state).filter(|host| !self.awaits_all_nodes && !self.direct.contains(host));
         for host in relayed {
             let ticks = silent.get(&host.0.as_u128()).copied().unwrap_or(Some(0));
             if let Some(heard) = ticks.and_then(|ticks| tick.checked_sub(ticks)) {

@@ -140,4 +140,6 @@ pub struct ChangeOutcome {
     pub pending: Option<Uuid>,
     /// Whether more commands must follow.
     pub(crate) is_partial: bool,
+    /// The table whose writes must all be captured before the response is sent.
+    pub(crate) captured: Option<TableId>,
 }

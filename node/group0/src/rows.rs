@@ -1,5 +1,6 @@
 //! The rows that group 0 reads and writes in system tables. Pure.
 
+pub(crate) mod cdc;
 pub(crate) mod healing;
 pub(crate) mod history;
 pub(crate) mod join;

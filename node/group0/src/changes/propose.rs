@@ -1,9 +1,12 @@
 //! From a requested change to the rows of a command, against the current state. Pure but for the ids.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, TombstoneGcMode, apply};
+use cql_schema::{
+    DataCenter, Delta, Diff, Proposer, RateLimit, Schema, SchemaError, Table, TombstoneGcMode,
+    apply,
+};
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_auth::{
     AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
@@ -11,7 +14,8 @@ use node_auth::{
 };
 use node_cluster::backups::{BackupChange, table_rows};
 use node_cluster::{
-    ClusterFeature, ClusterState, TokenRanges, ViewBuild, rows_of_delta, truncation_id,
+    ClusterFeature, ClusterState, RestoreMarker, TokenRanges, ViewBuild, cdc_generation_rows,
+    rows_of_delta, truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -22,6 +26,7 @@ use system_tables::{Change, Group0, system};
 
 use super::backups::backup_rows;
 use super::budget::{Budget, left_for_tablets};
+use super::capture::captured_table;
 use super::migration::{self, check_not_copying};
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
@@ -29,6 +34,7 @@ use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
 use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
+use crate::rows::cdc::{capture_fence_rows, new_log_rows};
 use crate::rows::healing::healing_rows;
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::load_profiles::profile_rows;
@@ -98,6 +104,10 @@ impl Proposer for Ids<'_> {
         self.requested_at
     }
 
+    fn ends_restore(&self, before: &Table, after: &Table) -> bool {
+        RestoreMarker::is_on(before) && !RestoreMarker::is_on(after)
+    }
+
     fn adds_missing_replicas(&self) -> bool {
         self.state.feature_enabled(ClusterFeature::TabletMigration)
     }
@@ -156,24 +166,11 @@ pub(super) fn propose(
                 rng,
                 supports_table_options: false,
             };
-            let user = author
-                .login
-                .clone()
-                .map(|login| User::new(login, &state.access));
-            user.iter()
-                .try_for_each(|user| check_schema_change(user, change, &state.schema))?;
-            let mut delta = checked_delta(change, author, &mut ids)?;
-            let replication = defer_replication(change, &mut delta, state, state_id)?;
             let limits = PlacementLimits {
                 downtimes: &author.downtimes,
                 bytes_max: left_for_tablets(state, schema_max).min(COMMAND_MAX.min(frame_max / 2)),
             };
-            let mut proposal =
-                schema_change(delta, user.as_ref(), state, state_id, spaces, &limits)?;
-            if let Proposal::Change(draft) = &mut proposal {
-                draft.rows.add(build_failure_rows(change, state, at));
-            }
-            return truncate_given_id(replication.add_to(proposal), change, state, state_id);
+            return statement_proposal(change, author, &mut ids, spaces, &limits);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
@@ -230,6 +227,62 @@ pub(super) fn propose(
     }
 }
 
+fn statement_proposal(
+    change: &cql_schema::Change,
+    author: &Author,
+    ids: &mut Ids<'_>,
+    spaces: &[Space],
+    limits: &PlacementLimits<'_>,
+) -> Result<Proposal, Group0Error> {
+    let (state, state_id) = (ids.state, ids.state_id);
+    let user = author
+        .login
+        .clone()
+        .map(|login| User::new(login, &state.access));
+    user.iter()
+        .try_for_each(|user| check_schema_change(user, change, &state.schema))?;
+    let mut delta = checked_delta(change, author, ids)?;
+    let replication = defer_replication(change, &mut delta, state, state_id)?;
+    let captured = captured_table(change, &state.schema, &delta.schema);
+    let mut proposal = schema_change(delta, user.as_ref(), state, state_id, spaces, limits)?;
+    if let Proposal::Change(draft) = &mut proposal {
+        draft
+            .rows
+            .add(build_failure_rows(change, state, write_time(state_id)));
+    }
+    if let Some(table) = captured {
+        proposal = fence_capture(proposal, table, state, state_id)?;
+    }
+    truncate_given_id(replication.add_to(proposal), change, state, state_id)
+}
+
+/// Lets a command fence off the writes to a table that were planned without it.
+fn fence_capture(
+    proposal: Proposal,
+    table: TableId,
+    state: &ClusterState,
+    state_id: Uuid,
+) -> Result<Proposal, Group0Error> {
+    let mut draft = match proposal {
+        Proposal::Change(draft) if !draft.outcome.is_partial => draft,
+        Proposal::Nothing(outcome) => Draft {
+            outcome,
+            ..Draft::default()
+        },
+        Proposal::Change(_) | Proposal::NeedsSpace => return Ok(proposal),
+    };
+    draft.rows.add(capture_fence_rows(state, state_id)?);
+    draft.outcome.captured = Some(table);
+    Ok(Proposal::Change(draft))
+}
+
+fn generation_rows(state: &ClusterState, table: TableId, state_id: Uuid) -> Change<Group0> {
+    let table = state.schema.table_by_id(table);
+    table.map_or_else(Change::new, |table| {
+        cdc_generation_rows(table, state_id, write_time(state_id))
+    })
+}
+
 /// The outcome names the command, which is the token of a claim and the ID of a run.
 fn backup_draft(
     change: &BackupChange,
@@ -253,7 +306,15 @@ fn loss_draft(
     state_id: Uuid,
     frame_max: usize,
 ) -> Draft {
-    tablet_draft(state, state_id, frame_max, |rows| rows.add_losses(all))
+    let mut draft = tablet_draft(state, state_id, frame_max, |rows| rows.add_losses(all));
+    // The best replica may lack writes that a feed has delivered.
+    let lossy = all
+        .iter()
+        .filter(|one| !one.is_lossless && !draft.rows.is_empty());
+    for table in BTreeSet::from_iter(lossy.map(|one| one.table)) {
+        draft.rows.add(generation_rows(state, table, state_id));
+    }
+    draft
 }
 
 fn recovery_draft(
@@ -262,9 +323,15 @@ fn recovery_draft(
     state_id: Uuid,
     frame_max: usize,
 ) -> Draft {
-    tablet_draft(state, state_id, frame_max, |rows| {
+    let mut draft = tablet_draft(state, state_id, frame_max, |rows| {
         all.iter().for_each(|one| rows.add_recovery(one));
-    })
+    });
+    // A survivor may lack writes that a feed has delivered.
+    let recovered = all.iter().filter(|one| one.check(state).is_some());
+    for table in BTreeSet::from_iter(recovered.map(|one| one.table)) {
+        draft.rows.add(generation_rows(state, table, state_id));
+    }
+    draft
 }
 
 fn migration_draft(
@@ -323,6 +390,13 @@ fn truncation(
     state_id: Uuid,
     spaces: &[Space],
 ) -> Result<Proposal, Group0Error> {
+    if state
+        .schema
+        .table_by_id(base)
+        .is_some_and(|table| table.is_cdc_log())
+    {
+        return Err(SchemaError::invalid("A CDC log is only truncated with its base table").into());
+    }
     let (mut draft, mut spaces) = (Draft::default(), spaces.iter());
     for table in with_views(state, base) {
         let truncated = discard_spaces(state, table);
@@ -491,6 +565,11 @@ fn schema_change(
     let mut spaces = spaces.iter();
     for diff in &delta.tables {
         match diff {
+            // Each node gives a log its spaces, and takes them away, when it applies the command.
+            Diff::Created(log) if log.is_cdc_log() => {
+                draft.rows.add(new_log_rows(state, log, state_id)?);
+            }
+            Diff::Dropped(log) | Diff::Updated { after: log, .. } if log.is_cdc_log() => {}
             Diff::Created(table) => {
                 let Some(keyspace) = delta.schema.keyspace(&table.keyspace) else {
                     unreachable!("table {} was created in no keyspace", table.name)
@@ -625,6 +704,10 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
         .flat_map(|def| &def.fields)
         .map(|(_, ty)| ty);
     for (feature, is_used) in [
+        (
+            ClusterFeature::ChangeDataCapture,
+            tables().any(|table| table.is_cdc_log()),
+        ),
         (
             ClusterFeature::AddedFields,
             delta

@@ -70,7 +70,7 @@ pub(crate) fn exclusion_rows(
 }
 
 /// A new version that shuts out all requests of a node which stays behind.
-fn fenced_version(old: &Topology, at: WriteTime) -> Change<Group0> {
+pub(crate) fn fenced_version(old: &Topology, at: WriteTime) -> Change<Group0> {
     next_version(old, at).and(topology::set_fence_version(
         &topology_key(),
         old.version + 1,

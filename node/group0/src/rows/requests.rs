@@ -69,21 +69,28 @@ pub(crate) fn truncation(
     table: TableId,
     id: Uuid,
 ) -> Result<Change<Group0>, TableError> {
+    let mut rows = barrier(state, GlobalRequest::TruncateTable, id)?;
+    if !rows.is_empty() {
+        rows.add(requests::set_truncate_table_id(
+            &requests::Key { id },
+            table.0,
+            write_time(id),
+        ));
+    }
+    Ok(rows)
+}
+
+/// A request that is done when all live nodes have drained the versions so far. A node alone gets no rows.
+pub(crate) fn barrier(
+    state: &ClusterState,
+    kind: GlobalRequest,
+    id: Uuid,
+) -> Result<Change<Group0>, TableError> {
     let (old, at) = (&state.topology, write_time(id));
     if old.present().nth(1).is_none() || !old.feature_enabled(ClusterFeature::TopologyBarrier) {
         return Ok(Change::new());
     }
-    let mut rows = opened(
-        state,
-        id,
-        GlobalRequest::TruncateTable.stored(),
-        state.local.host_id,
-    )?;
-    rows.add(requests::set_truncate_table_id(
-        &requests::Key { id },
-        table.0,
-        at,
-    ));
+    let mut rows = opened(state, id, kind.stored(), state.local.host_id)?;
     rows.add(topology::set_global_requests(
         &topology_key(),
         &(&old.requests | &[id].into()),

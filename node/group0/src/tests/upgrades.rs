@@ -20,9 +20,9 @@ const NEW: &[&str] = &["added_fields", ClusterFeature::CommandFormat2.name(), "o
 const MIGRATING: &[&str] = &[ClusterFeature::TabletMigration.name(), "one"];
 
 /// Long enough for an election, and for a snapshot.
-const SETTLE: u64 = 500;
+pub(super) const SETTLE: u64 = 500;
 
-fn cluster(features: &[&'static [&'static str]]) -> World {
+pub(super) fn cluster(features: &[&'static [&'static str]]) -> World {
     let mut world = World::new(1);
     for (id, features) in (1..).zip(features) {
         world.features.insert(id, features);
@@ -34,17 +34,17 @@ fn cluster(features: &[&'static [&'static str]]) -> World {
     world
 }
 
-fn change(world: &mut World, id: u64, change: Change) -> Fate {
+pub(super) fn change(world: &mut World, id: u64, change: Change) -> Fate {
     let asked = world.change(id, change, 60).unwrap();
     world.run(SETTLE);
     world.fates[asked].clone()
 }
 
-fn state(world: &World, id: u64) -> &ClusterState {
+pub(super) fn state(world: &World, id: u64) -> &ClusterState {
     world.nodes[&id].state.as_ref().unwrap()
 }
 
-fn restart(world: &mut World, id: u64, features: &'static [&'static str]) {
+pub(super) fn restart(world: &mut World, id: u64, features: &'static [&'static str]) {
     world.features.insert(id, features);
     world.crash(id, 1);
     world.run(SETTLE);
@@ -53,7 +53,7 @@ fn restart(world: &mut World, id: u64, features: &'static [&'static str]) {
 }
 
 /// Creates a table while a node is down, and truncates the logs of the others.
-fn leave_behind(world: &mut World, id: u64) {
+pub(super) fn leave_behind(world: &mut World, id: u64) {
     world.crash(id, u64::MAX / 2);
     world.run(SETTLE);
     let up = world.up();
