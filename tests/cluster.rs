@@ -9,9 +9,11 @@
 mod availability;
 mod backup;
 mod build_script;
+mod cdc_schema;
 mod data_centers;
 mod disk;
 mod elastic;
+mod feed_polls;
 mod fragments;
 mod full_disk;
 mod group0_upgrade;

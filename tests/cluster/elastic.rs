@@ -192,6 +192,7 @@ async fn operations_without_a_quorum_fail_in_time_or_end_with_the_node() {
         "/storage_service/cleanup_all?global=true".to_owned(),
         "/storage_service/decommission?force=true".to_owned(),
         format!("/storage_service/remove_node?host_id={dead_id}&force=true"),
+        "/storage_service/cdc_streams_check_and_repair".to_owned(),
     ];
     nodes.truncate(1);
     let alone = &mut nodes[0];
@@ -207,6 +208,8 @@ async fn operations_without_a_quorum_fail_in_time_or_end_with_the_node() {
         assert_eq!(status, 500, "{path}: {text}");
         assert!(text.contains("there is no raft quorum"), "{path}: {text}");
     }
+    let refusal = alone.nodetool(&["checkAndRepairCdcStreams"]).await;
+    assert!(refusal.unwrap_err().contains("there is no raft quorum"));
 
     request(alone, One, &set_timeout(600_000)).await.unwrap();
     {

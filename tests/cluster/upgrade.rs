@@ -4,6 +4,7 @@
 //! of a release. Without it the nodes start as this build, which cannot show a missing verb. Here
 //! they start with some cluster features suppressed, and in `mixed` with all that they have.
 
+mod cdc;
 mod mixed;
 mod transactions;
 

@@ -84,7 +84,7 @@ fn kind(is_major: bool) -> String {
 
 fn user_spaces(state: &ClusterState) -> BTreeMap<Space, TableId> {
     let tables = state
-        .user_tablets()
+        .user_tablets_with_logs()
         .filter_map(|(table, _)| Some((table, state.space_assignments(table)?)));
     tables
         .flat_map(|(table, spaces)| spaces.iter().map(move |one| (one.space, table)))

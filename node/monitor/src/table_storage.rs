@@ -103,7 +103,7 @@ impl TableStorage {
         if let Ok(shards) = Deadline::after(timeout).run(asking).await {
             let owners = BTreeMap::from_iter(
                 state
-                    .user_tablets()
+                    .user_tablets_with_logs()
                     .flat_map(|(table, _)| spaces(state, table).map(move |space| (space, table))),
             );
             let mut tables = BTreeMap::<_, UnflushedSize>::new();
@@ -125,7 +125,7 @@ impl TableStorage {
     ) -> Option<BTreeMap<TableId, CacheLookups>> {
         let mut totals = self.cache_lookups.lock();
         let mut new = BTreeMap::from_iter(storage.engine().take_cache_lookups()?);
-        for (table, _) in state.user_tablets() {
+        for (table, _) in state.user_tablets_with_logs() {
             for lookups in
                 spaces(state, table).filter_map(|space| new.remove(&space.0.to_be_bytes()))
             {
@@ -147,7 +147,7 @@ fn spaces(state: &ClusterState, table: TableId) -> impl Iterator<Item = Space> {
 
 /// Blocks for the disk. A table that cannot be read is left out; its reads report the damage.
 pub(crate) fn measure(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, TableSize> {
-    let bytes_max = read_budget(state.user_tablets().count()).min(TABLE_READ_MAX);
+    let bytes_max = read_budget(state.user_tablets_with_logs().count()).min(TABLE_READ_MAX);
     let size = |table| {
         let samples = samples(state, storage, table, bytes_max).ok()?;
         let estimate = estimate(&samples, &(Token::MIN..=Token::MAX));
@@ -175,7 +175,7 @@ pub(crate) fn measure(state: &ClusterState, storage: &Storage) -> BTreeMap<Table
         ))
     };
     state
-        .user_tablets()
+        .user_tablets_with_logs()
         .filter_map(|(table, _)| size(table))
         .collect()
 }

@@ -573,6 +573,7 @@ fn tablets_left(state: &ClusterState, request: &TopologyRequest) -> Option<u64> 
         .keyspace(name)?
         .tables
         .values()
+        .filter(|table| !table.is_cdc_log())
         .filter_map(|table| state.tablets.get(table.id));
     let tablets = maps.flat_map(|map| map.tablets());
     Some(

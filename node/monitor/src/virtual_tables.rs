@@ -14,6 +14,7 @@
 //! if they are not too many; with the last one they are gone.
 
 mod caches;
+mod cdc_streams;
 mod clients;
 mod cluster_status;
 mod compactions;
@@ -47,7 +48,9 @@ use node_coordinator::{
 };
 use node_env::offload;
 use node_env::spawn::OffloadError;
-use system_tables::{ShardLocal, Table, Virtual, system, system_views, system_virtual_schema};
+use system_tables::{
+    ShardLocal, Table, Virtual, system, system_distributed, system_views, system_virtual_schema,
+};
 use tokio::sync::Semaphore;
 
 use context::VirtualTableContext;
@@ -60,6 +63,8 @@ type AddRows = fn(&NodeView, &mut Rows<'_>) -> RowsResult;
 /// Every virtual table.
 static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::built_views::TABLE, view_builds::add_built),
+    (&system::cdc_streams::TABLE, cdc_streams::add_streams),
+    (&system::cdc_timestamps::TABLE, cdc_streams::add_timestamps),
     (&system::clients::TABLE, clients::add_rows),
     (&system::cluster_status::TABLE, cluster_status::add_rows),
     (&system::compaction_history::TABLE, compactions::add_history),
@@ -89,6 +94,14 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (
         &system::views_builds_in_progress::TABLE,
         view_builds::add_in_progress,
+    ),
+    (
+        &system_distributed::cdc_generation_timestamps::TABLE,
+        cdc_streams::add_generations,
+    ),
+    (
+        &system_distributed::cdc_streams_descriptions_v2::TABLE,
+        cdc_streams::add_descriptions,
     ),
     (
         &system_views::coordinator_read_latency::TABLE,

@@ -13,7 +13,7 @@ use crate::progress::size;
 
 const NATIVE_TRANSPORT: &str = "/storage_service/native_transport";
 
-pub(crate) fn commands() -> [Command; 11] {
+pub(crate) fn commands() -> [Command; 12] {
     [
         Command::new("info").about("Print information about this node"),
         Command::new("version")
@@ -29,6 +29,9 @@ pub(crate) fn commands() -> [Command; 11] {
         Command::new("resetlocalschema")
             .visible_alias("reloadlocalschema")
             .about("Wait until this node has applied all schema changes"),
+        Command::new("checkAndRepairCdcStreams")
+            .alias("checkandrepaircdcstreams")
+            .about("Check that every table with CDC has its log; streams never need a repair"),
         Command::new("invalidatepermissionscache")
             .visible_aliases(["invalidaterolescache", "invalidatecredentialscache"])
             .about("Wait until this node has applied all changes to roles, permissions and service levels")
@@ -77,6 +80,14 @@ pub(crate) async fn run(
         )),
         "resetlocalschema" => {
             node.wait(Method::POST, "/raft/read_barrier").await?;
+            Ok(Output::silent())
+        }
+        "checkAndRepairCdcStreams" => {
+            node.wait(
+                Method::POST,
+                "/storage_service/cdc_streams_check_and_repair",
+            )
+            .await?;
             Ok(Output::silent())
         }
         "invalidatepermissionscache" => {

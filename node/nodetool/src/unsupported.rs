@@ -48,7 +48,6 @@ const REASONS: &[(&str, &str)] = &[
         "migrate-to-tablets",
         "a keyspace cannot switch between vnodes and tablets; create another one and copy the rows",
     ),
-    ("checkandrepaircdcstreams", "there is no CDC"),
     (
         "stopdaemon",
         "send SIGTERM to the node, or stop its service",

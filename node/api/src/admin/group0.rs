@@ -23,6 +23,12 @@ pub trait Group0Api {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<(), AdminError>>;
 
+    /// Checks, after a read barrier, that every table with CDC has its log.
+    ///
+    /// # Errors
+    /// There is no quorum within the timeout of group 0, or a log is missing.
+    fn check_cdc_streams(&self) -> BoxFuture<'static, Result<(), AdminError>>;
+
     /// Asks all members where they stand in group 0.
     fn recovery_status(&self) -> BoxFuture<'static, Result<RecoveryStatus, AdminError>>;
 

@@ -89,6 +89,11 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     )
     .with(&[TABLES]),
     Endpoint::post(
+        "/storage_service/cdc_streams_check_and_repair",
+        "checks with a quorum that every table with CDC has its log; streams never change, so none needs a repair",
+        Handler::LongRunning(|services, _| services.admin().group0().check_cdc_streams().map(finished).boxed()),
+    ),
+    Endpoint::post(
         "/storage_service/drain",
         "closes CQL connections and flushes; the other nodes count this one as down until it is restarted",
         Handler::Waiting(|services, _| operate(services, Ok(Operation::Drain))),

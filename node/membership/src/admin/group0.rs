@@ -1,10 +1,13 @@
 //! Carries out an operator's requests to group 0.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
 use futures_util::future::BoxFuture;
 use node_api::{AdminError, Group0Api, RaftAdminOp, RecoveryStatus};
+use node_cluster::ClusterState;
+use node_env::Published;
 use node_group0::Group0Handle;
 
 use crate::errors::from_group0_error;
@@ -12,6 +15,8 @@ use crate::group0_recovery::RecoveryHandle;
 
 /// The handles that requests to group 0 use.
 pub struct Group0Admin {
+    /// The newest state of the cluster.
+    pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
     /// The handle that recovers group 0 without a quorum.
@@ -36,6 +41,28 @@ impl Group0Api for Group0Admin {
                 RaftAdminOp::StepDown => group0.step_down(timeout).await,
             };
             done.map_err(from_group0_error)
+        })
+    }
+
+    fn check_cdc_streams(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        let (group0, published) = (self.group0.clone(), Arc::clone(&self.published));
+        Box::pin(async move {
+            let timeout = group0.timeouts().load().change;
+            group0
+                .read_barrier(timeout)
+                .await
+                .map_err(from_group0_error)?;
+            let schema = &published.load().schema;
+            let mut enabled = schema.tables().filter(|table| table.options.cdc.enabled);
+            match enabled.find(|table| schema.cdc_log_of(table).is_none()) {
+                None => Ok(()),
+                Some(table) => Err(AdminError::Failed {
+                    why: format!(
+                        "table {}.{} has no CDC log; disable CDC and enable it again",
+                        table.keyspace, table.name
+                    ),
+                }),
+            }
         })
     }
 

@@ -156,7 +156,12 @@ impl Stop<'_> {
 
     fn affected(&self) -> BTreeMap<Cost, Affected> {
         let mut all = BTreeMap::<Cost, Affected>::new();
-        for table in self.state.schema.tables() {
+        for table in self
+            .state
+            .schema
+            .tables()
+            .filter(|table| !table.is_cdc_log())
+        {
             let map = self.state.tablets.get(table.id);
             let map = map.filter(|_| system_tables::catalog::find(table.id).is_none());
             let Some((map, levels)) = map.zip(Levels::of(self.state, &table.keyspace)) else {

@@ -146,6 +146,7 @@ impl HotKeys {
         let watching = Watching(node, &self.is_watching);
         let tables = Arc::new(
             user_tables(&node.published.load(), selection)
+                .filter(|table| !table.is_cdc_log())
                 .map(|table| table.id)
                 .collect(),
         );

@@ -30,6 +30,7 @@ fn row(state: &ClusterState, keyspace: &Keyspace, nodes: &BTreeMap<&str, usize>)
     let maps = keyspace
         .tables
         .values()
+        .filter(|table| !table.is_cdc_log())
         .filter_map(|table| state.tablets.get(table.id));
     let tables = || keyspace.tables.values().filter(|table| !table.is_index());
     let change = state.topology.replication_changes.get(&*keyspace.name);

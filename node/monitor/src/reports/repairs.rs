@@ -37,12 +37,15 @@ pub(super) fn overdue<'s>(
         .schema
         .tables()
         .take_while(|_| state.topology.nodes.len() > 1);
-    tables.filter_map(|table| {
-        Some((
-            &**table,
-            status(node, state, table).filter(|status| status.is_overdue)?,
-        ))
-    })
+    // A CDC log is repaired with its base table.
+    tables
+        .filter(|table| !table.is_cdc_log())
+        .filter_map(|table| {
+            Some((
+                &**table,
+                status(node, state, table).filter(|status| status.is_overdue)?,
+            ))
+        })
 }
 
 pub(super) fn series(node: &ReportContext) -> Vec<Series> {

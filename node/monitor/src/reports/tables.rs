@@ -57,9 +57,17 @@ struct Size {
     partition_bytes: u64,
 }
 
+impl Size {
+    fn bytes(self) -> u64 {
+        self.disk_bytes.saturating_add(self.memtable_bytes)
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct TableStats {
     size: Option<Size>,
+    /// A log has few requests, so its own series are the first to exceed `max_table_metrics`.
+    cdc_log_size: Option<Size>,
     cache: Option<CacheLookups>,
     repair: Option<RepairStatus>,
     full_repair_age_s: Option<u64>,
@@ -109,10 +117,7 @@ async fn select<T>(
     let mut tables = Vec::from_iter(user_tables(&state, selection));
     if selection.sort != TableOrder::Name {
         tables.sort_by_cached_key(|table| {
-            Reverse((
-                counts.get(&table.id),
-                size_of(table.id).map(|size| size.disk_bytes.saturating_add(size.memtable_bytes)),
-            ))
+            Reverse((counts.get(&table.id), size_of(table.id).map(Size::bytes)))
         });
     }
     let listed = tables
@@ -130,6 +135,7 @@ async fn select<T>(
                 table,
                 TableStats {
                     size: size_of(table.id),
+                    cdc_log_size: state.cdc_log(table.id).and_then(size_of),
                     repair: super::repairs::status(node, &state, table),
                     full_repair_age_s: full_repair_age_s(
                         table,
@@ -155,6 +161,7 @@ pub(super) async fn report(node: &ReportContext, selection: &Selection) -> Table
                    repair,
                    full_repair_age_s,
                    requests,
+                   ..
                }| {
         let tablets = state
             .tablets
@@ -231,6 +238,7 @@ impl TableStats {
     pub(crate) fn series(&self, keyspace: &str, table: &str) -> Series {
         let Self {
             size,
+            cdc_log_size,
             cache,
             repair,
             full_repair_age_s,
@@ -258,6 +266,8 @@ impl TableStats {
                 Gauge "messina_table_disk_bytes" = size.map(|size| size.disk_bytes),
                 /// Memory that the table's unflushed rows take on this node, in bytes.
                 Gauge "messina_table_memtable_bytes" = size.map(|size| size.memtable_bytes),
+                /// Estimated size of the table's CDC log on this node, flushed or not, in bytes; absent without a log.
+                Gauge "messina_table_cdc_log_bytes" = cdc_log_size.map(Size::bytes),
                 /// Estimated number of partitions on this node, flushed or not.
                 Gauge "messina_table_partitions" = size.map(|size| size.partitions),
                 /// Time since all tablets were repaired, or since the table was created or truncated; absent with one replica.

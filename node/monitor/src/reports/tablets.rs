@@ -64,6 +64,7 @@ pub(super) fn map<'s>(
     );
     let (mut moves, mut tablets) = (Vec::new(), Vec::new());
     for (table, map) in user_tables(state, selection)
+        .filter(|table| !table.is_cdc_log() || selection.table.is_some())
         .filter_map(|table| Some((table, state.tablets.get(table.id)?)))
     {
         if selection.table.is_some() {

@@ -180,6 +180,7 @@ fn membership_admin(node: &NodeShared) -> MembershipAdmin {
 
 fn group0_admin(node: &NodeShared) -> Group0Admin {
     Group0Admin {
+        published: Arc::clone(&node.published),
         group0: node.group0.clone(),
         recovery: node.recovery.clone(),
     }

@@ -19,3 +19,4 @@ SELECT JSON * FROM kept.members
 SELECT JSON id FROM kept.members WHERE email = 'new@example.com'
 SELECT JSON * FROM kept.members_by_credit
 SELECT JSON * FROM strong.payments
+SELECT JSON * FROM kept.captured_scylla_cdc_log

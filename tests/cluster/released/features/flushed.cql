@@ -43,3 +43,6 @@ CREATE UNIQUE INDEX ON kept.members (email)
 CREATE MATERIALIZED VIEW kept.members_by_credit AS SELECT * FROM kept.members WHERE credit IS NOT NULL AND id IS NOT NULL PRIMARY KEY (credit, id)
 CREATE TABLE strong.payments (id int PRIMARY KEY, amount int)
 BEGIN TRANSACTION INSERT INTO kept.members (id, email, credit) VALUES ($i, 'm$i@example.com', 100); INSERT INTO strong.payments (id, amount) VALUES ($i, 0); COMMIT TRANSACTION
+-- From 0.5 on: a CDC log that never expires.
+CREATE TABLE kept.captured (id int PRIMARY KEY, tags list<text>) WITH cdc = {'enabled': true, 'preimage': 'full', 'postimage': true, 'ttl': 0}
+INSERT INTO kept.captured (id, tags) VALUES ($i, ['first'])

@@ -13,3 +13,4 @@ TRUNCATE kept.emptied
 INSERT INTO kept.emptied (id) VALUES (100)
 UPDATE kept.members SET email = 'new@example.com' WHERE id = 7
 BEGIN TRANSACTION UPDATE kept.members SET credit -= $i WHERE id = $i; UPDATE strong.payments SET amount += $i WHERE id = $i; COMMIT TRANSACTION
+UPDATE kept.captured SET tags += ['second'] WHERE id = 7

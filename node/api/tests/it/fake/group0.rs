@@ -21,6 +21,10 @@ impl Group0Api for FakeNode {
         self.work(format!("{task:?} within {timeout:?}"))
     }
 
+    fn check_cdc_streams(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work("check CDC streams".to_owned())
+    }
+
     fn recovery_status(&self) -> BoxFuture<'static, Result<RecoveryStatus, AdminError>> {
         Box::pin(async {
             Ok(RecoveryStatus {
