@@ -49,13 +49,16 @@ fn first_at(written_at: Timestamp) -> batchlog_v2::Clustering {
 }
 
 impl BatchlogManager {
-    /// One shard does it for all, and only in a cluster.
+    /// One shard does it for all. A single node needs it only for the batches of strongly consistent tables.
     pub(super) async fn replay_periodically(&self) {
         if self.local.shard() != ShardId(0) {
             return;
         }
         self.local
-            .await_state(|state| state.topology.nodes.len() > 1)
+            .await_state(|state| {
+                state.topology.nodes.len() > 1
+                    || state.tablets.strongly_consistent().next().is_some()
+            })
             .await;
         let (mut cleaned, mut is_migrated) = (None, false);
         for round in 1_u32.. {
