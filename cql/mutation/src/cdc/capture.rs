@@ -18,7 +18,7 @@ const PREIMAGE: u8 = 0x01;
 const FULL_PREIMAGE: u8 = 0x02;
 const POSTIMAGE: u8 = 0x04;
 const KEYS_ONLY: u8 = 0x08;
-const BACKFILL: u8 = 0x10;
+const COPIED: u8 = 0x10;
 
 /// The most bytes of a capture without old rows.
 const FIXED_BYTES_MAX: usize = 80;
@@ -34,8 +34,8 @@ pub(super) struct Header {
     pub(super) generation: WriteTime,
     /// When the write was captured. The TTL counts from here.
     pub(super) now: Seconds,
-    /// Whether the feed delivers only a copy, because the write time was far from the clock.
-    pub(super) is_backfill: bool,
+    /// Whether the feed delivers only a copy, because the write time is not where a feed would look for it.
+    pub(super) is_copied: bool,
 }
 
 /// All that the change records of a write need beside its mutation.
@@ -44,7 +44,7 @@ pub struct Capture {
     pub(super) header: Header,
     /// The last eight bytes of its `cdc$time`.
     pub(super) id: u64,
-    /// The one time under which a strongly consistent write is logged.
+    /// The commit time of a strongly consistent write.
     pub(crate) time: Option<WriteTime>,
     /// The time under which the feed finds a copy.
     pub(super) copied_at: Option<WriteTime>,
@@ -64,7 +64,7 @@ impl Capture {
                 options: table.options.cdc,
                 generation: table.active_cdc_log()?.generation,
                 now: Seconds(0),
-                is_backfill: false,
+                is_copied: false,
             },
             id: 0,
             time: Some(WriteTime(0)),
@@ -90,7 +90,11 @@ impl Capture {
     /// always counts a copy if there can be one, so that a write that was accepted still fits when it is late.
     #[inline(never)]
     pub(crate) fn encoded_len(&self) -> usize {
-        let copies = if self.time.is_some() { 1 } else { 2 };
+        let copies = if self.time.is_some() && !self.header.is_copied {
+            1
+        } else {
+            2
+        };
         let own = FIXED_BYTES_MAX + old_rows_len(&self.old_rows);
         own.max(copies * self.log_bytes as usize)
     }
@@ -133,7 +137,7 @@ impl Header {
             preimage
                 | flag(self.options.postimage, POSTIMAGE)
                 | flag(self.options.keys_only, KEYS_ONLY)
-                | flag(self.is_backfill, BACKFILL),
+                | flag(self.is_copied, COPIED),
         );
         put_varint(out, self.options.ttl.into());
         out.extend(self.generation.0.to_le_bytes());
@@ -142,7 +146,7 @@ impl Header {
 
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let found = reader.byte().or_truncated(WHAT)?;
-        let preimage = match found & !(POSTIMAGE | KEYS_ONLY | BACKFILL) {
+        let preimage = match found & !(POSTIMAGE | KEYS_ONLY | COPIED) {
             0 => Preimage::Off,
             PREIMAGE => Preimage::Written,
             FULL_PREIMAGE => Preimage::Full,
@@ -158,7 +162,7 @@ impl Header {
             },
             generation: WriteTime(i64::from_le_bytes(reader.array().or_truncated(WHAT)?)),
             now: Seconds(reader.signed().or_truncated(WHAT)?),
-            is_backfill: found & BACKFILL != 0,
+            is_copied: found & COPIED != 0,
         })
     }
 }

@@ -16,7 +16,9 @@ use super::split::{named_rows, split_row, visit_stamps};
 use crate::clustering::ClusteringKey;
 use crate::codec::DecodeError;
 use crate::collection::{assemble_collection, is_key_as_written, put_len, put_part};
-use crate::row::{ColumnRef, ComplexRef, Deletion, RowBuf, RowBuilder, RowRef};
+use crate::row::{ColumnRef, ComplexRef, RowBuf, RowRef};
+
+const NULL_FIELD: [u8; 4] = (-1_i32).to_be_bytes();
 
 /// Why a change record cannot be shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -189,31 +191,11 @@ impl<'t> Expander<'t> {
         visit_stamps(row, |_, ttl| {
             (shortest, longest) = (shortest.min(ttl), longest.max(ttl))
         });
-        if shortest == longest && row.deletion().is_none() {
+        if shortest == longest {
             return self.add_delta(key, row, longest, out);
         }
-        let mut parts = split_row(row, |_, ttl| ttl);
-        // A consumer would delete the row at the time of its new cells, and so lose those.
-        if let Some(deletion) = row.deletion() {
-            self.delete_other_cells(row, deletion, parts.entry(0).or_default());
-        }
-        for (ttl, part) in parts {
-            let part = part.finish();
-            if has_content(part.as_ref()) {
-                self.add_delta(key, part.as_ref(), ttl, out)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds the cell deletions that replace a row with the cells that `row` has.
-    fn delete_other_cells(&self, row: RowRef<'_>, deletion: Deletion, out: &mut RowBuilder) {
-        let timestamp = row.max_timestamp().unwrap_or(deletion.timestamp);
-        for column in self.base.regulars() {
-            if row.cell(column.number).is_none() {
-                out.tombstone(column.number, timestamp, deletion.deleted_at);
-            }
-        }
+        let mut parts = split_row(row, |_, ttl| ttl).into_iter();
+        parts.try_for_each(|(ttl, part)| self.add_delta(key, part.finish().as_ref(), ttl, out))
     }
 
     fn add_delta(
@@ -227,15 +209,6 @@ impl<'t> Expander<'t> {
         if ttl != 0 {
             out.set(TTL, &i64::from(ttl).to_be_bytes());
         }
-        if row.deletion().is_some() {
-            let regulars = self
-                .columns
-                .iter()
-                .filter(|one| one.base.kind == ColumnKind::Regular);
-            for column in regulars.filter(|column| column.deleted_elements.is_some()) {
-                out.set(column.deleted, TRUE);
-            }
-        }
         for (number, cells) in row.cells() {
             let Some(column) = self.column(number, &cells)? else {
                 continue;
@@ -246,6 +219,13 @@ impl<'t> Expander<'t> {
                 ColumnRef::Complex(complex) => {
                     if let Some(number) = column.deleted_elements {
                         out.set_with(number, |out| deleted_keys(&column.base.ty, complex, out));
+                    }
+                    // Consumers look for deleted fields only in a value that is not null.
+                    if let CqlType::Udt { def, .. } = &column.base.ty
+                        && !has_value
+                        && complex.elements().next().is_some()
+                    {
+                        out.set(column.value, &NULL_FIELD.repeat(def.fields.len()));
                     }
                     complex.deletion.is_some()
                 }

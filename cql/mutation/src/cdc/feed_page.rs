@@ -83,7 +83,7 @@ impl FeedPage {
             }
             for stored in transaction {
                 let record = Record::decode(&stored.bytes)?;
-                let has_copy = record.header.is_backfill && record.original_time.is_none();
+                let has_copy = record.header.is_copied && record.original_time.is_none();
                 let generation = self.position.generation;
                 // A coordinator that lags behind group 0 still names the former generation.
                 let precedes_gap = record.header.generation < generation

@@ -14,7 +14,7 @@ use crate::read::{
     ColumnSet, PageLimit, PartitionRows, Partitions, ReadCommand, ReadResult, ReplicaRows, Statics,
     reconcile,
 };
-use crate::row::RowRef;
+use crate::row::{Liveness, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 
 /// Whether an update deletes the only row of its partition.
@@ -50,13 +50,23 @@ pub fn read_for_images(
     if update.static_row.is_none() {
         command.statics = Statics::Skip;
     }
-    let rows = || named_rows(update).map(|(_, row)| row);
-    let deletes = update.deletion.is_some() || rows().any(|row| row.deletion().is_some());
-    if options.preimage == Preimage::Written && !options.postimage && !deletes {
-        let cells = rows().flat_map(RowRef::cells);
-        command.columns = cells.map(|(number, _)| number).collect();
-    }
+    command.columns = image_columns(table, update);
     Some(command)
+}
+
+fn image_columns(table: &Table, update: &PartitionUpdate) -> ColumnSet {
+    let (options, rows) = (table.options.cdc, || named_rows(update).map(|(_, row)| row));
+    let deletes = update.deletion.is_some() || rows().any(|row| row.deletion().is_some());
+    if options.preimage == Preimage::Full || options.postimage || deletes {
+        return ColumnSet::all_of(table);
+    }
+    // A static row exists only by its cells.
+    let statics = table
+        .statics()
+        .iter()
+        .filter(|_| update.static_row.is_some());
+    let written = rows().flat_map(RowRef::cells).map(|(number, _)| number);
+    written.chain(statics.map(|column| column.number)).collect()
 }
 
 /// Those of the rows that were read which an update writes.
@@ -91,9 +101,15 @@ pub fn widen<'u>(table: &Table, conditional: &'u ConditionalUpdate) -> Cow<'u, R
 
 fn widened(table: &Table, conditional: &ConditionalUpdate) -> ReadCommand {
     let mut read = conditional.read.clone();
-    read.columns = ColumnSet::all_of(table);
-    if table.has_static() {
+    read.columns = image_columns(table, &conditional.update);
+    for number in conditional.read.columns.iter() {
+        read.columns.insert(number);
+    }
+    if read.statics != Statics::Skip || conditional.update.static_row.is_some() {
         read.statics = Statics::StandAlone;
+        for column in table.statics() {
+            read.columns.insert(column.number);
+        }
     }
     let mut slices = Vec::from_iter(written_rows(table, &conditional.update));
     if !slices.is_empty() {
@@ -137,10 +153,21 @@ fn narrow(table: &Table, conditional: &ConditionalUpdate, found: &ReadResult) ->
     };
     let rows = found.iter().filter_map(|one| one.clustering.zip(one.row));
     let rows = rows.filter(|(key, _)| command.slices.contains(key));
+    // A row that lives by a column which was not read has no cells here, and must still exist.
+    let exists = RowBuilder::new()
+        .liveness(Liveness::non_expiring(WriteTime(0)))
+        .take();
+    let live = |row: RowRef<'_>| {
+        if row.is_live(command.now) {
+            row.to_buf()
+        } else {
+            exists.clone()
+        }
+    };
     let statics = found.iter().next().and_then(|one| one.partition.static_row);
     let update = PartitionUpdate {
         static_row: statics.map(RowRef::to_buf),
-        rows: Vec::from_iter(rows.map(|(key, row)| (key.into(), row.to_buf()))),
+        rows: Vec::from_iter(rows.map(|(key, row)| (key.into(), live(row)))),
         ..PartitionUpdate::default()
     };
     let source = ReplicaRows {

@@ -20,7 +20,7 @@ const CLOCK_SKEW_SECONDS: u32 = 10;
 /// A position stays valid for so long after the TTL, so that a reader which begins with the oldest
 /// change has time to ask for its second page.
 pub(super) fn grace_seconds(ttl: u32) -> u32 {
-    (ttl / 10).min(60)
+    (ttl / 10).clamp(10, 60)
 }
 
 /// How long replicas keep a record; 0 is for ever.

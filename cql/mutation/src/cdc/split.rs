@@ -94,8 +94,11 @@ pub(super) fn split_row<K: Ord>(
     parts
 }
 
-/// The parts of a write that have one logged time each.
-pub(super) fn by_time(update: &PartitionUpdate) -> BTreeMap<WriteTime, PartitionUpdate> {
+/// The parts of a write that have one logged time each. No deletion of a collection is logged after `latest`.
+pub(super) fn by_time(
+    update: &PartitionUpdate,
+    latest: WriteTime,
+) -> BTreeMap<WriteTime, PartitionUpdate> {
     let mut parts = BTreeMap::<WriteTime, PartitionUpdate>::new();
     if let Some(deletion) = update.deletion {
         parts.entry(deletion.timestamp).or_default().deletion = Some(deletion);
@@ -109,7 +112,7 @@ pub(super) fn by_time(update: &PartitionUpdate) -> BTreeMap<WriteTime, Partition
         });
     }
     for (name, row) in named_rows(update) {
-        for (time, mut piece) in split_row(row, |time, _| time) {
+        for (time, mut piece) in split_row(row, |time, _| time.min(latest)) {
             if let Some(written) = row.written_clustering() {
                 piece.written_clustering(time, written.bytes);
             }

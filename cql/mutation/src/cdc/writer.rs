@@ -86,17 +86,23 @@ impl Capturer<'_> {
             (options.preimage, options.postimage) = (cql_schema::Preimage::Off, false);
         }
         let is_strong = self.table.is_strongly_consistent;
-        let is_backfill = !is_strong && (is_far(first, self.time) || is_far(last, self.time));
+        let is_copied = if is_strong {
+            // A transaction deletes rows just before it writes them again. The log must show both
+            // times, or a replay would lose the rows, and a feed must find both in one place.
+            first < self.time
+        } else {
+            is_far(first, self.time) || is_far(last, self.time)
+        };
         let mut capture = Capture {
             header: Header {
                 options,
                 generation: log.generation,
                 now: self.now,
-                is_backfill,
+                is_copied,
             },
             id: self.id,
             time: is_strong.then_some(self.time),
-            copied_at: is_backfill.then_some(self.time),
+            copied_at: (is_copied && !is_strong).then_some(self.time),
             token: None,
             log_bytes: 0,
             old_rows: old_rows.unwrap_or_default(),
@@ -139,7 +145,7 @@ pub fn log_mutations(
     let (header, mut rows, mut copies) = (&capture.header, Vec::with_capacity(1), Vec::new());
     let row = |change: &Change<'_>, time: WriteTime, number, is_copy: bool| {
         // The feed takes a position for valid until the TTL has passed since its time.
-        let is_in_feed = is_copy || !header.is_backfill;
+        let is_in_feed = is_copy || !header.is_copied;
         let since = header.now.max(if is_in_feed {
             time.seconds()
         } else {
@@ -156,7 +162,10 @@ pub fn log_mutations(
     let mut number = 0;
     let add = |change: &Change<'_>| {
         rows.push(row(change, change.time, 0, false));
-        if let Some(time) = capture.copied_at {
+        if let Some(time) = capture
+            .copied_at
+            .or(capture.time.filter(|_| header.is_copied))
+        {
             copies.push(row(change, time, number, true));
             number += 1;
         }
@@ -212,12 +221,16 @@ fn for_each_change(
         Ok(())
     };
     let only_time = || time_span(update).and_then(|(first, last)| (first == last).then_some(first));
-    if let Some(time) = capture.time.or_else(only_time) {
+    if let Some(time) = capture
+        .time
+        .filter(|_| !capture.header.is_copied)
+        .or_else(only_time)
+    {
         add(time, update, &capture.old_rows)?;
         return Ok(bytes);
     }
     let mut rows = capture.old_rows.clone();
-    for (time, part) in by_time(update) {
+    for (time, part) in by_time(update, capture.time.unwrap_or(WriteTime::MAX)) {
         let old_rows = if options.has_images() {
             advance_rows(&mut rows, update, (time, &part), capture.header.now)
         } else {

@@ -17,6 +17,9 @@ use crate::write::{Derived, ReplicatedWriter};
 /// The most bytes of the rows from which the images of one partition are made.
 const OLD_ROWS_BYTES_MAX: u64 = 4 << 20;
 
+/// Further copies of a late write would only add to the load of slow replicas.
+const COPIES_MAX: u32 = 2;
+
 /// A client's write to one partition of a table with CDC.
 pub(crate) struct CapturedWrite<'w> {
     pub(crate) table: &'w Arc<Table>,
@@ -95,6 +98,14 @@ fn is_late(writer: &ReplicatedWriter, write: &mut Mutation) -> bool {
         && copy_if_late(&mut write.update, now)
 }
 
+const fn count_copy(copies: &mut u32) -> Result<(), WriteError> {
+    *copies += 1;
+    if *copies > COPIES_MAX {
+        return Err(WriteError::Unknown(WriteCause::CdcTooLate));
+    }
+    Ok(())
+}
+
 /// To be called before writes are acknowledged. They were planned in the state of that time.
 pub(crate) async fn copy_late_writes(
     writer: &Rc<ReplicatedWriter>,
@@ -102,11 +113,13 @@ pub(crate) async fn copy_late_writes(
     planned: WriteTime,
     context: RequestContext,
 ) -> Result<(), WriteError> {
+    let mut copies = 0;
     loop {
         writes.retain_mut(|write| is_late(writer, write));
         if writes.is_empty() {
             return Ok(());
         }
+        count_copy(&mut copies)?;
         let state = writer.local.state();
         check_same_tables(&state, &writes, planned)?;
         let targets = writer.targets(&state, writes.clone(), context.level)?;
@@ -123,7 +136,9 @@ pub(crate) async fn copy_late_commit(
     truncation: WriteTime,
     context: RequestContext,
 ) -> Result<(), WriteError> {
+    let mut copies = 0;
     while is_late(writer, &mut write) {
+        count_copy(&mut copies)?;
         let state = writer.local.state();
         let table = state.schema.table_by_id(write.table);
         let table = table.filter(|table| state.last_truncation([table.id]) == truncation);

@@ -126,7 +126,11 @@ impl Coordinator {
                     Some(Ok(ReadPage::of(rows, position)))
                 }
                 Some(Ok(outcome)) => {
-                    reads.push((index, Arc::clone(table), outcome));
+                    reads.push((
+                        index,
+                        Arc::clone(table),
+                        self.detach_read(outcome, read_options),
+                    ));
                     continue;
                 }
             };
@@ -156,6 +160,19 @@ impl Coordinator {
             }
             coordinator.write_in_time(write).await
         })))
+    }
+
+    /// The response of another shard must be asked for in the poll that has sent the request.
+    fn detach_read(self: &Rc<Self>, outcome: ReadOutcome, options: RequestOptions) -> ReadOutcome {
+        let ReadOutcome::OtherShard(request_id) = outcome else {
+            return outcome;
+        };
+        let (coordinator, deadline) = (Rc::clone(self), request_id.deadline());
+        let response = self.shard_response(request_id);
+        ReadOutcome::Pending(Box::pin(async move {
+            let outcome = coordinator.on_shard_read(response.await, options.level, deadline)?;
+            coordinator.await_read(outcome, options).await
+        }))
     }
 
     /// Awaits the reads for the mutations at some indexes, and captures these.

@@ -197,7 +197,8 @@ fn plan_strong_write(
         && partitions.len() <= TRANSACTION_PARTITIONS_MAX
         && mutations.iter().map(Mutation::encoded_len).sum::<usize>()
             <= TRANSACTION_WRITE_BYTES_MAX;
-    Ok(if is_transaction {
+    // A leader could refuse a part for the size of its CDC log rows after the batch is logged.
+    Ok(if is_transaction || state.captures_any(mutations) {
         WritePath::Transaction
     } else {
         WritePath::StronglyConsistentBatchlog

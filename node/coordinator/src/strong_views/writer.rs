@@ -140,7 +140,7 @@ impl StrongViewWriter {
         })
     }
 
-    /// Completes a part of a batch that was logged before its table had the view, or whose table has CDC.
+    /// Completes a part of a batch that was logged before its table had the view or CDC.
     async fn replay(
         &self,
         (table, truncation): (&Table, WriteTime),
@@ -171,7 +171,10 @@ impl StrongViewWriter {
         };
         match self.run(context, true, body).await {
             // No later attempt would succeed either, and the entry would hold up repairs.
-            Err(WriteError::Rejected(error)) if !matches!(error, WriteCause::NoTable(_)) => {
+            Err(WriteError::Rejected(error))
+                if !matches!(error, WriteCause::NoTable(_))
+                    && self.has_views(std::slice::from_ref(part)) =>
+            {
                 tracing::warn!(keyspace = %table.keyspace, table = %table.name, %error, "not replaying a part of a logged batch, because a view or unique index that was created since refuses it");
                 Ok(Outcome::Done)
             }
@@ -186,14 +189,15 @@ impl StrongViewWriter {
         mut body: impl AsyncFnMut(&mut Transaction) -> Result<Evaluated<T>, Interrupted>,
     ) -> Result<T, WriteError> {
         loop {
-            let mut views = BTreeSet::new();
+            let (mut views, mut is_captured) = (BTreeSet::new(), false);
             let attempt = async |transaction: &mut Transaction| {
                 let Evaluated {
                     result,
                     mut mutations,
                     old_rows,
                 } = body(transaction).await?;
-                if self.local.state().captures_any(&mutations) {
+                is_captured = self.local.state().captures_any(&mutations);
+                if is_captured {
                     let now = self.clock.expiry_seconds();
                     Box::pin(capture_transaction(
                         &self.local,
@@ -217,6 +221,11 @@ impl StrongViewWriter {
                 // A view was dropped meanwhile, and the next attempt does without it.
                 Err(WriteError::Rejected(WriteCause::NoTable(id))) if views.contains(&id) => {
                     continue;
+                }
+                Err(WriteError::Rejected(WriteCause::TransactionTooLarge(max, unit)))
+                    if is_captured =>
+                {
+                    Err(WriteError::Rejected(WriteCause::CdcTooLarge(max, unit)))
                 }
                 Err(WriteError::Rejected(WriteCause::TransactionTooLarge(max, unit)))
                     if !views.is_empty() =>

@@ -66,6 +66,16 @@ pub enum WriteCause {
     /// Its CDC log cannot hold it.
     #[error(transparent)]
     Capture(CaptureError),
+    /// A transaction with its change records exceeds this limit, of what the text names.
+    #[error(
+        "a transaction is limited to {0} {1}, with its views and its CDC log rows; write fewer rows at a time, or do without preimage and postimage"
+    )]
+    CdcTooLarge(u32, &'static str),
+    /// Each attempt was so slow that a feed may have passed it.
+    #[error(
+        "the replicas took over 2 s three times, so change feeds may miss the write; retry when they are less busy"
+    )]
+    CdcTooLate,
     /// The old rows cannot be read, for this reason.
     #[error("the rows for the CDC images of the write cannot be read: {0}")]
     CdcImages(Box<str>),
