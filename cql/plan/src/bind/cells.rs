@@ -315,7 +315,11 @@ impl Operation {
                 .help("use a key that the list has in a CDC log")
         };
         let path = match key.evaluate(values, cells.ctx)? {
-            Bound::Value(key) => list_path(&Uuid::from_slice(&key).map_err(|_| invalid("empty"))?),
+            Bound::Value(key) => match Uuid::from_slice(&key) {
+                Ok(key) if key.get_version_num() == 1 => list_path(&key),
+                Ok(_) => return Err(invalid("non-timeuuid")),
+                Err(_) => return Err(invalid("empty")),
+            },
             Bound::Null => return Err(invalid("null")),
             Bound::Unset => return Err(invalid("unset")),
         };

@@ -170,13 +170,8 @@ fn list_key(
     };
     match arguments.as_slice() {
         _ if !is_list_key(function) => Ok(None),
-        [key] => compile_part(
-            key,
-            &part_name("idx", column),
-            &CqlType::TimeUuid,
-            variables,
-        )
-        .map(Some),
+        // ScyllaDB's Rust replicator binds a uuid, and its driver checks the type of the marker.
+        [key] => compile_part(key, &part_name("idx", column), &CqlType::Uuid, variables).map(Some),
         _ => Err(
             PlanError::invalid("SCYLLA_TIMEUUID_LIST_INDEX takes one timeuuid").at(subscript.span),
         ),
