@@ -4,7 +4,7 @@
 //! `GOLDEN_SCRIPT=name` runs one script only.
 //! `MESSINA_GOLDEN_AGAINST=host:port` asks another server, such as Apache Cassandra, and compares rows, columns and types exactly, errors by their code.
 //! All is asked several times: as it is written, row by row, prepared, and of what is flushed; the answers are the same.
-//! The scripts in `access` need logins, and a node each; those that begin with `own_` are about what Cassandra lacks.
+//! The scripts in `access` need logins, and a node each. Scripts that begin with `own_` are about what Cassandra lacks.
 //! Ask a Cassandra for the others with `roles_ --test-threads 1`, its caches of roles off and no pause between changes of a password.
 //! That drops all its roles but the superuser.
 //! Where answers differ on purpose, the statement says so and `docs/guide/compatibility.md` explains it.
@@ -177,6 +177,9 @@ async fn every_script_gets_its_responses() {
             && strictness == Strictness::Meaning
             && std::env::var("GOLDEN_SCRIPT").is_err()
         {
+            continue;
+        }
+        if script.name.starts_with("own_") && strictness == Strictness::Meaning {
             continue;
         }
         all += &check(address, &path, &script, strictness).await;

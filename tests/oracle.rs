@@ -20,10 +20,12 @@
     reason = "a test may stop at the first surprise, talks to who started it, and keeps a file of the repository"
 )]
 
+mod cdc;
 mod conditions;
 mod counters;
 mod indexes;
 mod reads;
+mod replicator;
 mod server;
 mod table;
 mod transactions;

@@ -57,7 +57,7 @@ impl Step {
 }
 
 pub(crate) struct Server {
-    connection: Connection,
+    pub(crate) connection: Connection,
     keyspace: String,
     /// The first digits of write times. Each program has its own, above those before it.
     round: i64,
