@@ -37,6 +37,7 @@ const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("prometheus-client", "node/api"),
     ("tokio-rustls", "node/tls"),
     ("ring", "backends/encryption"),
+    ("rskafka", "cql/tools/environment"),
     ("moka", "node/query"),
     ("ciborium", "node/rpc"),
 ];

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use crate::kafka::{KafkaError, KafkaOptions, KafkaTopic};
 use crate::options::{Options, Tls};
 
 /// Work for another thread.
@@ -41,6 +42,9 @@ pub trait Environment: Sync {
     /// # Errors
     /// Why a certificate or key is unusable.
     fn tunnels(&self, tls: &Tls, options: &Options) -> Result<Arc<dyn Tunnels>, String>;
+
+    /// Connects to the leaders of a topic.
+    async fn kafka_topic(&self, options: &KafkaOptions) -> Result<Box<dyn KafkaTopic>, KafkaError>;
 }
 
 /// Loopback ports that lead to the nodes of one cluster, over TLS.

@@ -6,6 +6,7 @@
 mod connect;
 mod environment;
 mod error;
+mod kafka;
 mod options;
 mod quote;
 mod routing;
@@ -13,5 +14,6 @@ mod routing;
 pub use connect::{connect, connect_with};
 pub use environment::{Environment, Job, TunnelError, Tunnels, offload};
 pub use error::{Error, describe_failure, level_name};
+pub use kafka::{KafkaError, KafkaOptions, KafkaRecord, KafkaTopic, SaslMechanism};
 pub use options::{Address, Options, Tls, Verify, args, prefixed_args, seconds};
 pub use quote::{escape_controls, quote_identifier, quote_literal, quote_table};

@@ -1,7 +1,9 @@
-//! The clock, threads and sockets of `messina cql`, `messina copy` and `messina schema`.
+//! The clock, threads and sockets of `messina cql`, `messina copy`, `messina changes` and `messina schema`.
 //!
 //! It is apart from `cql-client`, so that the commands are compiled without `node-env` and TLS.
 
+mod kafka;
+mod tls;
 mod tunnels;
 
 use std::io;
@@ -9,10 +11,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_client::{Environment, Job, Options, Tls, Tunnels};
+use cql_client::{Environment, Job, KafkaError, KafkaOptions, KafkaTopic, Options, Tls, Tunnels};
 use node_env::{Clock as _, SystemClock};
 use tokio::net::{TcpStream, lookup_host};
 
+use crate::kafka::Producer;
 use crate::tunnels::TlsTunnels;
 
 struct System(SystemClock);
@@ -56,5 +59,9 @@ impl Environment for System {
 
     fn tunnels(&self, tls: &Tls, options: &Options) -> Result<Arc<dyn Tunnels>, String> {
         Ok(Arc::new(TlsTunnels::new(tls, options)?))
+    }
+
+    async fn kafka_topic(&self, options: &KafkaOptions) -> Result<Box<dyn KafkaTopic>, KafkaError> {
+        Ok(Box::new(Producer::open(options).await?))
     }
 }

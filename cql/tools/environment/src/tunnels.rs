@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cql_client::{Options, Tls, TunnelError, Tunnels, Verify};
-use node_tls::{ClientFailure, CqlClientTls, SYSTEM_BUNDLES, Verification};
+use cql_client::{Options, Tls, TunnelError, Tunnels};
+use node_tls::{ClientFailure, CqlClientTls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+
+use crate::tls::client_tls;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -29,45 +30,11 @@ struct Relay {
     first_error: OnceLock<TunnelError>,
 }
 
-fn read(path: &Path) -> Result<(String, Vec<u8>), String> {
-    let name = path.display().to_string();
-    let bytes = std::fs::read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
-    Ok((name, bytes))
-}
-
-fn borrowed((name, bytes): &(String, Vec<u8>)) -> (&str, &[u8]) {
-    (name, bytes)
-}
-
 impl TlsTunnels {
     pub(crate) fn new(tls: &Tls, options: &Options) -> Result<Self, String> {
-        let system = || {
-            SYSTEM_BUNDLES
-                .iter()
-                .map(Path::new)
-                .find(|path| path.exists())
-        };
-        let authorities = tls.authorities.as_deref().or_else(system);
-        let authorities = authorities.map(read).transpose()?;
-        let identity = match &tls.identity {
-            Some((certificate, key)) => Some([read(certificate)?, read(key)?]),
-            None => None,
-        };
-        let verification = match tls.verify {
-            Verify::Full => Verification::Full,
-            Verify::Certificate => Verification::Chain,
-            Verify::None => Verification::None,
-        };
         let relay = Relay {
-            tls: CqlClientTls::new(
-                &options.host,
-                verification,
-                authorities.as_ref().map(borrowed),
-                identity
-                    .as_ref()
-                    .map(|files| files.each_ref().map(borrowed)),
-            )?,
-            has_identity: identity.is_some(),
+            tls: client_tls(tls, &options.host)?,
+            has_identity: tls.identity.is_some(),
             timeout: options.connect_timeout,
             first_error: OnceLock::new(),
         };
