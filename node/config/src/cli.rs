@@ -40,7 +40,7 @@ pub fn command() -> Command {
     Command::new("messina")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Runs a node of Messina, a database compatible with Apache Cassandra and ScyllaDB drivers")
-        .override_usage("messina [OPTIONS]\n       messina cql [OPTIONS] [HOST] [PORT]\n       messina schema <COMMAND>\n       messina copy --from <HOST> [OPTIONS] [KEYSPACE]...\n       messina nodetool [OPTIONS] <COMMAND>\n       messina backup [OPTIONS] <LOCATION>\n       messina restore [OPTIONS] <LOCATION>\n       messina local <COMMAND>\n       messina convert --to <ENGINE> [-- <OPTIONS>]\n       messina completions <SHELL>")
+        .override_usage("messina [OPTIONS]\n       messina cql [OPTIONS] [HOST] [PORT]\n       messina schema <COMMAND>\n       messina copy --from <HOST> [OPTIONS] [KEYSPACE]...\n       messina changes [OPTIONS] <KEYSPACE.TABLE>\n       messina nodetool [OPTIONS] <COMMAND>\n       messina backup [OPTIONS] <LOCATION>\n       messina restore [OPTIONS] <LOCATION>\n       messina local <COMMAND>\n       messina convert --to <ENGINE> [-- <OPTIONS>]\n       messina completions <SHELL>")
         .after_help(
             "Precedence, highest first: flag, environment variable (MESSINA_API_PORT for --api-port), \
              CASSANDRA_* variable of Cassandra's Docker image, options file, default. No option is \

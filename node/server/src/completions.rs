@@ -29,6 +29,7 @@ pub(crate) fn script(arguments: impl IntoIterator<Item = OsString>) -> Result<St
             crate::convert::command(),
             cql_shell::command().name("cql"),
             cql_transfer::command(),
+            cql_transfer::changes::command(),
             schema_dsl::cli::command().name("schema"),
             command(),
         ])

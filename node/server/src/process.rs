@@ -58,6 +58,10 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
         Some(command) if command == "copy" => {
             return cql_transfer::main(cql_environment::system(), std::env::args_os().skip(1));
         }
+        Some(command) if command == "changes" => {
+            let args = std::env::args_os().skip(1);
+            return cql_transfer::changes::main(cql_environment::system(), args);
+        }
         Some(command) if command == "schema" => {
             let environment = Some(cql_environment::system());
             return schema_dsl::cli::main_with_version(

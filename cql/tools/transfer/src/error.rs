@@ -29,6 +29,11 @@ pub(crate) fn say(line: &str) {
     let _ = writeln!(std::io::stdout(), "{}", printable(line));
 }
 
+/// Prints a line on standard error.
+pub(crate) fn warn(line: &str) {
+    let _ = writeln!(std::io::stderr(), "{}", printable(line));
+}
+
 /// The beginning of a value, in quotes.
 pub(crate) fn excerpt(text: &str) -> String {
     const SHOWN: usize = 60;

@@ -1,13 +1,16 @@
-//! Rows into and out of a cluster: `COPY` with CSV and JSON Lines, and `messina copy`.
+//! Rows into and out of a cluster: `COPY` with CSV and JSON Lines, `messina copy` and `messina changes`.
 //!
 //! Values stay the bytes of the native protocol from end to end; [`value`] turns them into text and back.
 //! Everything needs a Tokio runtime with timers. Dropping a future stops its transfer.
 
+pub mod changes;
 mod charset;
 mod compress;
 mod error;
 mod export;
 mod extension;
+mod fault;
+mod feed;
 pub mod fuzz;
 mod import;
 mod inline;
@@ -16,6 +19,9 @@ mod options;
 mod progress;
 mod rate_file;
 mod request;
+mod run;
+mod source;
+mod state_file;
 mod statement;
 mod summary;
 mod table;

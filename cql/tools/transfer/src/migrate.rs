@@ -4,14 +4,13 @@
 
 mod booleans;
 mod compare;
+mod follow;
 mod rows;
 mod schema;
-mod source;
 mod state;
 mod writes;
 
 use std::ffi::OsString;
-use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -20,8 +19,11 @@ use cql_client::Environment;
 use scylla::statement::Consistency;
 
 use crate::error::{Error, counted, say};
+use crate::fault;
+use crate::run::to_end;
+use crate::source::{Cluster, Source};
 use crate::table::Table;
-use source::{Cluster, Source};
+use follow::context::{Context, Settings};
 use state::State;
 
 /// The rows are equal, but the target refused a part of the schema.
@@ -76,8 +78,19 @@ pub fn command() -> Command {
             flag("page-size", "ROWS", "Rows to read with one request")
                 .value_parser(value_parser!(i32).range(1..=100_000))
                 .default_value("1000"),
-            level("from-consistency", "The consistency level on the source"),
+            level("from-consistency", "The consistency level on the source; QUORUM with --follow")
+                .default_value_if("follow", "true", "QUORUM"),
             level("to-consistency", "The consistency level on the target"),
+            Arg::new("follow")
+                .long("follow")
+                .action(ArgAction::SetTrue)
+                .help("Keep the target up to date; the source must be Messina, with CDC on each table"),
+            Arg::new("until-caught-up")
+                .long("until-caught-up")
+                .action(ArgAction::SetTrue)
+                .requires("follow")
+                .help("Apply the changes made so far, compare, and exit, as after SIGUSR1"),
+            fault::retry_timeout().requires("follow"),
         ])
         .args(cql_client::prefixed_args("from"))
         .args(cql_client::prefixed_args("to"))
@@ -95,16 +108,7 @@ pub fn main(
 
 /// It is not generic, so that the copy is compiled here and not in the crate that calls [`main`].
 fn run_to_end(environment: &'static dyn Environment, matches: &ArgMatches) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
-    let runtime = runtime.map_err(|error| Error::from(error.to_string()));
-    runtime
-        .and_then(|runtime| runtime.block_on(run(environment, matches)))
-        .unwrap_or_else(|error| {
-            let _ = writeln!(std::io::stderr(), "error: {error}");
-            ExitCode::FAILURE
-        })
+    to_end(run(environment, matches))
 }
 
 async fn connect(
@@ -190,16 +194,43 @@ async fn run(
         .collect();
     let keyspaces = schema::keyspaces(&from, &named).await?;
     let mut tables = tables(&from, &keyspaces, matches).await?;
-    tables.retain(|_| has("rows") || has("compare"));
+    let follows = matches.get_flag("follow");
     let path: &PathBuf = matches.get_one("state").expect("it has a default");
-    let state = has("rows")
+    let mut state = (has("rows") || follows)
         .then(|| State::open(path, environment.monotonic()))
         .transpose()?;
-    let mut refused = 0;
-    for keyspace in keyspaces.iter().filter(|_| has("schema")) {
-        refused += schema::copy(&from, &to, keyspace, replication.map(String::as_str)).await?;
-    }
+    state
+        .iter()
+        .try_for_each(|state| state.check_kind(follows))?;
     let jobs = usize::from(*matches.get_one::<u16>("jobs").expect("it has a default"));
+    let (replication, mut refused) = (replication.map(String::as_str), 0);
+    if let Some(state) = state.take_if(|_| follows) {
+        let settings = Settings {
+            keyspaces: &keyspaces,
+            excluded: matches
+                .get_many::<String>("exclude")
+                .into_iter()
+                .flatten()
+                .map(|name| name.replace('"', ""))
+                .collect(),
+            replication,
+            copies_schema: has("schema"),
+            copies_rows: has("rows"),
+            jobs,
+            retry_timeout: fault::retry_timeout_of(matches),
+        };
+        let context = Context::new(&from, &to, state, settings);
+        context
+            .is_finishing
+            .set(matches.get_flag("until-caught-up"));
+        tables = follow::run(&context).await?;
+        refused = context.refused.get();
+    } else {
+        tables.retain(|_| has("rows") || has("compare"));
+        for keyspace in keyspaces.iter().filter(|_| has("schema")) {
+            refused += schema::copy(&from, &to, keyspace, replication).await?;
+        }
+    }
     let copy = Copy {
         from,
         to,
@@ -207,7 +238,12 @@ async fn run(
         state,
         compares: has("compare"),
     };
-    let (failed, different) = copy.tables(&tables).await?;
+    finish(&copy, &tables, refused).await
+}
+
+/// Copies and compares the rows, and sums up. The target has refused so many parts of the schema.
+async fn finish(copy: &Copy, tables: &[(&str, String)], refused: u64) -> Result<ExitCode, Error> {
+    let (failed, different) = copy.tables(tables).await?;
     let mut problems = Vec::new();
     if different > 0 {
         problems.push(format!("{} with differences", counted(different, "table")));
@@ -301,7 +337,7 @@ impl Copy {
         let from = Source::new(&self.from, table.clone()).await?;
         let to = Source::new(&self.to, table).await?;
         let refused = match &self.state {
-            Some(state) => rows::copy(&from, &to, state, self.jobs).await?,
+            Some(state) => rows::copy(&from, &to, state, self.jobs, None).await?,
             None => 0,
         };
         Ok((from, to, refused))

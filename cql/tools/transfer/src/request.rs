@@ -45,6 +45,13 @@ pub(crate) fn push_unset(out: &mut Vec<u8>) {
     out.extend(UNSET.to_be_bytes());
 }
 
+/// The bound values of a key, or of a part of one.
+pub(crate) fn bound_key(key: &[Vec<u8>]) -> Vec<u8> {
+    let mut out = Vec::new();
+    key.iter().for_each(|part| push_value(Some(part), &mut out));
+    out
+}
+
 /// The values of [`push_value`]; an unset one is null.
 pub(crate) fn values(bytes: &[u8]) -> impl Iterator<Item = Option<&[u8]>> {
     TupleIter::trusted(bytes)
@@ -303,6 +310,11 @@ impl<'a> Scan<'a> {
             retry,
             next,
         }
+    }
+
+    /// Binds these in place of a token range.
+    pub(crate) fn with_values(self, values: Vec<u8>) -> Self {
+        Self { values, ..self }
     }
 
     pub(crate) const fn is_finished(&self) -> bool {

@@ -29,6 +29,15 @@ impl Statement {
     }
 }
 
+/// The parts of `keyspace.table`.
+pub(crate) fn qualified_name(text: &str) -> Result<(String, String), &'static str> {
+    let mut scanner = Scanner(text);
+    match (scanner.name(), scanner.mark('.'), scanner.name(), scanner.0) {
+        (Ok(keyspace), true, Ok(table), "") => Ok((keyspace, table)),
+        _ => Err("write KEYSPACE.TABLE"),
+    }
+}
+
 /// A file name with `~` expanded.
 pub(crate) fn path(name: &str) -> PathBuf {
     match name.strip_prefix("~/").zip(std::env::home_dir()) {

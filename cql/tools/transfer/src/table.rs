@@ -100,6 +100,25 @@ impl Table {
             .any(|column| column.ty == CqlType::Counter)
     }
 
+    /// The columns of the partition key.
+    pub(crate) fn partition_len(&self) -> usize {
+        self.columns
+            .partition_point(|column| column.kind == Kind::Partition)
+    }
+
+    /// The columns of the primary key.
+    pub(crate) fn key_len(&self) -> usize {
+        self.columns.partition_point(Column::is_key)
+    }
+
+    /// The columns of one kind, with their indexes.
+    pub(crate) fn of_kind(&self, kind: Kind) -> impl Iterator<Item = (usize, &Column)> {
+        self.columns
+            .iter()
+            .enumerate()
+            .filter(move |(_, column)| column.kind == kind)
+    }
+
     /// `token(a, b)`.
     pub(crate) fn token(&self) -> String {
         let key = self.columns.iter().filter(|c| c.kind == Kind::Partition);
@@ -180,4 +199,45 @@ pub(crate) fn joined<T>(
         .map(text)
         .collect::<Vec<_>>()
         .join(separator)
+}
+
+/// A list that is not frozen.
+pub(crate) fn is_list(column: &Column) -> bool {
+    column.is_multi_cell && matches!(column.ty, CqlType::List { .. })
+}
+
+/// Servers differ in whether they tell a driver that a part of a type is frozen. Every part is.
+pub(crate) fn is_same_type(a: &CqlType, b: &CqlType) -> bool {
+    use CqlType::{List, Map, Set, Tuple, Udt, Vector};
+    match (a, b) {
+        (List { element: a, .. }, List { element: b, .. })
+        | (Set { element: a, .. }, Set { element: b, .. }) => is_same_type(a, b),
+        (
+            Map {
+                key: k, value: a, ..
+            },
+            Map {
+                key: l, value: b, ..
+            },
+        ) => is_same_type(k, l) && is_same_type(a, b),
+        (
+            Vector {
+                element: a,
+                dimensions: m,
+            },
+            Vector {
+                element: b,
+                dimensions: n,
+            },
+        ) => m == n && is_same_type(a, b),
+        (Tuple(a), Tuple(b)) => {
+            a.len() == b.len() && a.iter().zip(b.iter()).all(|(a, b)| is_same_type(a, b))
+        }
+        (Udt { def: a, .. }, Udt { def: b, .. }) => {
+            let mut pairs = a.fields.iter().zip(&b.fields);
+            (&a.name, a.fields.len()) == (&b.name, b.fields.len())
+                && pairs.all(|(a, b)| a.0 == b.0 && is_same_type(&a.1, &b.1))
+        }
+        _ => a == b,
+    }
 }

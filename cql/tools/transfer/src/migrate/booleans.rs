@@ -35,7 +35,7 @@ pub(super) fn with_quoted_names(statement: &str) -> String {
 }
 
 /// Words, strings, quoted names, comments and single characters.
-fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
+pub(super) fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let pairs = [("'", "'"), ("\"", "\""), ("$$", "$$"), ("/*", "*/")];
         let end = match pairs.into_iter().find(|(open, _)| rest.starts_with(open)) {

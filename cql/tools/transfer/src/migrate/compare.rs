@@ -7,10 +7,10 @@ use futures_util::future::try_join;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 
-use super::source::{Cell, Row, Source};
 use crate::error::{Error, counted, say};
 use crate::progress::{Progress, share};
 use crate::request::{RING, TokenRange, split};
+use crate::source::{Cell, Row, Source};
 use crate::table::{Column, Kind, Table};
 
 /// Seconds by which a copy may expire later: its TTL ran on between reading and writing.

@@ -9,24 +9,27 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use scylla::errors::ExecutionError;
 
 use super::schema;
-use super::source::{Row, Source};
 use super::state::State;
-use super::writes::{Write, Writes, is_list};
+use super::writes::{Write, Writes};
 use crate::error::{Error, counted, say};
 use crate::progress::{Progress, share};
 use crate::request::{
     BATCH_BYTES, Bound, RING, Retry, TokenRange, WriteOutcome, replicas, split, write,
 };
-use crate::table::{Column, joined};
+use crate::source::{Row, Source};
+use crate::table::{Column, is_list, joined};
 
 const RANGES_PER_JOB: usize = 4;
 /// Requests of one job that are in flight.
 const REQUESTS: usize = 8;
-const BATCH_STATEMENTS: usize = 100;
+pub(super) const BATCH_STATEMENTS: usize = 100;
 /// With more, the cause is the table and not its rows.
 const REFUSED_MAX: u64 = 20;
 /// How long a write with an unknown outcome may still be in flight. Servers give up after 2 s by default, and after 5 s for counters.
-const SETTLING: Duration = Duration::from_secs(6);
+pub(super) const SETTLING: Duration = Duration::from_secs(6);
+
+/// What a unique index says when it refuses a write.
+pub(super) const DUPLICATE: &str = "Duplicate value disallowed by unique index";
 
 struct Copy<'a> {
     from: &'a Source<'a>,
@@ -39,14 +42,22 @@ struct Copy<'a> {
     progress: Progress,
     rows: AtomicU64,
     refused: AtomicU64,
+    /// If the table is followed, the monotonic time at which the copy gives way to the feed.
+    pauses_at: Option<Duration>,
 }
 
-/// Returns how many rows the target has refused.
+/// The token ranges of a new copy.
+pub(super) fn ranges(jobs: usize) -> Vec<TokenRange> {
+    split(RING, jobs * RANGES_PER_JOB)
+}
+
+/// Returns how many rows the target has refused. The copy of a followed table pauses after `slice`.
 pub(super) async fn copy(
     from: &Source<'_>,
     to: &Source<'_>,
     state: &State,
     jobs: usize,
+    slice: Option<Duration>,
 ) -> Result<u64, Error> {
     let (table, name) = (&from.table, from.table.quoted());
     let ids = [
@@ -54,7 +65,8 @@ pub(super) async fn copy(
         schema::id(to.cluster, table).await?,
     ];
     let now = from.cluster.environment.wall_micros();
-    let (saved, is_resumed) = state.begin(&name, ids, split(RING, jobs * RANGES_PER_JOB), now)?;
+    let (saved, is_resumed) = state.begin(&name, ids, ranges(jobs), now)?;
+    let is_resumed = is_resumed && slice.is_none();
     let columns = table.columns.iter().zip(&from.has_times);
     let untimed: Vec<&Column> = columns
         .filter(|(c, has)| c.is_multi_cell && !**has)
@@ -73,7 +85,10 @@ pub(super) async fn copy(
     let copy = Copy {
         from,
         to,
-        writes: Writes::new(to, saved.started).await?,
+        writes: Writes::new(to, saved.started)
+            .await?
+            .merging(slice.is_some()),
+        pauses_at: slice.map(|slice| from.cluster.environment.monotonic().saturating_add(slice)),
         needs_old_rows: table.has_counters() || table.columns.iter().any(is_list),
         state,
         progress: Progress::new(&name, Some(left)),
@@ -100,7 +115,13 @@ pub(super) async fn copy(
         "{}: copied {}{}{}",
         copy.name,
         counted(copy.rows.into_inner(), "row"),
-        if is_resumed { " after resuming" } else { "" },
+        if state.has_ranges_left(&copy.name) {
+            ", and goes on after the changes so far"
+        } else if is_resumed {
+            " after resuming"
+        } else {
+            ""
+        },
         if refused > 0 {
             format!("; the target REFUSED {refused}")
         } else {
@@ -114,6 +135,13 @@ impl Copy<'_> {
     async fn range(&self, at: usize, range: TokenRange) -> Result<(), Error> {
         let (mut rows, mut done) = (self.from.scan(range), range.0);
         let (mut is_blind, environment) = (None, self.from.cluster.environment);
+        let must_pause = || {
+            self.pauses_at
+                .is_some_and(|at| environment.monotonic() >= at)
+        };
+        if must_pause() {
+            return Ok(());
+        }
         while let Some(page) = rows.page().await? {
             let Some(last) = page.last() else {
                 continue;
@@ -142,6 +170,9 @@ impl Copy<'_> {
                 self.rows.fetch_add(count, Ordering::Relaxed) + count,
             );
             done = after;
+            if done > range.0 && must_pause() {
+                return Ok(());
+            }
         }
         self.progress
             .advance(share((done, range.1)), self.rows.load(Ordering::Relaxed));
@@ -206,7 +237,13 @@ impl Copy<'_> {
                 continue;
             }
             let why = describe_failure(&error);
-            if WriteOutcome::of(&error) != WriteOutcome::Refused
+            let is_followed = self.pauses_at.is_some();
+            // The value has moved between two rows during the copy, so the feed brings both.
+            if is_followed && why.contains(DUPLICATE) {
+                return Ok(());
+            }
+            if is_followed
+                || WriteOutcome::of(&error) != WriteOutcome::Refused
                 || self.refused.fetch_add(1, Ordering::Relaxed) >= REFUSED_MAX
             {
                 return Err(self.to.cluster.blame(&why));

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use cql_client::{describe_failure, quote_identifier, quote_literal};
-use cql_types::CqlType;
-use scylla::value::{CqlValue, Row};
+use scylla::value::CqlValue;
 
 use super::booleans::with_quoted_names;
-use super::source::Cluster;
 use crate::error::{Error, excerpt, say};
 use crate::request::{Retry, WriteOutcome};
-use crate::table::{Column, Table, joined};
+use crate::source::Cluster;
+use crate::table::{Column, Table, is_same_type, joined};
 
 /// Those of Cassandra, ScyllaDB, DataStax Enterprise and Messina.
 const SYSTEM_KEYSPACES: &str = "system system_auth system_auth_v2 system_cluster_metadata system_distributed \
@@ -19,10 +18,13 @@ const SYSTEM_KEYSPACES: &str = "system system_auth system_auth_v2 system_cluster
     dse_insights_local dse_analytics solr_admin";
 /// How `DESCRIBE` sets the options of a table apart.
 const NEXT_OPTION: &str = "\n    AND ";
+/// Cassandra refuses this. Its own `cdc = true` would stop all writes once nobody takes the commit log files.
+const HAS_CDC_LOGS: &str = "SELECT keyspace_name FROM system_schema.scylla_keyspaces LIMIT 1";
 const MASK: &str = " MASKED WITH ";
 const HAS_MASKS: &str = "has masked columns; without the permission UNMASK on the source, the masks are copied in place of the values";
 
-type Described = Vec<(Option<String>, String, String, Option<String>)>;
+/// The keyspace, kind, name and statement of each object.
+pub(super) type Described = Vec<(Option<String>, String, String, Option<String>)>;
 type Replication = BTreeMap<String, String>;
 
 /// The named keyspaces as the source spells them, or all of its users'.
@@ -83,19 +85,28 @@ pub(super) async fn tables(from: &Cluster, keyspace: &str) -> Result<Vec<String>
         .collect())
 }
 
-/// ScyllaDB keeps change logs and Paxos state beside their tables.
+/// CDC logs and ScyllaDB's Paxos state lie beside their tables.
 fn is_internal(table: &str) -> bool {
     let table = table.trim_matches('"');
     table.ends_with("_scylla_cdc_log") || table.ends_with("$paxos")
 }
 
 pub(super) async fn id(cluster: &Cluster, table: &Table) -> Result<String, Error> {
+    let id = find_id(cluster, &table.keyspace, &table.name).await?;
+    id.ok_or_else(|| cluster.blame(&"it is not a table"))
+}
+
+/// `None` if there is no such table.
+pub(super) async fn find_id(
+    cluster: &Cluster,
+    keyspace: &str,
+    name: &str,
+) -> Result<Option<String>, Error> {
     let query = "SELECT id FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?";
-    let rows: Vec<Row> = cluster.query(query, (&table.keyspace, &table.name)).await?;
-    match rows.first().and_then(|row| row.columns.first()) {
-        Some(Some(CqlValue::Uuid(id))) => Ok(id.to_string()),
-        _ => Err(cluster.blame(&"it is not a table")),
-    }
+    let rows: Vec<(CqlValue,)> = cluster.query(query, (keyspace, name)).await?;
+    Ok(rows
+        .first()
+        .and_then(|(id,)| Some(id.as_uuid()?.to_string())))
 }
 
 /// A source without `DESCRIBE` is older than masks.
@@ -109,42 +120,6 @@ pub(super) async fn warn_of_masks(from: &Cluster, table: &Table) {
         .any(|statement| statement.contains(MASK))
     {
         say(&format!("{name}: {HAS_MASKS}"));
-    }
-}
-
-/// Servers differ in whether they tell a driver that a part of a type is frozen. Every part is.
-fn is_same_type(a: &CqlType, b: &CqlType) -> bool {
-    use CqlType::{List, Map, Set, Tuple, Udt, Vector};
-    match (a, b) {
-        (List { element: a, .. }, List { element: b, .. })
-        | (Set { element: a, .. }, Set { element: b, .. }) => is_same_type(a, b),
-        (
-            Map {
-                key: k, value: a, ..
-            },
-            Map {
-                key: l, value: b, ..
-            },
-        ) => is_same_type(k, l) && is_same_type(a, b),
-        (
-            Vector {
-                element: a,
-                dimensions: m,
-            },
-            Vector {
-                element: b,
-                dimensions: n,
-            },
-        ) => m == n && is_same_type(a, b),
-        (Tuple(a), Tuple(b)) => {
-            a.len() == b.len() && a.iter().zip(b.iter()).all(|(a, b)| is_same_type(a, b))
-        }
-        (Udt { def: a, .. }, Udt { def: b, .. }) => {
-            let mut pairs = a.fields.iter().zip(&b.fields);
-            (&a.name, a.fields.len()) == (&b.name, b.fields.len())
-                && pairs.all(|(a, b)| a.0 == b.0 && is_same_type(&a.1, &b.1))
-        }
-        _ => a == b,
     }
 }
 
@@ -246,7 +221,21 @@ pub(super) async fn copy(
             source.unwrap_or_default()
         ));
     }
-    for (_, kind, object, statement) in &described {
+    Ok(refused + create(to, keyspace, &described).await?)
+}
+
+/// Creates the objects of a keyspace that the target lacks, and returns how many parts it refused.
+pub(super) async fn create(
+    to: &Cluster,
+    keyspace: &str,
+    described: &Described,
+) -> Result<u64, Error> {
+    let (name, mut refused) = (quote_identifier(keyspace), 0);
+    let mut report = |what: String, why: String| {
+        say(&format!("{name}: REFUSED {what}: {why}"));
+        refused += 1;
+    };
+    for (_, kind, object, statement) in described {
         let Some(statement) = statement
             .as_deref()
             .filter(|_| kind != "keyspace" && !is_internal(object))
@@ -256,7 +245,15 @@ pub(super) async fn copy(
         if statement.contains(MASK) {
             say(&format!("{name}.{object}: {HAS_MASKS}"));
         }
-        let statement = with_quoted_names(&if_not_exists(statement));
+        let mut statement = with_quoted_names(&if_not_exists(statement));
+        if let Some(plain) = without_cdc_log(&statement)
+            && execute(to, HAS_CDC_LOGS).await?.is_err()
+        {
+            say(&format!(
+                "{name}.{object}: the target has no CDC logs, so the option cdc is left out"
+            ));
+            statement = plain;
+        }
         let Err(why) = execute(to, &statement).await? else {
             continue;
         };
@@ -279,7 +276,7 @@ pub(super) async fn copy(
 }
 
 /// The inner error is the reason for a refusal.
-async fn execute(to: &Cluster, statement: &str) -> Result<Result<(), String>, Error> {
+pub(super) async fn execute(to: &Cluster, statement: &str) -> Result<Result<(), String>, Error> {
     match Retry::default()
         .run(|| to.session.query_unpaged(statement, ()))
         .await
@@ -314,6 +311,15 @@ fn if_not_exists(statement: &str) -> String {
         ))
     });
     changed.unwrap_or_else(|| statement.to_owned())
+}
+
+/// A `CREATE TABLE` with `cdc = false`, if it has that option as a map.
+fn without_cdc_log(statement: &str) -> Option<String> {
+    let (_, options) = without_options(statement)?;
+    let option = options
+        .iter()
+        .find(|option| option.starts_with("cdc = {"))?;
+    Some(statement.replacen(option, "cdc = false", 1))
 }
 
 /// A `CREATE TABLE` with only what cannot be altered, and its other options.
@@ -449,6 +455,14 @@ mod tests {
         let option = "leader_data_center = 'east'".to_owned();
         assert_eq!(without_leaders(&all), Some((others.to_owned(), option)));
         assert_eq!(without_leaders(others), None);
+    }
+
+    #[test]
+    fn a_cdc_log_is_left_out() {
+        let plain = "CREATE TABLE t (\n) WITH comment = 'cdc = {}'\n    AND cdc = false;";
+        let logged = plain.replace("false", "{'enabled': 'true'}");
+        assert_eq!(without_cdc_log(&logged).as_deref(), Some(plain));
+        assert_eq!(without_cdc_log(plain), None);
     }
 
     #[test]

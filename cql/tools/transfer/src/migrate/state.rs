@@ -1,21 +1,16 @@
-//! The state file: the token ranges that are left of each table. It is replaced whole, so a crash cannot tear it.
-
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the user's files are no part of a node"
-)]
+//! The state file: the token ranges that are left of each table, and the position of its feed.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::feed::position::Position;
 use crate::request::TokenRange;
+use crate::state_file::StateFile;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -23,11 +18,21 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Saved {
     /// The IDs of the table on the source and on the target. If they have changed, the saved
     /// progress belongs to another copy.
-    ids: [String; 2],
+    pub(super) ids: [String; 2],
     /// Microseconds since the Unix epoch.
     pub(super) started: i64,
     pub(super) ranges: Vec<TokenRange>,
     pub(super) refused: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) followed: Option<Followed>,
+}
+
+/// How far the target has followed a table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Followed {
+    pub(super) position: Position,
+    /// The target has dropped the columns that the source dropped up to this microsecond.
+    pub(super) dropped_until: i64,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -37,42 +42,52 @@ struct Contents {
 }
 
 pub(super) struct State {
-    path: PathBuf,
     /// Two copies at once would both add to the counters.
-    lock: PathBuf,
-    _locked: File,
+    file: StateFile,
     /// With the monotonic time of the last periodic save.
     contents: Mutex<(Contents, Duration)>,
 }
 
 impl State {
     pub(super) fn open(path: &Path, now: Duration) -> Result<Self, Error> {
-        let (shown, lock) = (path.display(), path.with_added_extension("lock"));
-        let locked = File::options().create(true).append(true).open(&lock);
-        let locked = locked.map_err(|error| failure(path, &error))?;
-        locked.try_lock().map_err(|error| match error {
-            fs::TryLockError::WouldBlock => {
-                format!("another copy is using {shown}; wait for it, or end it").into()
-            }
-            fs::TryLockError::Error(error) => failure(path, &error),
-        })?;
-        let contents = Mutex::new((Contents::default(), now));
-        let state = Self {
-            path: path.to_owned(),
-            lock,
-            _locked: locked,
-            contents,
-        };
-        match fs::read(path) {
-            Ok(bytes) => {
-                state.contents.lock().0 = serde_json::from_slice(&bytes).map_err(|error| {
-                    format!("{shown} is no state file ({error}); delete it to start over, or name another with --state")
-                })?;
-            }
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(failure(path, &error)),
+        let file = StateFile::lock(path, "copy")?;
+        let contents = Mutex::new((file.read()?.unwrap_or_default(), now));
+        Ok(Self { file, contents })
+    }
+
+    pub(super) fn get(&self, table: &str) -> Option<Saved> {
+        self.contents.lock().0.tables.get(table).cloned()
+    }
+
+    pub(super) fn set(&self, table: &str, saved: Saved) -> Result<(), Error> {
+        self.contents
+            .lock()
+            .0
+            .tables
+            .insert(table.to_owned(), saved);
+        self.save()
+    }
+
+    pub(super) fn has_ranges_left(&self, table: &str) -> bool {
+        self.get(table)
+            .is_some_and(|saved| saved.ranges.iter().any(|(after, last)| after < last))
+    }
+
+    /// A copy without positions cannot be followed, and a plain copy would discard them.
+    pub(super) fn check_kind(&self, follows: bool) -> Result<(), Error> {
+        let tables = &self.contents.lock().0.tables;
+        if tables
+            .values()
+            .all(|saved| saved.followed.is_some() == follows)
+        {
+            return Ok(());
         }
-        Ok(state)
+        let kind = if follows { "without" } else { "with" };
+        Err(format!(
+            "{} belongs to a copy {kind} --follow; name another file with --state",
+            self.file
+        )
+        .into())
     }
 
     /// What is left of a table, and whether an earlier run began it.
@@ -83,8 +98,7 @@ impl State {
         ranges: Vec<TokenRange>,
         now_micros: i64,
     ) -> Result<(Saved, bool), Error> {
-        let earlier = self.contents.lock().0.tables.get(table).cloned();
-        if let Some(saved) = earlier.filter(|saved| saved.ids == ids) {
+        if let Some(saved) = self.get(table).filter(|saved| saved.ids == ids) {
             return Ok((saved, true));
         }
         let saved = Saved {
@@ -92,13 +106,9 @@ impl State {
             started: now_micros,
             ranges,
             refused: 0,
+            followed: None,
         };
-        self.contents
-            .lock()
-            .0
-            .tables
-            .insert(table.to_owned(), saved.clone());
-        self.save().map(|()| (saved, false))
+        self.set(table, saved.clone()).map(|()| (saved, false))
     }
 
     /// The target has all rows of a range up to this token.
@@ -109,14 +119,23 @@ impl State {
         token: i64,
         now: Duration,
     ) -> Result<(), Error> {
+        self.update(table, now, |saved| {
+            if let Some((after, _)) = saved.ranges.get_mut(range) {
+                *after = token;
+            }
+        })
+    }
+
+    /// Changes the progress of a table, and saves it now and then.
+    pub(super) fn update(
+        &self,
+        table: &str,
+        now: Duration,
+        change: impl FnOnce(&mut Saved),
+    ) -> Result<(), Error> {
         let mut contents = self.contents.lock();
-        if let Some((after, _)) = contents
-            .0
-            .tables
-            .get_mut(table)
-            .and_then(|saved| saved.ranges.get_mut(range))
-        {
-            *after = token;
+        if let Some(saved) = contents.0.tables.get_mut(table) {
+            change(saved);
         }
         let is_due = now >= contents.1 + SAVE_INTERVAL;
         if is_due {
@@ -139,45 +158,23 @@ impl State {
 
     pub(super) fn save(&self) -> Result<(), Error> {
         let contents = self.contents.lock();
-        let saved = if contents.0.tables.is_empty() {
-            fs::remove_file(&self.path).or_else(|e| {
-                if e.kind() == ErrorKind::NotFound {
-                    Ok(())
-                } else {
-                    Err(e)
-                }
-            })
+        if contents.0.tables.is_empty() {
+            self.file.remove()
         } else {
-            self.write(&contents.0)
-        };
-        saved.map_err(|error| failure(&self.path, &error))
+            self.file.write(&contents.0)
+        }
     }
-
-    fn write(&self, contents: &Contents) -> io::Result<()> {
-        let partial = self.path.with_added_extension("partial");
-        let mut file = File::create(&partial)?;
-        file.write_all(&serde_json::to_vec(contents)?)?;
-        file.sync_all()?;
-        fs::rename(partial, &self.path)
-    }
-}
-
-impl Drop for State {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.lock);
-    }
-}
-
-fn failure(path: &Path, error: &io::Error) -> Error {
-    format!(
-        "cannot use {}: {error}; name another file with --state",
-        path.display()
-    )
-    .into()
 }
 
 #[cfg(test)]
 mod tests {
+    #![expect(
+        clippy::disallowed_methods,
+        reason = "the user's files are no part of a node"
+    )]
+
+    use std::fs;
+
     use super::*;
 
     #[test]

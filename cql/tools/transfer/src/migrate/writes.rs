@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use cql_types::CqlType;
 use scylla::statement::prepared::PreparedStatement;
 
-use super::source::{Cell, Row, Source, bigint, key_condition};
 use crate::error::Error;
 use crate::request::{push_unset, push_value};
-use crate::table::{Column, Kind, joined};
+use crate::source::{Cell, Row, Source, assembled, bigint, fields, key_condition};
+use crate::table::{Column, Kind, is_list, joined};
 
 /// The write time of a row that has only its key, which CQL does not tell. Every real write or delete is newer.
 const KEY_ONLY_TIME: i64 = 1;
@@ -36,10 +36,8 @@ pub(super) struct Writes<'a> {
     statics: Option<Statements>,
     /// The write time of cells that have no other.
     started: i64,
-}
-
-pub(super) fn is_list(column: &Column) -> bool {
-    column.is_multi_cell && matches!(column.ty, CqlType::List { .. })
+    /// Whether collections are only added to.
+    merges: bool,
 }
 
 impl Statements {
@@ -124,7 +122,13 @@ impl<'a> Writes<'a> {
             row: Statements::new(to, Kind::Regular).await?,
             statics,
             started,
+            merges: false,
         })
+    }
+
+    /// Writes no tombstone with a collection, since that would hide an older element that a feed brings later.
+    pub(super) fn merging(self, merges: bool) -> Self {
+        Self { merges, ..self }
     }
 
     /// `old` is the target's row; it may be left out if the table has neither lists nor counters.
@@ -147,8 +151,9 @@ impl<'a> Writes<'a> {
                 continue;
             };
             let old = if is_list(column) { old_cells(at) } else { &[] };
-            let is_uniform =
-                old.is_empty() && cells.iter().all(|cell| lifetime(cell) == lifetime(first));
+            let is_uniform = !self.merges
+                && old.is_empty()
+                && cells.iter().all(|cell| lifetime(cell) == lifetime(first));
             match statements.parts.get(&at) {
                 Some(parts) if !is_uniform => {
                     self.parts(parts, column, row, (cells, old), &lifetime, &mut writes)
@@ -161,6 +166,9 @@ impl<'a> Writes<'a> {
         }
         if row.cells.is_empty() {
             inserts.insert((KEY_ONLY_TIME, None), Vec::new());
+        } else if self.merges && inserts.is_empty() && !row.is_static {
+            // Like any copied row, it must be able to outlive the deletion of its cells.
+            inserts.extend(row.cells.first().map(|cell| (lifetime(cell), Vec::new())));
         }
         for (lifetime, values) in inserts {
             let (mut out, mut values) = (Vec::new(), values.iter().peekable());
@@ -222,6 +230,7 @@ impl<'a> Writes<'a> {
         };
         let is_begun = old.len() <= cells.len() && old.iter().zip(cells).all(is_same);
         let is_outdated = takes_times
+            && !self.merges
             && old
                 .iter()
                 .all(|old| old.time.is_some_and(|time| time < oldest));
@@ -282,37 +291,4 @@ fn increments<'s, 'c>(
     }
     row.push_key(&mut out);
     Vec::from_iter(is_needed.then_some((&statements.whole, out)))
-}
-
-fn fields(count: usize, cells: &[Cell]) -> impl Iterator<Item = Option<&[u8]>> {
-    let field = |at: u32| cells.iter().find(|cell| cell.path == at.to_be_bytes());
-    (0..)
-        .take(count)
-        .map(move |at| field(at).map(|cell| cell.value.as_slice()))
-}
-
-/// The value that the cells of one column make up.
-fn assembled(column: &Column, cells: &[Cell]) -> Vec<u8> {
-    let mut out = Vec::new();
-    match &column.ty {
-        _ if !column.is_multi_cell => cells
-            .iter()
-            .for_each(|cell| out.extend_from_slice(&cell.value)),
-        CqlType::Udt { def, .. } => {
-            fields(def.fields.len(), cells).for_each(|field| push_value(field, &mut out))
-        }
-        ty => {
-            cql_types::push_count(cells.len(), &mut out)
-                .expect("they were counted in as many bits");
-            for cell in cells {
-                if !matches!(ty, CqlType::List { .. }) {
-                    push_value(Some(&cell.path), &mut out);
-                }
-                if !matches!(ty, CqlType::Set { .. }) {
-                    push_value(Some(&cell.value), &mut out);
-                }
-            }
-        }
-    }
-    out
 }

@@ -1,4 +1,4 @@
-//! Reads a table of either cluster as rows of cells, each with its write time and TTL.
+//! Reads a table as rows of cells, each with its write time and TTL.
 
 use std::collections::{HashSet, VecDeque};
 use std::net::IpAddr;
@@ -14,27 +14,29 @@ use scylla::statement::prepared::PreparedStatement;
 use scylla::statement::{Consistency, Statement};
 use scylla::value::CqlValue;
 
-use super::writes::is_list;
 use crate::error::Error;
-use crate::request::{Bound, Retry, Scan, TokenRange, binds_tokens, each_row, prepare, push_value};
-use crate::table::{Column, Kind, Table, joined};
+use crate::request::{
+    Bound, Retry, Scan, TokenRange, WriteOutcome, binds_tokens, each_row, prepare, push_value,
+    token,
+};
+use crate::table::{Column, Kind, Table, is_list, joined};
 use crate::value::cql_type;
 
-pub(super) struct Cluster {
-    pub(super) environment: &'static dyn Environment,
-    pub(super) session: Session,
-    /// `source` or `target`.
-    pub(super) name: &'static str,
-    pub(super) consistency: Consistency,
-    pub(super) page_rows: i32,
+pub(crate) struct Cluster {
+    pub(crate) environment: &'static dyn Environment,
+    pub(crate) session: Session,
+    /// `source`, `target` or `cluster`.
+    pub(crate) name: &'static str,
+    pub(crate) consistency: Consistency,
+    pub(crate) page_rows: i32,
 }
 
 impl Cluster {
-    pub(super) fn blame(&self, error: &impl std::fmt::Display) -> Error {
+    pub(crate) fn blame(&self, error: &impl std::fmt::Display) -> Error {
         format!("on the {}: {error}", self.name).into()
     }
 
-    pub(super) async fn prepare(&self, text: &str) -> Result<PreparedStatement, Error> {
+    pub(crate) async fn prepare(&self, text: &str) -> Result<PreparedStatement, Error> {
         let mut statement = prepare(&self.session, text)
             .await
             .map_err(|e| self.blame(&e))?;
@@ -43,8 +45,24 @@ impl Cluster {
         Ok(statement)
     }
 
+    /// Whether a table takes `USING TIMESTAMP`, as strongly consistent ones do not.
+    pub(crate) async fn takes_times(&self, table: &Table) -> Result<bool, Error> {
+        let (name, key) = (table.quoted(), key_condition(table, true));
+        let text = format!("DELETE FROM {name} USING TIMESTAMP ? WHERE {key}");
+        let prepare = || async { Ok(self.session.prepare(text.as_str()).await?) };
+        match Retry(3).run(prepare).await {
+            Ok(_) => Ok(true),
+            Err(error) if WriteOutcome::of(&error) == WriteOutcome::Refused => {
+                Ok(!describe_failure(&error)
+                    .to_lowercase()
+                    .contains("timestamp"))
+            }
+            Err(error) => Err(self.blame(&describe_failure(&error))),
+        }
+    }
+
     /// The rows of a query about the schema.
-    pub(super) async fn query<R: for<'a> DeserializeRow<'a, 'a>>(
+    pub(crate) async fn query<R: for<'a> DeserializeRow<'a, 'a>>(
         &self,
         text: &str,
         values: impl SerializeRow + Copy,
@@ -53,7 +71,7 @@ impl Cluster {
     }
 
     /// The ID of each node with the address that its peers know, which no tunnel changes. A cloned cluster has the same IDs.
-    pub(super) async fn hosts(&self) -> Result<HashSet<(String, IpAddr)>, Error> {
+    pub(crate) async fn hosts(&self) -> Result<HashSet<(String, IpAddr)>, Error> {
         let state = self.session.get_cluster_state();
         let node = state
             .get_nodes_info()
@@ -97,46 +115,57 @@ impl Cluster {
 
 /// A value, or an element or field of one that is not frozen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Cell {
+pub(crate) struct Cell {
     /// By its index in the table.
-    pub(super) column: usize,
+    pub(crate) column: usize,
     /// The element of a set, the key of a map, or the index of a field or of a list's element.
-    pub(super) path: Vec<u8>,
-    pub(super) value: Vec<u8>,
+    pub(crate) path: Vec<u8>,
+    pub(crate) value: Vec<u8>,
     /// `None` if the cluster does not tell it, nor then the TTL.
-    pub(super) time: Option<i64>,
+    pub(crate) time: Option<i64>,
     /// Seconds that are left, at least one; zero if it never expires.
-    pub(super) ttl: i32,
+    pub(crate) ttl: i32,
 }
 
 /// A row, or the static cells of a partition.
 #[derive(Clone, Debug)]
-pub(super) struct Row {
-    pub(super) token: i64,
-    pub(super) key: Vec<Vec<u8>>,
-    pub(super) is_static: bool,
+pub(crate) struct Row {
+    pub(crate) token: i64,
+    pub(crate) key: Vec<Vec<u8>>,
+    pub(crate) is_static: bool,
     /// In the order of the columns.
-    pub(super) cells: Vec<Cell>,
+    pub(crate) cells: Vec<Cell>,
     /// Seconds since the Unix epoch.
-    pub(super) read_at: i64,
+    pub(crate) read_at: i64,
 }
 
 impl Row {
-    pub(super) fn cells_of(&self, column: usize) -> &[Cell] {
+    /// A row without cells. A key without its clustering values stands for the static cells.
+    pub(crate) fn of_key(table: &Table, key: &[Vec<u8>]) -> Self {
+        Self {
+            token: token(key.iter().take(table.partition_len()).map(Vec::as_slice)),
+            key: key.to_vec(),
+            is_static: key.len() < table.key_len(),
+            cells: Vec::new(),
+            read_at: 0,
+        }
+    }
+
+    pub(crate) fn cells_of(&self, column: usize) -> &[Cell] {
         let before = |column| self.cells.partition_point(|cell| cell.column < column);
         self.cells
             .get(before(column)..before(column + 1))
             .unwrap_or_default()
     }
 
-    pub(super) fn push_key(&self, out: &mut Vec<u8>) {
+    pub(crate) fn push_key(&self, out: &mut Vec<u8>) {
         for part in &self.key {
             push_value(Some(part), out);
         }
     }
 
     /// `id = 7 AND day = '2026-03-04'`.
-    pub(super) fn describe(&self, table: &Table) -> String {
+    pub(crate) fn describe(&self, table: &Table) -> String {
         joined(
             table.columns.iter().zip(&self.key),
             " AND ",
@@ -152,7 +181,7 @@ impl Row {
 }
 
 /// `a = ? AND b = ?`, for the partition key or the primary key.
-pub(super) fn key_condition(table: &Table, is_static: bool) -> String {
+pub(crate) fn key_condition(table: &Table, is_static: bool) -> String {
     let last = if is_static {
         Kind::Partition
     } else {
@@ -165,13 +194,15 @@ pub(super) fn key_condition(table: &Table, is_static: bool) -> String {
     )
 }
 
-pub(super) struct Source<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) table: Table,
+pub(crate) struct Source<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) table: Table,
     /// For each column, whether the cluster tells the write times of its cells.
-    pub(super) has_times: Vec<bool>,
+    pub(crate) has_times: Vec<bool>,
     /// Whether it takes `USING TIMESTAMP`, as strongly consistent tables do not.
-    pub(super) takes_times: bool,
+    pub(crate) takes_times: bool,
+    /// The beginning of each query, up to `WHERE`.
+    select: String,
     range: PreparedStatement,
     first_in_range: PreparedStatement,
     row: PreparedStatement,
@@ -179,7 +210,7 @@ pub(super) struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    pub(super) async fn new(cluster: &'a Cluster, table: Table) -> Result<Self, Error> {
+    pub(crate) async fn new(cluster: &'a Cluster, table: Table) -> Result<Self, Error> {
         let (name, token) = (table.quoted(), table.token());
         let mut has_times = Vec::new();
         let mut select = format!("SELECT {token}");
@@ -214,20 +245,17 @@ impl<'a> Source<'a> {
             ));
         }
         let (partition, key) = (key_condition(&table, true), key_condition(&table, false));
-        let timed = format!("DELETE FROM {name} USING TIMESTAMP ? WHERE {partition}");
         let mut source = Self {
             cluster,
             has_times,
-            takes_times: !cluster
-                .prepare(&timed)
-                .await
-                .is_err_and(|e| e.0.to_lowercase().contains("timestamp")),
+            takes_times: cluster.takes_times(&table).await?,
             range,
             first_in_range: cluster.prepare(&format!("{in_range} LIMIT 1")).await?,
             row: cluster.prepare(&format!("{select} {key}")).await?,
             statics: cluster
                 .prepare(&format!("{select} {partition} LIMIT 1"))
                 .await?,
+            select,
             table,
         };
         // An increment or an append that timed out may be on one replica alone.
@@ -244,13 +272,34 @@ impl<'a> Source<'a> {
         Ok(source)
     }
 
-    pub(super) fn scan(&'a self, range: TokenRange) -> Rows<'a> {
+    /// Finds rows at the cluster's consistency level, which suffices where the copy does not write.
+    pub(crate) fn read_only(mut self) -> Self {
+        self.row.set_consistency(self.cluster.consistency);
+        self.statics.set_consistency(self.cluster.consistency);
+        self
+    }
+
+    /// The text of a query for [`Source::select`].
+    pub(crate) fn query(&self, condition: &str) -> String {
+        format!("{} {condition}", self.select)
+    }
+
+    pub(crate) fn select(&'a self, query: &PreparedStatement, values: Vec<u8>) -> Rows<'a> {
+        let scan = Scan::new(&self.cluster.session, query, None, Retry::default());
+        self.rows_of(scan.with_values(values))
+    }
+
+    pub(crate) fn scan(&'a self, range: TokenRange) -> Rows<'a> {
         let scan = Scan::new(
             &self.cluster.session,
             &self.range,
             Some(range),
             Retry::default(),
         );
+        self.rows_of(scan)
+    }
+
+    const fn rows_of(&'a self, scan: Scan<'a>) -> Rows<'a> {
         Rows {
             source: self,
             scan,
@@ -259,7 +308,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    pub(super) async fn is_empty(&self, range: TokenRange) -> Result<bool, Error> {
+    pub(crate) async fn is_empty(&self, range: TokenRange) -> Result<bool, Error> {
         let mut scan = Scan::new(
             &self.cluster.session,
             &self.first_in_range,
@@ -275,7 +324,7 @@ impl<'a> Source<'a> {
     }
 
     /// This cluster's row with the same key.
-    pub(super) async fn find(&self, row: &Row) -> Result<Option<Row>, Error> {
+    pub(crate) async fn find(&self, row: &Row) -> Result<Option<Row>, Error> {
         let (statement, mut key) = (
             if row.is_static {
                 &self.statics
@@ -310,8 +359,7 @@ impl<'a> Source<'a> {
         let read_at = self.cluster.environment.wall_micros() / 1_000_000;
         let mut rows = Vec::with_capacity(page.rows_num());
         let columns = &self.table.columns;
-        let partition_len = columns.iter().filter(|c| c.kind == Kind::Partition).count();
-        let key_len = columns.iter().filter(|c| c.is_key()).count();
+        let (partition_len, key_len) = (self.table.partition_len(), self.table.key_len());
         let result = each_row(page, |values| {
             let mut values = values.iter().copied();
             let mut next = || values.next().flatten();
@@ -362,7 +410,7 @@ impl<'a> Source<'a> {
     }
 }
 
-pub(super) fn bigint(bytes: &[u8]) -> Option<i64> {
+pub(crate) fn bigint(bytes: &[u8]) -> Option<i64> {
     bytes.try_into().ok().map(i64::from_be_bytes)
 }
 
@@ -419,7 +467,7 @@ fn push_cells(
 }
 
 /// The rows of a token range, in order.
-pub(super) struct Rows<'a> {
+pub(crate) struct Rows<'a> {
     source: &'a Source<'a>,
     scan: Scan<'a>,
     partition: Vec<Vec<u8>>,
@@ -427,7 +475,7 @@ pub(super) struct Rows<'a> {
 }
 
 impl Rows<'_> {
-    pub(super) async fn page(&mut self) -> Result<Option<Vec<Row>>, Error> {
+    pub(crate) async fn page(&mut self) -> Result<Option<Vec<Row>>, Error> {
         let page = self
             .scan
             .page()
@@ -437,7 +485,7 @@ impl Rows<'_> {
             .transpose()
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Row>, Error> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Row>, Error> {
         while self.ready.is_empty()
             && let Some(rows) = self.page().await?
         {
@@ -445,4 +493,38 @@ impl Rows<'_> {
         }
         Ok(self.ready.pop_front())
     }
+}
+
+/// The values of the first `count` fields of a user type.
+pub(crate) fn fields(count: usize, cells: &[Cell]) -> impl Iterator<Item = Option<&[u8]>> {
+    let field = |at: u32| cells.iter().find(|cell| cell.path == at.to_be_bytes());
+    (0..)
+        .take(count)
+        .map(move |at| field(at).map(|cell| cell.value.as_slice()))
+}
+
+/// The value that the cells of one column make up.
+pub(crate) fn assembled(column: &Column, cells: &[Cell]) -> Vec<u8> {
+    let mut out = Vec::new();
+    match &column.ty {
+        _ if !column.is_multi_cell => cells
+            .iter()
+            .for_each(|cell| out.extend_from_slice(&cell.value)),
+        CqlType::Udt { def, .. } => {
+            fields(def.fields.len(), cells).for_each(|field| push_value(field, &mut out))
+        }
+        ty => {
+            cql_types::push_count(cells.len(), &mut out)
+                .expect("they were counted in as many bits");
+            for cell in cells {
+                if !matches!(ty, CqlType::List { .. }) {
+                    push_value(Some(&cell.path), &mut out);
+                }
+                if !matches!(ty, CqlType::Set { .. }) {
+                    push_value(Some(&cell.value), &mut out);
+                }
+            }
+        }
+    }
+    out
 }

@@ -1,0 +1,54 @@
+//! `messina changes`: the changes of a table, as JSON lines or as the records of a Kafka topic.
+//!
+//! Progress is saved only after the output has taken what precedes it, so a run may be killed at any moment.
+
+mod cli;
+mod debezium;
+pub(crate) mod json;
+mod kafka;
+mod output;
+mod reader;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::ArgMatches;
+use cql_client::Environment;
+
+use crate::error::Error;
+use crate::run::to_end;
+use crate::source::Cluster;
+use cli::Settings;
+pub use cli::command;
+use reader::Reader;
+
+/// Runs `messina changes`. The first argument is the command's name.
+pub fn main(
+    environment: &'static dyn Environment,
+    args: impl IntoIterator<Item = OsString>,
+) -> ExitCode {
+    run_to_end(environment, &command().get_matches_from(args))
+}
+
+/// It is not generic, so that the reader is compiled here and not in the crate that calls [`main`].
+fn run_to_end(environment: &'static dyn Environment, matches: &ArgMatches) -> ExitCode {
+    to_end(run(environment, matches))
+}
+
+async fn run(
+    environment: &'static dyn Environment,
+    matches: &ArgMatches,
+) -> Result<ExitCode, Error> {
+    let options = cql_client::Options::from_matches(matches).map_err(|e| e.to_string())?;
+    let settings = Settings::new(matches)?;
+    let session = cql_client::connect(environment, &options).await;
+    let cluster = Cluster {
+        environment,
+        session: session.map_err(|e| e.to_string())?,
+        name: "cluster",
+        consistency: settings.consistency,
+        page_rows: settings.page_rows,
+    };
+    Reader::open(&cluster, &settings).await?.run().await?;
+    Ok(ExitCode::SUCCESS)
+}
