@@ -9,6 +9,7 @@ from harness import cargo, machine
 from harness.process import BenchmarkError, exit_with, progress, require, run
 
 from versus import backup, bench, cluster, install, procfs, raft_groups
+from versus.cdc import command as cdc
 from versus.indexes import command as indexes
 from versus.options import Options, parse
 from versus.report import Report, cpu_table, single_table
@@ -57,6 +58,8 @@ def main() -> int:
         return raft_groups.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["transactions"]:
         return transactions.main(sys.argv[2:], cpus)
+    if sys.argv[1:2] == ["cdc"]:
+        return cdc.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)
     require("taskset", "util-linux")
     if options.profile:

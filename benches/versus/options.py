@@ -26,6 +26,7 @@ For scans, disk space, data beyond the caches and tail latency, see `benches/ver
 For clusters that grow and shrink, see `benches/versus/run scale-out --help`; for indexes and views,
 `benches/versus/run indexes --help`; for backup and restore, `benches/versus/run backup --help`;
 for vector search, `benches/versus/run vectors --help`; for transactions, `benches/versus/run transactions --help`;
+for change data capture, `benches/versus/run cdc --help`;
 for the failover and idle cost of strongly consistent tables, `benches/versus/run raft-groups --help`."""
 
 # Seconds: default, and with `--quick`.

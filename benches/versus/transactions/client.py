@@ -91,8 +91,17 @@ class Connection:
         self.input = data[start:]
         return frames
 
+    def execute(self, values: Values) -> bytes:
+        """Sends the only request in flight, and returns the body of its response."""
+        self.queue(0, values)
+        self.flush()
+        return self._response()
+
     def _call(self, opcode: int, body: bytes) -> bytes:
         self.peer.sendall(cql.HEADER.pack(4, 0, 0, opcode, len(body)) + body)
+        return self._response()
+
+    def _response(self) -> bytes:
         while not (frames := self.receive()):
             pass
         _, _, received, response = frames[0]

@@ -1,0 +1,1 @@
+"""The cost of change data capture, beside its goals."""
