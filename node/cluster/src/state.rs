@@ -181,6 +181,7 @@ impl ClusterState {
     }
 
     pub(crate) fn truncated_by(&self, table: TableId) -> Option<Uuid> {
+        let table = self.tablets.base_of(table);
         let Ok(statics) =
             tablets::read_static(&*self.system_cache, &tablets::Key { table_id: table.0 })
         else {
@@ -232,6 +233,23 @@ impl ClusterState {
         self.tablets
             .iter()
             .filter(|(table, _)| catalog::find(*table).is_none())
+    }
+
+    /// The same, each followed by its CDC log with the same tablets: all tables of users that have spaces.
+    pub fn user_tablets_with_logs(&self) -> impl Iterator<Item = (TableId, &TabletMap)> {
+        self.user_tablets()
+            .flat_map(|(base, map)| self.with_log(base).map(move |table| (table, map)))
+    }
+
+    /// The CDC log of a table, also if CDC has been disabled since.
+    #[must_use]
+    pub fn cdc_log(&self, table: TableId) -> Option<TableId> {
+        Some(self.schema.table_by_id(table)?.dependents.cdc_log?.table)
+    }
+
+    /// The tables whose rows lie in the tablets of a table: itself, and then its CDC log.
+    pub fn with_log(&self, table: TableId) -> impl Iterator<Item = TableId> + use<> {
+        std::iter::once(table).chain(self.cdc_log(table))
     }
 
     /// Every range of a space that has been handed out here and may hold data, dead ones included. `None` if a row is invalid.

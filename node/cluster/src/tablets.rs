@@ -3,6 +3,8 @@
 //! Whoever reacts to every state must not look at all tablets. It asks for the
 //! [changes](Tablets::changes_since) since the tablets that it saw last, or for the
 //! [transitions of its node](Tablets::transitions_on).
+//!
+//! A CDC log shares the map of its base table. Only [`Tablets::get`] finds it; nothing here lists or counts it.
 
 use std::sync::Arc;
 
@@ -18,6 +20,8 @@ use crate::transition::Transition;
 #[derive(Debug, Clone, Default)]
 pub struct Tablets {
     maps: PersistentMap<TableId, TabletMap>,
+    /// The base table of each CDC log.
+    bases: PersistentMap<TableId, TableId>,
     indexes: Indexes,
     strongly_consistent: RedBlackTreeSetSync<TableId>,
     /// How often the tablets of this node have moved while this process runs.
@@ -125,18 +129,33 @@ impl<'a> TableDiff<'a> {
 
 impl PartialEq for Tablets {
     fn eq(&self, other: &Self) -> bool {
-        self.maps == other.maps && self.indexes == other.indexes
+        self.maps == other.maps && self.bases == other.bases && self.indexes == other.indexes
     }
 }
 
 impl Eq for Tablets {}
 
 impl Tablets {
-    /// The tablets of a table.
+    /// The tablets of a table, or of its base if it is a CDC log.
     #[must_use]
     #[inline]
     pub fn get(&self, table: TableId) -> Option<&TabletMap> {
-        self.maps.get(table).map(|map| &**map)
+        let shared = || self.maps.get(**self.bases.get(table)?);
+        self.maps.get(table).or_else(shared).map(|map| &**map)
+    }
+
+    /// The table to which the tablets of a table belong: the base of a CDC log, and otherwise itself.
+    #[must_use]
+    #[inline]
+    pub fn base_of(&self, table: TableId) -> TableId {
+        self.bases.get(table).map_or(table, |base| **base)
+    }
+
+    /// Lets a CDC log share the tablets of its base, until it is [set](Self::set) to have none.
+    pub(crate) fn share(&mut self, log: TableId, base: TableId) {
+        if self.base_of(log) != base {
+            self.bases.insert(log, Arc::new(base));
+        }
     }
 
     /// Those of all tables.
@@ -238,11 +257,14 @@ impl Tablets {
     /// Whether both are the same in memory.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
-        self.maps.is(&other.maps)
+        self.maps.is(&other.maps) && self.bases.is(&other.bases)
     }
 
     /// Other tablets for a table, or none any more, on the node `local`.
     pub fn set(&mut self, table: TableId, map: Option<TabletMap>, local: HostId) {
+        if self.bases.get(table).is_some() {
+            self.bases.remove(table);
+        }
         let role = |tablet: &Tablet| {
             let (here, _) = tablet.storage_on(local)?;
             let mut read = tablet.replica_sets().read.iter();
@@ -331,6 +353,21 @@ mod tests {
             transition: rng.one_in(3).then(|| Box::new(transition)),
             raft_group: None,
         }
+    }
+
+    #[test]
+    fn a_log_follows_the_map_of_its_base_and_is_not_counted() {
+        let [base, log] = [1, 2].map(|id| TableId(Uuid::from_u128(id)));
+        let before = Tablets::from_iter([(base, TabletMap::even(host(0), 2, 2))]);
+        let mut tablets = before.clone();
+        tablets.share(log, base);
+        assert!(!tablets.is(&before));
+        assert_eq!(tablets.changes_since(&before).count(), 0);
+        tablets.set(base, Some(TabletMap::even(host(0), 2, 4)), host(0));
+        assert_eq!(tablets.get(log), tablets.get(base));
+        assert_eq!((tablets.count(), tablets.iter().count()), (4, 1));
+        tablets.set(log, None, host(0));
+        assert_eq!((tablets.get(log), tablets.count()), (None, 4));
     }
 
     #[test]

@@ -25,6 +25,8 @@ pub struct ReplicaLoss {
     pub replicas: Vec<TabletReplica>,
     /// With these its transition goes on; otherwise that ends.
     pub new_replicas: Option<Vec<TabletReplica>>,
+    /// Whether those that stay are known to have every acknowledged write.
+    pub is_lossless: bool,
 }
 
 /// What a replica that has all rows of its tablet says of itself.
@@ -112,6 +114,7 @@ impl ReplicaLoss {
             tablet: tablet.clone(),
             replicas,
             new_replicas,
+            is_lossless: true,
         })
     }
 
@@ -150,6 +153,7 @@ impl ReplicaLoss {
             tablet: tablet.clone(),
             replicas: vec![replica],
             new_replicas: None,
+            is_lossless,
         })
     }
 }

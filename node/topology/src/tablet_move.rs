@@ -28,6 +28,9 @@ pub enum TabletMoveError {
     /// The table has no tablet map.
     #[error("the table has no tablets or was dropped")]
     NoTablets,
+    /// The table is a CDC log.
+    #[error("a CDC log shares the tablets of its base table; move the tablet of that table")]
+    CdcLog,
     /// The tablets of system tables follow from the shard count.
     #[error("the tablets of a system table cannot be moved")]
     SystemTable,
@@ -182,6 +185,9 @@ fn movable_tablet(
         .ok_or(TabletMoveError::NoTablets)?;
     if catalog::find(table).is_some() {
         return Err(TabletMoveError::SystemTable);
+    }
+    if state.tablets.base_of(table) != table {
+        return Err(TabletMoveError::CdcLog);
     }
     match &tablet.transition {
         Some(transition) => Err(TabletMoveError::InTransition(transition.stage.stored())),

@@ -1,6 +1,6 @@
 //! From a requested change to the rows of a command, against the current state. Pure but for the ids.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_schema::{
@@ -14,8 +14,8 @@ use node_auth::{
 };
 use node_cluster::backups::{BackupChange, table_rows};
 use node_cluster::{
-    ClusterFeature, ClusterState, RestoreMarker, TokenRanges, ViewBuild, cdc_generation_rows,
-    rows_of_delta, truncation_id,
+    ClusterFeature, ClusterState, RestoreMarker, TokenRanges, ViewBuild, rows_of_delta,
+    truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -276,13 +276,6 @@ fn fence_capture(
     Ok(Proposal::Change(draft))
 }
 
-fn generation_rows(state: &ClusterState, table: TableId, state_id: Uuid) -> Change<Group0> {
-    let table = state.schema.table_by_id(table);
-    table.map_or_else(Change::new, |table| {
-        cdc_generation_rows(table, state_id, write_time(state_id))
-    })
-}
-
 /// The outcome names the command, which is the token of a claim and the ID of a run.
 fn backup_draft(
     change: &BackupChange,
@@ -306,15 +299,7 @@ fn loss_draft(
     state_id: Uuid,
     frame_max: usize,
 ) -> Draft {
-    let mut draft = tablet_draft(state, state_id, frame_max, |rows| rows.add_losses(all));
-    // The best replica may lack writes that a feed has delivered.
-    let lossy = all
-        .iter()
-        .filter(|one| !one.is_lossless && !draft.rows.is_empty());
-    for table in BTreeSet::from_iter(lossy.map(|one| one.table)) {
-        draft.rows.add(generation_rows(state, table, state_id));
-    }
-    draft
+    tablet_draft(state, state_id, frame_max, |rows| rows.add_losses(all))
 }
 
 fn recovery_draft(
@@ -323,15 +308,9 @@ fn recovery_draft(
     state_id: Uuid,
     frame_max: usize,
 ) -> Draft {
-    let mut draft = tablet_draft(state, state_id, frame_max, |rows| {
+    tablet_draft(state, state_id, frame_max, |rows| {
         all.iter().for_each(|one| rows.add_recovery(one));
-    });
-    // A survivor may lack writes that a feed has delivered.
-    let recovered = all.iter().filter(|one| one.check(state).is_some());
-    for table in BTreeSet::from_iter(recovered.map(|one| one.table)) {
-        draft.rows.add(generation_rows(state, table, state_id));
-    }
-    draft
+    })
 }
 
 fn migration_draft(

@@ -80,10 +80,12 @@ fn tablets_key(tables: &SystemTableCache, name: &str) -> Result<tablets::Key, Of
             views.find(|row| row.view_name == table).map(|row| row.id)
         }
     };
-    match table_id.map(|table_id| tablets::Key { table_id }) {
-        Some(key) if tablets::read_static(tables, &key)?.is_some() => Ok(key),
-        Some(_) | None => Err(OfflineError::UnknownTable(name.to_owned())),
-    }
+    let unknown = || OfflineError::UnknownTable(name.to_owned());
+    let table_id = table_id.ok_or_else(unknown)?;
+    let statics = tablets::read_static(tables, &tablets::Key { table_id })?.ok_or_else(unknown)?;
+    // The tablets of a CDC log are those of its base.
+    let table_id = statics.base_table.unwrap_or(table_id);
+    Ok(tablets::Key { table_id })
 }
 
 /// A line for each stored tablet of a table: last token, replicas, and any transition.

@@ -56,9 +56,11 @@ pub(crate) fn healing_rows(
         }
         HealingChange::Delivered(table, ranges) => {
             // The command applies to this state or not at all, so no range comes in between.
-            let retained = RetainedRange::of_table(&state.system_cache, *table);
+            let mut retained = state
+                .with_log(*table)
+                .flat_map(|id| RetainedRange::of_table(&state.system_cache, id));
             let hold = PurgeHold::find(&state.system_cache, *table, local);
-            let done = hold.filter(|_| retained.iter().all(|range| ranges.contains(range)));
+            let done = hold.filter(|_| retained.all(|range| ranges.contains(&range)));
             done.map(|hold| hold.deletion(at)).unwrap_or_default()
         }
         HealingChange::MarkOut(_)

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{
     ClusterState, Merged, RaftGroup, RepairTimes, Tablet, TabletMap, TabletReplica, Transition,
-    topology_key,
+    cdc_generation_rows, topology_key,
 };
 use node_env::injected_bug;
 use node_topology::{
@@ -52,6 +52,8 @@ pub(crate) struct TabletRows<'s> {
     /// By how much the version of the topology rises. Each version has one new member ID.
     versions: i64,
     holds: NewHolds,
+    /// The tables that go on without some of their acknowledged writes.
+    lossy: BTreeSet<TableId>,
 }
 
 /// Changes that are merged at the end: merging thousands one by one would take quadratic time.
@@ -87,6 +89,7 @@ impl<'s> TabletRows<'s> {
             moves_vnodes: false,
             versions: 1,
             holds: NewHolds::default(),
+            lossy: BTreeSet::new(),
         }
     }
 
@@ -131,6 +134,18 @@ impl<'s> TabletRows<'s> {
         let fits = bytes <= self.bytes_left || self.changed.is_empty();
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
         fits && self.changed.insert((table, tablet.last_token))
+    }
+
+    /// Ends all feed positions of a table, one of whose tablets may go on without acknowledged writes.
+    fn note_loss(&mut self, id: TableId) {
+        let table = self.state.schema.table_by_id(id);
+        if let Some(table) = table.filter(|table| table.active_cdc_log().is_some())
+            && self.lossy.insert(id)
+        {
+            self.bytes_left = self.bytes_left.saturating_sub(TRANSITION_BYTES);
+            self.rows
+                .add(cdc_generation_rows(table, self.state_id, self.at));
+        }
     }
 
     pub(crate) fn add_action(
@@ -281,6 +296,7 @@ impl<'s> TabletRows<'s> {
                 is_lost,
                 "a tablet would change nodes without its data: {change:?}"
             );
+            self.note_loss(table);
             let first = map.first_token(tablet.last_token).0;
             tracing::error!(
                 table = self.name(table),
@@ -560,6 +576,16 @@ impl<'s> TabletRows<'s> {
         }
         self.holds
             .add(self.state, (table, tablet), change.to, self.at);
+        // Until this stage, no quorum of such a tablet could be read.
+        let lost = tablet
+            .replicas
+            .iter()
+            .filter(|one| self.state.topology.is_excluded(one.host));
+        if change.to == Some(TabletStage::WriteBothReadNew)
+            && 2 * lost.count() > tablet.replicas.len()
+        {
+            self.note_loss(table);
+        }
         if let Some(stage) = change.to {
             let mut next = Transition {
                 stage,
@@ -594,6 +620,9 @@ impl<'s> TabletRows<'s> {
                 continue;
             }
             assert!(!loss.replicas.is_empty(), "{loss:?} leaves no replica");
+            if !loss.is_lossless {
+                self.note_loss(table);
+            }
             let (key, row) = keys(table, tablet.last_token);
             if let Some(new) = &loss.new_replicas {
                 let kept = [&loss.replicas[..], new].concat();
@@ -634,5 +663,6 @@ impl<'s> TabletRows<'s> {
         let (key, row) = keys(table, tablet.last_token);
         self.rows.add(tablets::clear_session(&key, &row, self.at));
         self.settle(table, tablet, &[survivor]);
+        self.note_loss(table);
     }
 }

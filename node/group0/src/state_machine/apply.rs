@@ -9,6 +9,7 @@
 //! Nothing here asks a disk, a clock or an RNG, so all nodes of one version come to the same result.
 //!
 //! A command names the spaces of its creator. The others have their own, with numbers that they have got before.
+//! It names none for a CDC log, whose spaces follow from its base on every node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -122,14 +123,23 @@ pub(crate) fn apply(
     let changed = frame.mutations().iter().skip(first);
     let Reloaded { state, tables } = reload(before, system_cache, changed)?;
     let (first, mut state) = (frame.mutations().len(), state);
-    let is_replaced = |table: &TableId| command.spaces.iter().any(|one| one.table == *table);
+    let is_replaced = |table: TableId| {
+        let base = state.tablets.base_of(table);
+        before.tablets.base_of(table) != base || command.spaces.iter().any(|one| one.table == base)
+    };
     for &table in &tables {
         spaces.release(frame, &state, table)?;
+        let is_log = [before, &state]
+            .iter()
+            .any(|one| one.tablets.base_of(table) != table);
+        if is_log && is_replaced(table) {
+            spaces.replace_log(frame, &state, table)?;
+        }
         // A dropped table has no tablets to follow, and its command may name thousands of tables.
         if state.tablets.get(table).is_some() {
             spaces.follow(
                 frame,
-                (!is_replaced(&table)).then_some(before),
+                (!is_replaced(table)).then_some(before),
                 &state,
                 table,
             )?;
@@ -199,6 +209,23 @@ impl SpaceUpdate {
     ) -> Result<(), TableError> {
         let rows = replace_spaces(frame.system_cache(), table, live, self.at)?;
         self.write(frame, table, rows)
+    }
+
+    /// The same for a CDC log. During transitions it gets its spaces from the tablets of its base.
+    fn replace_log(
+        &mut self,
+        frame: &mut LocalFrame,
+        state: &ClusterState,
+        log: TableId,
+    ) -> Result<(), TableError> {
+        let is_whole =
+            |map: &&TabletMap| map.has_host(state.local.host_id) && !map.has_transitions();
+        let live = state
+            .tablets
+            .get(log)
+            .filter(is_whole)
+            .map(|_| self.fresh.take());
+        self.replace(frame, log, live)
     }
 
     /// As [`SpaceUpdate::write`], where tablets have come or gone and their table keeps its rows.
@@ -273,7 +300,7 @@ impl SpaceUpdate {
         for range in RetainedRange::all(&state.system_cache) {
             self.release(frame, state, range.table)?;
         }
-        for (table, map) in state.user_tablets() {
+        for (table, map) in state.user_tablets_with_logs() {
             let stores = |tablet: &Tablet| tablet.storage_on(state.local.host_id).is_some();
             let has_spaces = !spaces_of(state, table).is_empty();
             let stores_any = map.tablets().iter().any(stores);
@@ -287,7 +314,7 @@ impl SpaceUpdate {
                 self.unseen_losses.insert(table);
             }
         }
-        let mut tables = state.user_tablets();
+        let mut tables = state.user_tablets_with_logs();
         tables.try_for_each(|(table, _)| self.follow(frame, None, state, table))
     }
 
@@ -307,6 +334,15 @@ pub(crate) fn spaces_of(state: &ClusterState, table: TableId) -> Vec<Space> {
         .into_iter()
         .flat_map(|all| all.iter());
     Vec::from_iter(BTreeSet::from_iter(ranges.map(|place| place.space)))
+}
+
+/// The table whose truncations a table has: the base of a CDC log, and otherwise itself.
+fn base_of(system_cache: &SystemTableCache, table: TableId) -> Result<TableId, TableError> {
+    let key = system::tablets::Key { table_id: table.0 };
+    let statics = system::tablets::read_static(system_cache, &key)?;
+    Ok(statics
+        .and_then(|one| one.base_table)
+        .map_or(table, TableId))
 }
 
 /// Whether this node has a replica of a table that a command creates, truncates or drops.
@@ -336,8 +372,8 @@ fn missed_truncation(
     system_cache: &SystemTableCache,
     table: TableId,
 ) -> Result<Option<WriteTime>, TableError> {
-    let key = system::tablets::Key { table_id: table.0 };
-    let statics = system::tablets::read_static(system_cache, &key)?;
+    let TableId(table_id) = base_of(system_cache, table)?;
+    let statics = system::tablets::read_static(system_cache, &system::tablets::Key { table_id })?;
     let Some(at) = statics
         .and_then(|statics| statics.truncated_by)
         .map(write_time)

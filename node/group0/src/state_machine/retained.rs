@@ -22,7 +22,7 @@ pub(super) fn retention_rows(
     if dead.is_empty() || injected_bug!(local.bugs, DiscardRowsOfHealedReplica) {
         return Ok(rows);
     }
-    let hold = PurgeHold::find(tables, table, local.host_id);
+    let hold = PurgeHold::find(tables, state.tablets.base_of(table), local.host_id);
     let Some((hold, map)) = hold.zip(state.tablets.get(table)) else {
         return Ok(rows);
     };
@@ -50,7 +50,7 @@ pub(super) fn release_rows(
     at: WriteTime,
 ) -> Change<Local> {
     if RetainedRange::any_of(tables, table)
-        && PurgeHold::find(tables, table, state.local.host_id).is_none()
+        && PurgeHold::find(tables, state.tablets.base_of(table), state.local.host_id).is_none()
     {
         RetainedRange::deletion(table, at)
     } else {

@@ -187,7 +187,7 @@ type Wanted = (Token, Token, Completeness);
 
 /// Whether a tablet of a table is on its way to this node or away from it.
 fn comes_or_goes(state: &ClusterState, table: TableId) -> bool {
-    let host = state.local.host_id;
+    let (host, table) = (state.local.host_id, state.tablets.base_of(table));
     let own = state.tablets.transitions_on(host);
     own.filter(|(id, ..)| *id == table)
         .any(|(_, _, tablet, _)| {

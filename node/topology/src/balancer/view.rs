@@ -155,7 +155,7 @@ pub(crate) fn user_keyspaces(state: &ClusterState) -> impl Iterator<Item = &Keys
     keyspaces.filter(|keyspace| keyspace.kind == KeyspaceKind::User && !keyspace.tables.is_empty())
 }
 
-/// The tables of a keyspace with their tablets.
+/// The tables of a keyspace with their tablets. A CDC log has none of its own.
 pub(crate) fn tablet_maps<'a>(
     state: &'a ClusterState,
     keyspace: &'a Keyspace,
@@ -163,6 +163,7 @@ pub(crate) fn tablet_maps<'a>(
     keyspace
         .tables
         .values()
+        .filter(|table| !table.is_cdc_log())
         .filter_map(|table| Some((&**table, state.tablets.get(table.id)?)))
 }
 
