@@ -187,6 +187,7 @@ impl SpaceFacts {
             dropped: dropped.map(|one| (one.number, one.dropped_at)).collect(),
             paxos_settled_before: self.paxos_settled_before(space).min(map.ballot_floor()),
             is_replicated: !self.holds(space, Fact::Unreplicated),
+            is_append_only: table.is_cdc_log(),
             ..SpaceOptions::with_grace(gc.grace_s(table.options.gc_grace_seconds))
         };
         if gc.awaits_repair() && !injected_bug!(self.bugs, IgnoreRepairTime) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use backend::{Engine, Snapshot};
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef};
-use cql_types::{Partitioner, Space, TableId, Token};
+use cql_types::{Space, TableId, Token};
 
 use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
@@ -19,7 +19,7 @@ use crate::layout::range_scan::{Content, Item, RangeScan, StaticRow, StoredParti
 use crate::layout::range_tombstones::add_chunk;
 use crate::layout::value::owned_row;
 use crate::space::{SpaceRange, key_bounds};
-use crate::stored_rows::{StoredRows, StoredRowsBuilder};
+use crate::stored_rows::{StoredRows, StoredRowsBuilder, partitioner_of};
 
 /// Where an export goes on. Cursors order as the data does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -279,7 +279,7 @@ impl Export<'_> {
                 table: self.table,
                 key: partition.key.clone(),
                 token: partition.token,
-                partitioner: Partitioner::Murmur3,
+                partitioner: partitioner_of(partition.key.as_bytes(), partition.token),
                 update,
             });
         }

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use cql_mutation::{ClusteringKey, DecodeError, PartitionUpdate, RowBuf, RowRef};
-use cql_types::{PartitionKey, Partitioner, Space, Token, WriteTime};
+use cql_types::{CdcStream, PartitionKey, Partitioner, Space, Token, WriteTime};
 use node_env::spawn::yield_cpu;
 
 use crate::cpu_priority::YIELD_BYTES;
@@ -13,6 +13,17 @@ use crate::layout::value::{put_bytes, take_bytes};
 
 /// Bytes of the space in a key.
 const SPACE: usize = size_of::<u32>();
+
+/// The partitioner of a user table that stores a key under a token. Exports know no schema, but only
+/// a CDC log has keys that spell out a token other than their hash.
+pub(crate) fn partitioner_of(key: &[u8], token: Token) -> Partitioner {
+    let is_of_log = key == CdcStream::partition_key(token, CdcStream::has_copies(key));
+    if is_of_log && Partitioner::Murmur3.token(key) != token {
+        Partitioner::Cdc
+    } else {
+        Partitioner::Murmur3
+    }
+}
 
 /// Rows in ascending order of their keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -178,7 +189,7 @@ impl<'r> StoredRow<'r> {
         let (_, rest) = self.key.split_first_chunk::<8>()?;
         let (encoded, behind) = cql_types::split_partition_key(rest).ok()?;
         let (key, _) = cql_types::decode_partition_key(encoded).ok()?;
-        (Partitioner::Murmur3.token(&key) == self.token()).then_some(())?;
+        (partitioner_of(&key, self.token()).token(&key) == self.token()).then_some(())?;
         // Reads look for one encoding of a key, and the decoder takes several.
         scratch.clear();
         cql_types::encode_partition_key(&key, scratch);

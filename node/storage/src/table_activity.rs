@@ -75,6 +75,7 @@ impl TableActivity {
         ShardActivity {
             tables,
             last: RefCell::default(),
+            previous: RefCell::default(),
         }
     }
 
@@ -107,11 +108,15 @@ impl TableActivity {
     }
 }
 
+type KnownTable = (TableId, Arc<TableRecord>);
+
 /// Where one shard records.
 pub(crate) struct ShardActivity {
     tables: Arc<Tables>,
     /// Most operations are on the table of the one before.
-    last: RefCell<Option<(TableId, Arc<TableRecord>)>>,
+    last: RefCell<Option<KnownTable>>,
+    /// The writes of a table and of its CDC log alternate.
+    previous: RefCell<Option<KnownTable>>,
 }
 
 impl ShardActivity {
@@ -121,7 +126,7 @@ impl ShardActivity {
         let mut last = self.last.borrow_mut();
         let record = match &mut *last {
             Some((known, record)) if *known == table => record,
-            other => &mut other.insert((table, self.record(table))).1,
+            other => self.switch_to(table, other),
         };
         let count = &record.of(operation).count;
         let number = count.load(Ordering::Relaxed) + 1;
@@ -146,8 +151,17 @@ impl ShardActivity {
     }
 
     #[inline(never)]
-    fn record(&self, table: TableId) -> Arc<TableRecord> {
-        Arc::clone(self.tables.lock().entry(table).or_default())
+    fn switch_to<'l>(
+        &self,
+        table: TableId,
+        last: &'l mut Option<KnownTable>,
+    ) -> &'l mut Arc<TableRecord> {
+        let record = match self.previous.replace(last.take()) {
+            // The map has let go of the record of a dropped table, whose ID a new one may have.
+            Some((known, record)) if known == table && Arc::strong_count(&record) > 1 => record,
+            Some(_) | None => Arc::clone(self.tables.lock().entry(table).or_default()),
+        };
+        &mut last.insert((table, record)).1
     }
 }
 

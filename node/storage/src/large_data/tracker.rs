@@ -171,6 +171,11 @@ impl Tracker {
             return;
         };
         for candidate in detector.into_candidates() {
+            // The partitions of a CDC log are large by design, and nobody reads one whole.
+            let table = self.tables.get(&candidate.partition.space());
+            if table.is_some_and(|table| table.is_cdc_log()) {
+                continue;
+            }
             let is_urgent = match self.tracked.get_mut(&candidate.partition) {
                 None => candidate.reason.fits(self.queue.len()),
                 Some(tracked) => {

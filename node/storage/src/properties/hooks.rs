@@ -103,7 +103,8 @@ fn is_purgeable(
     }
     // The watermark comes first: a flush that has dropped its pin since is among the overlapping SSTables.
     let watermark = context.watermarks.watermark(space);
-    let policy = context.spaces.rules().policy(space, now, watermark);
+    let rules = context.spaces.rules();
+    let policy = rules.policy(space, now, watermark);
     let mut has_shadowed_rows = |other: Sstable<'_>| {
         Properties::parse(other.properties).is_none_or(|other| {
             let other = other.rows(space);
@@ -112,6 +113,7 @@ fn is_purgeable(
     };
     rows.latest_expiry <= policy.now
         && policy.can_purge(rows.max_timestamp, rows.latest_deletion)
-        && (injected_bug!(context.bugs, ExpireWithoutOverlaps)
+        && (rules.is_append_only(space)
+            || injected_bug!(context.bugs, ExpireWithoutOverlaps)
             || !overlapping.any(&mut has_shadowed_rows))
 }

@@ -26,6 +26,7 @@ pub(super) struct RowPurger {
     pub(super) space: Space,
     /// Whether somebody has said what its table wants.
     pub(super) is_described: bool,
+    is_append_only: bool,
     now: Seconds,
     /// It has no floor.
     policy: PurgePolicy,
@@ -42,6 +43,7 @@ impl RowPurger {
         Self {
             space,
             is_described: rules.gc_grace_s(space).is_some(),
+            is_append_only: rules.is_append_only(space),
             now,
             policy: rules.policy(space, now, WriteTime::MAX),
             dropped: rules.dropped_columns(space).to_vec(),
@@ -62,7 +64,7 @@ impl RowPurger {
     ) -> Purged {
         self.rows_left = self.rows_left.saturating_sub(1);
         let purged = self.purge_below(WriteTime::MAX, kind, row);
-        if purged == Purged::Unchanged {
+        if purged == Purged::Unchanged || self.is_append_only {
             return purged;
         }
         // Values that have expired, and those of dropped columns, go whatever else there is.

@@ -29,6 +29,9 @@ pub struct SpaceOptions {
     pub paxos_settled_before: WriteTime,
     /// Whether repair can restore all of it from other replicas.
     pub is_replicated: bool,
+    /// Whether no row is ever overwritten or deleted, as in a CDC log. An expired row then shadows
+    /// nothing, and goes even while rows with lower write times are stored or still to come.
+    pub is_append_only: bool,
     /// Dropped columns, each with the write time up to which its values are void.
     pub dropped: Vec<(ColumnNumber, WriteTime)>,
 }
@@ -42,6 +45,7 @@ impl SpaceOptions {
             repaired_before: Seconds(i64::MAX),
             paxos_settled_before: WriteTime::MIN,
             is_replicated: false,
+            is_append_only: false,
             dropped: Vec::new(),
         }
     }
@@ -71,6 +75,7 @@ struct Grace {
     shortest_s: u32,
     repaired_before: Seconds,
     paxos_settled_before: WriteTime,
+    is_append_only: bool,
 }
 
 /// Tables that every node has are nobody else's business: their tombstones may go as soon as nothing older can come.
@@ -79,6 +84,7 @@ const OF_LOCAL_TABLES: Grace = Grace {
     shortest_s: 0,
     repaired_before: Seconds(i64::MAX),
     paxos_settled_before: WriteTime::MIN,
+    is_append_only: false,
 };
 
 /// By so much the clock of another node, which stamped a deletion, may be ahead.
@@ -115,6 +121,10 @@ impl SpaceRules {
 
     pub(crate) fn is_replicated(&self, space: Space) -> bool {
         self.replicated.contains(&space.primary())
+    }
+
+    pub(crate) fn is_append_only(&self, space: Space) -> bool {
+        self.grace(space).is_some_and(|grace| grace.is_append_only)
     }
 
     fn grace(&self, space: Space) -> Option<Grace> {
@@ -162,7 +172,11 @@ impl SpaceRules {
             .fold(self.gc_before(space, now), Ord::min);
         PurgePolicy {
             gc_before,
-            floor: watermark,
+            floor: if self.is_append_only(space) {
+                WriteTime::MAX
+            } else {
+                watermark
+            },
             now: now.before(OLDEST_READ_S),
         }
     }
@@ -191,7 +205,7 @@ impl SpaceRules {
             .chain(companions.take_while(is_inside));
         let policies = known.map(|space| self.policy(space, now, watermark));
         policies
-            .min_by_key(|policy| policy.gc_before)
+            .min_by_key(|policy| (policy.gc_before, policy.floor))
             .unwrap_or(PurgePolicy::NOTHING)
     }
 }
@@ -243,6 +257,7 @@ impl PurgeRules {
                 dropped,
                 repaired_before,
                 is_replicated,
+                is_append_only,
                 paxos_settled_before,
             },
         ) in options
@@ -256,6 +271,7 @@ impl PurgeRules {
                 shortest_s: gc_grace_s.min(before),
                 repaired_before,
                 paxos_settled_before,
+                is_append_only,
             };
             rules.grace.insert(space, grace);
             if is_replicated {

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowRef};
-use cql_types::{Partitioner, Space, TableId};
+use cql_types::{Space, TableId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error::StorageError;
 use crate::export::{ExportCursor, entry_key};
 use crate::layout::key::{Kind, parse_front};
 use crate::layout::value::owned_row;
+use crate::stored_rows::partitioner_of;
 
 /// The positions of fragments under one key. A cell's is [`CELL`] followed by its position in its row.
 pub(super) const TOMBSTONE: &[u8] = &[];
@@ -181,9 +182,9 @@ impl RepairChunk {
             fragment.hash,
             Mutation {
                 table: self.table,
+                partitioner: partitioner_of(key.as_bytes(), token),
                 key,
                 token,
-                partitioner: Partitioner::Murmur3,
                 update,
             },
         ))

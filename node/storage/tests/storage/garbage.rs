@@ -7,7 +7,7 @@ use backend_memory::{EngineKind, SimulatedSstableFactory};
 use cql_mutation::{
     CellRef, ClusteringKey, Deletion, Liveness, Mutation, PartitionUpdateBuilder, RowBuilder,
 };
-use cql_types::{Seconds, Space};
+use cql_types::{Seconds, Space, WriteTime};
 use node_env::Rng as _;
 use node_env::simulation::run;
 use node_storage::{SpaceOptions, WriteBatch};
@@ -90,6 +90,25 @@ async fn assert_compaction_has_ended(instance: &Instance) {
     let before = steps();
     pass(700).await;
     assert_eq!(steps(), before);
+}
+
+#[rstest]
+fn older_writes_keep_no_expired_rows_of_an_append_only_space(
+    #[values(false, true)] is_append_only: bool,
+) {
+    run(async {
+        let (_world, instance) = boot(0).await;
+        let options = SpaceOptions {
+            is_append_only,
+            ..SpaceOptions::with_grace(0)
+        };
+        instance.storage.set_space_options([(SPACE, options)]);
+        let _backfill = instance.storage.watermarks().pin(SPACE, WriteTime(1));
+        store(&instance, SPACE, &[(0..1, Rows::Written(100 * TTL_S))]).await;
+        store(&instance, SPACE, &[(1..ROWS, Rows::Written(TTL_S))]).await;
+        pass(TTL_S + 200).await;
+        assert_eq!(stored(&instance).0 == 1, is_append_only);
+    });
 }
 
 #[rstest]
