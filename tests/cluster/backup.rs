@@ -1,6 +1,7 @@
 //! Snapshots, `messina backup` and `messina restore`.
 
 mod bad_input;
+mod cdc;
 mod cluster_snapshots;
 mod content;
 mod deleted_replicas;

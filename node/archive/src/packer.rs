@@ -116,7 +116,7 @@ impl<'s> Packer<'s> {
         drop(state_row::take(&mut mutation.update));
         // A table that is not known any more may be restored to a time before its DROP.
         if self.spaces.tables.get(&mutation.table) != Some(&None) {
-            self.push_decoded(time, truncation, &mutation);
+            self.push_decoded(time, truncation, mutation);
         }
     }
 
@@ -133,7 +133,7 @@ impl<'s> Packer<'s> {
                 && !table.is_strongly_consistent
                 && table.truncation <= last_truncation.0
             {
-                self.push_decoded(time, table.truncation, &mutation);
+                self.push_decoded(time, table.truncation, mutation);
             }
         }
     }
@@ -164,11 +164,13 @@ impl<'s> Packer<'s> {
             && let Ok(update) = value.update()
         {
             mutation.update = update;
-            self.push_decoded(time, truncation, &mutation);
+            self.push_decoded(time, truncation, mutation);
         }
     }
 
-    fn push_decoded(&mut self, time: i64, truncation: i64, mutation: &Mutation) {
+    fn push_decoded(&mut self, time: i64, truncation: i64, mut mutation: Mutation) {
+        // A restore writes no CDC log. Only replicas have taken the capture out of their frames.
+        mutation.update.capture = None;
         let mut bytes = Vec::with_capacity(mutation.encoded_len());
         mutation.encode(&mut bytes);
         self.push(time, truncation, &bytes);

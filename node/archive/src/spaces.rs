@@ -27,7 +27,7 @@ pub(crate) struct KnownSpace {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Spaces {
     by_number: BTreeMap<u32, KnownSpace>,
-    /// All tables of the newest state; `None` for views, indexes and system tables.
+    /// All tables of the newest state; `None` for views, indexes, CDC logs and system tables.
     #[serde(skip)]
     pub(crate) tables: BTreeMap<TableId, Option<UserTable>>,
     /// Whether a space has come since these were stored.
@@ -55,7 +55,9 @@ impl Spaces {
         let mut tables = BTreeMap::new();
         for keyspace in state.schema.keyspaces() {
             for table in keyspace.tables.values() {
-                let is_saved = keyspace.kind == KeyspaceKind::User && table.view.is_none();
+                let is_saved = keyspace.kind == KeyspaceKind::User
+                    && table.view.is_none()
+                    && !table.is_cdc_log();
                 let user = is_saved.then(|| UserTable {
                     truncation: state.truncation(table.id).0,
                     is_strongly_consistent: table.is_strongly_consistent,

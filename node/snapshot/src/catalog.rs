@@ -167,6 +167,11 @@ pub fn covers<'r>(
     false
 }
 
+/// Whether snapshots have the rows of a user table. Views are built again, and a CDC log begins anew.
+pub(crate) fn is_saved(table: &Table) -> bool {
+    table.view.is_none() && !table.is_cdc_log()
+}
+
 /// The ranges of a table that a catalog lists.
 type Ranges = fn(&ClusterState, &Table, &TabletMap) -> Vec<SavedRange>;
 
@@ -252,7 +257,7 @@ impl Catalog {
             for table in keyspace
                 .tables
                 .values()
-                .filter(|one| one.view.is_none() && names.has(&name, Some(&one.name)))
+                .filter(|one| is_saved(one) && names.has(&name, Some(&one.name)))
             {
                 catalog.tables.push(SavedTable {
                     grants: grants_on(Some(table.name.to_string())),
@@ -296,9 +301,12 @@ impl Catalog {
         for name in &names.0 {
             match name.split_once('.') {
                 Some((keyspace, table)) if self.table(keyspace, table).is_none() => {
-                    return Err(format!(
-                        "there is no user table `{name}`; views and indexes go with their base tables"
-                    ));
+                    let hint = if table.ends_with(cql_schema::cdc::LOG_SUFFIX) {
+                        "CDC logs are not saved"
+                    } else {
+                        "views and indexes go with their base tables"
+                    };
+                    return Err(format!("there is no user table `{name}`; {hint}"));
                 }
                 None if !self.keyspaces.contains_key(name) => {
                     return Err(format!("there is no user keyspace `{name}`"));

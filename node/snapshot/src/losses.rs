@@ -14,6 +14,7 @@ use node_group0::is_partial_snapshot;
 use node_local::LocalFrame;
 use system_tables::{catalog, system, system_schema};
 
+use crate::catalog::is_saved;
 use crate::journal::{Loss, LossKind, Statement};
 use crate::store::Snapshots;
 
@@ -108,7 +109,7 @@ impl Recorder {
             .into_iter()
             .filter_map(|id| before.schema.table_by_id(id))
         {
-            if table.view.is_none()
+            if is_saved(table)
                 && after.schema.table_by_id(table.id).is_some()
                 && after.truncation(table.id) != before.truncation(table.id)
             {
@@ -168,7 +169,7 @@ fn add_dropped(
         }
     }
     let tables = changed.iter().copied();
-    for table in tables.filter(|table| table.keyspace == keyspace.name && table.view.is_none()) {
+    for table in tables.filter(|table| table.keyspace == keyspace.name && is_saved(table)) {
         let Some(now) = after.schema.table_by_id(table.id) else {
             losses.push(of_rows(LossKind::Table, before, table));
             continue;
