@@ -72,6 +72,7 @@ pub fn request_repair(
 }
 
 /// Base tables first, since their repair writes to their views. The tokens of a table mean nothing to its views.
+/// A CDC log stands for its base, whose sessions cover both.
 fn tables(state: &ClusterState, request: &RepairRequest) -> Result<Vec<TableId>, AdminError> {
     let keyspace = state
         .schema
@@ -93,13 +94,14 @@ fn tables(state: &ClusterState, request: &RepairRequest) -> Result<Vec<TableId>,
                 .iter()
                 .copied()
                 .filter(|_| !has_tokens)
-                .chain([table.id]),
+                .chain([state.tablets.base_of(table.id)]),
         );
     }
     let tables = || {
         keyspace
             .tables
             .values()
+            .filter(|table| !table.is_cdc_log())
             .filter(|table| named.is_empty() || named.contains(&table.id))
     };
     let ordered = [false, true]

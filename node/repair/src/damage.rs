@@ -19,8 +19,11 @@ pub(crate) fn blocked_moves(state: &ClusterState, lost: &[LostRange]) -> Vec<Uui
     let is_lost = |range: SpaceRange| lost.iter().any(|lost| lost.within(range).is_some());
     let transitions = state.tablets.transitions();
     let blocked = transitions.filter_map(|(table, first, tablet, transition)| {
-        let spaces = state.space_assignments(table)?;
-        let mut stored = stored_ranges(spaces, (first.0, tablet.last_token.0));
+        let spaces = state
+            .with_log(table)
+            .filter_map(|id| state.space_assignments(id));
+        let mut stored =
+            spaces.flat_map(|spaces| stored_ranges(spaces, (first.0, tablet.last_token.0)));
         (tablet.replicas.len() > 1 && stored.any(is_lost)).then_some(transition.id)
     });
     blocked.collect()
@@ -42,7 +45,7 @@ pub(crate) async fn restore_all(local: &Participant) -> Result<(), RepairError> 
             .find_map(|lost| Some((lost.within(range)?, lost)))
     };
     let (state, known) = (local.node.states.load(), storage.lost_ranges());
-    for (id, map) in state.user_tablets() {
+    for (id, map) in state.user_tablets_with_logs() {
         let Some((table, spaces)) = state
             .schema
             .table_by_id(id)

@@ -73,7 +73,7 @@ pub fn lost_tables(states: &Published<ClusterState>, storage: &Storage) -> Optio
         let is_within = |range| lost.iter().any(|lost| lost.within(range).is_some());
         is_within(whole) || is_within(whole.companion())
     };
-    let tables = state.user_tablets().filter_map(|(id, _)| {
+    let tables = state.user_tablets_with_logs().filter_map(|(id, _)| {
         let spaces = state.space_assignments(id)?;
         let table = state.schema.table_by_id(id)?;
         let is_affected = spaces.iter().any(|one| has_lost(one.space));

@@ -586,7 +586,8 @@ impl LocalSession {
             (newest, node_strong::Origin::Replica),
         );
         let groups = self.node.coordinator.strong().handle();
-        Box::pin(groups.cover(&state, self.table, &ranges, rows)).await
+        let base = state.tablets.base_of(self.table);
+        Box::pin(groups.cover(&state, base, &ranges, rows)).await
     }
 
     async fn write_frame(&self, tokens: Tokens, frame: &[ByteBuf]) -> Result<(), NodeError> {

@@ -90,10 +90,12 @@ fn lost_parts<'s>(
     lost: &LostRange,
 ) -> Vec<(&'s Table, SpaceRange, RepairTimes)> {
     let mut parts = Vec::new();
-    for (id, map) in state.user_tablets() {
-        let (Some(table), Some(spaces)) =
-            (state.schema.table_by_id(id), state.space_assignments(id))
-        else {
+    // A CDC log has no Paxos state, but a lost range may span its empty companion space.
+    for (id, map) in state.user_tablets_with_logs() {
+        let (Some(table), Some(spaces)) = (
+            state.schema.table_by_id(state.tablets.base_of(id)),
+            state.space_assignments(id),
+        ) else {
             continue;
         };
         let touched = |tokens| {

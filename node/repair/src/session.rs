@@ -3,6 +3,8 @@
 //! ```text
 //! flush hints ─► open ─► flush memtables ─► for each tablet: scan Paxos state, compare chunks ─► close ─► record in group 0
 //! ```
+//!
+//! A CDC log has the repair times of its base, so a second session compares it before they are recorded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -118,6 +120,7 @@ impl<'s> Session<'s> {
             Err(error) => Err(error),
         };
         let closed = self.close(is_complete).await;
+        let closed = closed.and(Box::pin(self.repair_log(hosts, is_complete)).await);
         if is_complete && !self.repaired.is_empty() {
             let flushed = match flushed {
                 Err(_) if injected_bug!(bugs, RepairTimeAfterFailedFlush) => None,
@@ -129,6 +132,50 @@ impl<'s> Session<'s> {
             self.record(flushed, &ahead).await?;
         }
         compared.and(closed)
+    }
+
+    /// Compares the table's CDC log in the repaired ranges, and keeps only those in which that succeeds.
+    async fn repair_log(&mut self, hosts: &[HostId], is_complete: bool) -> Result<(), RepairError> {
+        let (state, local) = (self.state, self.client.local);
+        let log = state
+            .cdc_log(self.table.id)
+            .filter(|_| !self.repaired.is_empty());
+        let Some(log) = log.and_then(|id| state.schema.table_by_id(id)) else {
+            return Ok(());
+        };
+        let mut session = Self::new(local, self.task, (state, log), &[], self.repaired.clone());
+        session.request.replicas.clone_from(&self.request.replicas);
+        session.parallelism = self.parallelism;
+        let compared = match session.open(hosts).await {
+            // It has neither Paxos state nor counters, which only a complete session looks at.
+            Ok(()) => session.compare(false).await,
+            Err(error) => Err(error),
+        };
+        let closed = session.close(is_complete).await;
+        let counted = std::mem::replace(&mut self.repaired, session.repaired);
+        self.take_back_progress(&counted);
+        compared.and(closed)
+    }
+
+    /// How many tablets some ranges count as, and how many of those as incremental. The tablets of
+    /// a CDC log count with their base.
+    fn count(&self, ranges: &[Tokens]) -> (u64, u64) {
+        if self.table.is_cdc_log() {
+            return (0, 0);
+        }
+        let incremental = ranges
+            .iter()
+            .filter(|one| self.incremental.contains_key(*one));
+        (ranges.len() as u64, incremental.count() as u64)
+    }
+
+    /// Subtracts from the task's progress those of the `counted` ranges that are not repaired after all.
+    fn take_back_progress(&self, counted: &[Tokens]) {
+        let (before, after) = (self.count(counted), self.count(&self.repaired));
+        self.task.job.update(|progress| {
+            progress.tablets_done -= before.0 - after.0;
+            progress.tablets_incremental -= before.1 - after.1;
+        });
     }
 
     /// Restores this node's replica from the intact ones. `erase` runs once these are known to be there.
@@ -264,8 +311,12 @@ impl<'s> Session<'s> {
     /// still have the row.
     fn may_have_purged_changes(&self, tokens: Tokens) -> bool {
         let covered = self.repair_times(tokens).repaired_before(self.table);
-        !self.table.options.tombstone_gc.awaits_repair()
-            && self.began().before(self.grace_s()) >= covered
+        self.purges_unrepaired_deletes() && self.began().before(self.grace_s()) >= covered
+    }
+
+    /// Whether the table purges deletes by their age alone. A CDC log has none.
+    fn purges_unrepaired_deletes(&self) -> bool {
+        !self.table.options.tombstone_gc.awaits_repair() && !self.table.is_cdc_log()
     }
 
     /// Whether a restart has ended counter totals that this session can fold, and that a full repair at that second could not.
@@ -336,7 +387,7 @@ impl<'s> Session<'s> {
 
     async fn compare(&mut self, is_complete: bool) -> Result<(), RepairError> {
         let gc = self.table.options.tombstone_gc;
-        if !gc.awaits_repair() && u64::from(self.grace_s()) <= DELETE_DELAY.as_secs() {
+        if self.purges_unrepaired_deletes() && u64::from(self.grace_s()) <= DELETE_DELAY.as_secs() {
             // One replica may have purged a delete that is still on its way to another.
             sleep(DELETE_DELAY).await;
         }
@@ -392,10 +443,10 @@ impl<'s> Session<'s> {
             }
             self.compare_range(&comparison, tokens, &throttle).await?;
             self.repaired.push(tokens);
-            let is_incremental = self.incremental.contains_key(&tokens);
+            let (tablets, incremental) = self.count(&[tokens]);
             self.task.job.update(|progress| {
-                progress.tablets_done += 1;
-                progress.tablets_incremental += u64::from(is_incremental);
+                progress.tablets_done += tablets;
+                progress.tablets_incremental += incremental;
             });
         }
         Ok(self.node.env.injections.pass(BEFORE_CLOSE).await?)
@@ -436,6 +487,8 @@ impl<'s> Session<'s> {
         // Leaving out a tombstone that no repair has covered would keep it from a replica that
         // still has the deleted row.
         let gc_before = match now.before(self.grace_s()) {
+            // An expired change record shadows nothing, and other replicas may have purged it.
+            _ if self.table.is_cdc_log() => now,
             _ if self.request.restores || self.is_time_ahead(tokens) => Seconds::MIN,
             // Also where tombstones do not wait for repair: the repair time must hold if the mode changes.
             by_age => by_age.min(self.repair_times(tokens).repaired_before(self.table)),
@@ -531,15 +584,10 @@ impl<'s> Session<'s> {
                 .filter(|tokens| confirmed.iter().all(|one| one.contains(tokens)))
                 .collect();
         }
-        let is_incremental = |tokens: &&Tokens| self.incremental.contains_key(*tokens);
-        let incremental = self.repaired.iter().filter(is_incremental).count() as u64;
-        let counted = compared.iter().filter(is_incremental).count() as u64;
-        self.task.job.update(|progress| {
-            progress.tablets_done -= (compared.len() - self.repaired.len()) as u64;
-            progress.tablets_incremental -= counted - incremental;
-        });
+        self.take_back_progress(&compared);
+        let (tablets, incremental) = self.count(&self.repaired);
         let counters = &self.node.repairs.counters;
-        counters.tablets.add(self.repaired.len() as u64);
+        counters.tablets.add(tablets);
         counters.incremental_tablets.add(incremental);
         match confirmed?
             .iter()

@@ -54,7 +54,7 @@ pub struct RepairStatus {
 }
 
 impl RepairStatus {
-    /// `None` if no tablet has a second replica.
+    /// `None` if no tablet has a second replica, and for a CDC log, which is repaired with its base.
     #[must_use]
     pub fn of(
         table: &Table,
@@ -64,7 +64,11 @@ impl RepairStatus {
         configured_interval_s: u32,
         now: Seconds,
     ) -> Option<Self> {
-        let (map, topology) = (state.tablets.get(table.id)?, &state.topology);
+        let map = state
+            .tablets
+            .get(table.id)
+            .filter(|_| !table.is_cdc_log())?;
+        let topology = &state.topology;
         let tablets = || {
             map.tablets()
                 .iter()

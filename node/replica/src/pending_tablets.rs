@@ -112,16 +112,18 @@ impl PendingTablets {
         !self.pending.is_empty()
     }
 
-    /// The ranges that are on their way, in their spaces and the companions of these.
+    /// The ranges that are on their way, in their spaces, those of their CDC logs, and the companions of these.
     pub(crate) fn pending_ranges(
         &self,
         state: &ClusterState,
         address: ShardAddress,
     ) -> Vec<SpaceRange> {
         let mut pending_ranges = Vec::new();
-        for (table, held) in &self.pending {
-            let (Some(map), Some(spaces)) =
-                (self.seen.get(*table), state.space_assignments(*table))
+        let tables = self.pending.iter();
+        let tables =
+            tables.flat_map(|(base, held)| state.with_log(*base).map(move |id| (id, held)));
+        for (table, held) in tables {
+            let (Some(map), Some(spaces)) = (self.seen.get(table), state.space_assignments(table))
             else {
                 continue;
             };
@@ -147,9 +149,18 @@ impl PendingTablets {
         self.pending.clear();
     }
 
+    /// The entry in `pending` that concerns a table.
+    #[inline]
+    fn held(&self, table: TableId) -> Option<&Option<TabletMap>> {
+        if self.pending.is_empty() {
+            return None;
+        }
+        self.pending.get(&self.seen.base_of(table))
+    }
+
     /// Whether this shard, which owns a token, serves it.
     pub(crate) fn holds(&self, table: TableId, token: Token, address: ShardAddress) -> bool {
-        match self.pending.get(&table) {
+        match self.held(table) {
             None => true,
             Some(held) => held.as_ref().is_some_and(|held| address.owns(held, token)),
         }
@@ -167,7 +178,7 @@ impl PendingTablets {
                 let mut tokens = keys.iter().map(|key| table.token(key));
                 tokens.all(|token| self.holds(table.id, token, address))
             }
-            Partitions::Range { .. } => !self.pending.contains_key(&table.id),
+            Partitions::Range { .. } => self.held(table.id).is_none(),
         }
     }
 }

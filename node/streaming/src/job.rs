@@ -33,6 +33,8 @@ pub(crate) struct StreamJob {
     pub(crate) is_replica: bool,
     /// Whether the table has views, which must hear of it where a streamed row meets another.
     pub(crate) has_views: bool,
+    /// Whether the table is a CDC log, which has no Paxos state.
+    pub(crate) is_log: bool,
     /// For a [`TabletCopy`]: the ids of this node and of the source in the Raft group, whose id is the session.
     pub(crate) members: Option<(u64, u64)>,
 }
@@ -136,6 +138,7 @@ impl StreamJob {
             last,
             truncation: state.truncation(table),
             ranges: stored_ranges(state, table, first, last)?,
+            is_log: state.tablets.base_of(table) != table,
             members: None,
             receiver: tablet
                 .shard_on(local.host_id, local.shards)
@@ -151,6 +154,18 @@ impl StreamJob {
                 && !injected_bug!(local.bugs, StreamWithoutViewUpdates),
             is_source: plan.sources.contains(&local.host_id),
             sources,
+        })
+    }
+
+    /// The job for the same tokens of the table's CDC log, if that has one.
+    pub(crate) fn of_log(&self, state: &ClusterState) -> Option<Self> {
+        let table = state.cdc_log(self.table)?;
+        Some(Self {
+            table,
+            ranges: stored_ranges(state, table, self.first, self.last)?,
+            has_views: false,
+            is_log: true,
+            ..self.clone()
         })
     }
 
@@ -192,6 +207,7 @@ impl StreamJob {
                 .filter(|_| !is_source),
             is_replica: false,
             has_views: false,
+            is_log: state.tablets.base_of(table) != table,
             members: Some((copy.member, copy.source_member)),
         };
         job.is_current(state).then_some(job)

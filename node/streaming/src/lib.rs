@@ -17,6 +17,8 @@
 //!
 //! The rows of a table with views take the write path instead of an import, and derive view updates where they meet others.
 //!
+//! The rows of a CDC log follow those of its base table, under the same session.
+//!
 //! A replica of a strongly consistent tablet copies it when its Raft group asks for that, in any stage or none.
 //!
 //! # Cost

@@ -122,12 +122,12 @@ pub struct StreamReceiver {
 /// The sessions whose streams have made way for others.
 type Postponed = RefCell<BTreeSet<Uuid>>;
 
-/// One tablet on its way in.
+/// One table's rows of a tablet on their way in.
 struct Stream<'s> {
     receiver: &'s StreamReceiver,
     postponed: &'s Postponed,
     job: Arc<StreamJob>,
-    active: ActiveStream,
+    active: &'s ActiveStream,
     batch: Option<ImportBatch>,
     /// For the copy of a strongly consistent tablet.
     cover: Option<&'s CoverTime>,
@@ -169,11 +169,39 @@ impl StreamReceiver {
         }
     }
 
-    /// `None` if its session is closed first.
+    /// Receives a table's rows, and then those of its CDC log; `None` if the session is closed first.
     async fn receive(
         &self,
         job: &Arc<StreamJob>,
-        active: ActiveStream,
+        mut active: ActiveStream,
+        postponed: &Postponed,
+        cover: Option<&CoverTime>,
+    ) -> Option<Result<(), ReceiveError>> {
+        if self.states.load().cdc_log(job.table).is_some() {
+            active.span = (0.0, 0.5);
+        }
+        let received = self.receive_table(job, &active, postponed, cover).await?;
+        // A source refuses a receiver with an older definition of the table, so this node now knows
+        // any log that has rows from before the stream. Later rows come with their writes.
+        let log = job.of_log(&self.states.load()).map(Arc::new);
+        let is_wanted = received.is_ok() && !injected_bug!(self.env.bugs, CdcMoveWithoutLog);
+        let Some(log) = log.filter(|_| is_wanted) else {
+            return Some(received);
+        };
+        active.span = (active.span.1, 1.0);
+        let received = self.receive_table(&log, &active, postponed, cover).await;
+        let state = self.states.load();
+        if state.cdc_log(job.table) == Some(log.table) {
+            return received;
+        }
+        // The log was dropped, which is no reason to stream its base again.
+        self.is_open(job, &state).then_some(Ok(()))
+    }
+
+    async fn receive_table(
+        &self,
+        job: &Arc<StreamJob>,
+        active: &ActiveStream,
         postponed: &Postponed,
         cover: Option<&CoverTime>,
     ) -> Option<Result<(), ReceiveError>> {
@@ -416,8 +444,9 @@ impl Stream<'_> {
         } else {
             job.sources.len()
         };
+        let has_paxos_state = job.members.is_none() && !job.is_log;
         // The Paxos state first, so that a ballot that arrives as committed has its rows behind it.
-        let parts: &[bool] = if job.members.is_some() || injected_bug!(bugs, SkipPaxosStream) {
+        let parts: &[bool] = if !has_paxos_state || injected_bug!(bugs, SkipPaxosStream) {
             &[false]
         } else if injected_bug!(bugs, StreamPaxosLast) {
             &[false, true]

@@ -193,8 +193,11 @@ impl StreamSource {
         if self.streams.is_flushed(asked.session) {
             return Ok(());
         }
-        let mut jobs = Vec::from_iter(StreamJob::outgoing(&self.states.load()));
-        jobs.push(asked.clone());
+        let jobs = {
+            let state = self.states.load();
+            let bases = StreamJob::outgoing(&state).chain([asked.clone()]);
+            Vec::from_iter(bases.flat_map(|job| job.of_log(&state).into_iter().chain([job])))
+        };
         let ranges = jobs.iter().flat_map(|job| &job.ranges);
         let ranges = Arc::from_iter(ranges.flat_map(|range| [*range, range.companion()]));
         self.flush_ranges(ranges).await?;

@@ -76,6 +76,8 @@ pub struct Streams(Arc<Shared>);
 pub(crate) struct ActiveStream {
     streams: Streams,
     session: Uuid,
+    /// The fractions of the whole stream at which the current table begins and ends.
+    pub(crate) span: (f64, f64),
 }
 
 impl Streams {
@@ -166,6 +168,7 @@ impl Streams {
         ActiveStream {
             streams: self.clone(),
             session,
+            span: (0.0, 1.0),
         }
     }
 
@@ -186,6 +189,7 @@ impl Streams {
 impl ActiveStream {
     pub(crate) fn note_chunk(&self, source: HostId, bytes: u64, fraction: f64) {
         self.streams.0.counters.received_bytes.add(bytes);
+        let fraction = self.span.0 + (self.span.1 - self.span.0) * fraction;
         if let Some((_, status)) = self.streams.0.active.lock().get_mut(&self.session) {
             (status.source, status.bytes, status.fraction) =
                 (source, status.bytes + bytes, fraction);

@@ -146,7 +146,10 @@ pub(crate) fn flush(group: &Group, wanted: FlushRequest, request: Request, cx: &
         // A leader has restarted since it offered the snapshot, or a follower is behind.
         return request.responder.retry(None);
     }
-    let (replica, route) = (Rc::clone(&cx.replica), cx.route(group.identity));
+    let (replica, ranges) = (
+        Rc::clone(&cx.replica),
+        cx.state.ranges_with_log(group.identity.table),
+    );
     cx.work.push(Box::pin(async move {
         // The shards that the tablet has come from have sealed their memtables, and flush them.
         replica.await_tablet(request.table.id, request.token).await;
@@ -157,7 +160,7 @@ pub(crate) fn flush(group: &Group, wanted: FlushRequest, request: Request, cx: &
             }
             tokio::time::sleep(ASK_AGAIN_INTERVAL).await;
         }
-        match replica.store().flush_ranges(route.ranges()).await {
+        match replica.store().flush_ranges(&ranges).await {
             Ok(()) => request.responder.respond(Ok(Outcome::Done)),
             Err(error) => {
                 tracing::warn!(%error, "failed to flush a tablet for a member that copies it");

@@ -79,7 +79,7 @@ fn distinct_hosts(replicas: &[TabletReplica]) -> BTreeSet<HostId> {
 /// tokens that it stores. A space for all tokens is narrowed only when a tablet first comes or goes.
 pub fn check_tablets(state: &ClusterState) {
     let local = state.local.host_id;
-    for (table, map) in state.user_tablets() {
+    for (table, map) in state.user_tablets_with_logs() {
         let spaces = state.space_assignments(table).map_or(&[][..], |all| all);
         let is_whole = matches!(spaces, [one] if *one == SpaceAssignment::whole(one.space));
         for (first, tablet) in map.ranges() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_types::TableId;
+use cql_types::{CdcStream, TableId};
 use node_cluster::{ClusterState, Completeness, NodeLoad, TabletMap};
 use node_env::spawn::offload;
 use node_env::{Env, Published};
@@ -103,6 +103,8 @@ fn table_bytes(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, u64
     let bytes_max = (READ_MAX / samples as u64).clamp(SAMPLE_READ_MIN, SAMPLE_READ_MAX);
     let sizes = state.user_tablets().filter_map(|(table, map)| {
         let bytes = estimate(storage, &held_ranges(state, table, map), bytes_max);
+        let log = state.cdc_log(table).map_or(Ok(0), |log| estimate_log(storage, &held_ranges(state, log, map), bytes_max));
+        let bytes = bytes.and_then(|bytes| Ok(bytes.saturating_add(log?)));
         let bytes = bytes.inspect_err(
             |error| tracing::warn!(target: LOGGER, %table, %error, "failed to estimate the size of a table"),
         );
@@ -145,6 +147,28 @@ fn held_ranges(state: &ClusterState, table: TableId, map: &TabletMap) -> Vec<Spa
     ranges
 }
 
+/// As [`estimate`], for a CDC log. A sample would see only the beginning of its few partitions.
+///
+/// After a split, one narrow tablet has the earlier rows of up to a whole stream. So the ranges
+/// count as at least that wide, or each split would raise the estimate and cause the next.
+fn estimate_log(
+    storage: &Storage,
+    ranges: &[SpaceRange],
+    bytes_max: u64,
+) -> Result<u64, StorageError> {
+    let sizes = ranges.iter().map(|range| storage.range_bytes(*range));
+    let Some(bytes) = sizes.sum::<Option<u64>>() else {
+        return estimate(storage, ranges, bytes_max);
+    };
+    let tokens: u128 = ranges.iter().map(width).sum();
+    let tokens = tokens.max((1 << 64) / u128::from(CdcStream::COUNT));
+    Ok(u64::try_from((u128::from(bytes) << 64) / tokens).unwrap_or(u64::MAX))
+}
+
+fn width(range: &SpaceRange) -> u128 {
+    u128::from(range.last.unsigned() - range.first.unsigned()) + 1
+}
+
 /// The bytes that all tokens would have, at the density of some of these.
 ///
 /// A sample does not end with its tablet. The size of a table with few partitions would then depend
@@ -159,7 +183,7 @@ fn estimate(storage: &Storage, ranges: &[SpaceRange], bytes_max: u64) -> Result<
                 .estimate(range.first, range.last);
             let found_bytes = found.partitions.saturating_mul(found.partition_bytes);
             bytes = bytes.saturating_add(found_bytes);
-            tokens += u128::from(range.last.unsigned() - range.first.unsigned()) + 1;
+            tokens += width(range);
             partitions = partitions.saturating_add(found.partitions);
             bytes_left = bytes_left.saturating_sub(found_bytes);
             if partitions >= SAMPLE_PARTITIONS

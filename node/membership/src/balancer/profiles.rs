@@ -151,6 +151,8 @@ impl ProfileContext {
 }
 
 /// The bytes on disk of some tokens of a table, without tablets that are still arriving.
+///
+/// Its CDC log is left out: those rows lie at the last token of a tablet, and no split divides them.
 fn bytes(
     state: &ClusterState,
     storage: &Storage,

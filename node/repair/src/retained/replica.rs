@@ -76,7 +76,7 @@ struct Checked {
 fn check(node: &DeliveryContext, from: HostId, target: &Target) -> Result<Checked, NodeError> {
     let (state, id) = (node.states.load(), target.table());
     let table = state.schema.table_by_id(id).cloned();
-    let hold = PurgeHold::find(&state.system_cache, id, from);
+    let hold = PurgeHold::find(&state.system_cache, state.tablets.base_of(id), from);
     // The hold of a node that is out may be released at any moment.
     let hold = hold.filter(|hold| hold.held_at.0 == target.held_at && !state.topology.is_out(from));
     let is_current =
@@ -187,7 +187,9 @@ async fn write(
     // A tombstone that is there when the hold is judged must stay until the rows are written.
     let spaces = BTreeSet::from_iter(ranges.iter().map(|range| range.space));
     let _holds = Vec::from_iter(spaces.into_iter().map(|one| storage.hold_tombstones(one)));
-    let is_intact = hold.is_intact(&state, &table, node.env.clock.newest_time().seconds())
+    // A CDC log has no deletes that an old row could undo.
+    let is_intact = table.is_cdc_log()
+        || hold.is_intact(&state, &table, node.env.clock.newest_time().seconds())
         || injected_bug!(node.env.bugs, DeliverAfterHold);
     let too_old = if is_intact {
         0

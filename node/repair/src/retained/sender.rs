@@ -124,14 +124,18 @@ impl Sender<'_> {
         done.entry(*range).or_default().add(first, last);
     }
 
-    /// Delivers all retained ranges of a table, and ends its hold.
+    /// Delivers all retained ranges of a table and of its CDC log, and ends its hold.
     async fn deliver_table(&self, hold: &PurgeHold) -> Result<(), String> {
         let (node, state) = (self.node, self.node.states.load());
-        let ranges = RetainedRange::of_table(&state.system_cache, hold.table);
-        if let Some(table) = state.schema.table_by_id(hold.table) {
+        let tables = || state.with_log(hold.table);
+        let ranges = Vec::from_iter(
+            tables().flat_map(|id| RetainedRange::of_table(&state.system_cache, id)),
+        );
+        for table in tables().filter_map(|id| state.schema.table_by_id(id)) {
             // The others were truncated, or delivered under an earlier hold.
             let is_valid = |range: &&RetainedRange| {
-                range.held_at == hold.held_at
+                range.table == table.id
+                    && range.held_at == hold.held_at
                     && (range.truncation == state.truncation(table.id)
                         || injected_bug!(node.env.bugs, DeliverTruncatedRows))
             };

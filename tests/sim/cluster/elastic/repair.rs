@@ -2,6 +2,7 @@
 
 mod ballot_floors;
 mod bounded_state;
+mod cdc_log;
 mod damage;
 mod damaged_files;
 mod healed_nodes;

@@ -36,7 +36,7 @@ async fn one_tablet(bugs: InjectedBugs, nodes: u8) -> Cluster {
 }
 
 /// Gives the tablet of a token to the other shard of a node that has two.
-async fn switch_shard(member: &Member, token: Token) {
+pub(super) async fn switch_shard(member: &Member, token: Token) {
     let state = member.state();
     let table = state.schema.table("k", "t").unwrap().id;
     let from = state.tablets.get(table).unwrap();

@@ -19,7 +19,7 @@ use crate::machine::run;
 const PERIOD_S: u32 = 1_000_000;
 const DECOMMISSION: NodeOperation = NodeOperation::Decommission { force: false };
 
-fn keys(first: Space, end: Space) -> Range<Vec<u8>> {
+pub(super) fn keys(first: Space, end: Space) -> Range<Vec<u8>> {
     first.0.to_be_bytes().to_vec()..end.0.to_be_bytes().to_vec()
 }
 
@@ -30,12 +30,12 @@ fn empty_in_memory() -> Cluster {
     }
 }
 
-async fn lose(member: &Member, keys: Range<Vec<u8>>) {
+pub(super) async fn lose(member: &Member, keys: Range<Vec<u8>>) {
     member.node.purge().await.unwrap();
     member.machine.disk.lose(Path::new("/node/engine"), keys);
 }
 
-fn has_losses(member: &Member) -> bool {
+pub(super) fn has_losses(member: &Member) -> bool {
     !member.node.shared.storage.engine().damage().lost.is_empty()
 }
 
