@@ -73,6 +73,7 @@ impl Tree {
         self.files
             .iter()
             .filter(|file| file.path.ends_with("/Cargo.toml"))
+            .filter(|file| !file.text.lines().any(|line| line == "[workspace]"))
     }
 }
 

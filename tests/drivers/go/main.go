@@ -177,6 +177,9 @@ func main() {
 	if os.Getenv("DIALOGUE_TRANSACTIONS") == "1" {
 		transactions(session)
 	}
+	if os.Getenv("DIALOGUE_CDC") == "1" {
+		changes(*cluster)
+	}
 	routedReads(session)
 	fmt.Println("go: connect, create, insert, select ok")
 }

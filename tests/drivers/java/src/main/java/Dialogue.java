@@ -159,6 +159,7 @@ public class Dialogue {
       conditionalWrites(session);
       counters(session);
       if ("1".equals(System.getenv("DIALOGUE_TRANSACTIONS"))) transactions(session);
+      if ("1".equals(System.getenv("DIALOGUE_CDC"))) new Changes(session).run();
       routedReads(session);
       System.out.println("java: connect, create, insert, select ok");
     }
