@@ -159,7 +159,8 @@ pub fn log_mutations(
             RowBuilder::row_of_values(stamp, false, &[(RECORD, &record)]),
         )
     };
-    let mut number = 0;
+    // A merge would take a copy with the number 0 for a duplicate of the record with its time.
+    let mut number = 1;
     let add = |change: &Change<'_>| {
         rows.push(row(change, change.time, 0, false));
         if let Some(time) = capture
