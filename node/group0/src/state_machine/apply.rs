@@ -123,27 +123,8 @@ pub(crate) fn apply(
     let changed = frame.mutations().iter().skip(first);
     let Reloaded { state, tables } = reload(before, system_cache, changed)?;
     let (first, mut state) = (frame.mutations().len(), state);
-    let is_replaced = |table: TableId| {
-        let base = state.tablets.base_of(table);
-        before.tablets.base_of(table) != base || command.spaces.iter().any(|one| one.table == base)
-    };
     for &table in &tables {
-        spaces.release(frame, &state, table)?;
-        let is_log = [before, &state]
-            .iter()
-            .any(|one| one.tablets.base_of(table) != table);
-        if is_log && is_replaced(table) {
-            spaces.replace_log(frame, &state, table)?;
-        }
-        // A dropped table has no tablets to follow, and its command may name thousands of tables.
-        if state.tablets.get(table).is_some() {
-            spaces.follow(
-                frame,
-                (!is_replaced(table)).then_some(before),
-                &state,
-                table,
-            )?;
-        }
+        spaces.after_command(frame, command, (before, &state), table)?;
     }
     let (dead, spaces_used) = spaces.finish(free_spaces.len())?;
     if frame.mutations().len() > first {
@@ -284,6 +265,28 @@ impl SpaceUpdate {
             assert!(left.rows.is_empty(), "table {table} still needs {left:?}");
         }
         Ok(())
+    }
+
+    /// After a command that may have changed a table or its tablets.
+    fn after_command(
+        &mut self,
+        frame: &mut LocalFrame,
+        command: &Command,
+        (before, state): (&ClusterState, &ClusterState),
+        table: TableId,
+    ) -> Result<(), TableError> {
+        self.release(frame, state, table)?;
+        let [old_base, base] = [before, state].map(|one| one.tablets.base_of(table));
+        // These differ for a CDC log that is created or dropped.
+        let is_replaced = || old_base != base || command.spaces.iter().any(|one| one.table == base);
+        if [old_base, base] != [table; 2] && is_replaced() {
+            self.replace_log(frame, state, table)?;
+        }
+        // A dropped table has no tablets to follow, and its command may name thousands of tables.
+        if state.tablets.get(table).is_none() {
+            return Ok(());
+        }
+        self.follow(frame, (!is_replaced()).then_some(before), state, table)
     }
 
     /// After a snapshot: no table keeps a space that is older than its last truncation, and each has those of its tablets.
