@@ -41,7 +41,10 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "shell" => cql_shell::fuzz::input(bytes),
         "values" => clients::values(bytes),
         "json" => clients::json(bytes),
-        "copy" => cql_transfer::fuzz::copy(bytes),
+        "copy" => {
+            cql_transfer::fuzz::copy(bytes);
+            cql_transfer::changes::fuzz::feed(bytes);
+        }
         "http" => node_api::fuzz::headers(bytes),
         "sasl" => logins::sasl(bytes),
         "certificates" => logins::certificates(bytes),

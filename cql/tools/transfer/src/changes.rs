@@ -4,7 +4,8 @@
 
 mod cli;
 mod debezium;
-pub(crate) mod json;
+pub mod fuzz;
+mod json;
 mod kafka;
 mod output;
 mod reader;

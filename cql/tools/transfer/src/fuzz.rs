@@ -1,12 +1,9 @@
-//! The fuzz target: any bytes as a statement, a value, a file and a feed. None may panic.
+//! The fuzz target: any bytes as a statement, a value and a file. None may panic.
 
 use std::sync::Arc;
 
 use cql_types::{CqlType, UdtType, parse_type};
 
-use crate::feed::decode::Decoder;
-use crate::feed::layout::Layout;
-use crate::feed::position::Position;
 use crate::options::Options;
 use crate::statement::Statement;
 use crate::table::{Column, Kind, Table};
@@ -28,7 +25,7 @@ const TYPES: [&str; 12] = [
     "vector<float, 2>",
 ];
 
-/// Reads the bytes as a `COPY` statement, as values of several types, as a file to import, and as a feed.
+/// Reads the bytes as a `COPY` statement, as values of several types, and as a file to import.
 pub fn copy(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let options = Statement::parse(&text).and_then(|statement| Options::parse(&statement));
@@ -42,44 +39,12 @@ pub fn copy(bytes: &[u8]) {
         write::text(&ty, bytes, &style, &mut String::new());
         write::json(&ty, Some(bytes), &mut String::new());
     }
-    let _ = crate::statement::qualified_name(&text);
-    let _ = Position::try_from(text.to_string());
-    let _ = crate::feed::option::CdcOption::decode(bytes);
-    feed(bytes);
     let table = table("id int, day date, name text, price double");
     let _ = crate::import::dry_run(&table, "COPY t FROM STDIN", bytes);
     // The first line may be a statement, whose options then apply to the others.
     let (statement, rows) = text.split_once('\n').unwrap_or(("", &text));
     let _ = crate::import::dry_run(&table, statement, rows.as_bytes());
     let _ = crate::InlineRows::read(statement, &mut crate::Lines::new(rows.as_bytes(), true));
-}
-
-/// Reads the bytes as the rows of a feed, in which a byte before each value is its length or stands for null.
-pub(crate) fn feed(mut bytes: &[u8]) {
-    let table = clustered(1, "k int, c int, l list<int>, u place, v int");
-    let columns = Layout::columns_of(&table);
-    let layout = Layout::new(&table, &columns).expect("they are the table's");
-    let mut decoder = Decoder::new(&layout, Position::default());
-    let time = cql_types::timeuuid_from(0, [0; 6], 0);
-    while let Some((&[position, operation, end], rest)) = bytes.split_first_chunk() {
-        bytes = rest;
-        let (position, operation, end) = ([position; 9], [operation % 12], [u8::from(end != 0)]);
-        let mut row = [&position[..], &operation, time.as_bytes(), &end]
-            .map(Some)
-            .to_vec();
-        row.resize_with(columns.len(), || {
-            let len = usize::from(*bytes.split_off_first()?);
-            bytes.split_off(..Some(len).filter(|len| *len < 40)?)
-        });
-        let _ = decoder.push(&row);
-    }
-    for change in decoder.finish().into_iter().flat_map(|page| page.changes) {
-        let line = crate::changes::json::line(&table, &change);
-        assert!(
-            serde_json::from_str::<serde_json::Value>(&line).is_ok(),
-            "{line}"
-        );
-    }
 }
 
 /// A [`table`] in which so many columns after the first are clustering columns.
@@ -128,22 +93,5 @@ pub(crate) fn table(columns: &str) -> Table {
         keyspace: "k".to_owned(),
         name: "t".to_owned(),
         columns: columns.collect(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
-
-    proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
-        #[test]
-        fn any_feed_gives_valid_json_or_an_error(
-            bytes in prop::collection::vec(prop_oneof![Just(0_u8), Just(255), 0..12_u8, any::<u8>()], 0..600),
-        ) {
-            super::feed(&bytes);
-        }
     }
 }

@@ -63,7 +63,7 @@ impl Object {
     }
 }
 
-pub(crate) fn line(table: &Table, change: &Change) -> String {
+pub(super) fn line(table: &Table, change: &Change) -> String {
     let has_delta = matches!(change.operation, Operation::Insert | Operation::Update);
     Object::build(|out| {
         out.text("operation", operation(change));

@@ -41,7 +41,7 @@ struct Contents {
     tables: BTreeMap<String, Saved>,
 }
 
-pub(super) struct State {
+pub(crate) struct State {
     /// Two copies at once would both add to the counters.
     file: StateFile,
     /// With the monotonic time of the last periodic save.

@@ -23,7 +23,7 @@ pub(crate) struct Settings<'k> {
     pub(crate) retry_timeout: Duration,
 }
 
-pub(in crate::migrate) struct Context<'a, 'k> {
+pub(crate) struct Context<'a, 'k> {
     pub(super) from: &'a Cluster,
     pub(super) to: &'a Cluster,
     pub(super) state: State,
@@ -45,7 +45,7 @@ pub(in crate::migrate) struct Context<'a, 'k> {
 }
 
 impl<'a, 'k> Context<'a, 'k> {
-    pub(in crate::migrate) fn new(
+    pub(crate) fn new(
         from: &'a Cluster,
         to: &'a Cluster,
         state: State,
