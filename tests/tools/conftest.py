@@ -8,11 +8,10 @@ from unittest import mock
 
 import messina
 import pytest
+from background import TIMEOUT, Background
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import WhiteListRoundRobinPolicy
 
-# Seconds. No test measures time, so this only has to outlast an overloaded machine.
-TIMEOUT = 180
 OPTIONS = {
     "commitlog_sync": "periodic",
     "commitlog_segment_size_in_mb": 4,
@@ -83,6 +82,29 @@ def address(node):
 def session(connect, address):
     with connect(address) as session:
         yield session
+
+
+@pytest.fixture(scope="module")
+def target(start, connect):
+    """The address and a session of a second cluster, whose data center has another name."""
+    with start(dc="elsewhere") as cluster:
+        address = f"{cluster.nodes[0].address}:{cluster.nodes[0].port}"
+        with connect(address) as session:
+            yield address, session
+
+
+@pytest.fixture
+def spawn(binary, tmp_path):
+    """`spawn(*arguments)` starts `messina` in the test's folder. It is killed when the test ends."""
+    started = []
+
+    def spawn(*arguments):
+        started.append(Background([binary, *arguments], tmp_path, len(started)))
+        return started[-1]
+
+    yield spawn
+    for command in started:
+        command.kill()
 
 
 @pytest.fixture

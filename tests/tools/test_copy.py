@@ -203,15 +203,6 @@ def test_a_strongly_consistent_table_is_imported_and_copied(messina, address, se
     assert rows(target[1], f"{keyspace}.t") == rows(session, f"{keyspace}.t")
 
 
-@pytest.fixture(scope="module")
-def target(start, connect):
-    """The address and a session of a second cluster, whose data center has another name."""
-    with start(dc="elsewhere") as cluster:
-        address = f"{cluster.nodes[0].address}:{cluster.nodes[0].port}"
-        with connect(address) as session:
-            yield address, session
-
-
 @pytest.fixture(params=["messina", "cassandra"])
 def source(request, connect, keyspace):
     """The address and a session of a cluster that has the keyspace."""
@@ -317,17 +308,21 @@ def test_masks_are_reported_without_the_schema_step(messina, address, session, t
         assert "UNMASK" in messina("copy", "--from", address, "--to", target[0], "--jobs", "1", "--only", steps, keyspace)
 
 
-def test_what_the_target_refuses_is_reported(messina, cassandra, connect, target, keyspace):
+def test_cdc_is_translated_and_what_the_target_refuses_is_reported(messina, cassandra, connect, target, keyspace):
     schema = """CREATE KEYSPACE {ks} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}};
         CREATE TABLE {ks}.t (k int PRIMARY KEY) WITH cdc = true AND comment = 'kept';
         INSERT INTO {ks}.t (k) VALUES (1)"""
     with connect(cassandra) as old:
         execute(old, schema, keyspace)
-        output = messina("copy", "--from", cassandra, "--to", target[0], keyspace, status=3)
+        messina("copy", "--from", cassandra, "--to", target[0], keyspace)
+        assert "cdc = {" in target[1].execute(f"DESCRIBE TABLE {keyspace}.t").one().create_statement
+        old.execute(f"DROP TABLE {keyspace}.t")
+        target[1].execute(f"ALTER TABLE {keyspace}.t WITH tombstone_gc = {{'mode': 'disabled'}}")
+        output = messina("copy", "--from", target[0], "--to", cassandra, keyspace, status=3)
+        described = old.execute(f"DESCRIBE TABLE {keyspace}.t").one().create_statement
         old.execute(f"DROP KEYSPACE {keyspace}")
-    assert "REFUSED the option cdc = true of the table t" in output
-    assert rows(target[1], f"{keyspace}.t") == ['{"k": 1}']
-    assert "comment = 'kept'" in target[1].execute(f"DESCRIBE TABLE {keyspace}.t").one().create_statement
+    assert "REFUSED the option tombstone_gc" in output and "1 row equal" in output
+    assert "comment = 'kept'" in described and "cdc = false" in described
 
 
 def test_a_static_counter_is_not_added_once_for_each_row(binary, address, session, keyspace, tmp_path):

@@ -1,0 +1,80 @@
+"""A real Kafka broker on loopback, with a plain listener and one that needs TLS and a login."""
+
+import socket
+import subprocess
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+from background import TIMEOUT, Background
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+CERTIFICATES = Path(__file__).parents[2] / "node/tls/testdata"
+PARTITIONS = 5
+USER, PASSWORD = "ann", "secret"
+SETTINGS = """
+process.roles=broker,controller
+node.id=1
+listeners=PLAINTEXT://{plain},SASL_SSL://{secure},CONTROLLER://{controller}
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@{controller}
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT
+log.dirs=data
+log.cleaner.dedupe.buffer.size=2000000
+auto.create.topics.enable=false
+broker.heartbeat.interval.ms=500
+broker.session.timeout.ms=4000
+ssl.keystore.type=PEM
+ssl.keystore.location=keystore.pem
+sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
+listener.name.sasl_ssl.plain.sasl.jaas.config={security}.plain.PlainLoginModule required user_{user}="{password}";
+listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config={security}.scram.ScramLoginModule required;
+listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config={security}.scram.ScramLoginModule required;
+"""
+
+
+class Broker:
+    """`plain` and `secure` are the addresses of its listeners."""
+
+    def __init__(self, classpath, directory):
+        with ExitStack() as stack:
+            ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
+        self.plain, self.secure, controller = (f"127.0.0.1:{port}" for port in ports)
+        self.client = {"bootstrap.servers": self.plain, "log_level": 0, "reconnect.backoff.max.ms": 200}
+        self._directory, self._process = directory, None
+        self._java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classpath]
+        login = {"security": "org.apache.kafka.common.security", "user": USER, "password": PASSWORD}
+        settings = SETTINGS.format(plain=self.plain, secure=self.secure, controller=controller, **login)
+        (directory / "settings").write_text(settings)
+        files = [(CERTIFICATES / name).read_text() for name in ("p256.key", "plain.pem")]
+        (directory / "keystore.pem").write_text("".join(files))
+        users = [f"--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]" for bits in (256, 512)]
+        command = ["kafka.tools.StorageTool", "format", "--cluster-id=messina", "--config=settings", *users]
+        subprocess.run([*self._java, *command], cwd=directory, timeout=TIMEOUT, check=True)
+
+    def start(self):
+        self._process = Background([*self._java, "kafka.Kafka", "settings"], self._directory, "broker")
+
+    def kill(self):
+        self._process.kill()
+
+    def create(self, topic, config=None):
+        admin = AdminClient(self.client)
+        admin.create_topics([NewTopic(topic, PARTITIONS, config=config or {})], request_timeout=TIMEOUT)[topic].result()
+        assert self.records(topic) == []
+
+    def records(self, topic):
+        """All that the topic has, as librdkafka reads it."""
+        settings = {"group.id": "test", "enable.auto.commit": False, "enable.partition.eof": True, "check.crcs": True}
+        with closing(Consumer(self.client | settings | {"fetch.wait.max.ms": 10})) as consumer:
+            self._process.until(lambda: consumer.list_topics(topic, TIMEOUT).topics[topic].partitions)
+            consumer.assign([TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(PARTITIONS)])
+            records, ended = [], set()
+            while len(ended) < PARTITIONS:
+                record = consumer.poll(TIMEOUT)
+                if record.error():
+                    assert record.error().code() == KafkaError._PARTITION_EOF, record.error()
+                    ended.add(record.partition())
+                else:
+                    records.append(record)
+            return records

@@ -1,0 +1,93 @@
+"""`messina changes` against a real Kafka broker."""
+
+import json
+import os
+import random
+
+import pytest
+from broker import CERTIFICATES, PARTITIONS, PASSWORD, USER, Broker
+from confluent_kafka import Producer
+from conftest import TIMEOUT
+
+ALL = "--from", "start", "--until-caught-up"
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    if "KAFKA_CLASSPATH" not in os.environ:
+        pytest.skip("the tests with Kafka need Maven and a JDK")
+    broker = Broker(os.environ["KAFKA_CLASSPATH"], tmp_path_factory.mktemp("kafka"))
+    broker.start()
+    yield broker
+    broker.kill()
+
+
+@pytest.fixture
+def table(session, keyspace, broker):
+    """The name of a table, and of its topic."""
+    options = "cdc = {'enabled': true, 'postimage': true} AND transactional_mode = 'full'"
+    session.execute(f"CREATE TABLE {keyspace}.t (k text, c int, v blob, PRIMARY KEY (k, c)) WITH {options}")
+    broker.create(f"{keyspace}.t", {"max.message.bytes": "100000"})
+    return f"{keyspace}.t"
+
+
+def test_envelopes_arrive_over_tls_with_each_sasl_mechanism(spawn, address, session, broker, table):
+    session.execute(f"INSERT INTO {table} (k, c) VALUES ('a', 1)")
+    session.execute(f"DELETE FROM {table} WHERE k = 'a' AND c = 2")
+    command = "changes", "--host", address, table, *ALL, "--kafka", broker.secure, "--kafka-username", USER
+    trust, password = f"--kafka-ssl-ca={CERTIFICATES / 'ca.pem'}", f"--kafka-password={PASSWORD}"
+    command += "--kafka-connect-timeout", str(TIMEOUT), "--format", "debezium"
+    runs = [spawn(*command, trust, password, "--kafka-sasl", name) for name in ("plain", "SCRAM-SHA-256", "SCRAM-SHA-512")]
+    assert "Sasl" in spawn(*command, trust, "--kafka-password=wrong").end(1).text()
+    assert "certificate" in spawn(*command, "--kafka-ssl", password).end(1).text()
+    assert "--kafka-ssl" in spawn(*command, password).end(1).text()
+    assert "there is no topic nope" in spawn(*command, trust, password, "--kafka-topic", "nope").end(1).text()
+    assert [run.end().lines() for run in runs] == [[]] * 3
+    records = [(one.key(), one.value() and json.loads(one.value())["op"]) for one in broker.records(table)]
+    assert records == [(b'{"k": "a", "c": 1}', "c"), (b'{"k": "a", "c": 2}', "d"), (b'{"k": "a", "c": 2}', None)] * 3
+
+
+def test_no_change_is_lost_when_the_broker_and_the_reader_are_killed(spawn, address, session, broker, table):
+    keys = ["é" + "k" * length for length in range(20)]
+
+    def write(c):
+        for key in keys:
+            session.execute(f"INSERT INTO {table} (k, c) VALUES (%s, %s)", (key, c))
+
+    def arrived():
+        """The rows of each key in the order of their first records."""
+        rows = dict.fromkeys(tuple(json.loads(record.value())["key"].values()) for record in broker.records(table))
+        return [[c for k, c in rows if k == key] for key in keys]
+
+    command = "changes", "--host", address, table, "--snapshot", "--kafka", broker.plain, "--state"
+    write(0)
+    broker.create("other")
+    killed, survivor = spawn(*command, "killed"), spawn(*command, "survivor", "--kafka-topic", "other")
+    killed.until(lambda: arrived() == [[0]] * len(keys))
+    survivor.until(lambda: broker.records("other"))
+    write(1)
+    broker.kill()
+    write(2)
+    killed.expect("on Kafka")
+    killed.kill()
+    survivor.expect("on Kafka")
+    broker.start()
+    write(3)
+    survivor.until(lambda: len({str(json.loads(one.value())["key"]) for one in broker.records("other")}) >= 4 * len(keys))
+    survivor.kill()
+    resumed = spawn(*command, "killed")
+    resumed.until(lambda: arrived() == [[0, 1, 2, 3]] * len(keys))
+
+    # librdkafka has the partitioner of the Java client under this name.
+    ours, theirs = {(record.key(), record.partition()) for record in broker.records(table)}, set()
+    producer = Producer(broker.client | {"partitioner": "murmur2_random"})
+    for key in keys:
+        text = json.dumps({"k": key}, ensure_ascii=False)
+        producer.produce("other", key=text, on_delivery=lambda _, record: theirs.add((record.key(), record.partition())))
+    producer.flush(TIMEOUT)
+    assert ours == theirs
+
+    session.execute(f"TRUNCATE {table}")
+    resumed.until(lambda: len({one.partition() for one in broker.records(table) if one.key() == b"{}"}) == PARTITIONS)
+    session.execute(f"INSERT INTO {table} (k, c, v) VALUES ('large', 1, %s)", [random.Random(1).randbytes(200_000)])
+    assert "max.message.bytes" in resumed.end(1).text()
