@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 pub use cql_spec::options::cdc::LOG_SUFFIX;
 use cql_spec::options::compaction::PACKAGE;
-use cql_types::{ComponentOrder, CqlType, Partitioner, TableId, WriteTime};
+use cql_types::{ComponentOrder, CqlType, Partitioner};
 
+pub use crate::cdc_state::{CdcLog, RECORD};
 use crate::column::{Column, ColumnKind, ColumnNumber};
 use crate::error::SchemaError;
 use crate::mask::Mask;
@@ -18,9 +19,6 @@ pub const DELETED_PREFIX: &str = "cdc$deleted_";
 /// Begins the column with the deleted elements of a base column.
 pub const DELETED_ELEMENTS_PREFIX: &str = "cdc$deleted_elements_";
 
-/// The hidden column with a change record. It is the only one that replicas store, so the numbers
-/// of the others may change with the base table.
-pub const RECORD: ColumnNumber = ColumnNumber(0);
 /// The column `cdc$stream_id` of a feed. In a log, this one and the next two are the primary key.
 pub const STREAM_ID: ColumnNumber = ColumnNumber(1);
 /// The column `cdc$time` of a feed.
@@ -37,21 +35,6 @@ pub const END_OF_BATCH: ColumnNumber = ColumnNumber(6);
 /// The time windows that the TTL of a log spans. More would free the disk sooner, and give a read
 /// more SSTables to visit.
 const WINDOWS: u32 = 12;
-
-/// What a base table knows of its log. It outlives `'enabled': false`, until the log is dropped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CdcLog {
-    /// The log table.
-    pub table: TableId,
-    /// When the log was created, which is the timestamp of its streams.
-    pub created_at: WriteTime,
-    /// The time of the base table's version since which every write is captured. Feed positions
-    /// of another generation are refused, because writes may be missing in between.
-    pub generation: WriteTime,
-    /// If the TTL has been raised, the shortest TTL with which rows of this generation may have
-    /// been written, and when it was last raised. That TTL is not 0.
-    pub former_ttl: Option<(u32, WriteTime)>,
-}
 
 /// The log of a table, if it has one.
 ///

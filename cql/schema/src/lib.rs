@@ -22,6 +22,7 @@
 
 mod builder;
 pub mod cdc;
+mod cdc_state;
 mod column;
 mod derived;
 mod index;

@@ -8,7 +8,7 @@ use cql_types::{
     timeuuid_micros,
 };
 
-use crate::cdc::{self, CdcLog};
+use crate::cdc_state::{CdcLog, RECORD};
 use crate::column::{Column, ColumnId, ColumnKind, ColumnNumber, DroppedColumn};
 use crate::index::{Index, VectorIndex};
 use crate::options::TableOptions;
@@ -240,7 +240,7 @@ impl Table {
         let mut types = self.columns.iter().map(|column| &column.ty).chain(dropped);
         self.is_counter = types.any(|ty| *ty == CqlType::Counter);
         let mut columns = self.statics().iter().chain(self.regulars());
-        let hidden = u64::from(self.is_cdc_log()) << cdc::RECORD.0;
+        let hidden = u64::from(self.is_cdc_log()) << RECORD.0;
         let column_mask = columns.try_fold(hidden, |mask, column| {
             Some(mask | 1_u64.checked_shl(column.number.0.into())?)
         });

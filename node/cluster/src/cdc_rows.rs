@@ -5,10 +5,9 @@ use cql_schema::{Diff, Table};
 use cql_types::{TableId, Uuid, WriteTime};
 use system_tables::system::messina_cdc_logs as logs;
 use system_tables::system_schema::scylla_tables;
-use system_tables::{Change, Group0, Timestamp};
+use system_tables::{Change, Group0, TableReader, Timestamp};
 
 use crate::load_error::{LoadError, non_negative};
-use crate::system_cache::SystemTableCache;
 
 /// Consumers skip what is older than the streams, and the clock that stamps the first write may be
 /// behind the one that has created the log.
@@ -73,7 +72,7 @@ pub fn cdc_generation_rows(table: &Table, version: Uuid, at: WriteTime) -> Chang
 }
 
 pub(crate) fn load_cdc_log(
-    system_cache: &SystemTableCache,
+    system_cache: &impl TableReader,
     keyspace: &str,
     table: &str,
 ) -> Result<Option<CdcLog>, LoadError> {

@@ -36,8 +36,7 @@ pub(super) fn follow_option(
         Some(before) => {
             let (old, new) = (before.options.cdc.ttl, after.options.cdc.ttl);
             if old != 0 && (new == 0 || new > old) {
-                let shortest = log.former_ttl.map_or(old, |(ttl, _)| ttl.min(old));
-                log.former_ttl = Some((shortest, now));
+                log.raise_ttl(old, now);
             }
         }
     }

@@ -16,7 +16,7 @@ pub(super) fn parse(
 ) -> Result<CdcOptions, SchemaError> {
     let mut options = CdcOptions::default();
     let Ok(map) = property.map() else {
-        set(&mut options, property, "enabled", property.text()?)?;
+        options.enabled = property.boolean()?;
         warnings.extend(options.enabled.then(|| NO_COMMIT_LOG_FILES.to_owned()));
         return Ok(options);
     };
