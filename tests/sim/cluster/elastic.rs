@@ -4,6 +4,7 @@ mod alignment;
 mod availability;
 mod cancellations;
 mod data_centers;
+mod feed;
 mod files;
 mod healing;
 mod injected_bugs;

@@ -1,5 +1,6 @@
 //! A node on a simulated machine, for the scenarios beside `src` and for the `sim` program.
 
+pub mod changes;
 pub mod engines;
 pub mod fast_paths;
 pub mod fault_injection;

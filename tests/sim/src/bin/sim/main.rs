@@ -23,6 +23,7 @@ mod counter;
 mod ddl;
 mod fast_paths;
 mod faults;
+mod feed;
 mod healing;
 mod health;
 mod hints;
@@ -163,6 +164,11 @@ const OPERATIONS_TRANSACTIONS: &str = "operations-transactions";
 const TRANSACTION_WORKLOADS: [&str; 3] =
     [TRANSACTIONS, CHURN_TRANSACTIONS, OPERATIONS_TRANSACTIONS];
 
+/// Readers of a change feed, on both kinds of tables, with and without churn. [`CDC`] stands for all of them.
+const FEED_WORKLOADS: [&str; 4] = [FEED, "strong-feed", "churn-feed", "churn-strong-feed"];
+const FEED: &str = "feed";
+const CDC: &str = "cdc";
+
 /// Restores to random times, after a journalled load under faults.
 const POINT_IN_TIME: &str = "point-in-time";
 
@@ -179,7 +185,7 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
     } else if workload.starts_with(HEALING) {
         (config.has_churn, config.is_healing) = (true, true);
         config.nodes = 4 + u8::from(seed % 5 < 2);
-    } else if workload == TRANSACTIONS {
+    } else if workload == TRANSACTIONS || workload.ends_with(FEED) {
         config.nodes = if seed % 9 == 8 { 5 } else { 3 };
     } else if workload == "recovery-survivors" {
         config.loss = Some(Loss::MostReplicas);
@@ -238,6 +244,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         .trim_start_matches("strong-")
     {
         TRANSACTIONS => on_large_stack(|| transactions::run(config)),
+        FEED => on_large_stack(|| feed::run(config)),
         "survivors" => run_scenario::<survivors::Survivors>(config),
         "purge" => run_scenario::<purge::Purges>(config),
         "repair" => run_scenario::<repair::Repairs>(config),
@@ -286,10 +293,10 @@ fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iter
 
 fn main() -> ExitCode {
     let arguments = Command::new("sim").about("Deterministic simulation of clusters under injected faults").args([
-        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn; mostly 3 for `transactions`]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
+        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn; mostly 3 for `transactions` and the feeds]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions` and `point-in-time` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions` and `point-in-time` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
@@ -309,18 +316,13 @@ fn main() -> ExitCode {
 
     let mut violations = 0;
     let names = arguments.get_many::<String>("workload").unwrap();
-    let expand = |name| {
-        if name == CHURN {
-            CHURN_WORKLOADS.to_vec()
-        } else if name == HEALING {
-            HEALING_WORKLOADS.to_vec()
-        } else if name == RECOVERY {
-            RECOVERY_WORKLOADS.to_vec()
-        } else if name == STRONG {
-            STRONG_WORKLOADS.to_vec()
-        } else {
-            vec![name]
-        }
+    let expand = |name| match name {
+        CDC => FEED_WORKLOADS.to_vec(),
+        CHURN => CHURN_WORKLOADS.to_vec(),
+        HEALING => HEALING_WORKLOADS.to_vec(),
+        RECOVERY => RECOVERY_WORKLOADS.to_vec(),
+        STRONG => STRONG_WORKLOADS.to_vec(),
+        _ => vec![name],
     };
     let workloads = Vec::from_iter(names.map(String::as_str).flat_map(expand));
     let seeds = arguments.get_one::<u64>("seeds").copied();
@@ -530,6 +532,28 @@ mod tests {
             "scans",
             "unknown outcomes",
             "writes of users",
+        ] {
+            assert!(counts.contains_key(what), "no {what} in {counts:?}");
+        }
+    }
+
+    #[test]
+    fn feeds_keep_their_guarantees() {
+        let mut counts = Counts::new();
+        for (seed, workload) in (0..4).flat_map(|seed| FEED_WORKLOADS.map(|name| (seed, name))) {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        for what in [
+            "conditional writes",
+            "failed pages",
+            "images compared",
+            "logged batches",
+            "merges",
+            "replicas moved",
+            "restarts of readers",
+            "splits",
+            "transactions",
         ] {
             assert!(counts.contains_key(what), "no {what} in {counts:?}");
         }

@@ -159,6 +159,13 @@ const POINT_IN_TIME_RULES: [(InjectedBug, u64, &[&str]); 5] = [
     (InjectedBug::IgnoreArchiveGap, 3, &["full-spools"]),
 ];
 
+/// Each bug of CDC also has a scenario. These show that the workloads can fail.
+const FEED_RULES: [(InjectedBug, &str, u64); 3] = [
+    (InjectedBug::CdcMergeSkipsPartition, "feed", 1),
+    (InjectedBug::CdcFeedWithoutEmptyEntry, "strong-feed", 7),
+    (InjectedBug::CdcMoveWithoutLog, "churn-feed", 5),
+];
+
 /// Seeds that are tried to find a bug, unless more or fewer are asked for.
 pub(crate) const RULE_SEEDS: u64 = 1_000;
 
@@ -217,6 +224,7 @@ pub(crate) fn rules() -> impl Iterator<Item = Rule> {
     let plain = (RULES.into_iter())
         .chain(CHURN_RULES)
         .chain(STRONG_RULES)
+        .chain(FEED_RULES)
         .chain(of_storage);
     let of_operations =
         OPERATIONS_RULES.map(|(bug, seed, words)| rule((bug, OPERATIONS, seed), words));
@@ -265,6 +273,11 @@ mod tests {
     #[test]
     fn the_workload_of_transactions_can_fail() {
         detect(|rule| rule.bug == InjectedBug::ReadIgnoresRecords, 50);
+    }
+
+    #[test]
+    fn the_workloads_of_feeds_can_fail() {
+        detect(|rule| rule.workload.ends_with(crate::FEED), 100);
     }
 
     #[test]

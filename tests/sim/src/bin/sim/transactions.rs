@@ -17,7 +17,7 @@ use crate::churn::{self, Operator};
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, Variant, World, random_duration, until};
 use crate::{faults, strong, update};
-pub(crate) use load::Load;
+pub(crate) use load::{Load, delay_step};
 
 const FAULTS: usize = 3;
 const CHURN_ROUNDS: usize = 1;

@@ -405,6 +405,11 @@ impl World {
         *self.counts.borrow_mut().entry(what).or_default() += 1;
     }
 
+    /// The number of transitions and rollbacks of tablets that are over.
+    pub(crate) fn ended_transitions(&self) -> usize {
+        self.transitions.borrow().len() - self.state().tablets.transitions().count()
+    }
+
     /// The lowest level at which an acknowledged write survives the scenario.
     pub(crate) fn durable_level(&self) -> Consistency {
         if self.variant.loses_nodes && !self.variant.is_strong {

@@ -43,6 +43,19 @@ const STEPS: [&str; 5] = [
     "transaction_before_resolve",
 ];
 
+/// Delays one step of a transaction at one node, so that reads, faults and changes of tablets meet its locks and records.
+pub(crate) fn delay_step(world: &World, rng: &mut SeededRng) {
+    let host = world.host(rng.index(world.hosts().len()));
+    let Some(node) = host.shared() else { return };
+    let longest_ms = if rng.one_in(4) { 2_500 } else { 100 };
+    let delay = Action::Delay(random_duration(rng, longest_ms));
+    let (point, once) = (STEPS[rng.index(STEPS.len())], Times::Once { skip: 0 });
+    tracing::info!(node = %host.address, point, ?delay, "delaying a step");
+    let injections = node.env.injections;
+    let enabled = injections.enable(point, delay, once, Parameters::new());
+    enabled.unwrap();
+}
+
 /// The requests that a client sends, one after the other.
 #[derive(Clone, Copy)]
 enum Job {
@@ -138,23 +151,9 @@ impl<'a> Load<'a> {
             self.jobs.borrow_mut().extend(vec![job; clients]);
             self.has_jobs.notify_one();
             if self.new_rng().index(BURST_CLIENTS + 1) < clients {
-                self.delay_step();
+                delay_step(self.world, &mut self.new_rng());
             }
         }
-    }
-
-    /// Delays one step of a transaction at one node, so that reads, faults and changes of tablets meet its locks and records.
-    fn delay_step(&self) {
-        let mut rng = self.new_rng();
-        let host = self.world.host(rng.index(self.world.hosts().len()));
-        let Some(node) = host.shared() else { return };
-        let longest_ms = if rng.one_in(4) { 2_500 } else { 100 };
-        let delay = Action::Delay(random_duration(&mut rng, longest_ms));
-        let (point, once) = (STEPS[rng.index(STEPS.len())], Times::Once { skip: 0 });
-        tracing::info!(node = %host.address, point, ?delay, "delaying a step");
-        let injections = node.env.injections;
-        let enabled = injections.enable(point, delay, once, Parameters::new());
-        enabled.unwrap();
     }
 
     /// Starts some clients, and returns while their transactions are in any of their steps.

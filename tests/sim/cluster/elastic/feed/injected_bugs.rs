@@ -1,0 +1,192 @@
+//! Each scenario loses a change if one rule is switched off.
+
+use std::collections::BTreeSet;
+
+use cql_protocol::OutgoingParameters;
+use cql_types::Consistency::{One, Quorum, Serial};
+use cql_types::{Token, WriteTime};
+use messina_sim::tablets::token;
+use node_env::files::{Crash, Fault, WriteFault};
+use node_env::injection::Action;
+use node_env::{Clock as _, InjectedBug};
+use node_strong::Origin;
+use node_topology::TabletChange;
+use rstest::rstest;
+use tokio::time::{sleep, timeout};
+
+use super::super::super::Member;
+use super::super::injected_bugs::assert_needed;
+use super::super::strong_merges::resize;
+use super::super::{Cluster, SECOND};
+use super::{DEFAULT, LOGGED_KEYS, Reader, Setup, insert, page, write};
+
+/// Two keys, in the order of their tokens.
+const LOW: i32 = 1;
+const HIGH: i32 = 0;
+
+#[test]
+fn a_torn_commit_log_has_a_write_with_its_log_rows_or_neither() {
+    assert_needed(InjectedBug::CdcLogInOwnFrame, async |bugs| {
+        let mut cluster = Setup {
+            bugs,
+            nodes: 1,
+            factor: 1,
+            ..DEFAULT
+        }
+        .start()
+        .await;
+        // The tear moves on, by less than a change record, until a write survives it.
+        for (key, bytes) in (1..20).zip((40..).step_by(60)) {
+            write(cluster.node(1), -key).await;
+            // Until the log has written its end marker.
+            sleep(2 * SECOND).await;
+            let member = cluster.members.remove(0);
+            let tear = Fault::Write("/log/".to_owned(), WriteFault::Torn { bytes });
+            member.machine.sim.files.inject(tear, 0);
+            // The log would otherwise write the frames again in another segment.
+            member.machine.sim.files.go_down_after(1);
+            let _unknown = timeout(SECOND, member.request(One, &insert(key))).await;
+            let Member {
+                mut machine, node, ..
+            } = member;
+            machine.crash(Some(node), Crash::Process, 1).await;
+            cluster.start(1, machine).await;
+            let keys = cluster.node(1).keys("k.t").await;
+            if keys.contains(&key) {
+                assert!(key > 1, "no write was torn");
+                return keys == cluster.node(1).run(One, LOGGED_KEYS).await;
+            }
+        }
+        panic!("no write survives")
+    });
+}
+
+#[test]
+fn whoever_finishes_a_paxos_round_writes_its_log_rows() {
+    assert_needed(InjectedBug::CdcPaxosRecoveryWithoutLog, async |bugs| {
+        let cluster = Setup { bugs, ..DEFAULT }.start().await;
+        let [first, second, third] = [1, 2, 3].map(|number| cluster.node(number));
+        // Only the first node accepts the proposal, and every majority has that node.
+        for verb in ["read", "prepare", "propose"] {
+            third.inject(&format!("rpc_receive_paxos_{verb}"), Action::Fail);
+        }
+        second.inject("rpc_receive_paxos_propose", Action::Fail);
+        first
+            .request(Quorum, &format!("{} IF NOT EXISTS", insert(1)))
+            .await
+            .unwrap_err();
+        sleep(SECOND / 10).await;
+        second.end_injections();
+        assert!(second.run(Quorum, LOGGED_KEYS).await.is_empty());
+        assert_eq!(
+            second.run(Serial, "SELECT p FROM k.t WHERE p = 1").await,
+            [1]
+        );
+        second.run(Quorum, LOGGED_KEYS).await == [1]
+    });
+}
+
+/// Splits the tablet between the two keys, and takes the write times of the lower one an hour ahead.
+async fn split_and_hasten_low(cluster: &Cluster) {
+    let member = cluster.replicas(LOW).0[0];
+    let [low, high] = [LOW, HIGH].map(|key| token(&member.state(), key));
+    resize(member, TabletChange::Split(vec![Token(high.0 - 1)])).await;
+    sleep(SECOND).await;
+    let (state, ranges) = (member.state(), BTreeSet::from([(low, low)]));
+    let table = state.schema.table("k", "t").unwrap().id;
+    let time = WriteTime(member.machine.sim.clock.wall_micros() + 3_600_000_000);
+    let covering = member
+        .node
+        .shared
+        .strong
+        .cover(&state, table, &ranges, (time, Origin::Import));
+    covering.await.unwrap();
+}
+
+#[test]
+fn a_tablet_whose_times_lag_writes_nothing_before_a_position() {
+    assert_needed(InjectedBug::CdcFeedWithoutEmptyEntry, async |bugs| {
+        let cluster = Setup {
+            bugs,
+            is_strong: true,
+            ..DEFAULT
+        }
+        .start()
+        .await;
+        let (node, mut reader) = (cluster.node(1), Reader::default());
+        split_and_hasten_low(&cluster).await;
+        write(node, LOW).await;
+        assert_eq!(reader.keys(node).await, [LOW]);
+        write(node, HIGH).await;
+        reader.keys(node).await == [HIGH]
+    });
+}
+
+#[test]
+fn a_node_that_has_missed_a_split_gives_no_position_for_half_of_a_tablet() {
+    assert_needed(InjectedBug::CdcFeedWithoutCoverage, async |bugs| {
+        let cluster = Setup {
+            bugs,
+            nodes: 4,
+            factor: 1,
+            is_strong: true,
+            ..DEFAULT
+        }
+        .start()
+        .await;
+        let leader = cluster.node(cluster.leader().await);
+        let mut others = cluster.replicas(HIGH).1.into_iter();
+        let lagging = others
+            .find(|member| {
+                ![leader.number, cluster.replicas(LOW).0[0].number].contains(&member.number)
+            })
+            .unwrap();
+        lagging.inject("rpc_receive_group0", Action::Fail);
+        split_and_hasten_low(&cluster).await;
+        let attempt = page(lagging, "now()").await;
+        lagging.end_injections();
+        let mut reader = match attempt {
+            Ok(page) => Reader(page.end),
+            Err(_) => Reader::from_now(lagging).await,
+        };
+        write(leader, HIGH).await;
+        reader.keys(leader).await == [HIGH]
+    });
+}
+
+#[rstest]
+#[case::plain("", "rpc_send_write")]
+#[case::conditional(" IF NOT EXISTS", "rpc_send_paxos_propose")]
+fn a_write_that_is_acknowledged_after_the_feed_has_passed_it_gets_a_copy(
+    #[case] condition: &str,
+    #[case] point: &str,
+) {
+    assert_needed(InjectedBug::CdcWithoutLateCopy, async |bugs| {
+        let cluster = Setup {
+            bugs,
+            nodes: 4,
+            ..DEFAULT
+        }
+        .start()
+        .await;
+        let (replicas, others) = cluster.replicas(1);
+        let (node, coordinator, mut reader) = (replicas[0], others[0], Reader::default());
+        for member in &cluster.members {
+            member.set_options(|options| options.write_timeout = 30 * SECOND);
+            member.inject(point, Action::Delay(20 * SECOND));
+        }
+        let (mut client, insert) = (
+            coordinator.node.connect(0).await.unwrap(),
+            insert(1) + condition,
+        );
+        let parameters = OutgoingParameters::new(Quorum);
+        let (response, ()) = tokio::join!(client.query_with(&insert, &parameters), async {
+            sleep(SECOND).await;
+            assert_eq!(reader.rows(node).await, []);
+            cluster.members.iter().for_each(Member::end_injections);
+        });
+        response.unwrap();
+        assert_eq!(node.run(Quorum, LOGGED_KEYS).await, [1]);
+        reader.keys(node).await.contains(&1)
+    });
+}

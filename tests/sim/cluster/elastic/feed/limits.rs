@@ -1,0 +1,76 @@
+//! Writes and options at the limits of CDC.
+
+use cql_protocol::ErrorCode;
+use cql_types::Consistency::Quorum;
+use node_env::injection::Action;
+use tokio::time::sleep;
+
+use super::super::SECOND;
+use super::super::strong::{answer, too_many_deletes};
+use super::{DEFAULT, DISABLED, ENABLED, Reader, Setup, alter, insert, write};
+use crate::machine::run;
+
+const ALONE: Setup = Setup {
+    nodes: 1,
+    factor: 1,
+    is_strong: true,
+    ..DEFAULT
+};
+
+fn large_batch() -> String {
+    format!(
+        "BEGIN BATCH {}; {} APPLY BATCH",
+        insert(1),
+        too_many_deletes()
+    )
+}
+
+#[test]
+fn a_batch_above_the_limits_of_a_transaction_is_refused() {
+    run(1, async {
+        let cluster = ALONE.start().await;
+        let node = cluster.node(1);
+        assert_eq!(
+            answer(node, &large_batch()).await,
+            Err(Some(ErrorCode::Invalid))
+        );
+        assert!(node.run(Quorum, "SELECT p FROM k.t").await.is_empty());
+    });
+}
+
+#[test]
+fn a_single_node_replays_and_captures_a_batch_from_before_cdc() {
+    run(1, async {
+        let cluster = Setup {
+            cdc: DISABLED,
+            ..ALONE
+        }
+        .start()
+        .await;
+        let node = cluster.node(1);
+        node.inject("batch_logged", Action::Fail);
+        answer(node, &large_batch()).await.unwrap_err();
+        node.end_injections();
+        alter(node, ENABLED).await;
+        let mut reader = Reader::from_now(node).await;
+        sleep(130 * SECOND).await;
+        assert_eq!(node.run(Quorum, "SELECT p FROM k.t").await, [1]);
+        assert_eq!(reader.keys(node).await, [1]);
+    });
+}
+
+#[test]
+fn a_feed_works_with_a_ttl_below_its_lag() {
+    run(1, async {
+        let cdc = "'enabled': true, 'ttl': 3";
+        let cluster = Setup {
+            is_strong: false,
+            cdc,
+            ..ALONE
+        }
+        .start()
+        .await;
+        write(cluster.node(1), 1).await;
+        assert_eq!(Reader::default().keys(cluster.node(1)).await, [1]);
+    });
+}
