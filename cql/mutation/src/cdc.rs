@@ -8,7 +8,6 @@
 //! A write carries its [`Capture`] through hints, the batchlog, Paxos and Raft, so nothing can separate the two. A change
 //! record follows from both without a schema or a clock, and is therefore the same on all replicas.
 
-mod capture;
 mod expand;
 mod feed_page;
 mod images;
@@ -21,7 +20,7 @@ mod record;
 mod split;
 mod writer;
 
-pub use capture::{Capture, OldRows};
+pub use crate::update::capture::{Capture, OldRows};
 pub use expand::ExpandError;
 pub use feed_page::FeedPage;
 pub use images::{evaluate, old_rows, read_for_images, widen};

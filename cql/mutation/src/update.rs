@@ -8,10 +8,12 @@
 //! deletions; then equal effect is equal content. The builder and [`PartitionUpdate::merge`] make normal
 //! ones; decoding checks the order and takes the rest on trust.
 
+pub(crate) mod capture;
+
 use bytes::Bytes;
 use cql_types::WriteTime;
 
-use crate::cdc::Capture;
+use self::capture::Capture;
 use crate::clustering::ClusteringKey;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
 use crate::large::{RowParts, long_value, shadow, take_long};

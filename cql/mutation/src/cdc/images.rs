@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use cql_schema::{Preimage, Table};
 use cql_types::{PartitionKey, Seconds, WriteTime};
 
-use super::capture::OldRows;
 use super::split::named_rows;
 use crate::clustering::{ClusteringKey, Slice, Slices};
 use crate::conditional::{ConditionError, ConditionalResult, ConditionalUpdate};
@@ -16,6 +15,7 @@ use crate::read::{
 };
 use crate::row::{Liveness, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
+use crate::update::capture::OldRows;
 
 /// Whether an update deletes the only row of its partition.
 fn deletes_only_row(table: &Table, update: &PartitionUpdate) -> bool {

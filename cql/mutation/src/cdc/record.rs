@@ -2,11 +2,11 @@
 
 use cql_types::WriteTime;
 
-use super::capture::{
-    Header, OldRows, old_rows_len, put_old_rows, put_optional, take_old_rows, take_optional,
-};
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes};
 use crate::update::PartitionUpdate;
+use crate::update::capture::{
+    Header, OldRows, old_rows_len, put_old_rows, put_optional, take_old_rows, take_optional,
+};
 
 const WHAT: &str = "a change record";
 const FORMAT: u8 = 1;

@@ -4,13 +4,13 @@ use cql_schema::Table;
 use cql_schema::cdc::RECORD;
 use cql_types::{CdcStream, PartitionKey, Partitioner, Seconds, TableId, Token, WriteTime};
 
-use super::capture::{Capture, Header, OldRows};
 use super::key::{TIMES, change_time, clustering};
 use super::record::{Change, stored_ttl};
 use super::split::{by_time, named_rows, time_span, without_values};
 use crate::mutation::Mutation;
 use crate::row::{Liveness, RowBuilder};
 use crate::update::PartitionUpdate;
+use crate::update::capture::{Capture, Header, OldRows};
 
 /// How far the time under which the feed finds a write may be from the coordinator's clock when
 /// that acknowledges the write.

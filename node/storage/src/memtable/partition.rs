@@ -78,6 +78,7 @@ impl Partition {
     ) -> (usize, usize) {
         self.position = self.position.max(position);
         let PartitionUpdate {
+            capture: _,
             deletion,
             static_row,
             tombstones,

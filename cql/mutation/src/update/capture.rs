@@ -1,4 +1,4 @@
-//! What a write carries so that each replica can log it.
+//! What a write carries so that each replica can add it to a CDC log.
 
 use std::collections::BTreeMap;
 
@@ -29,30 +29,30 @@ pub type OldRows = BTreeMap<Option<ClusteringKey>, RowBuf>;
 
 /// What all change records of a write have in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Header {
-    pub(super) options: CdcOptions,
-    pub(super) generation: WriteTime,
+pub(crate) struct Header {
+    pub(crate) options: CdcOptions,
+    pub(crate) generation: WriteTime,
     /// When the write was captured. The TTL counts from here.
-    pub(super) now: Seconds,
+    pub(crate) now: Seconds,
     /// Whether the feed delivers only a copy, because the write time is not where a feed would look for it.
-    pub(super) is_copied: bool,
+    pub(crate) is_copied: bool,
 }
 
 /// All that the change records of a write need beside its mutation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Capture {
-    pub(super) header: Header,
+    pub(crate) header: Header,
     /// The last eight bytes of its `cdc$time`.
-    pub(super) id: u64,
+    pub(crate) id: u64,
     /// The commit time of a strongly consistent write.
     pub(crate) time: Option<WriteTime>,
     /// The time under which the feed finds a copy.
-    pub(super) copied_at: Option<WriteTime>,
+    pub(crate) copied_at: Option<WriteTime>,
     /// The token of the log partition, if a coordinator has chosen it for all replicas.
     pub token: Option<Token>,
     /// An upper bound of the bytes of its log mutation, without the copy; 0 if it has none.
-    pub(super) log_bytes: u32,
-    pub(super) old_rows: OldRows,
+    pub(crate) log_bytes: u32,
+    pub(crate) old_rows: OldRows,
 }
 
 impl Capture {
@@ -126,7 +126,7 @@ impl Capture {
 }
 
 impl Header {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let flag = |is_set, flag| if is_set { flag } else { 0 };
         let preimage = match self.options.preimage {
             Preimage::Off => 0,
@@ -144,7 +144,7 @@ impl Header {
         put_signed(out, self.now.0);
     }
 
-    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let found = reader.byte().or_truncated(WHAT)?;
         let preimage = match found & !(POSTIMAGE | KEYS_ONLY | COPIED) {
             0 => Preimage::Off,
@@ -167,14 +167,14 @@ impl Header {
     }
 }
 
-pub(super) fn put_optional(number: Option<i64>, out: &mut Vec<u8>) {
+pub(crate) fn put_optional(number: Option<i64>, out: &mut Vec<u8>) {
     out.push(number.is_some().into());
     if let Some(number) = number {
         out.extend(number.to_le_bytes());
     }
 }
 
-pub(super) fn take_optional(reader: &mut Reader<'_>) -> Result<Option<i64>, DecodeError> {
+pub(crate) fn take_optional(reader: &mut Reader<'_>) -> Result<Option<i64>, DecodeError> {
     match reader.byte().or_truncated(WHAT)? {
         0 => Ok(None),
         1 => Ok(Some(i64::from_le_bytes(reader.array().or_truncated(WHAT)?))),
@@ -188,14 +188,14 @@ fn take_u32(reader: &mut Reader<'_>) -> Result<u32, DecodeError> {
     })
 }
 
-pub(super) fn old_rows_len(rows: &OldRows) -> usize {
+pub(crate) fn old_rows_len(rows: &OldRows) -> usize {
     let lengths = rows
         .iter()
         .map(|(name, row)| 1 + name.as_deref().map_or(0, bytes_len) + bytes_len(row.as_bytes()));
     lengths.sum()
 }
 
-pub(super) fn put_old_rows(rows: &OldRows, out: &mut Vec<u8>) {
+pub(crate) fn put_old_rows(rows: &OldRows, out: &mut Vec<u8>) {
     put_varint(out, rows.len() as u64);
     for (name, row) in rows {
         put_option(name.as_deref(), out);
@@ -203,7 +203,7 @@ pub(super) fn put_old_rows(rows: &OldRows, out: &mut Vec<u8>) {
     }
 }
 
-pub(super) fn take_old_rows(reader: &mut Reader<'_>) -> Result<OldRows, DecodeError> {
+pub(crate) fn take_old_rows(reader: &mut Reader<'_>) -> Result<OldRows, DecodeError> {
     let mut rows = OldRows::new();
     for _ in 0..reader.count(2).or_truncated(WHAT)? {
         let name = take_option(reader)?.map(ClusteringKey::new);
