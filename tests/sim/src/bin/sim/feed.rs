@@ -152,9 +152,10 @@ impl Scenario<'_> {
     }
 
     async fn create_schema(&self, has_images: bool) {
-        let options = match self.config.is_strong {
-            true => strong::KEYSPACE_OPTIONS,
-            false => churn::keyspace_options(self.config.seed),
+        let options = if self.config.is_strong {
+            strong::KEYSPACE_OPTIONS
+        } else {
+            churn::keyspace_options(self.config.seed)
         };
         let keyspace = format!(
             "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}{options}",
@@ -246,9 +247,10 @@ impl Scenario<'_> {
             let at = token(&state, key);
             let action = node_topology::Action {
                 table: state.schema.table("k", "t").unwrap().id,
-                change: match tablet(&state, key).last_token == at {
-                    true => TabletChange::Merge(vec![at]),
-                    false => TabletChange::Split(vec![at]),
+                change: if tablet(&state, key).last_token == at {
+                    TabletChange::Merge(vec![at])
+                } else {
+                    TabletChange::Split(vec![at])
                 },
                 reason: "resize".into(),
             };
