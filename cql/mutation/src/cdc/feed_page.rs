@@ -81,6 +81,7 @@ impl FeedPage {
             if is_full && !self.is_empty() {
                 return Ok(());
             }
+            let mut is_shown = false;
             for stored in transaction {
                 let record = Record::decode(&stored.bytes)?;
                 let has_copy = record.header.is_copied && record.original_time.is_none();
@@ -92,6 +93,7 @@ impl FeedPage {
                     continue;
                 }
                 expander.expand(&record, &mut rows)?;
+                is_shown = true;
                 let time = record.original_time.unwrap_or(stored.key.time);
                 let (id, stream) = (
                     change_time(time, stored.time.as_u64_pair().1),
@@ -106,7 +108,7 @@ impl FeedPage {
                     self.push(Some(rows.row(index, Liveness::non_expiring(time), &key)));
                 }
             }
-            if let Some(stored) = transaction.first() {
+            if let Some(stored) = transaction.first().filter(|_| is_shown || self.is_empty()) {
                 self.position.key = stored.key;
             }
         }

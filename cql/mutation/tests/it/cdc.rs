@@ -154,6 +154,31 @@ fn expected(writes: &Writes) -> Vec<(u8, u8)> {
     writes.keys().flat_map(|key| [*key; 2]).collect()
 }
 
+/// Readers take the remaining TTL of a back-dated write from that time.
+#[test]
+fn a_skipped_record_does_not_move_the_position_of_the_change_before_it() {
+    let mut stored = Stored::new(&Writes::from([((1, 0), (vec![0], false))]));
+    let mut future = captured(&stored.base, [9_000_000; 2], 0, b"v");
+    let capture = future.update.capture.take().unwrap();
+    let original = log_mutations(&future, &capture, stored.log.id, Token(1))
+        .next()
+        .unwrap();
+    stored.partitions.insert(original.key, original.update);
+    let merged = stored.merge(RecordMerge::new(Slices::all(), Order::Forward, true, 9, 1));
+    let (feed, mut page) = (
+        feed_table(&stored.log).unwrap(),
+        FeedPage::new(start(&stored.base)),
+    );
+    page.add(
+        (&stored.base, &feed),
+        &merged,
+        FeedKey::after(WriteTime::MAX),
+        9,
+    )
+    .unwrap();
+    assert_eq!(page.position().key.time, WriteTime(1));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 

@@ -191,6 +191,7 @@ impl Poll<'_> {
             if !page.is_empty() || self.waits_until.has_passed() {
                 return Ok(page);
             }
+            tokio::task::yield_now().await;
         }
     }
 

@@ -172,7 +172,7 @@ impl StrongViewWriter {
         match self.run(context, true, body).await {
             // No later attempt would succeed either, and the entry would hold up repairs.
             Err(WriteError::Rejected(error))
-                if !matches!(error, WriteCause::NoTable(_))
+                if !matches!(error, WriteCause::NoTable(_) | WriteCause::CdcTooLarge(..))
                     && self.has_views(std::slice::from_ref(part)) =>
             {
                 tracing::warn!(keyspace = %table.keyspace, table = %table.name, %error, "not replaying a part of a logged batch, because a view or unique index that was created since refuses it");
