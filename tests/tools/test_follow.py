@@ -135,6 +135,20 @@ def test_a_slow_copy_takes_turns_with_the_feed(follow, cql, target):
         assert "54 rows equal" in run.end().text()
 
 
+def test_a_filled_table_is_followed_while_it_waits_for_its_copy(follow, spawn, cql, address, target, keyspace, tmp_path):
+    for name in "ab":
+        cql(f"CREATE TABLE ${name} (k int PRIMARY KEY) WITH {CDC} AND {STRONG}", f"INSERT INTO ${name} (k) VALUES (1)")
+    spawn("copy", "--from", address, "--to", target[0], "--jobs", "1", keyspace).end()
+    # No copy ends before both tables have a position.
+    with faulty(target[0], lambda _: len(positions(tmp_path)) < 2) as proxy:
+        run = follow(proxy, "--only", "rows,compare")
+        run.until(lambda: len(positions(tmp_path)) == 2)
+        cql("DELETE FROM $a WHERE k = 1", "DELETE FROM $b WHERE k = 1")
+        run.process.send_signal(signal.SIGUSR1)
+        output = run.end().text()
+    assert output.count("0 rows equal") == 2 and "trying again" not in output
+
+
 def test_what_cannot_be_followed_is_explained(follow, spawn, cql, address, target, keyspace):
     to, new = target
     cql(

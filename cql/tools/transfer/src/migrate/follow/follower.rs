@@ -195,23 +195,9 @@ impl<'a, 'k> Follower<'a, 'k> {
 
     async fn attempt(&mut self) -> Result<(), Fault> {
         let context = self.context;
-        let mut definition = self.define().await?;
+        let definition = self.define().await?;
         let target = schema::id(context.to, &definition.table).await?;
         let followed = self.followed(&definition, &target)?;
-        if followed.is_none() {
-            context
-                .current_at
-                .borrow_mut()
-                .insert(self.quoted.clone(), None);
-            // The position is noted only when the copy begins, which may be much later.
-            self.turn = Some(context.copying.lock().await);
-            if !definition.is_current(context.from).await? {
-                definition = self.define().await?;
-            }
-            if !context.settings.copies_schema {
-                schema::warn_of_masks(context.from, &definition.table).await;
-            }
-        }
         let from = Source::new(context.from, definition.table.clone())
             .await?
             .read_only();
@@ -226,29 +212,45 @@ impl<'a, 'k> Follower<'a, 'k> {
         self.must_settle = false;
         let position = match followed {
             Some(followed) => followed.position,
-            None => {
-                self.begin(&definition, target, feed.now().await?, &to)
-                    .await?
-            }
+            None => self.begin(&definition, target, &feed, &to).await?,
         };
         self.follow(&definition, &feed, &to, position).await
     }
 
+    /// Notes the first position.
     async fn begin(
-        &self,
+        &mut self,
         definition: &Definition,
         target: String,
-        position: Position,
+        feed: &Feed<'_>,
         to: &Source<'_>,
-    ) -> Result<Position, Error> {
+    ) -> Result<Position, Fault> {
         let Context {
-            settings, state, ..
+            from,
+            settings,
+            state,
+            copying,
+            current_at,
+            ..
         } = self.context;
+        current_at.borrow_mut().insert(self.quoted.clone(), None);
+        if !settings.copies_schema {
+            schema::warn_of_masks(from, &definition.table).await;
+        }
+        let is_empty = to.is_empty(RING).await?;
+        // A copy deletes nothing, so only an empty table can do without the feed until its turn.
+        if is_empty {
+            self.turn = Some(copying.lock().await);
+            if !definition.is_current(from).await? {
+                return Err(Fault::Altered);
+            }
+        }
+        let position = feed.now().await?;
         // A table that was created since would otherwise lack its first rows.
-        let copies = settings.copies_rows || to.is_empty(RING).await?;
+        let copies = settings.copies_rows || is_empty;
         let saved = Saved {
             ids: [definition.id.clone(), target],
-            started: self.context.from.environment.wall_micros(),
+            started: from.environment.wall_micros(),
             ranges: if copies {
                 rows::ranges(settings.jobs)
             } else {
@@ -260,7 +262,8 @@ impl<'a, 'k> Follower<'a, 'k> {
                 dropped_until: definition.dropped_until(),
             }),
         };
-        state.set(&self.quoted, saved).map(|()| position)
+        state.set(&self.quoted, saved)?;
+        Ok(position)
     }
 
     async fn follow(
