@@ -1,7 +1,6 @@
 //! The JSON line of a change. Its shape is stable; see `docs/guide/changes.md`.
 
 use std::fmt::{Display, Write as _};
-use std::ops::Range;
 
 use cql_types::{CqlType, TupleIter};
 
@@ -10,9 +9,6 @@ use crate::feed::layout::{removed_fields, removed_type, value_type};
 use crate::feed::position::Position;
 use crate::table::{Column, Table, joined};
 use crate::value::write;
-
-/// The bytes of `cdc$time` that all changes of a transaction share.
-const TRANSACTION_BYTES: Range<usize> = 8..14;
 
 /// The text of an object that is being written. Writing to a string cannot fail.
 pub(super) struct Object(String);
@@ -110,13 +106,10 @@ pub(super) const fn operation(change: &Change) -> &'static str {
 }
 
 pub(super) fn transaction(change: &Change) -> Option<String> {
-    let (id, time) = change.id.zip(change.write_time)?;
+    let (id, time) = change.transaction_id().zip(change.write_time)?;
     // A deletion precedes the commit by a microsecond if its transaction writes those rows again.
     let committed = time + i64::from(change.captured_at == time + 1);
-    Some(format!(
-        "{committed}-{}",
-        hex::encode(id.as_bytes().get(TRANSACTION_BYTES)?)
-    ))
+    Some(format!("{committed}-{}", hex::encode(id)))
 }
 
 /// An image with its key.

@@ -63,6 +63,11 @@ pub(crate) struct Change {
 }
 
 impl Change {
+    /// The bytes of `cdc$time` that all changes of a transaction share.
+    pub(crate) fn transaction_id(&self) -> Option<[u8; 6]> {
+        self.id?.as_bytes().get(8..14)?.try_into().ok()
+    }
+
     /// Whether it is an update that only deletes cells.
     pub(crate) fn only_deletes(&self) -> bool {
         self.operation == Operation::Update && self.deltas.iter().all(|delta| delta.value.is_none())

@@ -90,7 +90,11 @@ impl<'a> Decoder<'a> {
     /// Only the last row of a write or transaction has a position behind it, which tells when it was made.
     fn end_transaction(&mut self) {
         let Page { changes, position } = &mut self.page;
-        for change in changes.iter_mut().skip(self.passed) {
+        // The first rows of a page can have a new position that still precedes them.
+        let id = changes.last().and_then(Change::transaction_id);
+        let first = changes.iter().rposition(|one| one.transaction_id() != id);
+        let first = first.map_or(0, |other| other + 1).min(self.passed);
+        for change in changes.iter_mut().skip(first) {
             change.captured_at = position.micros();
         }
         if let Some(last) = changes.last_mut() {
