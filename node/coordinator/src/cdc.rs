@@ -6,7 +6,7 @@ mod frontier;
 mod log_reader;
 mod transaction;
 
-pub(crate) use capture::{CapturedWrite, copy_late_commit, copy_late_writes};
+pub(crate) use capture::CapturedWrite;
 pub(crate) use feed::Feed;
 pub use feed::{FeedRequest, FeedStart};
 pub(crate) use log_reader::LogReader;

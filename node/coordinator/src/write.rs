@@ -10,6 +10,7 @@
 //! write of one mutation to replicas that are all up has no future, and allocates only its request.
 
 mod in_flight;
+mod late_copies;
 mod live_replicas;
 mod open_handlers;
 mod outcome;
@@ -18,6 +19,7 @@ mod replicated;
 mod response_handler;
 
 pub(crate) use in_flight::InFlightWrites;
+pub(crate) use late_copies::{copy_late_commit, copy_late_writes};
 pub(crate) use live_replicas::LiveReplicaCache;
 pub use outcome::{PendingWrite, WriteCompletion, WriteOutcome};
 pub(crate) use partitions::{CONCURRENCY, write_each};

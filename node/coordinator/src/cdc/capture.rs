@@ -1,24 +1,16 @@
-//! Captures the writes to eventually consistent tables, and repeats those that a feed may have passed.
+//! Captures the writes to eventually consistent tables.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::cdc::{CaptureError, Capturer, copy_if_late, old_rows, read_for_images};
+use cql_mutation::cdc::{CaptureError, Capturer, old_rows, read_for_images};
 use cql_mutation::{Mutation, PageLimit, ReadCommand};
 use cql_schema::Table;
-use cql_types::{Consistency, WriteTime};
-use node_env::{NodeClock, injected_bug};
-use node_replica::truncation::check_same_tables;
-use node_replica::{ReadError, ReadPage, RequestContext, WriteCause, WriteError};
-
-use crate::quorum::Quorum;
-use crate::write::{Derived, ReplicatedWriter};
+use cql_types::Consistency;
+use node_env::NodeClock;
+use node_replica::{ReadError, ReadPage, WriteCause, WriteError};
 
 /// The most bytes of the rows from which the images of one partition are made.
 const OLD_ROWS_BYTES_MAX: u64 = 4 << 20;
-
-/// Further copies of a late write would only add to the load of slow replicas.
-const COPIES_MAX: u32 = 2;
 
 /// A client's write to one partition of a table with CDC.
 pub(crate) struct CapturedWrite<'w> {
@@ -90,66 +82,4 @@ fn read_failed(error: ReadError) -> WriteError {
         ReadError::Failed(_) | ReadError::Tombstones(_) => WriteError::Failed,
     };
     kind(WriteCause::CdcImages(error.to_string().into()))
-}
-
-fn is_late(writer: &ReplicatedWriter, write: &mut Mutation) -> bool {
-    let now = writer.local.replica().clock().newest_time();
-    !injected_bug!(writer.local.state().local.bugs, CdcWithoutLateCopy)
-        && copy_if_late(&mut write.update, now)
-}
-
-const fn count_copy(copies: &mut u32) -> Result<(), WriteError> {
-    *copies += 1;
-    if *copies > COPIES_MAX {
-        return Err(WriteError::Unknown(WriteCause::CdcTooLate));
-    }
-    Ok(())
-}
-
-/// To be called before writes are acknowledged. They were planned in the state of that time.
-pub(crate) async fn copy_late_writes(
-    writer: &Rc<ReplicatedWriter>,
-    mut writes: Vec<Mutation>,
-    planned: WriteTime,
-    context: RequestContext,
-) -> Result<(), WriteError> {
-    let mut copies = 0;
-    loop {
-        writes.retain_mut(|write| is_late(writer, write));
-        if writes.is_empty() {
-            return Ok(());
-        }
-        count_copy(&mut copies)?;
-        let state = writer.local.state();
-        check_same_tables(&state, &writes, planned)?;
-        let targets = writer.targets(&state, writes.clone(), context.level)?;
-        let writing = writer.write(&state, targets, None, context.deadline);
-        drop(state);
-        writing.await?;
-    }
-}
-
-/// The same for the update of a Paxos commit, which a truncation after this one has voided.
-pub(crate) async fn copy_late_commit(
-    writer: &Rc<ReplicatedWriter>,
-    mut write: Mutation,
-    truncation: WriteTime,
-    context: RequestContext,
-) -> Result<(), WriteError> {
-    let mut copies = 0;
-    while is_late(writer, &mut write) {
-        count_copy(&mut copies)?;
-        let state = writer.local.state();
-        let table = state.schema.table_by_id(write.table);
-        let table = table.filter(|table| state.last_truncation([table.id]) == truncation);
-        let quorum =
-            table.and_then(|table| Quorum::for_write(&state, table, context.level, write.token));
-        let Some(quorum) = quorum else { break };
-        writer.check_available(&state, &quorum)?;
-        let (copy, derived) = (write.clone(), Derived::default());
-        let writing = writer.write_derived(&state, quorum, copy, derived, context.deadline);
-        drop(state);
-        writing.await?;
-    }
-    Ok(())
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::cdc::{
-    FeedKey, FeedPage, FeedPosition, MAX_DELAY_MICROS, PositionError, RecordMerge, oldest_kept,
+    FeedKey, FeedPage, FeedPosition, MAX_DELAY_MICROS, MergedRecords, PositionError, RecordMerge,
+    oldest_kept,
 };
 use cql_mutation::{Order, Slice, Slices};
 use cql_schema::Table;
@@ -31,6 +32,9 @@ const LAG_MICROS: i64 = MAX_DELAY_MICROS + 3 * MICROS;
 /// Every step visits all tablets, so a reader that has caught up lets changes gather for this long.
 const EVENTUAL_STEP: Duration = Duration::from_secs(1);
 const STRONG_STEP: Duration = Duration::from_millis(100);
+
+/// No change is due for this long if an eventually consistent log has none beyond the frontier.
+const IDLE_STEP: Duration = Duration::from_secs(3);
 
 /// The tablets of an idle table commit the time this often, so that positions do not expire.
 const RENEWAL_SECONDS: u32 = 60;
@@ -184,6 +188,15 @@ impl Poll<'_> {
             if !is_current {
                 return Ok(page);
             }
+            if let Some(empty) = self.look_ahead(page.position()).await? {
+                page = empty;
+                self.pause(IDLE_STEP).await;
+                if self.waits_until.has_passed() && self.truncation() == page.position().truncation
+                {
+                    return Ok(page);
+                }
+                continue;
+            }
             let has_caught_up = self.step(&mut page, std::mem::take(&mut may_renew)).await?;
             if page.is_empty() && has_caught_up && self.base.is_strongly_consistent {
                 self.await_write(page.position()).await?;
@@ -315,23 +328,9 @@ impl Poll<'_> {
         if frontier <= position.key {
             return Ok(true);
         }
-        let FeedRequest {
-            feed,
-            streams,
-            limit,
-            ..
-        } = self.request;
-        let slices = Slices::new([Slice {
-            start: position.key.end(),
-            end: frontier.end(),
-        }]);
-        let stream_count = streams.end().index() - streams.start().index() + 1;
-        let partitions = tablets.len().max(stream_count.into()) as u64;
-        let merge = RecordMerge::new(slices, Order::Forward, true, *limit, partitions);
+        let FeedRequest { feed, limit, .. } = self.request;
         let merged = self
-            .feed
-            .logs
-            .merge(&self.read, &tablets, *streams.end(), merge)
+            .merge(&tablets, (position.key, frontier), *limit)
             .await?;
         // Records may have expired during the read. A tablet that was split meanwhile may have logged
         // a prepared transaction in the half that was read first.
@@ -342,6 +341,44 @@ impl Poll<'_> {
             page.add((self.base, feed), &merged, frontier, *limit)?;
         }
         Ok(page.position().key == frontier)
+    }
+
+    async fn merge(
+        &self,
+        tablets: &[Tokens],
+        (after, last): (FeedKey, FeedKey),
+        limit: u64,
+    ) -> Result<MergedRecords, ReadError> {
+        let slices = Slices::new([Slice {
+            start: after.end(),
+            end: last.end(),
+        }]);
+        let streams = &self.request.streams;
+        let stream_count = streams.end().index() - streams.start().index() + 1;
+        let partitions = tablets.len().max(stream_count.into()) as u64;
+        let merge = RecordMerge::new(slices, Order::Forward, true, limit, partitions);
+        self.feed
+            .logs
+            .merge(&self.read, tablets, *streams.end(), merge)
+            .await
+    }
+
+    /// After a step without changes in an eventually consistent table, looks beyond the frontier. If
+    /// nothing is there either, returns an empty page up to the frontier.
+    async fn look_ahead(&self, position: &FeedPosition) -> Result<Option<FeedPage>, ReadError> {
+        let now = self.now();
+        let frontier = FeedKey::after(WriteTime(now.0 - LAG_MICROS));
+        let was_idle = position.key == FeedKey::after(position.key.time);
+        if self.base.is_strongly_consistent || !was_idle || frontier <= position.key {
+            return Ok(None);
+        }
+        let ahead = (position.key, FeedKey::after(now));
+        let merged = self.merge(&self.tablets()?, ahead, 1).await?;
+        let mut page = FeedPage::new(position.clone());
+        if self.check(position)? {
+            page.add((self.base, &self.request.feed), &merged, frontier, 1)?;
+        }
+        Ok((page.is_empty() && page.position().key == frontier).then_some(page))
     }
 
     /// Returns when a strongly consistent table may have a write after a position.

@@ -16,13 +16,13 @@ use node_replica::{
 };
 
 use super::Coordinator;
-use crate::cdc::{CapturedWrite, copy_late_writes};
+use crate::cdc::CapturedWrite;
 use crate::options::RequestOptions;
 use crate::plan::{WriteKind, WritePath, plan_list_write, plan_write};
 use crate::read::ReadOutcome;
 use crate::strong_batch;
 use crate::strong_write::{StrongWrite, by_partition};
-use crate::write::{CONCURRENCY, PendingWrite, WriteOutcome, WriteTargets};
+use crate::write::{CONCURRENCY, PendingWrite, WriteOutcome, WriteTargets, copy_late_writes};
 
 /// A write that has left its inline path, or never had one.
 struct ClientWrite {
@@ -31,6 +31,13 @@ struct ClientWrite {
     context: RequestContext,
     /// The time of the state in which it was planned. A later table with the same id rejects it.
     planned: WriteTime,
+}
+
+/// Whether a path makes the copies for feeds by itself. The only replica does, unless the write waits for its views.
+fn copies_late_writes(path: WritePath, state: &ShardView, mutations: &[Mutation]) -> bool {
+    path == WritePath::Replicated
+        || matches!(path, WritePath::Inline(_) | WritePath::OtherShard(_))
+            && !tables_of(mutations).any(|table| state.has_views(table))
 }
 
 impl Coordinator {
@@ -136,10 +143,7 @@ impl Coordinator {
             };
             write.capture(self.ids.next(), found)?;
         }
-        // The only replica makes the copy of a late write by itself, unless that waits for its views.
-        let is_local = matches!(path, WritePath::Inline(_) | WritePath::OtherShard(_))
-            && !tables_of(&mutations).any(|table| state.has_views(table));
-        if reads.is_empty() && is_local {
+        if reads.is_empty() && copies_late_writes(path, state, &mutations) {
             return self.execute_write(state, path, mutations, options, kind, None);
         }
         let mut write = ClientWrite {
@@ -150,7 +154,18 @@ impl Coordinator {
         };
         let coordinator = Rc::clone(self);
         Ok(WriteOutcome::Pending(Box::pin(async move {
-            if !reads.is_empty() {
+            if let [only] = &mut write.mutations[..]
+                && let Some((_, table, outcome)) = reads.pop()
+            {
+                let page = coordinator.await_read(outcome, read_options).await;
+                let (table, clock) = (&table, &*coordinator.clock);
+                CapturedWrite {
+                    table,
+                    write: only,
+                    clock,
+                }
+                .capture(coordinator.ids.next(), Some(page))?;
+            } else if !reads.is_empty() {
                 Box::pin(coordinator.capture_with_images(
                     &mut write.mutations,
                     reads,
@@ -217,18 +232,13 @@ impl Coordinator {
         let (state, options) = (self.local.state(), context.level.into());
         check_same_tables(&state, &mutations, planned)?;
         let path = self.plan_write(&state, &mutations, context.level, kind)?;
-        let outcome = self.execute_write(
-            &state,
-            path,
-            mutations.clone(),
-            options,
-            kind,
-            Some(&context),
-        )?;
+        let kept = (!copies_late_writes(path, &state, &mutations)).then(|| mutations.clone());
+        let outcome = self.execute_write(&state, path, mutations, options, kind, Some(&context))?;
         drop(state);
         let position = self.await_write(outcome, options).await?;
         self.durable_at(position).await.map_err(ApplyError::Log)?;
-        let copying = copy_late_writes(&self.writer, mutations, planned, context);
+        let Some(mutations) = kept else { return Ok(()) };
+        let copying = Box::pin(copy_late_writes(&self.writer, mutations, planned, context));
         copying.await.map_err(WriteError::into_partial)
     }
 

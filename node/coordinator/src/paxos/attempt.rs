@@ -21,10 +21,9 @@ use super::old_commit::update_to_resend;
 use super::prune::Committed;
 use super::round::Acceptors;
 use super::service::{CasOptions, Paxos};
-use crate::cdc::copy_late_commit;
 use crate::quorum::Quorum;
 use crate::read::PagedRead;
-use crate::write::{Derived, PendingWrite};
+use crate::write::{Derived, PendingWrite, copy_late_commit};
 
 /// What a transaction does once nothing is in progress.
 #[derive(Clone, Copy)]

@@ -127,6 +127,7 @@ impl InFlightWrites {
             assigned,
             hint_policy,
             deadline,
+            in_time_until: None,
         };
         let (client, decision) = oneshot::channel();
         let (id, request, origin) = self.open(

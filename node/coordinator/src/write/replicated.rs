@@ -6,10 +6,13 @@ use cql_mutation::Mutation;
 use cql_types::{Consistency, WriteTime};
 use node_env::Deadline;
 use node_replica::truncation::{check_same_tables, fence_of, tables_of};
-use node_replica::{LocalShards, Origin, ShardView, ShardWrite, WriteError, group_by_shard};
+use node_replica::{
+    LocalShards, Origin, RequestContext, ShardView, ShardWrite, WriteError, group_by_shard,
+};
 use smallvec::SmallVec;
 
 use super::in_flight::InFlightWrites;
+use super::late_copies::{copy_late_writes, in_time_until};
 use super::live_replicas::LiveReplicaCache;
 use super::outcome::{PendingWrite, WriteOutcome};
 use super::response_handler::{
@@ -40,8 +43,14 @@ impl Conclude for ReplicatedWriter {
     fn conclude(
         self: Rc<Self>,
         mut sent: SmallVec<[SentWrite; 1]>,
-        attempt: Attempt,
+        mut attempt: Attempt,
     ) -> PendingWrite {
+        if attempt.in_time_until.take().is_some() {
+            let writes = Vec::from_iter(sent.iter().flat_map(|(request, _)| request.mutations()));
+            let writing = Rc::clone(&self).conclude(sent, attempt);
+            let context = RequestContext::new(&self.local.state(), attempt.level, attempt.deadline);
+            return self.then_copy(writing, writes, attempt.planned, context);
+        }
         Box::pin(async move {
             let (mut failure, mut is_partial, mut is_stale) = (None, false, false);
             for (_, decision) in &mut sent {
@@ -88,7 +97,7 @@ impl ReplicatedWriter {
         deadline: Deadline,
     ) -> Result<WriteOutcome, WriteError> {
         if self.local.replica().fast_paths().is_enabled()
-            && let [Mutation { table, token, .. }] = mutations[..]
+            && let [ref write @ Mutation { table, token, .. }] = mutations[..]
             && let Some(replicas) = self.live_replicas.get(state, table, token, level)
             && !self.remote.is_any_marked_down(replicas.quorum.hosts())
         {
@@ -100,6 +109,7 @@ impl ReplicatedWriter {
                 assigned,
                 hint_policy: HintPolicy::Hint,
                 deadline,
+                in_time_until: in_time_until(self, write),
             };
             let writer = Rc::<Self>::downgrade(self);
             let completion = self
@@ -107,9 +117,30 @@ impl ReplicatedWriter {
                 .send_to_live(state, &replicas, mutations, attempt, writer);
             return Ok(WriteOutcome::InFlight(completion));
         }
+        let captured = mutations.iter().filter(|one| one.update.capture.is_some());
+        let captured = Vec::from_iter(captured.cloned());
         let groups = self.group_by_replicas(state, mutations, level)?;
-        let writing = self.write_groups(state, groups, assigned, HintPolicy::Hint, deadline);
+        let mut writing = self.write_groups(state, groups, assigned, HintPolicy::Hint, deadline);
+        if !captured.is_empty() {
+            let context = RequestContext::new(state, level, deadline);
+            writing = Rc::clone(self).then_copy(writing, captured, state.time(), context);
+        }
         Ok(WriteOutcome::Pending(writing))
+    }
+
+    /// Awaits a write, and then copies those of its mutations that are late for feeds.
+    fn then_copy(
+        self: Rc<Self>,
+        writing: PendingWrite,
+        writes: Vec<Mutation>,
+        planned: WriteTime,
+        context: RequestContext,
+    ) -> PendingWrite {
+        Box::pin(async move {
+            writing.await?;
+            let copying = copy_late_writes(&self, writes, planned, context);
+            copying.await.map_err(WriteError::into_partial)
+        })
     }
 
     /// Where mutations are to be written.
@@ -222,6 +253,7 @@ impl ReplicatedWriter {
             assigned,
             hint_policy,
             deadline,
+            in_time_until: None,
         };
         let begin = |group| {
             self.in_flight.send(

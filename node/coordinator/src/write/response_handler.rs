@@ -69,6 +69,8 @@ pub(super) struct Attempt {
     pub(super) assigned: Option<WriteTime>,
     pub(super) hint_policy: HintPolicy,
     pub(super) deadline: Deadline,
+    /// A write to a table with CDC that succeeds after this may need a copy for feeds.
+    pub(super) in_time_until: Option<Deadline>,
 }
 
 /// The request to one group of replicas, and their decision.
@@ -83,7 +85,7 @@ pub(super) trait Conclude {
 /// Who waits for the decision.
 pub(super) enum Client {
     Future(oneshot::Sender<Decision>),
-    /// The write gets a future only if it fails.
+    /// The write gets a future only if it fails, or is late for a feed.
     Completion {
         promise: Promise<Result<WriteOutcome, WriteError>>,
         writer: Weak<dyn Conclude>,
@@ -131,7 +133,13 @@ impl WriteResponseHandler {
         match client {
             // It may have left.
             Client::Future(sender) => drop(sender.send(decision)),
-            Client::Completion { promise, .. } if decision.written.is_ok() => {
+            Client::Completion {
+                promise, attempt, ..
+            } if decision.written.is_ok()
+                && !attempt
+                    .in_time_until
+                    .is_some_and(|until| until.has_passed()) =>
+            {
                 promise.complete(Ok(WriteOutcome::Local(LogPosition::NONE)));
             }
             Client::Completion {
