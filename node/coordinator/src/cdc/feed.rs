@@ -337,6 +337,14 @@ impl Poll<'_> {
         let is_valid = self.check(&position)?
             && self.truncation() == position.truncation
             && (!self.base.is_strongly_consistent || self.tablets()? == tablets);
+        if is_valid && matches!(self.request.start, FeedStart::Oldest) {
+            // The first rows have the position before them, which would otherwise be about to expire.
+            let mut first = FeedPage::new(position.clone());
+            first.add((self.base, feed), &merged, frontier, 1)?;
+            let before = FeedKey::after(first.position().key.time.previous());
+            let key = position.key.max(before);
+            *page = FeedPage::new(FeedPosition { key, ..position });
+        }
         if is_valid {
             page.add((self.base, feed), &merged, frontier, *limit)?;
         }

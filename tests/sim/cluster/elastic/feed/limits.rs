@@ -2,12 +2,13 @@
 
 use cql_protocol::ErrorCode;
 use cql_types::Consistency::Quorum;
+use messina_sim::changes::Operation;
 use node_env::injection::Action;
 use tokio::time::sleep;
 
 use super::super::SECOND;
 use super::super::strong::{answer, too_many_deletes};
-use super::{DEFAULT, DISABLED, ENABLED, Reader, Setup, alter, insert, write};
+use super::{DEFAULT, DISABLED, ENABLED, Reader, Setup, alter, insert, page, write};
 use crate::machine::run;
 
 const ALONE: Setup = Setup {
@@ -55,7 +56,10 @@ fn a_single_node_replays_and_captures_a_batch_from_before_cdc() {
         let mut reader = Reader::from_now(node).await;
         sleep(130 * SECOND).await;
         assert_eq!(node.run(Quorum, "SELECT p FROM k.t").await, [1]);
-        assert_eq!(reader.keys(node).await, [1]);
+        // A replay replaces each row that it changes.
+        let rows = reader.rows(node).await;
+        let changes = Vec::from_iter(rows.iter().map(|row| (row.operation, row.key.0)));
+        assert_eq!(changes, [(Operation::RowDelete, 1), (Operation::Insert, 1)]);
     });
 }
 
@@ -72,5 +76,18 @@ fn a_feed_works_with_a_ttl_below_its_lag() {
         .await;
         write(cluster.node(1), 1).await;
         assert_eq!(Reader::default().keys(cluster.node(1)).await, [1]);
+    });
+}
+
+#[test]
+fn a_position_within_the_oldest_change_lasts_as_long_as_that_change() {
+    run(1, async {
+        let cdc = "'enabled': true, 'postimage': true";
+        let cluster = Setup { cdc, ..ALONE }.start().await;
+        let node = cluster.node(1);
+        write(node, 1).await;
+        let (_, position) = page(node, "0x").await.unwrap().rows.remove(0);
+        sleep(70 * SECOND).await;
+        assert_eq!(Reader(position).keys(node).await, [1, 1]);
     });
 }
