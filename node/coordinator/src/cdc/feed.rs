@@ -13,6 +13,7 @@ use cql_mutation::cdc::{
 use cql_mutation::{Order, Slice, Slices};
 use cql_schema::Table;
 use cql_types::{CdcStream, Consistency, WriteTime, length_u32};
+use node_cluster::ClusterState;
 use node_env::Deadline;
 use node_replica::{
     LogPosition, ReadCause, ReadDeadline, ReadError, ReadPage, RequestContext, WriteError,
@@ -395,11 +396,20 @@ impl Poll<'_> {
         let count = length_u32(tablets.len());
         if let Ok(_permits) = self.feed.watches.try_acquire_many(count) {
             let groups = self.groups(&tablets, position.truncation);
-            if let Ok(true) = self
-                .waits_until
-                .run(groups.await_write(position.key.time))
-                .await
-            {
+            // No Raft group tells of a schema change or a truncation.
+            let has_changed = |state: &ClusterState| {
+                let base = state.schema.table_by_id(self.base.id);
+                base.is_none_or(|base| base.version != self.base.version)
+                    || state.truncation(self.base.id) > position.truncation
+            };
+            let waiting = async {
+                tokio::select! {
+                    biased;
+                    is_written = groups.await_write(position.key.time) => is_written,
+                    _ = self.feed.logs.reader.local.await_state(has_changed) => true,
+                }
+            };
+            if let Ok(true) = self.waits_until.run(waiting).await {
                 return Ok(());
             }
         }

@@ -3,6 +3,7 @@
 use cql_protocol::ErrorCode;
 use cql_types::Consistency::Quorum;
 use messina_sim::changes::Operation;
+use node_env::Deadline;
 use node_env::injection::Action;
 use tokio::time::sleep;
 
@@ -89,5 +90,22 @@ fn a_position_within_the_oldest_change_lasts_as_long_as_that_change() {
         let (_, position) = page(node, "0x").await.unwrap().rows.remove(0);
         sleep(70 * SECOND).await;
         assert_eq!(Reader(position).keys(node).await, [1, 1]);
+    });
+}
+
+#[test]
+fn a_long_poll_ends_with_a_schema_change_or_a_truncation() {
+    run(1, async {
+        let cluster = ALONE.start().await;
+        let node = cluster.node(1);
+        for statement in ["ALTER TABLE k.t ADD added int", "TRUNCATE k.t"] {
+            let after = format!("{} USING TIMEOUT 1h", Reader::from_now(node).await.0);
+            let polling = Deadline::after(20 * SECOND).run(page(node, &after));
+            let (response, _) = tokio::join!(polling, async {
+                sleep(SECOND).await;
+                node.run(Quorum, statement).await
+            });
+            assert!(matches!(response, Ok(Ok(_))), "{statement}");
+        }
     });
 }
