@@ -37,7 +37,8 @@ pub trait RoleApi {
     /// Creates or replaces a CIDR group, or drops it if `cidrs` is `None`.
     ///
     /// # Errors
-    /// [`AdminError::Rejected`] for an invalid name or network; [`AdminError::Failed`] without a quorum.
+    /// [`AdminError::Rejected`] for an invalid name or network; [`AdminError::Failed`] without a quorum;
+    /// [`AdminError::Timeout`] if the change is committed, but a node has not confirmed it.
     fn set_cidr_group(
         &self,
         name: &str,

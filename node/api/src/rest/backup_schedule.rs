@@ -47,7 +47,7 @@ const SET: &[Parameter] = &[
     ),
     Parameter::optional(
         "no_check",
-        "`true` to set the schedule although nodes cannot use the location now",
+        "`true` to set the schedule although nodes cannot use the location now, or although the cluster that takes it over has no tables",
     ),
 ];
 const RESUME: &[Parameter] = &[Parameter::optional(
