@@ -107,8 +107,9 @@ pub(crate) async fn check_on_all_nodes(
     };
     // The error of a node suggests --no-check, which skips the other refusals too, so they come first.
     let begun = ask(steps, first, &check, CheckPhase::Begin).await;
-    if begun.is_err() && takes_over {
-        check_has_tables(node)?;
+    if takes_over && let (Err(refusal), Err(error)) = (check_has_tables(node), &begun) {
+        let why = format!("{refusal}\nIn addition, {error}");
+        return Err(AdminError::Rejected { why });
     }
     let is_foreign = begun?;
     let tried = ask(steps, &live, &check, CheckPhase::Access).await;

@@ -90,6 +90,7 @@ async fn a_cluster_without_tables_does_not_take_over_a_location() {
     refused(&empty, &format!("{set} --take-over"), "has no tables").await;
     let unreadable = "backup schedule set /not/allowed --take-over";
     refused(&empty, unreadable, "has no tables").await;
+    refused(&empty, unreadable, "not every node can use the location").await;
     says(&empty, "backup schedule show", "no backup schedule").await;
     says(&empty, &format!("{set} --no-check"), &location).await;
     refused(
