@@ -36,6 +36,7 @@ mod role_migration;
 mod scans;
 mod scheduled_backups;
 mod schema_agreement;
+mod seed_names;
 mod size_estimates;
 mod tablet_moves;
 mod traces;

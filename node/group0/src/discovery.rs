@@ -8,6 +8,7 @@
 //!
 //! A node that is asked learns of the node that asks. So two nodes that know of each other, directly or not, never
 //! create two clusters: each would have to hear from the other first.
+//! Nobody creates one while a node has a seed name without an address, since that seed cannot be asked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -25,6 +26,8 @@ pub struct Discovery {
     own: (SocketAddr, HostId),
     /// Where others may be, and who is there, once they have responded.
     known: BTreeMap<SocketAddr, Option<HostId>>,
+    /// The nodes, this one included, that have a seed name without an address. Such a seed may belong to a cluster.
+    resolving: BTreeSet<SocketAddr>,
     /// One that belongs to a cluster.
     member: Option<HostId>,
     /// This node has one, or creates one: it says so before it takes part, or another would create a second.
@@ -95,6 +98,9 @@ struct DiscoveryMessage {
     init: Option<InitState>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     group: Option<u128>,
+    /// Whether `known` lacks a seed of the sender. Release 0.4 ignores it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_unresolved_seed: bool,
 }
 
 impl Discovery {
@@ -108,6 +114,7 @@ impl Discovery {
         let mut discovery = Self {
             own: (address, host),
             known: BTreeMap::new(),
+            resolving: BTreeSet::new(),
             member: None,
             is_member: false,
             init: None,
@@ -132,9 +139,22 @@ impl Discovery {
         self.group = group;
     }
 
+    /// Sets whether a seed name of this node has no address. Meanwhile neither it nor a node that asks it creates a cluster.
+    pub fn set_unresolved_seed(&mut self, has_one: bool) {
+        self.set_resolving(self.own.0, has_one);
+    }
+
+    /// The other nodes that have responded in this round, and have an unresolved seed.
+    pub fn resolving_peers(&self) -> impl Iterator<Item = &SocketAddr> {
+        self.resolving
+            .iter()
+            .filter(|node| self.known.get(node).is_some_and(Option::is_some))
+    }
+
     /// Forgets all addresses. Only a node that has found its cluster may.
     pub fn forget_addresses(&mut self) {
         self.known.clear();
+        self.resolving.clear();
     }
 
     /// The bytes of a request.
@@ -193,19 +213,19 @@ impl Discovery {
         }
         self.learn(message.known);
         self.known.insert(by, Some(host));
+        self.set_resolving(by, message.has_unresolved_seed);
         Ok(())
     }
 
     /// The outcome of discovery, once that is known. There is no way back from it.
     #[must_use]
-    pub fn decide(&mut self, knows_all_seeds: bool) -> Option<DiscoveryOutcome> {
+    pub fn decide(&mut self) -> Option<DiscoveryOutcome> {
         if let Some(member) = self.member {
             return Some(DiscoveryOutcome::Join(member));
         }
         let mut others = self.known.values();
-        // A seed whose name leads nowhere yet may belong to a cluster.
-        let is_first =
-            knows_all_seeds && others.all(|host| host.is_some_and(|host| host > self.own.1));
+        let is_first = self.resolving.is_empty()
+            && others.all(|host| host.is_some_and(|host| host > self.own.1));
         self.is_member = is_first;
         is_first.then_some(DiscoveryOutcome::CreateCluster)
     }
@@ -223,6 +243,14 @@ impl Discovery {
         }
     }
 
+    fn set_resolving(&mut self, node: SocketAddr, is_resolving: bool) {
+        if is_resolving {
+            self.resolving.insert(node);
+        } else {
+            self.resolving.remove(&node);
+        }
+    }
+
     fn encode(&self, is_member: bool) -> Vec<u8> {
         body::to_bytes(&DiscoveryMessage {
             host: self.own.1.0.as_u128(),
@@ -230,6 +258,7 @@ impl Discovery {
             known: self.known.keys().copied().chain([self.own.0]).collect(),
             init: self.init,
             group: self.group.map(|group| group.as_u128()),
+            has_unresolved_seed: self.resolving.contains(&self.own.0),
         })
     }
 }
@@ -293,7 +322,7 @@ mod tests {
                 }
                 let (pending, _) = world.nodes[node].pending_requests();
                 if pending.is_empty() {
-                    world.clusters[node] = world.nodes[node].decide(true);
+                    world.clusters[node] = world.nodes[node].decide();
                     world.nodes[node].start_new_round();
                 } else {
                     let to = pending[rng.index(pending.len())];
@@ -313,31 +342,49 @@ mod tests {
         let hosts = [2, 1].map(|host| HostId(Uuid::from_u128(host)));
         let mut one = Discovery::new(address(0), hosts[0], [address(1)]);
         let mut other = Discovery::new(address(1), hosts[1], [address(0)]);
-        assert_eq!((one.decide(true), other.decide(true)), (None, None));
+        assert_eq!((one.decide(), other.decide()), (None, None));
         let mut world = World {
             nodes: vec![one, other],
             clusters: vec![None; 2],
         };
         world.ask(0, 1);
-        assert_eq!(world.nodes[0].decide(true), None, "the other creates it");
+        assert_eq!(world.nodes[0].decide(), None, "the other creates it");
         world.ask(1, 0);
         assert_eq!(
-            world.nodes[1].decide(true),
+            world.nodes[1].decide(),
             Some(DiscoveryOutcome::CreateCluster)
         );
         world.clusters[1] = Some(DiscoveryOutcome::CreateCluster);
         world.nodes[0].start_new_round();
         world.ask(0, 1);
         assert_eq!(
-            world.nodes[0].decide(true),
+            world.nodes[0].decide(),
             Some(DiscoveryOutcome::Join(hosts[1]))
         );
     }
 
     #[test]
+    fn no_cluster_is_created_while_any_node_has_an_unresolved_seed() {
+        for resolving in 0..2 {
+            let hosts = [1, 2].map(|host| HostId(Uuid::from_u128(host)));
+            let nodes = (0..2).map(|node| Discovery::new(address(node), hosts[node], [address(1)]));
+            let mut world = World {
+                nodes: nodes.collect(),
+                clusters: vec![None; 2],
+            };
+            for (has_one, outcome) in [(true, None), (false, Some(DiscoveryOutcome::CreateCluster))]
+            {
+                world.nodes[resolving].set_unresolved_seed(has_one);
+                world.ask(0, 1);
+                assert_eq!(world.nodes[0].decide(), outcome, "node {resolving}");
+            }
+        }
+    }
+
+    #[test]
     fn a_single_node_decides_immediately() {
         let mut alone = Discovery::new(address(0), HostId::default(), [address(0)]);
-        assert_eq!(alone.decide(true), Some(DiscoveryOutcome::CreateCluster));
+        assert_eq!(alone.decide(), Some(DiscoveryOutcome::CreateCluster));
         assert!(
             Discovery::new(address(0), HostId::default(), [])
                 .handle_response(address(1), b"x")

@@ -79,6 +79,8 @@ impl DiscoveryClient {
         };
         let mut next_warning = Deadline::after(RESPONSE_TIMEOUT);
         let mut failures = SeedFailures::default();
+        // Peers may ask during the first lookup.
+        self.discovery.borrow_mut().set_unresolved_seed(true);
         loop {
             let stored = discovery::read(system_cache, &key)?;
             self.discovery.borrow_mut().learn(
@@ -88,11 +90,17 @@ impl DiscoveryClient {
             );
             let seeds = self.seeds.resolve().await;
             // A further address of a name counts once a node has responded there.
-            let further = seeds.others.difference(&seeds.firsts);
+            let mut further = &seeds.others - &seeds.firsts;
+            // These may have found a member since, while a silent node holds up the next round.
+            further.extend(self.discovery.borrow().resolving_peers());
             let request = self.discovery.borrow().request();
-            join_all(further.map(|address| self.query(*address, &request))).await;
+            join_all(further.iter().map(|address| self.query(*address, &request))).await;
             self.discovery.borrow_mut().learn(seeds.firsts);
             let unknown_names = seeds.unresolved;
+            let has_unresolved = !unknown_names.is_empty();
+            self.discovery
+                .borrow_mut()
+                .set_unresolved_seed(has_unresolved);
             let round = self.query_all().await;
             let mut frame = LocalFrame::on(system_cache);
             for (host, address) in self.discovery.borrow().addresses() {
@@ -109,7 +117,7 @@ impl DiscoveryClient {
                 store.write(&frame).await?;
                 *system_cache = frame.system_cache().clone();
             }
-            let found = self.discovery.borrow_mut().decide(unknown_names.is_empty());
+            let found = self.discovery.borrow_mut().decide();
             match found {
                 Some(DiscoveryOutcome::Join(member)) => {
                     let mut advertised = self.address_book.advertised.borrow_mut();
@@ -120,15 +128,13 @@ impl DiscoveryClient {
                 None => {}
             }
             let founder = self.discovery.borrow().addresses().min();
-            failures.record(round, founder.is_some() || !unknown_names.is_empty())?;
-            let (pending, _) = self.discovery.borrow().pending_requests();
-            if pending.is_empty() {
-                // Another one is to found the cluster.
-                self.discovery.borrow_mut().start_new_round();
-            }
+            failures.record(round, founder.is_some() || has_unresolved)?;
             if next_warning.has_passed() {
                 next_warning = Deadline::after(WARNING_PERIOD);
-                let silent = Vec::from_iter(failures.describe().chain(unknown_names));
+                let mut silent = Vec::from_iter(failures.describe().chain(unknown_names));
+                silent.extend(self.discovery.borrow().resolving_peers().map(|peer| {
+                    format!("node {peer} (it cannot resolve a seed, which its log names)")
+                }));
                 let wait = match founder.filter(|_| silent.is_empty()) {
                     Some((_, address)) => format!(
                         "node {address} is to create the cluster, and its log says what it waits for"
@@ -141,6 +147,11 @@ impl DiscoveryClient {
                 };
                 tracing::warn!(target: LOGGER, "waiting for other nodes: {wait}");
                 startup.set_wait(Some(format!("waiting for other nodes: {wait}")));
+            }
+            let (pending, _) = self.discovery.borrow().pending_requests();
+            if pending.is_empty() {
+                // Another one is to found the cluster.
+                self.discovery.borrow_mut().start_new_round();
             }
             tokio::time::sleep(ROUND_PERIOD).await;
         }
