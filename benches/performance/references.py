@@ -55,8 +55,8 @@ def _summaries(figures: Figures) -> list[Summary]:
     return [
         Summary(
             "docs/operations/engines.md",
-            "up to a tenth",
-            1 < max(reads) <= 1.1,
+            "about as much CPU",
+            0.9 <= max(reads) <= 1.1,
             f"a highest ratio of {max(reads):.2f}",
         ),
         Summary(

@@ -108,7 +108,7 @@ def manual(tmp_path: Path) -> Path:
     """Pages that agree with `OUTPUTS`, except on Zstandard, strong reads and replay."""
     pages = {
         "README.md": f"Before. {readme.BEGIN} the old headline {readme.END} After.",
-        "docs/operations/engines.md": "up to a tenth",
+        "docs/operations/engines.md": "about as much CPU",
         "docs/operations/sizing.md": "about two seconds for each GB",
         "docs/guide/strong-consistency.md": "A plain write or a read takes more CPU",
         references.PAGE: "the old page",
@@ -122,7 +122,7 @@ def manual(tmp_path: Path) -> Path:
 def test_stale_sentences_and_links_are_named(manual: Path) -> None:
     (manual / "README.md").write_text("\n[a](performance.md#gone)")
     assert [*references.stale_sentences(manual, FIGURES)] == [
-        'docs/operations/engines.md: "up to a tenth" disagrees with a highest ratio of 2.00',
+        'docs/operations/engines.md: "about as much CPU" disagrees with a highest ratio of 2.00',
         (
             'docs/guide/strong-consistency.md: "A plain write or a read takes more CPU" disagrees with'
             " ratios of 1.20 for a write, 0.40 for a conditional one and 0.40 for a read"
