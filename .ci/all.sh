@@ -79,18 +79,18 @@ slow_check() {
 slow_check rustdoc '*/src/*.rs' '*.tables'
 slow_check packages node/server/{packaging,pyproject.toml,build.rs} '*Cargo.toml' Cargo.lock tests/packages
 mapfile -t fuzzed < <(git grep -lE '(fn|mod) fuzz' -- '*/src/*.rs')
-slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*' schema-dsl/{src,compiler/src} node/{auth,config,rpc,tls}/src \
-  node/api-types/src/{credentials,reports}.rs node/cluster/src/restore_marker.rs 'node/*/src/'{compression,format,fuzz,message}'*'
-slow_check console tests/console node/{api,api-types} node/server/packaging/{monitoring,python} \
-  node/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
-slow_check s3 tests/s3 Cargo.lock node/backup node/repository node/snapshot node/cluster/src/{hex_id,restore_marker}.rs \
-  node/{archive,backup-format,backup-jobs} tests/cluster/backup/random_times.rs node/nodetool/src/{client,http_client,remote}.rs
+slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*' schema-dsl/{src,compiler/src} node/metadata/auth/src node/base/{config,rpc,tls}/src \
+  node/rest/api-types/src/{credentials,reports}.rs node/metadata/cluster/src/restore_marker.rs 'node/*/src/'{compression,format,fuzz,message}'*'
+slow_check console tests/console node/rest node/server/packaging/{monitoring,python} \
+  node/services/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
+slow_check s3 tests/s3 Cargo.lock node/tools/backup node/backup node/metadata/cluster/src/{hex_id,restore_marker}.rs \
+  tests/cluster/backup/random_times.rs node/tools/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
   cannot_run s3 'neither micromamba nor SeaweedFS is installed'
   unset 'due[s3]'
 fi
-slow_check kubernetes tests/kubernetes node/server/packaging/{helm,monitoring,Dockerfile} node/{config,group0,membership,nodetool,topology}/src \
-  node/api/src/probes.rs node/server/src/{boot,process.rs,readiness.rs,run.rs,signals.rs}
+slow_check kubernetes tests/kubernetes node/server/packaging/{helm,monitoring,Dockerfile} node/{base/config,metadata/{group0,topology},services/membership,tools/nodetool}/src \
+  node/rest/api/src/probes.rs node/server/src/{boot,process.rs,readiness.rs,run.rs,signals.rs}
 if [[ -v due[kubernetes] ]] && ! { has micromamba dpkg && unshare --mount --net true; }; then
   cannot_run kubernetes 'it needs micromamba, dpkg, and root with namespaces'
   unset 'due[kubernetes]'

@@ -23,7 +23,7 @@ import time
 from pathlib import Path
 
 ADDRESS = ("127.0.9.1", 9042)
-TESTDATA = Path(__file__).resolve().parent.parent / "node/rpc/testdata"
+TESTDATA = Path(__file__).resolve().parent.parent / "node/base/rpc/testdata"
 ERROR, STARTUP, QUERY, AUTH_RESPONSE = 0, 1, 7, 15
 SECONDS = 5
 PARTITIONS = 16

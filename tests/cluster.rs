@@ -192,8 +192,12 @@ async fn kill_each_under_load(shards: &[u32], options: &[&str]) {
 
 #[tokio::test]
 async fn no_write_fails_or_is_lost_while_each_node_is_killed_in_turn() {
-    let [certificate, key, authority] = ["node.pem", "node.key", "authority.pem"]
-        .map(|name| format!("{}/../node/rpc/testdata/{name}", env!("CARGO_MANIFEST_DIR")));
+    let [certificate, key, authority] = ["node.pem", "node.key", "authority.pem"].map(|name| {
+        format!(
+            "{}/../node/base/rpc/testdata/{name}",
+            env!("CARGO_MANIFEST_DIR")
+        )
+    });
     let tls = format!(
         "{{internode_encryption: all, certificate: {certificate:?}, keyfile: {key:?}, truststore: {authority:?}}}"
     );

@@ -122,7 +122,12 @@ async fn protected_endpoints_need_a_superuser_or_the_token_and_are_audited() {
     assert!(node.terminate().await.success());
 
     // An authenticator that takes no passwords takes none by REST.
-    let tls = |name: &str| format!("{}/../node/rpc/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
+    let tls = |name: &str| {
+        format!(
+            "{}/../node/base/rpc/testdata/{name}",
+            env!("CARGO_MANIFEST_DIR")
+        )
+    };
     let tls = format!(
         "--client-encryption-options={{enabled: true, require_client_auth: true, certificate: {:?}, keyfile: {:?}, truststore: {:?}}}",
         tls("node.pem"),

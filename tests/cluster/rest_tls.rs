@@ -9,12 +9,18 @@ use tokio::time::{sleep, timeout};
 
 /// `ca.pem` has signed `plain.pem`, which names 127.0.0.1 and has the key `p256.key`.
 fn file(name: &str) -> String {
-    format!("{}/../node/tls/testdata/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!(
+        "{}/../node/base/tls/testdata/{name}",
+        env!("CARGO_MANIFEST_DIR")
+    )
 }
 
 /// `authority.pem`, another CA, has signed `node.pem`, which names 127.0.0.1 too.
 fn foreign(name: &str) -> String {
-    format!("{}/../node/rpc/testdata/{name}", env!("CARGO_MANIFEST_DIR"))
+    format!(
+        "{}/../node/base/rpc/testdata/{name}",
+        env!("CARGO_MANIFEST_DIR")
+    )
 }
 
 /// The flag that turns on TLS for `api` or `prometheus`.

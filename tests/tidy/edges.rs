@@ -11,7 +11,7 @@ const ARCHITECTURE: &str = "docs/internals/architecture.md";
 const EVERY_NODE_CRATE: &str = "Crates of `node/` above";
 
 /// The crates of `node/` to which that line does not apply.
-const LOWEST: &[&str] = &["node/env", "node/config"];
+const LOWEST: &[&str] = &["node/base/env", "node/base/config"];
 
 /// The crate that all of `backends/` and `node/` may use.
 const ENCRYPTION: &str = "encryption";
@@ -32,14 +32,14 @@ const GENERATED_MANIFEST: &str = "tests/workspace-hack/Cargo.toml";
 const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("lsm-tree", "backends/lsm"),
     ("fjall", "backends/fjall"),
-    ("raft", "node/raft"),
-    ("axum", "node/api"),
-    ("prometheus-client", "node/api"),
-    ("tokio-rustls", "node/tls"),
+    ("raft", "node/consensus/raft"),
+    ("axum", "node/rest/api"),
+    ("prometheus-client", "node/rest/api"),
+    ("tokio-rustls", "node/base/tls"),
     ("ring", "backends/encryption"),
     ("rskafka", "cql/tools/environment"),
-    ("moka", "node/query"),
-    ("ciborium", "node/rpc"),
+    ("moka", "node/requests/query"),
+    ("ciborium", "node/base/rpc"),
 ];
 
 /// The folder of the client tools, which are the only crates of `cql/` that are not pure.
@@ -61,6 +61,13 @@ struct Dependency<'a> {
 
 fn folder(manifest: &File) -> &str {
     manifest.path.trim_end_matches("/Cargo.toml")
+}
+
+/// The name by which other manifests depend on this crate.
+fn dependency_name(manifest: &File) -> String {
+    let mut lines = manifest.text.lines();
+    let name = lines.find_map(|line| line.strip_prefix("name = ")).unwrap();
+    name.trim_matches('"').replacen("messina-", "", 1)
 }
 
 fn dependencies(manifest: &File) -> Vec<Dependency<'_>> {
@@ -252,7 +259,7 @@ pub(crate) fn cluster_below_storage(tree: &Tree) -> Vec<String> {
     for manifest in tree
         .manifests()
         .filter(|manifest| !manifest.path.starts_with(TOOLS_FOLDER))
-        .filter(|manifest| is_low(&folder(manifest).replace('/', "-")))
+        .filter(|manifest| is_low(&dependency_name(manifest)))
     {
         for Dependency { name, line, .. } in dependencies(manifest) {
             if is_ours(name) && !is_low(name) {

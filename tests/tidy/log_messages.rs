@@ -3,18 +3,18 @@
 use crate::tree::Tree;
 
 /// It lists the files whose messages are cut.
-const REDACTION: &str = "node/monitor/src/redaction.rs";
+const REDACTION: &str = "node/services/monitor/src/redaction.rs";
 
 /// Files whose messages vary only in names and figures.
 const NAMES_ONLY: [&str; 8] = [
-    "node/group0/src/handle.rs",
-    "node/membership/src/clocks/readings.rs",
-    "node/membership/src/discovery.rs",
-    "node/membership/src/group0_recovery.rs",
-    "node/monitor/src/health.rs",
-    "node/monitor/src/reports/statements.rs",
+    "node/metadata/group0/src/handle.rs",
+    "node/services/membership/src/clocks/readings.rs",
+    "node/services/membership/src/discovery.rs",
+    "node/services/membership/src/group0_recovery.rs",
+    "node/services/monitor/src/health.rs",
+    "node/services/monitor/src/reports/statements.rs",
     "node/server/src/boot/stored_names.rs",
-    "node/storage/src/large_data/record.rs",
+    "node/storage/storage/src/large_data/record.rs",
 ];
 
 /// Whether the message of a call, which is given from behind its parenthesis, has a placeholder that is no constant.

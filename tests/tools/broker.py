@@ -9,7 +9,7 @@ from background import TIMEOUT, Background
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-CERTIFICATES = Path(__file__).parents[2] / "node/tls/testdata"
+CERTIFICATES = Path(__file__).parents[2] / "node/base/tls/testdata"
 PARTITIONS = 5
 USER, PASSWORD = "ann", "secret"
 SETTINGS = """

@@ -130,7 +130,7 @@ def test_a_node_that_has_moved_is_ready_only_when_others_can_use_its_replicas(si
 
 
 def test_tls_handshakes_between_nodes_have_the_priority_of_the_shards(site):
-    folder = Path(__file__).parents[2] / "node/rpc/testdata"
+    folder = Path(__file__).parents[2] / "node/base/rpc/testdata"
     files = {"certificate": "node.pem", "keyfile": "node.key", "truststore": "authority.pem"}
     tls = json.dumps({"internode_encryption": "all"} | {key: str(folder / name) for key, name in files.items()})
     seed = site.start("n0", 0, [0], server_encryption_options=tls)

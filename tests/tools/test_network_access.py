@@ -401,7 +401,7 @@ def test_each_mapped_role_must_admit_a_user_of_the_directory(start, tmp_path):
 
 
 def test_a_certificate_is_no_way_around(start):
-    data = Path(__file__).parents[2] / "node/tls/testdata"
+    data = Path(__file__).parents[2] / "node/base/tls/testdata"
     files = {"certificate": "plain.pem", "keyfile": "p256.key", "truststore": "ca.pem"}
     tls = {"enabled": True, "require_client_auth": True} | {key: str(data / name) for key, name in files.items()}
     context = ssl.create_default_context(cafile=data / "ca.pem")

@@ -4,7 +4,7 @@ import ssl
 from pathlib import Path
 from urllib.request import urlopen
 
-DATA = Path(__file__).parents[2] / "node/tls/testdata"
+DATA = Path(__file__).parents[2] / "node/base/tls/testdata"
 
 
 def test_the_console_and_the_metrics_are_served_over_tls(start):

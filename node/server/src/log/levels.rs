@@ -154,7 +154,7 @@ impl LogLevels for NodeLogLevels {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
+    use std::path::{Path, PathBuf};
     use std::sync::Arc;
 
     use tracing::Level;
@@ -189,9 +189,16 @@ mod tests {
     fn every_crate_that_logs_is_a_logger() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut found = Vec::new();
-        for (folder, prefix) in [("node", "node_"), ("backends", "backend_")] {
-            for entry in std::fs::read_dir(root.join(folder)).unwrap() {
-                let path = entry.unwrap().path();
+        let children = |folder: PathBuf| {
+            let entries = std::fs::read_dir(folder).unwrap();
+            Vec::from_iter(entries.map(|entry| entry.unwrap().path()))
+        };
+        let layers = children(root.join("node")).into_iter();
+        let mut node = Vec::from_iter(layers.flat_map(children));
+        node.push(root.join("node/server"));
+        let backends = children(root.join("backends"));
+        for (paths, prefix) in [(node, "node_"), (backends, "backend_")] {
+            for path in paths {
                 let manifest = std::fs::read_to_string(path.join("Cargo.toml")).unwrap_or_default();
                 if manifest
                     .lines()

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Rules, each with the workload that misses it and the seed at which its search begins.
-/// Others have scenarios in `node/group0/src/tests`.
+/// Others have scenarios in `node/metadata/group0/src/tests`.
 const RULES: [(InjectedBug, &str, u64); 23] = [
     (InjectedBug::ForgetMembers, "ddl", 0),
     (InjectedBug::ForgetCommitIndex, "voters", 3),
