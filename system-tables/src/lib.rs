@@ -21,6 +21,9 @@
 //! Cost: a writer makes one row, a reader decodes the columns of the rows it is asked for. Schema objects are
 //! built once per process, on first use.
 
+// This crate is part of the stable API.
+#![warn(missing_docs)]
+
 pub mod home;
 
 pub mod declaration;

@@ -14,6 +14,9 @@
 //! What an engine must do is written in [`contract`], as numbered clauses; [`conformance`] holds a check for each:
 //! one line, [`backend_conformance!`], makes them tests of an engine.
 
+// This crate is part of the stable API.
+#![warn(missing_docs)]
+
 #[doc(hidden)]
 pub mod block_cache;
 mod budget;

@@ -18,6 +18,9 @@
 //!
 //! Master keys and data keys are wiped when they are dropped. `ring` does not wipe the key schedule of a file key.
 
+// The engine API exports types of this crate.
+#![warn(missing_docs)]
+
 mod document;
 mod error;
 mod file_key;

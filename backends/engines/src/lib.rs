@@ -2,6 +2,9 @@
 //!
 //! `cargo run --release -p messina-backend-engines --example scorecard` says what each can do, and what it costs.
 
+// This crate is part of the stable API.
+#![warn(missing_docs)]
+
 use backend::Factory;
 use backend_fjall::FjallFactory;
 use backend_lsm::LsmFactory;

@@ -52,7 +52,6 @@ pub enum TokenKind<K> {
 
 /// Punctuation and operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its sign")]
 pub enum Symbol {
     LeftParen,
     RightParen,

@@ -53,7 +53,6 @@ impl Statement {
 
 /// Every kind of statement.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its statement")]
 pub enum StatementKind {
     Select(Box<Select>),
     Insert(Box<Insert>),

@@ -19,6 +19,9 @@
 //! * Recursion follows the type, never the value, and a type is at most [`MAX_TYPE_DEPTH`] deep.
 //! * Two values are equal under [`compare`] exactly if their clustering encodings are the same bytes.
 
+// This crate is part of the stable API.
+#![warn(missing_docs)]
+
 mod bound;
 mod calendar;
 mod cdc_stream;

@@ -39,6 +39,7 @@ const EXIT_FAIL_STOP: i32 = 3;
 /// Runs the node that arguments, environment and configuration file describe, until it is told to stop. The option
 /// `backend` names one of the `engines`.
 #[must_use]
+#[warn(missing_docs, reason = "this function is part of the stable API")]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     let file_limit = raise_limit();
     let program = std::env::args_os().next().unwrap_or_default();

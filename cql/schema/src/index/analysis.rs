@@ -51,7 +51,6 @@ pub enum Case {
 
 /// A language that has a stemmer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "each variant is named after its language")]
 pub enum Language {
     Danish,
     German,

@@ -1,7 +1,5 @@
 //! The values of options and sub-options that are not set.
 
-#![expect(missing_docs, reason = "each constant is named after its option")]
-
 pub const ADDITIONAL_WRITE_POLICY: &str = "99p";
 pub const ALLOW_AUTO_SNAPSHOT: bool = true;
 pub const BLOOM_FILTER_FP_CHANCE: f64 = 0.01;

@@ -153,7 +153,6 @@ pub enum Permissions {
 
 /// A permission.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its keyword")]
 pub enum Permission {
     Create,
     Alter,

@@ -69,7 +69,6 @@ pub struct CreateTable {
 
 /// What `CREATE TABLE ... LIKE` copies on request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its keywords")]
 pub enum LikeOption {
     Indexes,
     Comments,
@@ -130,7 +129,6 @@ pub enum TableOption {
 
 /// The direction of a clustering column.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its keyword")]
 pub enum Direction {
     Ascending,
     Descending,

@@ -204,7 +204,6 @@ pub struct UsingParameter {
 
 /// The parameters of `USING`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its keyword")]
 pub enum UsingKind {
     Timestamp,
     Ttl,
@@ -244,7 +243,6 @@ pub struct BatchStatement {
 
 /// The statements that a batch may hold.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its statement")]
 pub enum BatchStatementKind {
     Insert(Box<Insert>),
     Update(Box<Update>),

@@ -173,7 +173,6 @@ impl CellMetadata {
 
 /// An operator between two terms. `*`, `/` and `%` bind closer; all of them to the left.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its operator")]
 pub enum ArithmeticOp {
     Add,
     Subtract,

@@ -187,7 +187,6 @@ pub enum InValues {
 
 /// The operators of [`Test::Compare`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "each variant is named after its operator")]
 pub enum ComparisonOperator {
     Equal,
     NotEqual,

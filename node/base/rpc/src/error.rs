@@ -202,7 +202,6 @@ impl RemoteError {
 
 /// Why an outbound connection could not be established.
 #[derive(Debug, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages document variants and fields")]
 pub enum ConnectError {
     #[error("failed to connect to {address}: {error}")]
     Unreachable {
@@ -239,7 +238,6 @@ pub enum ConnectError {
 
 /// Why a node rejects a peer after its hello. The operators of both nodes read the message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages document variants and fields")]
 pub enum Rejection {
     #[error("only encrypted connections are accepted; set server_encryption_options on all nodes")]
     EncryptionRequired,

@@ -155,7 +155,6 @@ pub enum MonitorRequest {
 
 /// Latencies in microseconds; none without operations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the names are those of the statistics")]
 pub struct LatencySummary {
     pub count: u64,
     pub mean: Option<f64>,

@@ -7,7 +7,6 @@ pub type Annotations = BTreeMap<(Annotated, AnnotationKind), String>;
 
 /// What has a comment or label. The first name is that of the keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "the names are CQL's")]
 pub enum Annotated {
     Keyspace(String),
     Type(String, String),
@@ -18,7 +17,6 @@ pub enum Annotated {
 
 /// Which of the two statements sets a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "the names are CQL's")]
 pub enum AnnotationKind {
     Comment,
     SecurityLabel,

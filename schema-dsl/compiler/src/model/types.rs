@@ -85,7 +85,6 @@ impl Type {
 
 /// A type that CQL has of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "the names are CQL's")]
 pub enum Native {
     Ascii,
     BigInt,
