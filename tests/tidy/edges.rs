@@ -52,25 +52,25 @@ const TOOLS: &[&str] = &["cql-client", "cql-environment", "cql-shell", "cql-tran
 const RUNTIMES: &[&str] = &["tokio", "tokio-util", "tokio-rustls", "scylla"];
 
 /// A line of a `[dependencies]` table: the name, and whether its version is the workspace's.
-struct Dependency<'a> {
-    name: &'a str,
-    line: usize,
+pub(crate) struct Dependency<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) line: usize,
     inherited: bool,
-    dev: bool,
+    pub(crate) dev: bool,
 }
 
-fn folder(manifest: &File) -> &str {
+pub(crate) fn folder(manifest: &File) -> &str {
     manifest.path.trim_end_matches("/Cargo.toml")
 }
 
 /// The name by which other manifests depend on this crate.
-fn dependency_name(manifest: &File) -> String {
+pub(crate) fn dependency_name(manifest: &File) -> String {
     let mut lines = manifest.text.lines();
     let name = lines.find_map(|line| line.strip_prefix("name = ")).unwrap();
     name.trim_matches('"').replacen("messina-", "", 1)
 }
 
-fn dependencies(manifest: &File) -> Vec<Dependency<'_>> {
+pub(crate) fn dependencies(manifest: &File) -> Vec<Dependency<'_>> {
     let mut found = Vec::new();
     let mut table = "";
     for (index, line) in manifest.text.lines().enumerate() {

@@ -3,7 +3,7 @@
 use crate::tree::Tree;
 
 /// It lists the files whose messages are cut.
-const REDACTION: &str = "node/services/monitor/src/redaction.rs";
+pub(crate) const REDACTION: &str = "node/services/monitor/src/redaction.rs";
 
 /// Files whose messages vary only in names and figures.
 const NAMES_ONLY: [&str; 8] = [

@@ -10,9 +10,11 @@
 mod builds;
 mod cycles;
 mod edges;
+mod layers;
 mod log_messages;
 mod methods;
 mod modules;
+mod paths;
 mod source;
 mod tokens;
 mod tree;
@@ -33,6 +35,21 @@ fn check(rule: impl Fn(&Tree) -> Vec<String>) {
 #[test]
 fn crates_use_only_what_the_architecture_allows() {
     check(edges::forbidden_edges);
+}
+
+#[test]
+fn no_crate_depends_on_a_higher_layer() {
+    check(layers::upward_dependencies);
+}
+
+#[test]
+fn the_picture_of_the_layers_shows_every_crate() {
+    check(layers::outdated_picture);
+}
+
+#[test]
+fn named_paths_exist() {
+    check(paths::stale_paths);
 }
 
 #[test]
