@@ -1,31 +1,58 @@
 #!/bin/bash
 # Sourced by `.ci/run` and `.ci/run full`, in the kept copy of the checkout.
 
-: "${ci:?}" "${scratch:?}" "${tier:?}"
+: "${cache:?}" "${ci:?}" "${scratch:?}" "${tier:?}"
+
+# So that a run without caches ends within 90 minutes, it begins no optional check after the second of these times. If
+# its build has taken longer than the first, it leaves both processors to the cargo tests.
+build_minutes=35 deadline_minutes=55
 
 install_all_tools
 track_changes "$ci/passed"
+changed_crates=()
+find_changed_crates
 
-# Debug information and incremental builds cost minutes that a run does not get back.
-export CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0
-# No other checkout may build here.
-export CARGO_TARGET_DIR=$ci/target
-target=$CARGO_TARGET_DIR
-programs=$scratch/programs
-# An unoptimised node would build sooner, but it cannot flush as fast as the drivers write, and rejects their writes.
-if [[ $tier == full ]]; then profile=dist; else profile=release; fi
+# The black-box suites get copies of the programs, because other builds replace the files in a target directory.
+tested=$scratch/tested shipping=$scratch/shipping
+if [[ $tier == full ]]; then
+  profile=dist shipping_target=$CARGO_TARGET_DIR
+else
+  # `tests/cluster/build-release` builds here too, so the last release shares the compiled dependencies. Cargo cannot take
+  # its crates for ours, because only ours are incremental. That is not so with `dist`.
+  profile=dev shipping_target=$cache/releases/target
+  bound_cache "$shipping_target" 20
+fi
 
-# Builds without the flags of .cargo/config.toml, as `cargo install --git` does. The black-box tests get copies, because
-# other builds replace the files in the target directory.
-build_programs() {
-  RUSTFLAGS='' cargo build --package messina --profile "$profile"
-  mkdir "$programs"
-  cp "$target/$profile"/{messina,schema-dsl} "$programs"
-  ln -s "$target/debug/examples" "$programs"
+# copy_programs FROM TO
+copy_programs() {
+  mkdir "$2"
+  cp "$1"/{messina,schema-dsl} "$2"
+  ln -s "$CARGO_TARGET_DIR/debug/examples" "$2"
 }
 
-optimized() {
-  RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/optimize-libraries "$@"
+# The second command is that of tests/src/program.rs.
+build_tests() {
+  cargo test --workspace --no-run
+  cargo build --profile test --package messina --package messina-sim --bin messina --bin schema-dsl
+  copy_programs "$CARGO_TARGET_DIR/debug" "$tested"
+}
+
+# as_shipped COMMAND...: builds without the flags of .cargo/config.toml, as `cargo install --git` does.
+as_shipped() {
+  local commit=$MESSINA_COMMIT
+  [[ $tier != full ]] || commit=$(git rev-parse HEAD)
+  RUSTFLAGS='' MESSINA_COMMIT=$commit CARGO_PROFILE_DEV_DEBUG=0 CARGO_TARGET_DIR=$shipping_target "$@"
+}
+
+build_shipping_program() {
+  as_shipped nice cargo build --package messina --profile "$profile"
+  copy_programs "$shipping_target/${profile/#dev/debug}" "$shipping"
+}
+
+# What the test features could hide. The other suites would overload an unoptimised node.
+shipping_program() {
+  [[ -z $release ]] || "$shipping/schema-dsl" breaking --frozen --against "$release" system-tables/tables
+  NODE_BINARY=$shipping/messina cargo test --package messina-tests --test black-box -- golden:: cluster::version::
 }
 
 # Fails on links that lead nowhere. With the examples, dependencies have the features that clippy has checked them with.
@@ -38,14 +65,15 @@ documentation() {
 packages() {
   # The simulator depends on the workspace-hack crate, which has no version.
   cargo package --workspace --exclude messina-sim --no-verify --allow-dirty --quiet --target-dir "$scratch/crates"
-  RUSTFLAGS='' node/server/packaging/build "$profile"
-  tests/packages/run
+  as_shipped node/server/packaging/build "$profile"
+  tests/packages/run "$shipping_target/packages"
   # They lack profile-guided optimisation, so they are not for anyone to install.
-  rm -r "$target/packages"
+  rm -r "$shipping_target/packages"
 }
 
 # A fuzzer takes one processor.
 fuzzing() {
+  tests/fuzz/run --build
   basename -s .hex tests/fuzz/corpus/*.hex |
     FUZZ_SEED=1 xargs -P "$(nproc)" -I TARGET bash -o pipefail -c 'tests/fuzz/run TARGET 20000 30 2>&1 | tail -n 15'
 }
@@ -54,22 +82,28 @@ fuzzing() {
 rolling_upgrade() {
   MESSINA_UPGRADE_FROM=$(tests/cluster/build-release "$release")
   export MESSINA_UPGRADE_FROM
-  cargo test --package messina-tests --test black-box cluster::upgrade::
+  NODE_BINARY=$program cargo test --package messina-tests --test black-box cluster::upgrade::
 }
 
 # cannot_run CHECK REASON
 cannot_run() {
   if [[ $tier == full ]]; then echo "The full tier must run $1, but $2." && exit 1; fi
-  unset "fingerprints[$1]"
   not_run "$1: $2"
 }
 
+# in_time CHECK: whether the check may still begin. Otherwise no pass is recorded, so it stays due.
+in_time() {
+  if [[ $tier == full ]] || ((SECONDS < deadline_minutes * 60)); then return 0; fi
+  not_run "$1: deferred, because this run has taken too long; it is due in the next run"
+  return 1
+}
+
+# is_next CHECK: whether to begin a slow check now.
+is_next() {
+  [[ -v due[$1] ]] && in_time "$1"
+}
+
 step fetch cargo fetch --locked
-# Cargo does not notice that a wrapper has changed.
-if ! cmp -s .ci/optimize-libraries "$ci/optimize-libraries"; then
-  step clean cargo clean --quiet --workspace
-  cp .ci/optimize-libraries "$ci/"
-fi
 
 # slow_check NAME PATHSPEC...
 declare -A due
@@ -80,7 +114,7 @@ slow_check rustdoc '*/src/*.rs' '*.tables'
 slow_check packages node/server/{packaging,pyproject.toml,build.rs} '*Cargo.toml' Cargo.lock tests/packages
 mapfile -t fuzzed < <(git grep -lE '(fn|mod) fuzz' -- '*/src/*.rs')
 slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*' schema-dsl/{src,compiler/src} node/metadata/auth/src node/base/{config,rpc,tls}/src \
-  node/rest/api-types/src/{credentials,reports}.rs node/metadata/cluster/src/restore_marker.rs 'node/*/src/'{compression,format,fuzz,message}'*'
+  node/rest/api-types/src/{credentials,reports}.rs node/metadata/cluster/src/restore_marker.rs 'node/*/src/'{engine/compression,format,fuzz,message}'*'
 slow_check console tests/console node/rest node/server/packaging/{monitoring,python} \
   node/services/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
 slow_check s3 tests/s3 Cargo.lock node/tools/backup node/backup node/metadata/cluster/src/{hex_id,restore_marker}.rs \
@@ -97,43 +131,48 @@ if [[ -v due[kubernetes] ]] && ! { has micromamba dpkg && unshare --mount --net 
 fi
 [[ ! -v due[kubernetes] ]] || has ip || system_packages iproute2
 if ! release=$(tests/cluster/build-release --commit latest) || ! git cat-file -e "$release^{commit}"; then
-  cannot_run rolling-upgrade 'this clone lacks the commit of the last release'
+  cannot_run 'breaking and rolling-upgrade' 'this clone lacks the commit of the last release'
   release=
 fi
-[[ $tier == full ]] || not_run 'dist: only the full tier builds it'
-
-# One after the other, since they may need apt.
-start installation nice sh -c "tests/drivers/run --install && tests/tools/run --install ${due[console]:+&& tests/console/run --install}"
-[[ -z $release ]] || start last-release nice tests/cluster/build-release "$release"
-[[ ! -v due[fuzzing] ]] || start fuzz-build nice -n 19 tests/fuzz/run --build
+[[ $tier == full ]] || not_run 'dist and the long searches over seeds: only the full tier runs them'
 
 lints
 step console-lints tests/console/lint
 step licenses cargo deny check licenses bans sources
-[[ ! -v due[rustdoc] ]] || step rustdoc documentation
-# Each build ends with the large server crate on one processor, so they run side by side.
-start test-build optimized nice cargo test --workspace --no-run
-step program build_programs
-export NODE_BINARY=$programs/messina
-[[ -z $release ]] || step breaking "$programs/schema-dsl" breaking --frozen --against "$release" system-tables/tables
-await test-build
+step test-build build_tests
+((SECONDS < build_minutes * 60)) || deadline_minutes=0
+
+if in_time shipping-build; then start shipping-build build_shipping_program; fi
+program=$tested/messina
+if [[ $tier == full ]]; then
+  await shipping-build
+  program=$shipping/messina
+  export NODE_BINARY=$program LONG_TESTS=1
+fi
 
 # These mostly wait, so they run beside the cargo tests.
-await installation
-start drivers optimized tests/drivers/run --binary "$NODE_BINARY"
-start tools with_pytest_skips tests/tools/run --binary "$NODE_BINARY"
-[[ ! -v due[console] ]] || start console with_pytest_skips tests/console/run --binary "$NODE_BINARY"
-step cargo-tests with_panics optimized cargo test --workspace --no-fail-fast
-[[ ! -v due[s3] ]] || start s3 optimized tests/s3/run "$NODE_BINARY"
-[[ ! -v due[kubernetes] ]] || start kubernetes with_pytest_skips tests/kubernetes/run --binary "$NODE_BINARY"
-await last-release
-[[ -z $release ]] || step rolling-upgrade optimized rolling_upgrade
-[[ ! -v due[packages] ]] || step packages packages
-await fuzz-build
-[[ ! -v due[fuzzing] ]] || step fuzzing fuzzing
-await s3
-await kubernetes
+if in_time 'drivers and tools'; then
+  # One after the other, since they may need apt.
+  step installation sh -c "tests/drivers/run --install && tests/tools/run --install ${due[console]:+&& tests/console/run --install}"
+  start drivers tests/drivers/run --binary "$program"
+  start tools with_pytest_skips tests/tools/run --binary "$program"
+fi
+step cargo-tests with_summary cargo test --workspace --no-fail-fast
+record_pass "${changed_crates[@]}"
+
+if is_next console; then start console with_pytest_skips tests/console/run --binary "$program"; fi
+if is_next kubernetes; then start kubernetes with_pytest_skips tests/kubernetes/run --binary "$program"; fi
+if in_time shipping-program; then
+  await shipping-build
+  step shipping-program shipping_program
+fi
+if [[ -n $release ]] && in_time rolling-upgrade; then step rolling-upgrade rolling_upgrade; fi
+if is_next s3; then step s3 tests/s3/run "$program"; fi
+if is_next packages; then step packages packages; fi
+# The Rust driver runs through cargo with a timeout, and rustdoc would hold the lock of the target directory.
 await drivers
-await tools
-await console
+if is_next rustdoc; then step rustdoc documentation; fi
+if is_next fuzzing; then step fuzzing fuzzing; fi
+stop shipping-build
+for suite in tools console kubernetes; do await "$suite"; done
 [[ $tier != full ]] || step disk-faults-were-tested disk_faults_were_tested

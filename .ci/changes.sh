@@ -31,13 +31,26 @@ track_changes() {
   rm "$index"
 }
 
+# files TREE PATHSPEC...: prints each file with its hash.
+files() {
+  git diff-tree -r "$(git hash-object -t tree /dev/null)" "$1" -- "${@:2}"
+}
+
 # fingerprint TREE PATHSPEC...
 fingerprint() {
-  git diff-tree -r "$(git hash-object -t tree /dev/null)" "$1" -- "${@:2}" | sha256sum
+  files "$@" | sha256sum
 }
 
 # has_changed CHECK PATHSPEC...
 has_changed() {
+  local pathspec
+  for pathspec in "${@:2}"; do
+    # A stale path would switch the check off in silence.
+    if [[ $pathspec != :!* && -z $(files "$work_tree" "$pathspec") ]]; then
+      echo "The check $1 names $pathspec, which matches no file; correct its list in .ci/." >&2
+      exit 1
+    fi
+  done
   fingerprints[$1]=$(fingerprint "$work_tree" "${@:2}")
   if [[ ! -e $records/$1 ]]; then
     # The record keeps the base, so that a check which fails stays due when the base moves on.
@@ -46,8 +59,25 @@ has_changed() {
   [[ ${fingerprints[$1]} != "$(<"$records/$1")" ]]
 }
 
-# Records that every check which `has_changed` was asked about has passed with the files of the start of the run.
-record_passes() {
+# record_pass CHECK...: records that these have passed with the files of the start of the run. It ignores the checks that
+# `has_changed` was not asked about, which run every time.
+record_pass() {
   local check
-  for check in "${!fingerprints[@]}"; do echo "${fingerprints[$check]}" >"$records/$check"; done
+  for check; do
+    if [[ -v fingerprints[$check] ]]; then echo "${fingerprints[$check]}" >"$records/$check"; fi
+  done
+}
+
+# Adds to `changed_crates` the packages whose files have changed since their tests last passed.
+find_changed_crates() {
+  local folders folder other files name
+  mapfile -t folders < <(git grep --untracked -l '^version.workspace' -- '*/Cargo.toml' | xargs dirname)
+  for folder in "${folders[@]}"; do
+    files=("$folder" ':!*.py')
+    for other in "${folders[@]}"; do
+      if [[ $other == "$folder"/* ]]; then files+=(":!$other"); fi
+    done
+    name=$(sed -n '/^name = /{s/.*"\(.*\)".*/\1/p;q}' "$folder/Cargo.toml")
+    if has_changed "$name" "${files[@]}"; then changed_crates+=("$name"); fi
+  done
 }

@@ -29,6 +29,11 @@ def findings() -> list[str]:
         if TEST_FEATURES & set(features.split(",")) or "workspace-hack" in crate
     ]
     shared = resolve("normal,build,dev", "--workspace")
+    # tests/src/program.rs selects these two, and must find its program compiled by `cargo test`.
+    found += [
+        f"the program of the black-box tests compiles its own {crate} [{features}]; add the features to tests/sim"
+        for crate, features in sorted(resolve("normal,build", "--package=messina", "--package=messina-sim") - shared)
+    ]
     members = json.loads(cargo("metadata", "--format-version=1", "--no-deps"))["packages"]
     for name in sorted({member["name"] for member in members} - INDEPENDENT):
         own = sorted(resolve("normal,build,dev", f"--package={name}") - shared)

@@ -1,30 +1,21 @@
 #!/bin/bash
-# Sourced by `.ci/run quick`. It builds in the checkout with the default profile, so it shares everything with the
-# developer's own cargo commands.
+# Sourced by `.ci/run quick`, in the kept copy of the checkout. All that it builds also serves the default tier.
 
 install_basic_tools
-track_changes "${CARGO_TARGET_DIR:-target}/ci-passed"
+track_changes "${ci:?}/passed"
+changed_crates=()
+find_changed_crates
 lints
 
-mapfile -t crates < <(git ls-files --cached --others --exclude-standard '*/Cargo.toml' | xargs dirname)
-changed=()
-for crate in "${crates[@]}"; do
-  files=("$crate" ':!*.py')
-  for other in "${crates[@]}"; do
-    if [[ $other == "$crate"/* ]]; then files+=(":!$other"); fi
-  done
-  name=$(sed -n '/^name = /{s/.*"\(.*\)".*/\1/p;q}' "$crate/Cargo.toml")
-  if has_changed "$name" "${files[@]}"; then changed+=(--package "$name"); fi
-done
-if ((${#changed[@]} > 0)); then
-  step changed-crates cargo test --no-fail-fast "${changed[@]}"
+if ((${#changed_crates[@]} > 0)); then
+  step changed-crates with_summary cargo test --no-fail-fast "${changed_crates[@]/#/--package=}"
+  record_pass "${changed_crates[@]}"
 else
   not_run 'the tests of single crates: no crate has changed'
 fi
 
-step program cargo build --package messina
 step golden-scripts cargo test --package messina-tests --test black-box golden::
 step simulator env MESSINA_SIM_SEEDS=4 cargo test --package messina-sim --test scenarios -- \
   crash_scenarios coordinator::scripts:: query:: server::
-step simulated-clusters cargo run --package messina-sim -- --workload register,strong-cas,transactions,point-in-time --seeds 1
+step simulated-clusters cargo sim --workload register,strong-cas,transactions,point-in-time --seeds 1
 not_run 'all other tests: run .ci/run before you submit the change'

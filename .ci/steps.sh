@@ -9,7 +9,7 @@ scratch=$(mktemp -d)
 export SKIPPED_TESTS_FILE=$scratch/skipped
 : >"$SKIPPED_TESTS_FILE"
 
-# step NAME COMMAND...
+# step NAME COMMAND...: a pass is recorded at once, so that it counts even if the run fails later.
 step() {
   printf '\n=== %s\n' "$1"
   local TIMEFORMAT='%0R %0U %0S' timing wall user system status
@@ -21,6 +21,7 @@ step() {
   set -e
   read -r wall user system < <(tail -n 1 "$timing")
   printf '%6d %6d  %s%s\n' "$wall" $((user + system)) "$1" "$( ((status == 0)) || echo ': FAILED')" >>"$scratch/times"
+  ((status != 0)) || record_pass "$1"
   return "$status"
 }
 
@@ -45,6 +46,19 @@ await() {
   return "$status"
 }
 
+has_failed() {
+  grep -q "  $1: FAILED" "$scratch/times"
+}
+
+# stop NAME: ends a background step whose result is no longer needed. It fails if that step has failed already.
+stop() {
+  [[ -v background[$1] ]] || return 0
+  if has_failed "$1"; then await "$1" || return; fi
+  kill -- "-${background[$1]}" 2>/dev/null || true
+  wait "${background[$1]}" 2>/dev/null || true
+  unset "background[$1]"
+}
+
 show_log() {
   sed -E '/^ +(Compiling|Download|Blocking)/d' "$scratch/$1.log"
 }
@@ -62,11 +76,14 @@ with_pytest_skips() {
   sed -n 's/^SKIPPED //p' "$output" >>"$SKIPPED_TESTS_FILE"
 }
 
-# with_panics COMMAND...: keeps the messages of failed tests for the summary, since a long log may be cut.
-with_panics() {
+# with_summary COMMAND...: keeps the times of cargo's tests and the messages of failed ones for the end of the run, since a
+# long log may be cut.
+with_summary() {
+  # The times follow from the number of threads, so both sides must know it.
+  local -x RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(nproc)}
   local output status=0
   output=$(mktemp -p "$scratch")
-  "$@" | tee "$output" || status=$?
+  "$@" 2>&1 | .ci/time_tests.py "$scratch/test-times" | tee "$output" || status=$?
   ((status == 0)) || { grep -A 4 ') panicked at ' "$output" | cut -c -400 | tail -n 40 >"$scratch/panics" || true; }
   return "$status"
 }
@@ -93,13 +110,14 @@ finish() {
   ((BASHPID == $$)) || return
   for name in "${!background[@]}"; do
     kill -- "-${background[$name]}" 2>/dev/null || true
-    if grep -q "  $name: FAILED" "$scratch/times"; then
+    if has_failed "$name"; then
       show_log "$name"
     elif ((status == 0)) || ! grep -q "  $name\$" "$scratch/times"; then
       not_run "$name: stopped, or not awaited"
     fi
     ((status != 0)) || status=1
   done
+  [[ ! -s $scratch/test-times ]] || cat "$scratch/test-times"
   list 'Seconds of each step: elapsed, CPU. Some steps overlap.' "$scratch/times"
   list 'Checks that were not run' "$scratch/not-run"
   list 'Skipped tests' "$SKIPPED_TESTS_FILE"

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{is_test_program, program};
 use serde_json::Value;
 
 use crate::cluster::{OPTIONS, texts};
@@ -91,12 +91,9 @@ async fn only_an_unoptimised_build_warns_that_it_is_slow() {
     node.terminate().await;
     let log = node.log();
     let warnings = Vec::from_iter(log.lines().filter(|line| line.contains("unoptimised")));
-    // The profile `dev` is the only one for tests that has debug assertions or level 0.
-    assert_eq!(
-        warnings.len(),
-        usize::from(build_mode == [["debug"]]),
-        "{log}"
-    );
+    // Only the profiles `dev` and `test` have debug assertions, and `test` optimises the node.
+    let is_slow = build_mode == [["debug"]] && !is_test_program();
+    assert_eq!(warnings.len(), usize::from(is_slow), "{log}");
     for warning in warnings {
         for part in ["WARN", "slower", "cargo run --release", "cargo install"] {
             assert!(warning.contains(part), "{warning}");
@@ -105,8 +102,9 @@ async fn only_an_unoptimised_build_warns_that_it_is_slow() {
 }
 
 #[tokio::test]
-async fn the_tested_program_lacks_the_simulation_feature() {
+async fn only_the_program_of_the_tests_has_the_simulation_feature() {
     let mut node = Node::start(program(), 1, &OPTIONS).await;
     node.terminate().await;
-    assert!(!node.log().contains("`simulation`"), "{}", node.log());
+    let log = node.log();
+    assert_eq!(log.contains("`simulation`"), is_test_program(), "{log}");
 }

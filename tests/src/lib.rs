@@ -1,4 +1,4 @@
-//! What the black-box tests share: the program that ships, its processes, a CQL client, and a workload of transactions.
+//! What the black-box tests share: the program, its processes, a CQL client, and a workload of transactions.
 //!
 //! The tests are the modules of `main.rs`, beside `src`. The simulator and the benchmarks use the
 //! client too.
@@ -11,4 +11,4 @@ pub mod render;
 pub mod tool;
 pub mod transactions;
 
-pub use program::program;
+pub use program::{is_test_program, program};

@@ -1,7 +1,8 @@
-//! Finds or builds the `messina` program that ships.
+//! Finds or builds the `messina` program that the black-box tests start.
 //!
-//! `cargo test` compiles the node with the `simulation` feature and tokio's virtual time, because
-//! other tests of the workspace need them. A separate `cargo build` leaves both out.
+//! `cargo test` compiles the node with the `simulation` feature, because other tests of the
+//! workspace need it. The program is linked from those libraries, so the node is compiled once.
+//! With another profile, such as `release`, the program has the features that ship.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -10,6 +11,9 @@ use std::sync::LazyLock;
 
 /// The variable that names a program which is built already.
 const BINARY_VARIABLE: &str = "NODE_BINARY";
+
+/// The folder of the profile `test` in a target directory.
+const TEST_FOLDER: &str = "debug";
 
 /// How the variables begin that cargo sets for a test. Build scripts such as that of `ring` watch
 /// them, so a build that inherited them would compile again what `cargo build` has compiled.
@@ -32,6 +36,13 @@ pub fn program() -> &'static Path {
     PROGRAM.as_deref().unwrap_or_else(|why| panic!("{why}"))
 }
 
+/// Whether [`program`] is linked from the libraries of the tests, with their features.
+#[must_use]
+pub fn is_test_program() -> bool {
+    let folder = program().parent().and_then(Path::file_name);
+    env::var_os(BINARY_VARIABLE).is_none() && folder == Some(TEST_FOLDER.as_ref())
+}
+
 fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
@@ -49,15 +60,17 @@ fn build() -> Result<PathBuf, String> {
     };
     let mut cargo = Command::new(env!("CARGO"));
     cargo
-        .args(["build", "--package", "messina", "--bins", "--profile"])
-        .arg(if profile == "debug" {
-            "dev".as_ref()
-        } else {
-            profile
-        })
+        .args(["build", "--package", "messina"])
+        .args(["--bin", "messina", "--bin", "schema-dsl"])
         .arg("--target-dir")
         .arg(target)
         .current_dir(workspace());
+    if profile == TEST_FOLDER {
+        // The simulator turns on the features of the tests; `.ci/check_features.py` checks that.
+        cargo.args(["--package", "messina-sim", "--profile", "test"]);
+    } else {
+        cargo.arg("--profile").arg(profile);
+    }
     for (name, _) in env::vars_os() {
         let text = name.to_string_lossy();
         if SET_FOR_TESTS.iter().any(|prefix| text.starts_with(prefix)) {
