@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 LICENCE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
-UPLOT_LICENCE = Path(__file__).resolve().parents[2] / "api/console/uPlot.LICENSE.txt"
+UPLOT_LICENCE = Path(__file__).resolve().parents[2] / "rest/api/console/uPlot.LICENSE.txt"
 
 
 def cargo(*arguments: str) -> str:
