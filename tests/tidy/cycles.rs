@@ -47,10 +47,6 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     ("node/base/rpc/src", "outbound peers"),
     ("node/backup/snapshot/src", "service snapshot_service"),
     ("node/backup/snapshot/src", "snapshot_step step"),
-    (
-        "node/storage/storage/src",
-        "compaction compaction_log directories disk expiry flush large_data memtable operands options properties purge statistics",
-    ),
     ("node/metadata/topology/src", "balancer new_table removal"),
     ("schema-dsl/compiler/src", "diagnostic source"),
     ("system-tables/src", "fields value"),

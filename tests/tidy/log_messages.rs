@@ -14,7 +14,7 @@ const NAMES_ONLY: [&str; 8] = [
     "node/services/monitor/src/health.rs",
     "node/services/monitor/src/reports/statements.rs",
     "node/server/src/boot/stored_names.rs",
-    "node/storage/storage/src/large_data/record.rs",
+    "node/storage/storage/src/statistics/large_data/record.rs",
 ];
 
 /// Whether the message of a call, which is given from behind its parenthesis, has a placeholder that is no constant.

@@ -89,7 +89,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "backends/sstable/src/block/frame.rs",
             "backends/sstable/src/cache/lookups.rs",
             "backends/sstable/src/table/source.rs",
-            "node/storage/storage/src/compression/catalog.rs",
+            "node/storage/storage/src/engine/compression/catalog.rs",
         ],
     ),
     ("lazy_static", &[]),

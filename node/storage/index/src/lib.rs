@@ -3,7 +3,7 @@
 //! ```text
 //!  write   update ─► the memtable's posting sets (memtable)
 //!  flush   older and newer entry ─► postings to put and delete, in the ingest of the rows (flush)
-//!  build   stored rows ─► postings and the mark, slice by slice (node/storage/storage/src/flush/index_build.rs)
+//!  build   stored rows ─► postings and the mark, slice by slice (node/storage/storage/src/index_build.rs)
 //!  read    lookups ─► for each, memtables ∪ engine (cursor, range) ─► intersection (search) ─► rows, filtered as in a scan
 //! ```
 //!

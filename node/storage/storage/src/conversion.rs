@@ -21,11 +21,11 @@ use node_env::{Env, FileError};
 pub use self::copy::{ConversionProgress, ConversionStage, Converted};
 use self::files::ConversionFiles;
 use self::hooks::ConversionHooks;
-use crate::compression::engine::with_decompression;
-use crate::directories::{self, stored_engine, stored_keyring};
+use crate::disk::directories::{self, stored_engine, stored_keyring};
+use crate::engine::compression::engine::with_decompression;
+use crate::engine::panic_safe::{PanicSafeEngine, catch_panic};
 use crate::error::StorageError;
 use crate::options::StorageOptions;
-use crate::panic_safe::{PanicSafeEngine, catch_panic};
 
 /// Each block is read once, so only indexes are worth caching.
 const CACHE_BYTES: u64 = 16 << 20;

@@ -1,4 +1,4 @@
-//! The free space of a node's disks, and the reserve that keeps a full node manageable.
+//! A node's disks: its directories and keyring, their free space, and the reserve that keeps a full node manageable.
 //!
 //! ```text
 //!  │ data, snapshots, commit logs │ writable │ unflushed │ margin │ reserve file │
@@ -18,6 +18,8 @@
 //! * The state follows from the sizes alone, so the node accepts writes again as soon as there is space.
 
 mod budget;
+pub(crate) mod directories;
+pub(crate) mod keyring_file;
 mod reserve_file;
 mod sizes;
 pub(crate) mod watcher;
@@ -30,11 +32,11 @@ use std::sync::{Arc, OnceLock};
 use node_env::{Env, Files, NodeClock, Waker};
 use parking_lot::Mutex;
 
-pub use sizes::{DiskState, Reserve};
+pub use sizes::DiskState;
 
 use crate::commitlog::LogDisk;
 use crate::error::WriteError;
-use crate::options::StorageOptions;
+use crate::options::{Reserve, StorageOptions};
 use budget::Budget;
 use reserve_file::{Floor, ReserveFile};
 use sizes::Sizes;

@@ -1,4 +1,4 @@
-//! Memtable flush. The flush workers are the only writers of the engine.
+//! Memtable flush, and what all jobs of the flush workers share. The flush workers are the only writers of the engine.
 //!
 //! ```text
 //!  shard N, oldest sealed memtable first ─► worker N ──────────┐                       Ingest: rows, headers, chunks,
@@ -22,33 +22,28 @@
 //! Cost of a flush: one sorted read for each row that is flushed (a filter lookup if it is new), one write.
 //! A step handles a few hundred rows, so that other work gets its share.
 
-mod completion;
-mod copy;
-mod dictionaries;
-mod erase;
-mod file_install;
-mod index_build;
+pub(crate) mod completion;
+pub(crate) mod copy;
+pub(crate) mod dictionaries;
+pub(crate) mod erase;
+pub(crate) mod file_install;
+pub(crate) mod gc_cursor;
+pub(crate) mod gc_notes;
 mod index_host;
-mod job;
 mod large_row;
-mod lost_postings;
-mod memtable;
-mod metadata;
-mod partition;
-mod range_locks;
-mod received_files;
-mod shadow;
-mod sink;
-mod tombstone_gc;
-mod worker;
-mod workers;
+pub(crate) mod memtable;
+pub(crate) mod metadata;
+pub(crate) mod partition;
+pub(crate) mod range_locks;
+pub(crate) mod received_files;
+pub(crate) mod shadow;
+pub(crate) mod sink;
 
 pub(crate) use copy::CopiedRows;
+use gc_notes::GcNotes;
 pub(crate) use metadata::MetadataChange;
 pub use received_files::FileImportError;
 pub(crate) use received_files::{FileEntries, ReceivedFiles};
-use tombstone_gc::GcNotes;
-pub(crate) use workers::FlushWorkers;
 
 use std::sync::{Arc, OnceLock};
 
@@ -57,32 +52,28 @@ use cql_types::WriteTime;
 use node_env::{BackgroundBudget, InjectedBugs, NodeClock};
 use parking_lot::Mutex;
 
-use crate::backpressure::CompactionBacklog;
+use crate::catalogs::Catalogs;
 use crate::commitlog::{LogPosition, SharedLog};
-use crate::compaction::threads::CompactionThreads;
-use crate::compression::catalog::CompressionCatalog;
-use crate::cpu_priority::CpuPriority;
-use crate::directories::FormatUpgrade;
 use crate::disk::DiskSpace;
+use crate::disk::directories::FormatUpgrade;
 use crate::error::StorageError;
-use crate::index::catalog::IndexCatalog;
 use crate::layout::metadata_keys::MetadataKey;
-use crate::purge::rules::PurgeRules;
-use crate::purge::watermark::PurgeWatermarks;
-use crate::row_cache::RowCache;
-use crate::statistics::shared::Statistics;
-use crate::stats::NodeCounters;
+use crate::metrics::stats::NodeCounters;
+use crate::read::row_cache::RowCache;
+use crate::scheduling::backpressure::CompactionBacklog;
+use crate::scheduling::compaction_threads::CompactionThreads;
+use crate::scheduling::cpu_priority::CpuPriority;
 
 /// How many older rows, and bytes of them, may still be looked at.
 #[derive(Clone, Copy, Debug)]
-struct WorkBudget {
-    rows: usize,
-    bytes: usize,
+pub(crate) struct WorkBudget {
+    pub(crate) rows: usize,
+    pub(crate) bytes: usize,
 }
 
 impl WorkBudget {
     /// Of one step.
-    const STEP: Self = Self {
+    pub(crate) const STEP: Self = Self {
         rows: 256,
         bytes: 4 << 20,
     };
@@ -94,18 +85,18 @@ impl WorkBudget {
     };
 
     /// Of one batch of tombstone GC: some tens of milliseconds, for which a flush may have to wait.
-    const GC_BATCH: Self = Self {
+    pub(crate) const GC_BATCH: Self = Self {
         rows: 16_384,
         bytes: 32 << 20,
     };
 
     /// Charges one row. Saturates on purpose: the last row may exceed what is left, and ends the work.
-    fn spend(&mut self, bytes: usize) {
+    pub(crate) fn spend(&mut self, bytes: usize) {
         self.rows = self.rows.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(bytes);
     }
 
-    fn is_spent(self) -> bool {
+    pub(crate) fn is_spent(self) -> bool {
         self.rows == 0 || self.bytes == 0
     }
 }
@@ -122,13 +113,9 @@ pub(crate) struct FlushContext {
     pub(crate) row_cache: Arc<RowCache>,
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
-    pub(crate) watermarks: Arc<PurgeWatermarks>,
-    pub(crate) spaces: Arc<PurgeRules>,
-    pub(crate) indexes: Arc<IndexCatalog>,
-    pub(crate) compression: Arc<CompressionCatalog>,
+    pub(crate) catalogs: Catalogs,
     /// Of all spaces together.
     pub(crate) dictionaries_max: usize,
-    pub(crate) statistics: Arc<Statistics>,
     pub(crate) format: Arc<Mutex<FormatUpgrade>>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
@@ -149,7 +136,7 @@ pub(crate) struct FlushContext {
 
 impl FlushContext {
     /// Whether background work lets compactions go first.
-    fn is_compaction_behind(&self) -> bool {
+    pub(crate) fn is_compaction_behind(&self) -> bool {
         self.backlog.is_growing()
     }
 
@@ -165,12 +152,12 @@ impl FlushContext {
 
 /// The outcome of a job's step.
 #[derive(Debug)]
-enum Step {
+pub(crate) enum Step {
     More,
     Finished,
 }
 
 /// A job in progress.
-trait FlushJob: Send {
+pub(crate) trait FlushJob: Send {
     fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError>;
 }

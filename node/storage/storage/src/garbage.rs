@@ -1,15 +1,17 @@
-//! When dead data may go: tombstones, what has expired, and whole ranges of tokens.
+//! Removes dead data: tombstones, what has expired, and whole ranges of tokens. The rules for when it may go are in `spaces`.
 //!
-//! ```text
-//!  rules      grace of each table, dead ranges ─┐
-//!                                               ├─► PurgePolicy ─► flushes, tombstone GC, compaction filter
-//!  watermark  what a log can still bring back ──┘
-//! ```
+//! | where | what it removes |
+//! |---|---|
+//! | `compaction_filter` | dead ranges, and tombstones and expired cells inside rows, while the engine compacts |
+//! | `sstable_hooks` | whole SSTables that have expired |
+//! | `tombstone_gc` | range and partition tombstones, as a job of the flush workers |
+//! | `expiry` | nothing itself: it estimates whether a compaction is worth its cost |
 //!
 //! Where rows are stored as operands, `row_purger` also asks what other SSTables have for a key.
 
 pub(crate) mod compaction_filter;
 pub(crate) mod context;
+pub(crate) mod expiry;
 mod row_purger;
-pub(crate) mod rules;
-pub mod watermark;
+mod sstable_hooks;
+pub(crate) mod tombstone_gc;

@@ -9,6 +9,7 @@
 //! With concurrent ingests, the slices of a large build run in [`parallel`]. Otherwise the slices of a space follow each
 //! other, and the offload threads read each in [`parts`].
 
+mod lost_postings;
 mod parallel;
 mod parts;
 mod slice;
@@ -22,20 +23,23 @@ use cql_types::{Space, Token};
 use node_env::{Spawn, Stopwatch, Throttle};
 use parking_lot::Mutex;
 
+use self::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
 use self::parallel::{ParallelSlices, ParallelTask};
 use self::parts::BuildThreads;
 use self::slice::Slice;
-use super::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
-use super::range_locks::LockSet;
-use super::sink::Sink;
-use super::{FlushContext, FlushJob, Step};
 use crate::error::StorageError;
+use crate::flush::range_locks::LockSet;
+use crate::flush::sink::Sink;
+use crate::flush::{FlushContext, FlushJob, Step};
 use crate::index::catalog::Indexes;
 use crate::index::layout::IndexId;
 use crate::index::mark::Mark;
-use crate::last_error::LastError;
 use crate::layout::key::parse_space_token;
+use crate::metrics::last_error::LastError;
 use crate::space::SpaceRange;
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::flush::index_build";
 
 /// The wait after a failure, and for compactions to catch up.
 const RETRY: Duration = Duration::from_secs(1);
@@ -47,7 +51,7 @@ const RECLAIM_EVERY: Duration = Duration::from_secs(60);
 const INDEXES_PER_SLICE: usize = 1_024;
 
 /// The index work of a node. Slices of different spaces run on different workers.
-pub(super) struct IndexBuilder {
+pub(crate) struct IndexBuilder {
     threads: Arc<BuildThreads>,
     schedule: Mutex<Schedule>,
     /// The dropped indexes that the engine knows of.
@@ -94,7 +98,7 @@ impl Schedule {
 
 /// What one slice is to work on.
 #[derive(Default)]
-pub(super) struct SlicePlan {
+pub(crate) struct SlicePlan {
     /// The indexes to build or sweep, each with the tokens that it locks.
     tasks: BTreeMap<IndexId, SpaceRange>,
     /// Its only task, if that runs beside others of its index.
@@ -104,11 +108,11 @@ pub(super) struct SlicePlan {
     /// It restarts the builds of indexes with lost postings, which may be any.
     has_losses: bool,
     /// Another worker would find a plan too.
-    pub(super) leaves_work: bool,
+    pub(crate) leaves_work: bool,
 }
 
 impl SlicePlan {
-    pub(super) fn lock_set(&self) -> LockSet {
+    pub(crate) fn lock_set(&self) -> LockSet {
         if self.has_losses {
             return LockSet::everything();
         }
@@ -142,7 +146,7 @@ fn first_token(mark: &Mark) -> Option<Token> {
 }
 
 impl IndexBuilder {
-    pub(super) fn new(spawn: &Arc<dyn Spawn>, shards: u32, is_concurrent: bool) -> Self {
+    pub(crate) fn new(spawn: &Arc<dyn Spawn>, shards: u32, is_concurrent: bool) -> Self {
         let (workers, readers) = if is_concurrent {
             (shards, 1)
         } else {
@@ -159,13 +163,13 @@ impl IndexBuilder {
     }
 
     /// Takes the next plan. The error is the time after which there may be one, if that has a limit.
-    pub(super) fn claim(&self, context: &FlushContext) -> Result<SlicePlan, Option<Duration>> {
+    pub(crate) fn claim(&self, context: &FlushContext) -> Result<SlicePlan, Option<Duration>> {
         let (schedule, now) = (&mut *self.schedule.lock(), context.clock.monotonic());
         let has_losses = has_lost_postings(context);
         if has_losses && !schedule.last_error.is_failing() {
             schedule.due = Some(Duration::ZERO);
         }
-        if !context.indexes.is_changed() && schedule.due.is_none_or(|due| due > now) {
+        if !context.catalogs.indexes.is_changed() && schedule.due.is_none_or(|due| due > now) {
             return Err(schedule.due.map(|due| due.saturating_sub(now)));
         }
         if now < schedule.paused_until && !has_losses {
@@ -175,14 +179,17 @@ impl IndexBuilder {
             return Err(Some(RETRY));
         }
         schedule.has_passed_over = !schedule.claimed.is_empty();
-        context.indexes.take_change();
+        context.catalogs.indexes.take_change();
         schedule.due = None;
         schedule.parallel.retries.retain(|_, retry| *retry > now);
         let mut plan = SlicePlan {
             has_losses,
             ..SlicePlan::default()
         };
-        let (indexes, rules) = (context.indexes.load(), context.spaces.rules());
+        let (indexes, rules) = (
+            context.catalogs.indexes.load(),
+            context.catalogs.spaces.rules(),
+        );
         {
             let mut discarded = self.discarded.lock();
             discarded.retain(|id| indexes.marks().contains_key(id));
@@ -264,7 +271,10 @@ impl IndexBuilder {
         if plan.has_losses {
             restart_builds(context)?;
         }
-        let (mut sink, rules) = (Sink::of_background_work(context), context.spaces.rules());
+        let (mut sink, rules) = (
+            Sink::of_background_work(context),
+            context.catalogs.spaces.rules(),
+        );
         let indexes = Arc::clone(&sink.postings.indexes);
         self.remove_dropped(plan, context, &mut sink)?;
         let (mut tasks, lost) = (Vec::new(), context.engine.damage().lost);
@@ -307,7 +317,7 @@ impl IndexBuilder {
     ) -> Result<(), StorageError> {
         for (&id, &is_new) in &plan.dropped {
             let (start, end) = id.bounds();
-            context.indexes.vectors.forget(id);
+            context.catalogs.indexes.vectors.forget(id);
             if is_new {
                 context.engine.discard_range(&start, Some(&end))?;
                 context.compactor.wake();
@@ -327,7 +337,7 @@ impl IndexBuilder {
 }
 
 /// A plan that has its lock.
-pub(super) struct SliceJob {
+pub(crate) struct SliceJob {
     builder: Arc<IndexBuilder>,
     plan: SlicePlan,
     slice: Option<Slice>,
@@ -336,7 +346,7 @@ pub(super) struct SliceJob {
 }
 
 impl SliceJob {
-    pub(super) fn new(builder: Arc<IndexBuilder>, plan: SlicePlan, context: &FlushContext) -> Self {
+    pub(crate) fn new(builder: Arc<IndexBuilder>, plan: SlicePlan, context: &FlushContext) -> Self {
         let throttled = (!plan.tasks.is_empty()).then(|| {
             let throttle = context.background.parallel_throttle("index builds");
             (throttle, Stopwatch::start())
@@ -378,7 +388,7 @@ impl FlushJob for SliceJob {
         }
         if let Err(error) = ended {
             if schedule.last_error.record(&error) {
-                tracing::warn!(%error, "index build failed, will retry");
+                tracing::warn!(target: LOGGER, %error, "index build failed, will retry");
             }
             // If a block that it reads is damaged, the next compaction puts it out of the way.
             context.compactor.wake();

@@ -13,24 +13,29 @@
 //!                                 backend: one engine per node ◄── compaction, with a filter that drops garbage
 //! ```
 //!
+//! Each module needs only those that follow it in this table.
+//!
 //! | where | what |
 //! |---|---|
-//! | `store` | the store of one shard: applies writes, serves reads, seals memtables and starts their flush |
-//! | `replay` | applies what the commit logs hold at startup |
-//! | `log_capture` | the frames of the commit logs, for the archive of writes |
-//! | `memtable`, `backpressure` | rows in memory, and their memory budget |
-//! | `flush` | the flush workers, which write memtables to the engine (`flush/memtable.rs`) and run tombstone GC; their range locks |
-//! | `compaction`, `purge` | the compaction threads, and the rules for dropping tombstones and expired data |
-//! | `operands`, `properties` | rows that are flushed without a read, and the summaries of SSTables that make it safe |
-//! | `export`, `passed_deletions`, `import`, `file_stream` | ranges that leave or arrive, as rows or as the engine's files |
-//! | `range_options`, `tablets` | the table options and tablet boundaries that an engine follows |
-//! | `disk` | free space, the reserve, and which writes a full node refuses |
-//! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
-//! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
-//! | `compression` | Zstandard for rows, and its dictionaries |
-//! | `repair`, `repair_marks` | rows and changes in a form that replicas can compare, and what earlier repairs have covered |
-//! | `row_cache`, `cache_sizing` | flushed rows that were read singly; how the caches share their memory |
-//! | `read` | merging memtables with the engine |
+//! | `storage` | the storage of a node: opens, replays, hands out stores, and looks after spaces |
+//! | `transfer` | data that leaves or arrives in bulk: imports, files, repair, and the frames for the archive of writes |
+//! | `store` | the store of one shard: applies writes, serves reads, seals memtables; replay of the commit logs |
+//! | `node` | what the stores of a node share, and its wiring |
+//! | `conversion` | converts the data directory of a stopped node to another engine |
+//! | `workers` | the background threads: flush workers, the compaction pool, and the `statistics` thread |
+//! | `index_build` | builds, sweeps and removes attached indexes |
+//! | `garbage` | removes tombstones and expired data: the compaction filter, tombstone GC, and what is worth a compaction |
+//! | `flush` | writes memtables, copied rows and metadata to the engine, under range locks |
+//! | `catalogs` | one handle for what stores, flushes and compactions all look up about a space |
+//! | `read` | merges memtables with the engine; the row cache, the sizes of the caches, and exports of ranges |
+//! | `engine` | what lies between the node and its engine: compression, merge operands, table properties, caught panics |
+//! | `statistics` | what is large, what expires when, and estimates of sizes |
+//! | `memtable` | rows in memory |
+//! | `disk` | the directories and their keyring; free space, the reserve, and which writes a full node refuses |
+//! | `metrics` | counters, samples of requests, and the log of compactions |
+//! | `scheduling` | the memory budget of memtables, and how much of a busy CPU flushes and compactions take |
+//! | `spaces` | for each space: purge rules, the purge watermark, table options, tablets and repair marks |
+//! | `options` | where a node keeps its data, and what it may use for it |
 //!
 //! Three crates lie below this one: [`node_commitlog`] (segments and the sync thread), [`node_layout`] (keys
 //! and values in the engine) and [`node_index`] (attached indexes).
@@ -54,106 +59,80 @@
 //!
 //! The bytes on disk are in `docs/internals/storage-format.md`.
 
-mod backpressure;
-mod batch;
-mod blocking_guard;
-mod cache_lines;
-mod cache_sizing;
-mod compaction;
-mod compaction_log;
-mod compression;
+mod catalogs;
 mod conversion;
-mod cpu_priority;
-mod directories;
 mod disk;
-mod estimate;
-mod expiry;
-mod export;
-mod file_stream;
+mod engine;
 mod flush;
-mod flush_hold;
-mod import;
-mod incomplete_rows;
-mod keyring_file;
-mod large_data;
-mod last_error;
-mod log_capture;
+mod garbage;
+mod index_build;
 mod memtable;
+mod metrics;
 mod node;
-mod operands;
 mod options;
-mod panic_safe;
-mod passed_deletions;
-mod pieces;
-mod properties;
-mod purge;
-mod range_options;
 mod read;
-mod repair;
-mod repair_marks;
-mod replay;
-mod request_samples;
-mod row_cache;
+mod scheduling;
+mod spaces;
 mod statistics;
-mod stats;
 mod storage;
 mod store;
-mod stored_rows;
-mod table_activity;
-mod tablets;
+mod transfer;
+mod workers;
 
 // The modules of this crate reach the crates below as `crate::commitlog`, `crate::index` and so on.
 use node_commitlog as commitlog;
 use node_index as index;
 use node_layout::{self as layout, error, space, yield_now};
 
-pub use batch::{ArchiveTime, WriteBatch};
 pub use commitlog::reader::ReplayError;
 pub use commitlog::segment::LogId;
 pub use commitlog::{
     CapturedFrames, LogError, LogOptions, LogPosition, Positions, SYNC_LOG_DIRECTORY,
     SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS, SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
 };
-pub use compaction_log::{CompactionLog, FinishedCompaction, RunningCompaction};
-pub use compression::codec::fuzz_compression;
-pub use compression::engine::with_decompression;
 pub use conversion::files::{SNAPSHOT_ENGINE_EXTENSION, SNAPSHOTS_DIRECTORY, read_engine_name};
 pub use conversion::{ConversionError, ConversionProgress, ConversionStage, Converted, convert};
 pub use cql_mutation::PART_BYTES;
-pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
-pub use disk::{DiskSpace, DiskState, DiskStatus, Reserve};
+pub use disk::directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
+pub use disk::keyring_file::{KeyringError, KeyringFile};
+pub use disk::{DiskSpace, DiskState, DiskStatus};
+pub use engine::compression::codec::fuzz_compression;
+pub use engine::compression::engine::with_decompression;
+pub use engine::properties::format::fuzz_properties;
+pub use engine::stored_rows::{StoredRows, StoredRowsError};
 pub use error::{StorageError, WriteError};
-pub use estimate::{Estimate, FirstTokens, Sample};
-pub use export::{ExportChunk, ExportCursor, SmallRows, export_snapshot};
-pub use file_stream::{FileExport, FileImport, FileStorage};
 pub use flush::FileImportError;
-pub use flush_hold::FlushHold;
-pub use import::ImportBatch;
+pub use garbage::compaction_filter::offline_hooks;
 pub use index::catalog::IndexStatus;
-pub use keyring_file::{KeyringError, KeyringFile};
-pub use large_data::record::{LARGE_DATA_LOGGER, LargeKind, LargeRecord, LargeThresholds};
-pub use log_capture::{ShardLogs, dated_mutations, has_assigned_time};
-pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
-pub use pieces::{Pieces, import_pieces, imported_rows, list_pieces, piece_format};
-pub use properties::format::fuzz_properties;
-pub use purge::compaction_filter::offline_hooks;
-pub use purge::rules::{SpaceOptions, TombstoneHold};
-pub use purge::watermark;
+pub use metrics::compaction_log::{CompactionLog, FinishedCompaction, RunningCompaction};
+pub use metrics::request_samples::{RequestRates, RequestSamples};
+pub use metrics::stats::{LogCounters, NodeCounters, ShardCounters};
+pub use metrics::table_activity::{LocalOperations, TableActivity};
+pub use options::{LOCAL_SEGMENT_BYTES, Reserve, StorageOptions};
+pub use read::export::{ExportChunk, ExportCursor, SmallRows, export_snapshot};
 pub use read::{BareRow, ReadOutput, keys_of_single_rows};
-pub use repair::{
-    LostRange, RepairChanges, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch,
-};
-pub use repair_marks::{RepairMark, fuzz_repair_marks};
-pub use replay::{Owner, ReplayReport, Replayed};
-pub use request_samples::{RequestRates, RequestSamples};
 pub use space::SpaceRange;
+pub use spaces::repair_marks::{RepairMark, fuzz_repair_marks};
+pub use spaces::rules::{SpaceOptions, TombstoneHold};
+pub use spaces::tablets::TabletLookup;
+pub use spaces::watermark;
+pub use statistics::estimate::{Estimate, FirstTokens, Sample};
 pub use statistics::file::fuzz_statistics;
-pub use stats::{LogCounters, NodeCounters, ShardCounters};
+pub use statistics::large_data::record::{
+    LARGE_DATA_LOGGER, LargeKind, LargeRecord, LargeThresholds,
+};
 pub use storage::Storage;
+pub use store::batch::{ArchiveTime, WriteBatch};
+pub use store::flush_hold::FlushHold;
+pub use store::replay::{Owner, ReplayReport, Replayed};
 pub use store::{
     LiveRows, Prefetcher, ShardStore, StoreStatus, TombstoneMode, UnflushedRows, UnflushedSize,
     WithTombstones,
 };
-pub use stored_rows::{StoredRows, StoredRowsError};
-pub use table_activity::{LocalOperations, TableActivity};
-pub use tablets::TabletLookup;
+pub use transfer::file_stream::{FileExport, FileImport, FileStorage};
+pub use transfer::import::ImportBatch;
+pub use transfer::log_capture::{ShardLogs, dated_mutations, has_assigned_time};
+pub use transfer::pieces::{Pieces, import_pieces, imported_rows, list_pieces, piece_format};
+pub use transfer::repair::{
+    LostRange, RepairChanges, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch,
+};

@@ -12,6 +12,7 @@
 //!
 //! Cost: one lookup in a hash index, then one in the rows of the partition; no lock anywhere.
 
+pub(crate) mod cache_lines;
 mod hash_index;
 mod heavy_partitions;
 mod partition;
@@ -35,15 +36,15 @@ pub(crate) use row::{Row, large_row_bytes};
 use self::heavy_partitions::HeavyPartitions;
 use self::space_usage::{SpaceUsage, Usage};
 use self::token_map::TokenMap;
-use crate::cache_lines::{prefetch, touch};
 use crate::commitlog::{LogId, LogPosition};
-use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
 use crate::index::memtable::{IndexedMemtable, MemtablePostings};
 use crate::layout::key::SpaceToken;
-use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
+use crate::memtable::cache_lines::{prefetch, touch};
+use crate::scheduling::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::space::SpaceRange;
+use crate::spaces::watermark::{PurgeWatermarks, WatermarkPin};
 
 /// A flush touches the rows of this many partitions before it reads any of them.
 const TOUCHED_PARTITIONS: usize = 8;

@@ -12,42 +12,44 @@ use node_env::{Env, FileError, Files, LoopHandle, Rng as _, offload};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::backpressure::CompactionBacklog;
-use crate::cache_sizing::CacheSizing;
-use crate::commitlog::DirectoryId;
+use crate::catalogs::Catalogs;
 use crate::commitlog::reader::{
     KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
 };
-use crate::commitlog::{Capture, LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
-use crate::compaction::{CompactionContext, Compactor};
-use crate::compression::catalog::CompressionCatalog;
-use crate::compression::engine::CompressingEngine;
+use crate::commitlog::{
+    Capture, DirectoryId, LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator,
+};
 use crate::conversion::files::ConversionFiles;
-use crate::cpu_priority::CpuPriority;
-use crate::directories::{self, Directories, FormatUpgrade};
+use crate::disk::directories::{self, Directories, FormatUpgrade};
 use crate::disk::{DiskSpace, watcher};
+use crate::engine::compression::engine::CompressingEngine;
+use crate::engine::panic_safe::{PanicSafeEngine, catch_panic};
 use crate::error::StorageError;
-use crate::flush::{FlushContext, FlushWorkers, LocalLog, MetadataChange};
+use crate::flush::{FlushContext, LocalLog, MetadataChange};
+use crate::garbage::compaction_filter::CompactionFilter;
+use crate::garbage::context::FilterContext;
 use crate::index::catalog::IndexCatalog;
 use crate::index::mark::load_marks;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::{MetadataKey, RETIRED};
 use crate::layout::value::decode_number;
 use crate::memtable::{Memtable, Origin};
+use crate::metrics::request_samples::RequestSamples;
+use crate::metrics::stats::NodeCounters;
+use crate::metrics::table_activity::TableActivity;
 use crate::options::StorageOptions;
-use crate::panic_safe::{PanicSafeEngine, catch_panic};
-use crate::purge::compaction_filter::CompactionFilter;
-use crate::purge::context::FilterContext;
-use crate::purge::rules::{PurgeRules, key_bounds};
-use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
-use crate::range_options::KeyRanges;
-use crate::request_samples::RequestSamples;
-use crate::row_cache::RowCache;
+use crate::read::cache_sizing::CacheSizing;
+use crate::read::row_cache::RowCache;
+use crate::scheduling::backpressure::CompactionBacklog;
+use crate::scheduling::cpu_priority::CpuPriority;
 use crate::space::SpaceRange;
+use crate::spaces::range_options::KeyRanges;
+use crate::spaces::rules::{PurgeRules, key_bounds};
+use crate::spaces::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::statistics::shared::Statistics;
-use crate::statistics::worker::StatisticsWorker;
-use crate::stats::NodeCounters;
-use crate::table_activity::TableActivity;
+use crate::workers::compaction::{CompactionContext, Compactor};
+use crate::workers::flush::FlushWorkers;
+use crate::workers::statistics::StatisticsWorker;
 
 /// Numbers of spaces are made durable in blocks of this many.
 const SPACE_BLOCK: u32 = 64;
@@ -71,9 +73,7 @@ pub(crate) struct Node {
     pub(crate) cache_sizing: CacheSizing,
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
-    pub(crate) watermarks: Arc<PurgeWatermarks>,
-    pub(crate) spaces: Arc<PurgeRules>,
-    pub(crate) indexes: Arc<IndexCatalog>,
+    pub(crate) catalogs: Catalogs,
     pub(crate) ranges: Arc<KeyRanges>,
     /// Whether the engine follows the options in `ranges`.
     pub(crate) has_range_options: bool,
@@ -81,7 +81,6 @@ pub(crate) struct Node {
     pub(crate) compresses_rows: bool,
     /// The format of the engine's files, if other nodes can take them.
     pub(crate) file_format: Option<&'static str>,
-    pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) table_activity: TableActivity,
     pub(crate) request_samples: RequestSamples,
@@ -89,7 +88,6 @@ pub(crate) struct Node {
     /// That of the local store, for the flush workers.
     pub(crate) local_log: LocalLog,
     pub(crate) compactor: Compactor,
-    pub(crate) statistics: Arc<Statistics>,
     statistics_worker: LoopHandle,
     pub(crate) segments: SegmentAllocator,
     pub(crate) capture: Arc<Capture>,
@@ -139,7 +137,6 @@ impl Node {
         let disk = DiskSpace::open(env, &options);
         let hooks = Arc::new(CompactionFilter::default());
         let engine = open_engine(env, factory, &options, &hooks, &disk)?;
-        let compression = Arc::clone(&hooks.compression);
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = found.find_logs(env, &options)?;
         hooks.ranges.repair_marks.load(&*engine, &found.dead);
@@ -150,10 +147,14 @@ impl Node {
         let marks = load_marks(&*engine)?;
         spaces.check_losses(&*engine);
         let flush_workers = options.shard_workers(factory);
-        let indexes = Arc::new(IndexCatalog::new(
-            marks,
-            options.index_budget(flush_workers),
-        ));
+        let indexes = IndexCatalog::new(marks, options.index_budget(flush_workers));
+        let catalogs = Catalogs {
+            spaces,
+            watermarks,
+            indexes: Arc::new(indexes),
+            compression: Arc::clone(&hooks.compression),
+            statistics,
+        };
         let counters = Arc::new(NodeCounters::default());
         let cpu_priority = Arc::new(CpuPriority::default());
         let backlog = Arc::new(CompactionBacklog::default());
@@ -161,10 +162,7 @@ impl Node {
             bugs: env.bugs,
             backlog: Arc::clone(&backlog),
             cpu_priority: Arc::clone(&cpu_priority),
-            spaces: Arc::clone(&spaces),
-            indexes: Arc::clone(&indexes),
-            statistics: Arc::clone(&statistics),
-            watermarks: Arc::clone(&watermarks),
+            catalogs: catalogs.clone(),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
         };
@@ -188,11 +186,7 @@ impl Node {
             local_log: Arc::clone(&local_log),
             engine: Arc::clone(&engine),
             backlog: Arc::clone(&backlog),
-            watermarks: Arc::clone(&watermarks),
-            spaces: Arc::clone(&spaces),
-            indexes: Arc::clone(&indexes),
-            statistics: Arc::clone(&statistics),
-            compression: Arc::clone(&compression),
+            catalogs: catalogs.clone(),
             dictionaries_max: options.dictionaries_max(),
             format: Arc::new(Mutex::new(FormatUpgrade::new(&env.files, &options))),
             clock: Arc::clone(&env.clock),
@@ -209,9 +203,9 @@ impl Node {
         let statistics_worker = StatisticsWorker::start(env, &options.directory, &context);
         let segments = SegmentAllocator::start(env, &disk, flush_workers);
         let flush_workers = FlushWorkers::start(&env.spawn, options.shards, context);
-        let actions = disk_actions(&statistics, &flush_workers, &compactor);
+        let actions = disk_actions(&catalogs.statistics, &flush_workers, &compactor);
         let disk_watcher = watcher::start(env, &disk, &engine, actions);
-        let cache_sizing = CacheSizing::new(env, &options, &engine, &row_cache, &indexes);
+        let cache_sizing = CacheSizing::new(env, &options, &engine, &row_cache, &catalogs.indexes);
         Ok(Self {
             env: env.clone(),
             cache_sizing,
@@ -225,20 +219,16 @@ impl Node {
             row_cache,
             backlog,
             cpu_priority,
-            watermarks,
-            spaces,
-            indexes,
+            catalogs,
             ranges: Arc::clone(&hooks.ranges),
             has_range_options: factory.supports_range_options(),
             compresses_rows: !factory.supports_range_options() && !factory.supports_merge(),
             // Without properties, a flush would not know what the files have.
             file_format: factory.file_format().filter(|_| factory.supports_merge()),
-            compression,
             counters,
             flush_workers,
             local_log,
             compactor,
-            statistics,
             statistics_worker,
             segments,
             disk,
@@ -273,12 +263,12 @@ impl Node {
     /// An empty memtable.
     pub(crate) fn memtable(&self, origin: Origin) -> Memtable {
         let memtable = Memtable::new(
-            Arc::clone(&self.watermarks),
+            Arc::clone(&self.catalogs.watermarks),
             self.options.part_bytes,
             origin,
         );
         match origin {
-            Origin::Log(_) | Origin::Replay => memtable.with_postings(&self.indexes),
+            Origin::Log(_) | Origin::Replay => memtable.with_postings(&self.catalogs.indexes),
             Origin::Import => memtable,
         }
     }
@@ -361,15 +351,15 @@ impl Node {
     pub(crate) async fn drop_ranges(&self, ranges: &[SpaceRange]) -> Result<(), StorageError> {
         let ranges = Vec::from_iter(ranges.iter().flat_map(|range| [*range, range.companion()]));
         // No merge that does not know of the mark may run after it.
-        let spaces = Arc::clone(&self.spaces);
+        let spaces = Arc::clone(&self.catalogs.spaces);
         let change = self.metadata_change(
             ranges
                 .iter()
                 .map(|range| (MetadataKey::Dead(*range), Some(0)))
                 .collect(),
         );
-        let (marked, indexes) = (ranges.clone(), Arc::clone(&self.indexes));
-        let statistics = Arc::clone(&self.statistics);
+        let (marked, indexes) = (ranges.clone(), Arc::clone(&self.catalogs.indexes));
+        let statistics = Arc::clone(&self.catalogs.statistics);
         let mark = move || {
             for range in marked {
                 spaces.mark_dead(range);
@@ -387,7 +377,7 @@ impl Node {
         self.ranges.forget(&whole);
         self.ranges.repair_marks.forget(&ranges);
         // Index builds discard these too, but they wait while the disk is full.
-        let indexes = self.indexes.load();
+        let indexes = self.catalogs.indexes.load();
         let marks = whole.iter().flat_map(|space| indexes.marks_of(*space));
         let postings = Vec::from_iter(marks.map(|(id, _)| id.bounds()));
         let (engine, disk) = (Arc::clone(&self.engine), Arc::clone(&self.disk));
@@ -476,7 +466,7 @@ fn compaction_context(
         log: Arc::clone(&hooks.log),
         engine: Arc::clone(engine),
         disk: Arc::clone(disk),
-        statistics: filter.statistics,
+        statistics: filter.catalogs.statistics,
         backlog: filter.backlog,
         counters: filter.counters,
         clock: filter.clock,

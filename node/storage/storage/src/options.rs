@@ -8,12 +8,22 @@ use cql_mutation::PART_BYTES;
 use cql_types::length_usize;
 
 use crate::commitlog::{LogId, LogOptions, SyncMode};
-use crate::disk::Reserve;
 use crate::index::catalog::IndexBudget;
 
 /// Length of a segment of the local store's log: half of it takes any group 0 change twice, as an entry and as what it does.
 /// A constant, so that what one node agrees to can be written by all.
 pub const LOCAL_SEGMENT_BYTES: u64 = 64 << 20;
+
+/// How much a node keeps in reserve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reserve {
+    /// Nothing, and writes are accepted until the commit log gets no space. For tests and simulations.
+    Off,
+    /// So many bytes in each directory. For simulations.
+    Fixed(u64),
+    /// As much as its data and its memtables call for.
+    Automatic,
+}
 
 /// Where a node keeps its data, and how much memory it may use for it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,12 +18,16 @@
 //! a short slice of one partition, which needs no reconciler either (direct).
 
 mod bare_row;
+pub(crate) mod cache_sizing;
 mod cached_rows;
 mod copy;
 mod cursor;
 mod direct;
 mod direct_slice;
+pub(crate) mod export;
+pub(crate) mod incomplete_rows;
 mod raw_rows;
+pub(crate) mod row_cache;
 mod row_lookups;
 mod scan;
 mod single;

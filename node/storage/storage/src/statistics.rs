@@ -1,8 +1,13 @@
 //! What a node knows about its stored data without reading it: what is large, and what expires when.
 //!
-//! Ingests and compactions report through an `observer`. The `worker` thread acts on the reports, and saves them in a `file`.
+//! Ingests and compactions report through an `observer`. The `statistics` thread in `workers` acts on the reports, and saves
+//! them in a `file`.
 
+pub(crate) mod estimate;
 pub(crate) mod file;
+pub(crate) mod histogram;
+pub(crate) mod large_data;
 pub(crate) mod observer;
+pub(crate) mod reclaimer;
 pub(crate) mod shared;
-pub(crate) mod worker;
+mod unpurged;

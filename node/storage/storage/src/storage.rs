@@ -11,30 +11,30 @@ use node_env::spawn::LoopEnd;
 use node_env::{Deadline, Env, Metric, injected_bug, metrics};
 
 use crate::commitlog::{LogId, count_plain_segments};
-use crate::compaction_log::CompactionLog;
 use crate::disk::DiskSpace;
 use crate::error::StorageError;
-use crate::estimate::{Sample, disk_bytes, sample};
-use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
-use crate::file_stream::FileStorage;
-use crate::import::ImportBatch;
 use crate::index::catalog::IndexStatus;
-use crate::large_data::record::{LargeRecord, LargeThresholds};
 use crate::layout::long_keys::Reader;
-use crate::log_capture::ShardLogs;
+use crate::metrics::compaction_log::CompactionLog;
+use crate::metrics::request_samples::RequestSamples;
+use crate::metrics::stats::{NodeCounters, engine_metrics};
+use crate::metrics::table_activity::TableActivity;
 use crate::node::Node;
 use crate::options::StorageOptions;
-use crate::passed_deletions::add_passed_deletions;
-use crate::purge::rules::{SpaceOptions, key_bounds};
-use crate::purge::watermark::PurgeWatermarks;
-use crate::repair::RepairStorage;
-use crate::replay::{Owner, ReplayReport, Replayed, replay};
-use crate::request_samples::RequestSamples;
+use crate::read::export::{ExportChunk, ExportCursor, SmallRows, export};
 use crate::space::SpaceRange;
-use crate::stats::{NodeCounters, engine_metrics};
+use crate::spaces::rules::{SpaceOptions, key_bounds};
+use crate::spaces::tablets::TabletLookup;
+use crate::spaces::watermark::PurgeWatermarks;
+use crate::statistics::estimate::{Sample, disk_bytes, sample};
+use crate::statistics::large_data::record::{LargeRecord, LargeThresholds};
 use crate::store::ShardStore;
-use crate::table_activity::TableActivity;
-use crate::tablets::TabletLookup;
+use crate::store::replay::{Owner, ReplayReport, Replayed, replay};
+use crate::transfer::file_stream::FileStorage;
+use crate::transfer::import::ImportBatch;
+use crate::transfer::log_capture::ShardLogs;
+use crate::transfer::passed_deletions::add_passed_deletions;
+use crate::transfer::repair::RepairStorage;
 
 /// The storage of a node. Cloning shares it; it may be used from any thread.
 ///
@@ -107,7 +107,7 @@ impl Storage {
         let shards = self.node.options.shards as usize;
         let replayed = replay(&self.node, logs, shards, Box::new(owner)).await?;
         // Those of the local store came first, so from here on the watermarks know of everything.
-        self.node.watermarks.replayed();
+        self.node.catalogs.watermarks.replayed();
         Ok(replayed)
     }
 
@@ -161,18 +161,18 @@ impl Storage {
     /// Whether a token of a space is dead.
     #[must_use]
     pub fn is_dead(&self, space: Space, token: Token) -> bool {
-        self.node.spaces.rules().is_dead(space, token)
+        self.node.catalogs.spaces.rules().is_dead(space, token)
     }
 
     /// The ranges that are dead and not forgotten.
     #[must_use]
     pub fn dead_ranges(&self) -> Vec<SpaceRange> {
-        self.node.spaces.rules().dead_ranges().collect()
+        self.node.catalogs.spaces.rules().dead_ranges().collect()
     }
 
     /// Says what the tables of some spaces want. Tombstones of a space that was never described are never purged.
     pub fn set_space_options(&self, options: impl IntoIterator<Item = (Space, SpaceOptions)>) {
-        self.node.spaces.set_options(options);
+        self.node.catalogs.spaces.set_options(options);
     }
 
     /// Says where the tablets of some spaces end: their last tokens, ascending, up to the largest token.
@@ -194,21 +194,24 @@ impl Storage {
         let tables = Vec::from_iter(tables);
         for (space, table) in &tables {
             self.node
+                .catalogs
                 .statistics
                 .large_data
                 .lock()
                 .define_table(*space, table);
             if self.node.compresses_rows {
-                self.node.compression.define(*space, table);
+                self.node.catalogs.compression.define(*space, table);
             }
         }
         let options = tables.iter().map(|(space, table)| (*space, &table.options));
         if self.node.has_range_options && self.node.ranges.define(options) {
             self.node.compactor.wake();
         }
-        self.node.statistics.wake_worker();
-        self.node.indexes.define(tables);
-        if self.node.indexes.is_changed() || self.node.compression.next_due().is_some() {
+        self.node.catalogs.statistics.wake_worker();
+        self.node.catalogs.indexes.define(tables);
+        if self.node.catalogs.indexes.is_changed()
+            || self.node.catalogs.compression.next_due().is_some()
+        {
             self.node.flush_workers.wake();
         }
     }
@@ -216,23 +219,24 @@ impl Storage {
     /// How far the attached index with this number is built, over all spaces of its table. Without any it counts as built.
     #[must_use]
     pub fn index_status(&self, table: TableId, index: u32) -> IndexStatus {
-        self.node.indexes.load().status(table, index)
+        self.node.catalogs.indexes.load().status(table, index)
     }
 
     /// Builds an attached index again, in the background, and then deletes its surplus postings. Reads scan until it is built.
     pub fn rebuild_index(&self, table: TableId, index: u32) {
-        self.node.indexes.rebuild(table, index);
+        self.node.catalogs.indexes.rebuild(table, index);
         self.node.flush_workers.wake();
     }
 
     /// Begins to record large data, or changes what counts as large. Call it after [`Storage::set_indexes`] has named all tables.
     pub fn set_large_thresholds(&self, thresholds: LargeThresholds) {
         self.node
+            .catalogs
             .statistics
             .large_data
             .lock()
             .set_thresholds(thresholds);
-        self.node.statistics.wake_worker();
+        self.node.catalogs.statistics.wake_worker();
     }
 
     /// The large data of this node, from memory: at most 1,000 records.
@@ -244,7 +248,7 @@ impl Storage {
     /// As [`Storage::large_records`], of some spaces only.
     #[must_use]
     pub fn large_records_in(&self, is_wanted: &dyn Fn(Space) -> bool) -> Vec<LargeRecord> {
-        let large_data = self.node.statistics.large_data.lock();
+        let large_data = self.node.catalogs.statistics.large_data.lock();
         large_data
             .records()
             .filter(|(partition, _)| is_wanted(partition.space()))
@@ -257,19 +261,19 @@ impl Storage {
     /// # Cancel safety
     /// Safe; it goes on.
     pub async fn refresh_statistics(&self) {
-        self.node.statistics.refresh().await;
+        self.node.catalogs.statistics.refresh().await;
     }
 
     /// Limits the memory of Bloom filters, in the background. `false` if the engine cannot.
     #[must_use]
     pub fn set_filter_memory_limit(&self, bytes: u64) -> bool {
-        self.node.statistics.request_filter_limit(bytes)
+        self.node.catalogs.statistics.request_filter_limit(bytes)
     }
 
     /// About how many bytes of data files wait for compaction.
     #[must_use]
     pub fn compaction_backlog_bytes(&self) -> u64 {
-        match self.node.statistics.compaction_goal() {
+        match self.node.catalogs.statistics.compaction_goal() {
             CompactionGoal::Due => self.node.engine.compaction_backlog_bytes(),
             CompactionGoal::Everything => self.node.engine.cached_stats().disk_bytes,
         }
@@ -278,7 +282,7 @@ impl Storage {
     /// Where others pin the purge watermark, for writes that they hold back.
     #[must_use]
     pub fn watermarks(&self) -> &Arc<PurgeWatermarks> {
-        &self.node.watermarks
+        &self.node.catalogs.watermarks
     }
 
     /// Merges mutations that no log has, from a stream or a repair, into the engine; durable and visible when it returns.
@@ -477,11 +481,11 @@ impl Storage {
             /// Bytes that the caches have given up to keep the resident size within `memory`.
             Gauge "messina_cache_reclaimed_bytes" = self.reclaimed_cache_bytes(),
             /// Attached indexes that are not built yet, counted once for each space of their table.
-            Gauge "messina_index_builds_pending" = self.node.indexes.load().unbuilt(),
+            Gauge "messina_index_builds_pending" = self.node.catalogs.indexes.load().unbuilt(),
             /// Zstandard dictionaries of compressed tables.
-            Gauge "messina_compression_dictionaries" = self.node.compression.dictionary_count() as u64,
+            Gauge "messina_compression_dictionaries" = self.node.catalogs.compression.dictionary_count() as u64,
             /// Bytes of the cached lists of vector indexes.
-            Gauge "messina_vector_cache_bytes" = self.node.indexes.vectors.bytes(),
+            Gauge "messina_vector_cache_bytes" = self.node.catalogs.indexes.vectors.bytes(),
         };
         [
             engine_metrics(&*self.node.engine),
@@ -549,7 +553,7 @@ impl Storage {
     /// # Cancel safety
     /// Safe; it goes on.
     pub async fn compact(&self) -> Result<(), StorageError> {
-        for _ in 0..self.node.compression.schedule_written() {
+        for _ in 0..self.node.catalogs.compression.schedule_written() {
             self.node.flush_workers.train_dictionary().await?;
         }
         self.node.compactor.compact_everything().await?;

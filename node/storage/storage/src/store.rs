@@ -8,7 +8,9 @@
 //!
 //! The local store of a node is the same thing with a log of its own.
 
+pub(crate) mod batch;
 mod flush;
+pub(crate) mod flush_hold;
 mod index_read;
 mod maintenance;
 mod migration;
@@ -17,6 +19,7 @@ mod prefetch;
 mod read_threads;
 mod reading;
 mod reads;
+pub(crate) mod replay;
 mod shard;
 mod slice_backoff;
 mod unflushed_sizes;
@@ -41,18 +44,18 @@ use cql_types::{ShardId, Space, WriteTime};
 use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
 
-use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget, ShardBacklog};
-use crate::batch::{ArchiveTime, WriteBatch};
 use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, SyncLoop, Waiters};
-use crate::cpu_priority::Urgency;
 use crate::disk::DiskSpace;
 use crate::error::{StorageError, WriteError};
 use crate::memtable::{Memtable, Origin, large_row_bytes};
+use crate::metrics::stats::{LogCounters, ShardCounters};
 use crate::node::Node;
-use crate::purge::watermark::WatermarkPin;
-use crate::replay::Replayed;
-use crate::row_cache::AdmissionSampler;
-use crate::stats::{LogCounters, ShardCounters};
+use crate::read::row_cache::AdmissionSampler;
+use crate::scheduling::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget, ShardBacklog};
+use crate::scheduling::cpu_priority::Urgency;
+use crate::spaces::watermark::WatermarkPin;
+use crate::store::batch::{ArchiveTime, WriteBatch};
+use crate::store::replay::Replayed;
 use shard::{Sealed, Shard};
 use slice_backoff::SliceBackoff;
 
@@ -323,10 +326,10 @@ impl ShardStore {
         self.shard.log.body_max()
     }
 
-    /// Keeps tombstones of a space that are not older than `time` (µs) until the pin is dropped; see [`crate::purge::watermark`].
+    /// Keeps tombstones of a space that are not older than `time` (µs) until the pin is dropped; see [`crate::spaces::watermark`].
     #[must_use]
     pub fn pin_watermark(&self, space: Space, time: WriteTime) -> WatermarkPin {
-        self.shard.node.watermarks.pin(space, time)
+        self.shard.node.catalogs.watermarks.pin(space, time)
     }
 
     /// Logs a batch as one frame and makes it visible, all in this turn. It survives a crash once the position is durable.

@@ -7,8 +7,8 @@ use node_env::{InjectedBugs, injected_bug};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::ConversionError;
+use crate::engine::panic_safe::catch_panic;
 use crate::layout::metadata_keys::{dictionary_prefixes, repair_marks_prefix};
-use crate::panic_safe::catch_panic;
 
 /// A crash loses at most one ingest of this size.
 const INGEST_BYTES: usize = 256 << 20;

@@ -77,8 +77,7 @@ mod tests {
     use node_env::spawn::SimSpawnOptions;
 
     use super::*;
-    use crate::disk::Reserve;
-    use crate::options::StorageOptions;
+    use crate::options::{Reserve, StorageOptions};
 
     #[test]
     fn a_step_that_ends_leaves_the_loans_of_the_others() {

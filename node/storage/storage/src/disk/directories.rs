@@ -22,9 +22,8 @@ use backend::Factory;
 use node_env::files::{Access, FileLock, read_all};
 use node_env::{FileError, FileErrorKind, Files, Rng, SyncPoint};
 
-use crate::commitlog::DirectoryId;
-use crate::commitlog::LogId;
 use crate::commitlog::segment::{HEADER, SegmentHeader};
+use crate::commitlog::{DirectoryId, LogId};
 use crate::disk::LOG_RESERVE_FILE;
 use crate::error::StorageError;
 use crate::options::StorageOptions;

@@ -17,9 +17,12 @@ use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint};
 use parking_lot::Mutex;
 
-use crate::directories::{claim, set_keyring, stored_keyring};
+use super::directories::{claim, set_keyring, stored_keyring};
 use crate::error::StorageError;
 use crate::options::StorageOptions;
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::keyring_file";
 
 const SYNC_KEYRING: SyncPoint = SyncPoint("storage.keyring");
 const FILES: [&str; 2] = ["KEYRING", "KEYRING.copy"];
@@ -109,7 +112,7 @@ impl KeyringFile {
         files.sync_dir(&options.directory, SYNC_KEYRING)?;
         if stored_keyring(files, &options.directory)?.is_none() {
             set_keyring(files, options, keyring.id().to_string())?;
-            tracing::info!(master_key = %masters.current_id(), "switched on encryption at rest");
+            tracing::info!(target: LOGGER, master_key = %masters.current_id(), "switched on encryption at rest");
         }
         Ok(Self {
             copies,
@@ -271,7 +274,7 @@ impl Copies {
             }
             Some(keyring) if found.is_complete => return Ok(keyring),
             Some(keyring) => {
-                tracing::warn!("a keyring file is missing, damaged or out of date; rewriting both");
+                tracing::warn!(target: LOGGER, "a keyring file is missing, damaged or out of date; rewriting both");
                 keyring
             }
         };
@@ -287,7 +290,7 @@ impl Copies {
             self.files.sync_dir(&self.directory, SYNC_KEYRING)?;
         }
         if found.has_older_master {
-            tracing::info!(master_key = %masters.current_id(), "rotated the master key");
+            tracing::info!(target: LOGGER, master_key = %masters.current_id(), "rotated the master key");
         }
         Ok(keyring)
     }

@@ -1,17 +1,8 @@
 //! How large the reserve is, and when a disk counts as full. Pure; all sizes are bytes.
 
-const MIB: u64 = 1 << 20;
+use crate::options::Reserve;
 
-/// How much a node keeps in reserve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reserve {
-    /// Nothing, and writes are accepted until the commit log gets no space. For tests and simulations.
-    Off,
-    /// So many bytes in each directory. For simulations.
-    Fixed(u64),
-    /// As much as its data and its memtables call for.
-    Automatic,
-}
+const MIB: u64 = 1 << 20;
 
 impl Reserve {
     /// A flush of the fullest memtables, two data files of a small node, and a share of the data for a large node's files.

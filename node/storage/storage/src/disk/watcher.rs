@@ -9,7 +9,7 @@ use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority};
 
 use super::sizes::{Sizes, resized};
 use super::{DiskSpace, DiskState, DiskStatus};
-use crate::compaction::threads::CompactionThreads;
+use crate::scheduling::compaction_threads::CompactionThreads;
 
 const TICK: Duration = Duration::from_secs(1);
 

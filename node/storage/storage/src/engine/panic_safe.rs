@@ -23,7 +23,7 @@ use node_env::ShardScope;
 use node_env::spawn::panic_text;
 pub(crate) use node_layout::panic::{catch_panic, panicked};
 
-use crate::blocking_guard::guard;
+use super::blocking_guard::guard;
 
 /// An engine whose calls do not panic, and whether its last `schedule_rewrite` has.
 pub(crate) struct PanicSafeEngine(Arc<dyn Engine>, AtomicBool);

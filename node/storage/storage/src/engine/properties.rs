@@ -11,7 +11,6 @@
 
 pub(crate) mod collector;
 pub(crate) mod format;
-pub(crate) mod hooks;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;

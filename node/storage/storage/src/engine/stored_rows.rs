@@ -7,9 +7,9 @@ use cql_mutation::{ClusteringKey, DecodeError, PartitionUpdate, RowBuf, RowRef};
 use cql_types::{CdcStream, PartitionKey, Partitioner, Space, Token, WriteTime};
 use node_env::spawn::yield_cpu;
 
-use crate::cpu_priority::YIELD_BYTES;
 use crate::layout::key::{Kind, SUB_ROW, parse_front};
 use crate::layout::value::{put_bytes, take_bytes};
+use crate::scheduling::cpu_priority::YIELD_BYTES;
 
 /// Bytes of the space in a key.
 const SPACE: usize = size_of::<u32>();

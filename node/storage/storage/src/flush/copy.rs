@@ -14,12 +14,12 @@ use super::large_row::needs_parts;
 use super::sink::{RowChange, Sink};
 use super::{FlushContext, FlushJob, Step, WorkBudget};
 use crate::commitlog::LogPosition;
+use crate::engine::stored_rows::{StoredRow, StoredRows};
 use crate::error::StorageError;
 use crate::layout::long_keys::KeyScan;
 use crate::memtable::Memtable;
-use crate::purge::watermark::WatermarkPin;
 use crate::space::SpaceRange;
-use crate::stored_rows::{StoredRow, StoredRows};
+use crate::spaces::watermark::WatermarkPin;
 
 /// Chunks whose keys ascend from the first to the last.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl CopiedRows {
     }
 
     /// The tokens from the first to the last row of each chunk.
-    pub(super) fn ranges(&self) -> impl Iterator<Item = SpaceRange> {
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = SpaceRange> {
         self.chunks.iter().filter_map(|(space, rows, _)| {
             let (first, last) = rows.ends()?;
             Some(SpaceRange {
@@ -104,7 +104,7 @@ impl OlderRows {
 }
 
 /// A copy in progress.
-pub(super) struct RowCopy {
+pub(crate) struct RowCopy {
     rows: CopiedRows,
     /// The chunk, and the offset in it, of the next row.
     next: (usize, usize),
@@ -116,7 +116,7 @@ pub(super) struct RowCopy {
 }
 
 impl RowCopy {
-    pub(super) fn new(
+    pub(crate) fn new(
         rows: CopiedRows,
         large: (Memtable, oneshot::Sender<Memtable>),
         context: &FlushContext,
@@ -161,7 +161,7 @@ impl FlushJob for RowCopy {
         if *at == 0 {
             self.older = None;
         }
-        let rules = context.spaces.rules();
+        let rules = context.catalogs.spaces.rules();
         let policy = rules.policy(*space, context.clock.purge_seconds(), WriteTime::MIN);
         let (mut budget, mut key) = (WorkBudget::STEP, Vec::new());
         while !budget.is_spent() {

@@ -8,15 +8,15 @@ use cql_types::Space;
 
 use super::sink::Sink;
 use super::{FlushContext, FlushJob, Step};
-use crate::compression::codec::Dictionary;
-use crate::compression::stored::{self, SPACE_DICTIONARIES_MAX};
-use crate::compression::training::{SAMPLE_BYTES_MIN, Sample};
+use crate::engine::compression::codec::Dictionary;
+use crate::engine::compression::stored::{self, SPACE_DICTIONARIES_MAX};
+use crate::engine::compression::training::{SAMPLE_BYTES_MIN, Sample};
 use crate::error::StorageError;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::dictionary_prefixes;
 
 /// Trains for one space, so that flushes get their turn before the next.
-pub(super) struct Training;
+pub(crate) struct Training;
 
 impl FlushJob for Training {
     fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError> {
@@ -26,8 +26,8 @@ impl FlushJob for Training {
 }
 
 /// Trains for one space, if any is due. A failure costs only disk space, so it is logged.
-pub(super) fn train_next(context: &mut FlushContext) -> Step {
-    let Some(space) = context.compression.next_due() else {
+pub(crate) fn train_next(context: &mut FlushContext) -> Step {
+    let Some(space) = context.catalogs.compression.next_due() else {
         return Step::Finished;
     };
     let missing_bytes = train(context, space).unwrap_or_else(|error| {
@@ -35,6 +35,7 @@ pub(super) fn train_next(context: &mut FlushContext) -> Step {
         Some(SAMPLE_BYTES_MIN)
     });
     context
+        .catalogs
         .compression
         .sampled(space, missing_bytes.map(|bytes| bytes as u64));
     Step::More
@@ -42,10 +43,10 @@ pub(super) fn train_next(context: &mut FlushContext) -> Step {
 
 /// Returns by how many bytes the space is too small, if it is.
 fn train(context: &mut FlushContext, space: Space) -> Result<Option<usize>, StorageError> {
-    let spaces = context.compression.load();
+    let spaces = context.catalogs.compression.load();
     let Some(known) = spaces
         .get(&space)
-        .filter(|_| !context.spaces.rules().is_dropped(space))
+        .filter(|_| !context.catalogs.spaces.rules().is_dropped(space))
     else {
         return Ok(None);
     };
@@ -87,7 +88,7 @@ fn train(context: &mut FlushContext, space: Space) -> Result<Option<usize>, Stor
         .find(|one| saving(one).is_some())
     {
         Some(shared) => Arc::clone(shared),
-        None if context.compression.dictionary_count() >= context.dictionaries_max => {
+        None if context.catalogs.compression.dictionary_count() >= context.dictionaries_max => {
             tracing::warn!(
                 table,
                 max = context.dictionaries_max,
@@ -133,6 +134,9 @@ fn store(
         }
     }
     sink.finish(context)?;
-    context.compression.set_dictionaries(space, dictionaries);
+    context
+        .catalogs
+        .compression
+        .set_dictionaries(space, dictionaries);
     Ok(())
 }

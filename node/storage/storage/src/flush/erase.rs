@@ -10,7 +10,7 @@ use super::{FlushContext, FlushJob, Step, WorkBudget};
 use crate::error::StorageError;
 use crate::layout::long_keys::Reader;
 
-pub(super) struct EraseOutdated {
+pub(crate) struct EraseOutdated {
     /// What is left to look at.
     keys: Range<Vec<u8>>,
     /// Fails for exactly those entries.
@@ -19,7 +19,7 @@ pub(super) struct EraseOutdated {
 }
 
 impl EraseOutdated {
-    pub(super) fn new(keys: Range<Vec<u8>>, context: &FlushContext) -> Self {
+    pub(crate) fn new(keys: Range<Vec<u8>>, context: &FlushContext) -> Self {
         Self {
             keys,
             strict: Reader::new(&*context.engine),

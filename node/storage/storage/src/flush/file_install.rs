@@ -19,42 +19,42 @@ use super::received_files::{FileEntries, ReceivedFiles};
 use super::sink::Sink;
 use super::{FlushContext, FlushJob, Step};
 use crate::commitlog::LogPosition;
+use crate::engine::operands::rule::is_indexed;
 use crate::error::StorageError;
-use crate::export::{ExportCursor, SmallRows, export_snapshot};
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::encode_gc_index_key;
 use crate::memtable::Memtable;
-use crate::operands::rule::is_indexed;
-use crate::purge::watermark::WatermarkPin;
+use crate::read::export::{ExportCursor, SmallRows, export_snapshot};
 use crate::space::SpaceRange;
+use crate::spaces::watermark::WatermarkPin;
 use crate::statistics::observer::Observer;
 
 /// So much of this node's rows is read in a step.
 const STEP_BYTES: usize = 64 << 10;
 
 /// The files, an empty memtable, and who is told if the range has to come as rows, and why.
-pub(super) struct FileJob {
-    pub(super) files: ReceivedFiles,
-    pub(super) memtable: Memtable,
-    pub(super) declined: oneshot::Sender<&'static str>,
+pub(crate) struct FileJob {
+    pub(crate) files: ReceivedFiles,
+    pub(crate) memtable: Memtable,
+    pub(crate) declined: oneshot::Sender<&'static str>,
 }
 
 /// An install in progress.
-pub(super) enum FileInstall {
+pub(crate) enum FileInstall {
     Reading(Box<Reading>),
     Flushing(Box<Flushing>),
     Ended,
 }
 
 /// This node's rows are read from a cursor on.
-pub(super) struct Reading {
+pub(crate) struct Reading {
     job: FileJob,
     snapshot: Arc<dyn Snapshot>,
     cursor: ExportCursor,
 }
 
 /// They are flushed onto the files.
-pub(super) struct Flushing {
+pub(crate) struct Flushing {
     space: Space,
     flush: MemtableFlush,
     observer: Observer,
@@ -69,16 +69,16 @@ impl FileJob {
     }
 
     /// The caller must hold the lock of the range.
-    pub(super) fn begin(self, context: &FlushContext) -> FileInstall {
+    pub(crate) fn begin(self, context: &FlushContext) -> FileInstall {
         let range = self.files.range;
         let overlaps = |dead: SpaceRange| {
             dead.space == range.space && dead.first <= range.last && range.first <= dead.last
         };
-        if context.spaces.rules().dead_ranges().any(overlaps) {
+        if context.catalogs.spaces.rules().dead_ranges().any(overlaps) {
             return self.decline("it was dropped");
         }
         // The build of an index that is created from here on waits for the lock.
-        if is_indexed(&context.indexes.load(), range.space)
+        if is_indexed(&context.catalogs.indexes.load(), range.space)
             && !injected_bug!(context.bugs, FilesWithoutPostings)
         {
             return self.decline("its table has an index");
@@ -106,7 +106,7 @@ impl FileJob {
         let reader = Reader::of(import.snapshot()?);
         let mut sink = Sink::onto_files(context, reader, import.into_ingest()?, changed);
         let (grace_s, now) = (
-            context.spaces.rules().gc_grace_s(space),
+            context.catalogs.spaces.rules().gc_grace_s(space),
             context.clock.purge_seconds(),
         );
         for (prefix, earliest) in tombstones {

@@ -16,29 +16,29 @@ const CURSORS_MAX: usize = 256;
 
 /// A walk over the rows of a partition.
 #[derive(Clone, Debug)]
-pub(super) struct GcCursor {
-    pub(super) space: Space,
-    pub(super) token: Token,
-    pub(super) key: PartitionKey,
+pub(crate) struct GcCursor {
+    pub(crate) space: Space,
+    pub(crate) token: Token,
+    pub(crate) key: PartitionKey,
     /// Every row before this key was looked at.
-    pub(super) position: Vec<u8>,
+    pub(crate) position: Vec<u8>,
     /// The write time of the newest tombstone that the partition had when the walk began.
-    pub(super) newest: WriteTime,
+    pub(crate) newest: WriteTime,
     /// Something that may be older came in since.
-    pub(super) disturbed: bool,
+    pub(crate) disturbed: bool,
 }
 
 /// The unfinished walks of a node, by partition.
 #[derive(Debug, Default)]
-pub(super) struct GcCursors(BTreeMap<PartitionPrefix, GcCursor>);
+pub(crate) struct GcCursors(BTreeMap<PartitionPrefix, GcCursor>);
 
 impl GcCursors {
-    pub(super) fn get(&self, partition: &PartitionPrefix) -> Option<&GcCursor> {
+    pub(crate) fn get(&self, partition: &PartitionPrefix) -> Option<&GcCursor> {
         self.0.get(partition)
     }
 
     /// Remembers how far a walk is, or that there is none any more.
-    pub(super) fn set(&mut self, partition: PartitionPrefix, cursor: Option<GcCursor>) {
+    pub(crate) fn set(&mut self, partition: PartitionPrefix, cursor: Option<GcCursor>) {
         match cursor {
             Some(cursor) if self.0.len() < CURSORS_MAX || self.0.contains_key(&partition) => {
                 self.0.insert(partition, cursor);

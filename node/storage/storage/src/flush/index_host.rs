@@ -5,7 +5,7 @@ use cql_types::{Seconds, Space, Token, WriteTime};
 use node_index::flush::FlushHost;
 
 use super::FlushContext;
-use crate::purge::rules::OLDEST_READ_S;
+use crate::spaces::rules::OLDEST_READ_S;
 
 impl FlushHost for FlushContext {
     fn engine(&self) -> &dyn Engine {
@@ -21,7 +21,7 @@ impl FlushHost for FlushContext {
     }
 
     fn dead_tokens(&self) -> impl Fn(Space, Token) -> bool {
-        let rules = self.spaces.rules();
+        let rules = self.catalogs.spaces.rules();
         move |space, token| rules.is_dead(space, token)
     }
 

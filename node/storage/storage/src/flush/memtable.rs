@@ -16,10 +16,10 @@ use crate::layout::key::{PartitionPrefix, SpaceToken};
 use crate::layout::metadata_keys::{MetadataKey, encode_gc_index_key};
 use crate::layout::value::encode_number;
 use crate::memtable::{Cursor, Memtable, Origin, Partition};
-use crate::purge::rules::SpaceRules;
+use crate::spaces::rules::SpaceRules;
 
 /// A flush in progress.
-pub(super) struct MemtableFlush {
+pub(crate) struct MemtableFlush {
     memtable: Arc<Memtable>,
     rules: Arc<SpaceRules>,
     now: Seconds,
@@ -65,7 +65,7 @@ enum Purging {
 }
 
 impl MemtableFlush {
-    pub(super) fn new(memtable: Arc<Memtable>, context: &FlushContext) -> Self {
+    pub(crate) fn new(memtable: Arc<Memtable>, context: &FlushContext) -> Self {
         Self::with_sink(memtable, Sink::new(context), context)
     }
 
@@ -82,7 +82,7 @@ impl MemtableFlush {
     fn with_sink(memtable: Arc<Memtable>, sink: Sink, context: &FlushContext) -> Self {
         Self {
             memtable,
-            rules: context.spaces.rules(),
+            rules: context.catalogs.spaces.rules(),
             now: context.clock.purge_seconds(),
             sink,
             stage: Stage::Start,

@@ -44,7 +44,7 @@ impl MetadataChange {
         }
     }
 
-    pub(super) fn lock_set(&self) -> LockSet {
+    pub(crate) fn lock_set(&self) -> LockSet {
         let keys = self.entries.keys();
         LockSet::of_ranges(keys.filter_map(|key| match MetadataKey::decode(key)? {
             MetadataKey::NextSpace => Some(SPACE_NUMBERS),

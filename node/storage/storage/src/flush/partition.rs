@@ -20,8 +20,7 @@ use super::sink::{RowChange, Sink};
 use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, STATIC_ROW, SpaceToken};
 use crate::layout::long_keys::Reader;
-use crate::layout::value::CHUNK_BYTES;
-use crate::layout::value::decode_header;
+use crate::layout::value::{CHUNK_BYTES, decode_header};
 use crate::memtable::{Partition, Row};
 
 /// The older and the newer value of a chunk.
@@ -29,19 +28,19 @@ type BeforeAndAfter<'a> = (Option<&'a [u8]>, Option<Vec<u8>>);
 
 /// Header and deletions of a partition in the engine.
 #[derive(Debug, Default)]
-pub(super) struct StoredHead {
+pub(crate) struct StoredHead {
     header: Option<Bytes>,
     chunks: BTreeMap<Vec<u8>, Bytes>,
-    pub(super) tombstones: RangeTombstones,
+    pub(crate) tombstones: RangeTombstones,
 }
 
 /// Hears of a key whose value is damaged, with the bytes if they could be read. An error of its own ends the reading.
-type OnDamage<'a> =
+pub(crate) type OnDamage<'a> =
     &'a mut dyn FnMut(&[u8], Option<&Bytes>, StorageError) -> Result<(), StorageError>;
 
 impl StoredHead {
     /// Reads header and chunks; what is damaged counts as absent if `on_damage` wants to go on.
-    pub(super) fn read(
+    pub(crate) fn read(
         reader: &Reader,
         prefix: &PartitionPrefix,
         on_damage: OnDamage<'_>,
@@ -89,14 +88,14 @@ impl StoredHead {
         }
     }
 
-    pub(super) fn header(&self) -> Result<PartitionHeader<'_>, StorageError> {
+    pub(crate) fn header(&self) -> Result<PartitionHeader<'_>, StorageError> {
         self.header
             .as_ref()
             .map_or(Ok(PartitionHeader::default()), |bytes| decode_header(bytes))
     }
 
     /// Writes what the partition has from now on, touching only what changes.
-    pub(super) fn replace(
+    pub(crate) fn replace(
         &self,
         prefix: &PartitionPrefix,
         deletion: Option<Deletion>,
@@ -433,7 +432,7 @@ enum Reached {
 }
 
 /// From which second on the first of some deletions may be purged.
-pub(super) fn gc_due(
+pub(crate) fn gc_due(
     deletion: Option<Deletion>,
     tombstones: &RangeTombstones,
     gc_grace_s: Option<u32>,

@@ -21,7 +21,7 @@ use crate::space::SpaceRange;
 pub(super) const SPACE_NUMBERS: SpaceRange = metadata_lock(0);
 
 /// Stands for all compression dictionaries.
-pub(super) const DICTIONARIES: SpaceRange = metadata_lock(1);
+pub(crate) const DICTIONARIES: SpaceRange = metadata_lock(1);
 
 /// Stands for all repair marks.
 pub(super) const REPAIR_MARKS: SpaceRange = metadata_lock(2);
@@ -37,7 +37,7 @@ const fn metadata_lock(number: i64) -> SpaceRange {
 
 /// The tokens that a job writes. A token includes the postings and the tombstone GC index entries of its partitions.
 #[derive(Debug, Default)]
-pub(super) struct LockSet {
+pub(crate) struct LockSet {
     /// They ascend. A memtable has up to millions, which would take twice the memory as ranges.
     tokens: Vec<SpaceToken>,
     /// They ascend and are disjoint, and include both bounds.
@@ -45,7 +45,7 @@ pub(super) struct LockSet {
 }
 
 impl LockSet {
-    pub(super) fn everything() -> Self {
+    pub(crate) fn everything() -> Self {
         Self::between(
             SpaceToken::new(Space::STORE, Token::MIN),
             SpaceToken::new(Space::CLEANUP, Token::MAX),
@@ -53,14 +53,14 @@ impl LockSet {
     }
 
     /// Both bounds are included.
-    pub(super) fn between(first: SpaceToken, last: SpaceToken) -> Self {
+    pub(crate) fn between(first: SpaceToken, last: SpaceToken) -> Self {
         Self {
             tokens: Vec::new(),
             ranges: Vec::from_iter((first <= last).then_some([first, last])),
         }
     }
 
-    pub(super) fn of_tokens(tokens: impl IntoIterator<Item = SpaceToken>) -> Self {
+    pub(crate) fn of_tokens(tokens: impl IntoIterator<Item = SpaceToken>) -> Self {
         let tokens = Vec::from_iter(tokens);
         assert!(tokens.is_sorted(), "the tokens of a lock must ascend");
         Self {
@@ -69,12 +69,12 @@ impl LockSet {
         }
     }
 
-    pub(super) fn of_ranges(ranges: impl IntoIterator<Item = SpaceRange>) -> Self {
+    pub(crate) fn of_ranges(ranges: impl IntoIterator<Item = SpaceRange>) -> Self {
         Self::default().with_ranges(ranges)
     }
 
     /// Adds ranges, which may overlap and come in any order.
-    pub(super) fn with_ranges(mut self, ranges: impl IntoIterator<Item = SpaceRange>) -> Self {
+    pub(crate) fn with_ranges(mut self, ranges: impl IntoIterator<Item = SpaceRange>) -> Self {
         let ranges = ranges.into_iter().filter(|range| range.first <= range.last);
         self.ranges.extend(ranges.map(bounds));
         self.ranges.sort_unstable();
@@ -88,7 +88,7 @@ impl LockSet {
         self
     }
 
-    pub(super) fn touches(&self, space: Space) -> bool {
+    pub(crate) fn touches(&self, space: Space) -> bool {
         let whole = [bounds(SpaceRange::whole(space))];
         overlap(&self.tokens, &whole) || overlap(&self.ranges, &whole)
     }
@@ -164,11 +164,11 @@ struct Requests {
 
 /// The locks of a node. Cloning shares them.
 #[derive(Clone, Default)]
-pub(super) struct RangeLocks(Arc<Mutex<Requests>>);
+pub(crate) struct RangeLocks(Arc<Mutex<Requests>>);
 
 impl RangeLocks {
     /// Never waits. If the lock is not granted at once, `waker` is woken when it is.
-    pub(super) fn request(&self, set: LockSet, waker: &Waker) -> RangeLock {
+    pub(crate) fn request(&self, set: LockSet, waker: &Waker) -> RangeLock {
         let request = Arc::new(Request {
             set,
             blockers: AtomicUsize::new(0),
@@ -201,19 +201,19 @@ impl RangeLocks {
 }
 
 /// A lock that is held or awaited. Dropping it ends either.
-pub(super) struct RangeLock {
+pub(crate) struct RangeLock {
     locks: RangeLocks,
     number: u64,
     request: Arc<Request>,
 }
 
 impl RangeLock {
-    pub(super) fn is_granted(&self) -> bool {
+    pub(crate) fn is_granted(&self) -> bool {
         self.request.blockers.load(Ordering::Acquire) == 0
     }
 
     /// Whether another job waits for it.
-    pub(super) fn is_awaited(&self) -> bool {
+    pub(crate) fn is_awaited(&self) -> bool {
         let blocked = self.request.blocked.lock();
         blocked.as_ref().is_some_and(|blocked| !blocked.is_empty())
     }

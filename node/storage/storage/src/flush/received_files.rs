@@ -9,13 +9,13 @@ use cql_mutation::{Deletion, PartitionHeader, RangeTombstones, RowRef};
 use cql_types::WriteTime;
 use node_env::spawn::yield_cpu;
 
-use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
 use crate::layout::key::{Kind, PartitionPrefix, parse_front, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
-use crate::purge::watermark::WatermarkPin;
-use crate::row_cache::{ChangedKeys, RowCache};
+use crate::read::row_cache::{ChangedKeys, RowCache};
+use crate::scheduling::cpu_priority::YIELD_BYTES;
 use crate::space::SpaceRange;
+use crate::spaces::watermark::WatermarkPin;
 use crate::statistics::observer::Observer;
 use crate::statistics::shared::Statistics;
 

@@ -12,7 +12,7 @@ use crate::layout::long_keys::{KeyScan, Reader};
 use crate::layout::parts::StoredParts;
 
 /// A walk over stored rows, and parts of large ones, in ranges of one partition, for what a deletion shadows there.
-pub(super) struct ShadowWalk {
+pub(crate) struct ShadowWalk {
     ranges: VecDeque<(Vec<u8>, Vec<u8>)>,
     /// All parts of the partition, until it is known whether there is any.
     parts: Option<(Vec<u8>, Vec<u8>)>,
@@ -21,7 +21,7 @@ pub(super) struct ShadowWalk {
 }
 
 impl ShadowWalk {
-    pub(super) fn new(
+    pub(crate) fn new(
         prefix: &PartitionPrefix,
         deletion: Option<Deletion>,
         tombstones: &RangeTombstones,
@@ -47,7 +47,7 @@ impl ShadowWalk {
     }
 
     /// Leaves out what lies before a key.
-    pub(super) fn starting_at(mut self, position: &[u8]) -> Self {
+    pub(crate) fn starting_at(mut self, position: &[u8]) -> Self {
         self.ranges.retain(|(_, end)| end.as_slice() > position);
         if let Some((start, _)) = self.ranges.front_mut()
             && start.as_slice() < position
@@ -57,7 +57,7 @@ impl ShadowWalk {
         self
     }
 
-    pub(super) fn peek(&mut self, reader: &Reader) -> Result<Option<&Entry>, StorageError> {
+    pub(crate) fn peek(&mut self, reader: &Reader) -> Result<Option<&Entry>, StorageError> {
         while self.peeked.is_none() {
             if let Some(scan) = &mut self.scan
                 && let Some(entry) = scan.next()?
@@ -83,11 +83,11 @@ impl ShadowWalk {
         Ok(self.peeked.as_ref())
     }
 
-    pub(super) fn take(&mut self) -> Option<Entry> {
+    pub(crate) fn take(&mut self) -> Option<Entry> {
         self.peeked.take()
     }
 
-    pub(super) fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         *self = Self {
             ranges: VecDeque::new(),
             parts: None,
@@ -98,7 +98,7 @@ impl ShadowWalk {
 }
 
 /// Takes away what the deletions of its partition shadow in a stored row; says whether there was anything.
-pub(super) fn shadow_entry(
+pub(crate) fn shadow_entry(
     prefix: &PartitionPrefix,
     deletion: Option<Deletion>,
     tombstones: &RangeTombstones,
@@ -135,7 +135,7 @@ pub(super) fn shadow_entry(
 }
 
 /// The rest of a row under the deletion around it.
-pub(super) fn remaining(row: RowRef<'_>, deletion: Option<Deletion>) -> Option<RowBuf> {
+pub(crate) fn remaining(row: RowRef<'_>, deletion: Option<Deletion>) -> Option<RowBuf> {
     match deletion.map(|deletion| shadow(row, deletion)) {
         Some(Shadowed::Gone) => None,
         Some(Shadowed::Partly(rest)) => Some(rest),
@@ -144,7 +144,7 @@ pub(super) fn remaining(row: RowRef<'_>, deletion: Option<Deletion>) -> Option<R
 }
 
 /// Whether a row is the head of a large one of which nothing is left.
-pub(super) fn is_empty_head(
+pub(crate) fn is_empty_head(
     row: RowRef<'_>,
     prefix: &PartitionPrefix,
     clustering: &[u8],

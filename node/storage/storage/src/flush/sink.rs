@@ -17,7 +17,7 @@ use cql_types::{Space, WriteTime};
 use node_env::injected_bug;
 
 use super::FlushContext;
-use crate::cpu_priority::{TimeSlice, Urgency};
+use crate::engine::operands::rule::OperandRule;
 use crate::error::StorageError;
 use crate::index::flush::PostingsBuffer;
 use crate::layout::VALUE_MAX;
@@ -25,16 +25,16 @@ use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::{Reader, Writer};
 use crate::layout::metadata_keys::encode_damaged;
 use crate::layout::value::encode_number;
-use crate::operands::rule::OperandRule;
-use crate::purge::rules::SpaceRules;
-use crate::row_cache::{ChangedKeys, RowCache};
+use crate::metrics::stats::NodeCounters;
+use crate::read::row_cache::{ChangedKeys, RowCache};
+use crate::scheduling::cpu_priority::{TimeSlice, Urgency};
+use crate::spaces::rules::SpaceRules;
 use crate::statistics::observer::Observer;
-use crate::stats::NodeCounters;
 
 /// The output of one merge, and its state of the engine.
-pub(super) struct Sink {
+pub(crate) struct Sink {
     /// The engine as it was when the merge began; nobody writes its locked tokens meanwhile.
-    pub(super) reader: Reader,
+    pub(crate) reader: Reader,
     /// The same, for rows whose blocks are not worth caching; made when the first one comes.
     bypassing: Option<Reader>,
     /// While some range is lost: a reader that fails for the entries that a damaged block may have superseded.
@@ -46,12 +46,12 @@ pub(super) struct Sink {
     writer: Option<Writer>,
     row_cache: Arc<RowCache>,
     pub(super) changed: ChangedKeys,
-    pub(super) postings: PostingsBuffer,
+    pub(crate) postings: PostingsBuffer,
     /// What lies behind all partitions in key order: values, or nothing to delete an entry.
     last: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     /// For each space the largest write time of anything that was purged.
     purged: BTreeMap<Space, WriteTime>,
-    pub(super) stats: MergeStats,
+    pub(crate) stats: MergeStats,
     observer: Observer,
     slice: TimeSlice,
     /// The row that was merged last.
@@ -64,19 +64,19 @@ pub(super) struct Sink {
 
 /// Counts of a merge; added to the node's only when it is installed.
 #[derive(Debug, Default)]
-pub(super) struct MergeStats {
+pub(crate) struct MergeStats {
     /// Rows merged.
-    pub(super) rows: u64,
+    pub(crate) rows: u64,
     /// Rows among them that were written as operands.
     operands: u64,
     /// Rows among them of which the engine had an older version.
     pub(super) with_older: u64,
     /// Rows of which nothing was left.
-    pub(super) dropped: u64,
+    pub(crate) dropped: u64,
     /// Older rows that a range or partition tombstone removed or trimmed.
     pub(super) shadowed: u64,
     /// Range and partition tombstones purged.
-    pub(super) tombstones_purged: u64,
+    pub(crate) tombstones_purged: u64,
     /// Older values that could not be read.
     damaged: u64,
     /// Bytes of keys and values written.
@@ -108,7 +108,7 @@ impl Sink {
     /// Takes the snapshot of the engine; the job must have its lock.
     pub(super) fn new(context: &FlushContext) -> Self {
         let reader = Reader::for_flush(&*context.engine);
-        let has_losses = context.spaces.check_losses(&*context.engine);
+        let has_losses = context.catalogs.spaces.check_losses(&*context.engine);
         Self::with_reader(context, reader, has_losses)
     }
 
@@ -130,9 +130,9 @@ impl Sink {
     }
 
     fn with_reader(context: &FlushContext, reader: Reader, has_losses: bool) -> Self {
-        let postings = PostingsBuffer::new(&context.indexes, context.bugs);
-        let operands = (context.statistics.supports_merge && !has_losses).then(|| {
-            let thresholds = context.statistics.large_data.lock().thresholds();
+        let postings = PostingsBuffer::new(&context.catalogs.indexes, context.bugs);
+        let operands = (context.catalogs.statistics.supports_merge && !has_losses).then(|| {
+            let thresholds = context.catalogs.statistics.large_data.lock().thresholds();
             let indexes = Arc::clone(&postings.indexes);
             OperandRule::new(
                 reader.clone(),
@@ -145,7 +145,12 @@ impl Sink {
         Self {
             reader,
             bypassing: None,
-            strict: has_losses.then(|| (Reader::new(&*context.engine), context.spaces.rules())),
+            strict: has_losses.then(|| {
+                (
+                    Reader::new(&*context.engine),
+                    context.catalogs.spaces.rules(),
+                )
+            }),
             operands,
             engine: Arc::clone(&context.engine),
             writer: None,
@@ -155,7 +160,7 @@ impl Sink {
             last: BTreeMap::new(),
             purged: BTreeMap::new(),
             stats: MergeStats::default(),
-            observer: Observer::of_ingest(&context.statistics),
+            observer: Observer::of_ingest(&context.catalogs.statistics),
             slice: TimeSlice::new(&context.cpu_priority, Urgency::NONE),
             scratch: Vec::new(),
             trimmed: 0,
@@ -164,7 +169,7 @@ impl Sink {
     }
 
     /// For merges that no write makes urgent, and that must end on a busy CPU too.
-    pub(super) fn of_background_work(context: &FlushContext) -> Self {
+    pub(crate) fn of_background_work(context: &FlushContext) -> Self {
         Self {
             slice: TimeSlice::new(&context.cpu_priority, Urgency::MEDIUM),
             ..Self::new(context)
@@ -247,12 +252,12 @@ impl Sink {
     }
 
     /// Adds an entry of the tombstone GC index.
-    pub(super) fn put_index(&mut self, entry: Vec<u8>) {
+    pub(crate) fn put_index(&mut self, entry: Vec<u8>) {
         self.last.insert(entry, Some(encode_number(0).to_vec()));
     }
 
     /// Removes an entry that lies behind all partitions, such as one of the tombstone GC index.
-    pub(super) fn delete_last(&mut self, entry: Vec<u8>) {
+    pub(crate) fn delete_last(&mut self, entry: Vec<u8>) {
         self.last.insert(entry, None);
     }
 
@@ -331,12 +336,12 @@ impl Sink {
     }
 
     /// Removes a key that has no postings; keys ascend.
-    pub(super) fn delete(&mut self, key: &[u8]) -> Result<(), StorageError> {
+    pub(crate) fn delete(&mut self, key: &[u8]) -> Result<(), StorageError> {
         self.write(key, None)
     }
 
     /// Puts, deletes, or leaves a value as it is, and its postings with it.
-    pub(super) fn replace(
+    pub(crate) fn replace(
         &mut self,
         key: &[u8],
         older: Option<&[u8]>,
@@ -434,7 +439,7 @@ impl Sink {
     }
 
     /// Drops what the policy allows, and notes what it was.
-    pub(super) fn purge(&mut self, space: Space, policy: &PurgePolicy, row: RowRef<'_>) -> Purged {
+    pub(crate) fn purge(&mut self, space: Space, policy: &PurgePolicy, row: RowRef<'_>) -> Purged {
         let purged = purge(row, policy);
         if purged != Purged::Unchanged
             && let Some(newest) = policy.newest_purged(row)
@@ -445,7 +450,7 @@ impl Sink {
     }
 
     /// Notes that a tombstone of this write time was purged.
-    pub(super) fn purged(&mut self, space: Space, time: WriteTime) {
+    pub(crate) fn purged(&mut self, space: Space, time: WriteTime) {
         let newest = self.purged.entry(space).or_insert(WriteTime::MIN);
         *newest = time.max(*newest);
     }
@@ -455,15 +460,15 @@ impl Sink {
     }
 
     /// Whether writes older than what was purged have arrived since: then nothing may be purged this time.
-    pub(super) fn purged_above_watermark(&self, watermark_of: impl Fn(Space) -> WriteTime) -> bool {
+    pub(crate) fn purged_above_watermark(&self, watermark_of: impl Fn(Space) -> WriteTime) -> bool {
         self.purged
             .iter()
             .any(|(space, newest)| watermark_of(*space) <= *newest)
     }
 
     /// Installs everything: atomic, durable, visible. Without an entry there is nothing to install.
-    pub(super) fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
-        let none = PostingsBuffer::new(&context.indexes, context.bugs);
+    pub(crate) fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+        let none = PostingsBuffer::new(&context.catalogs.indexes, context.bugs);
         let mut postings = std::mem::replace(&mut self.postings, none);
         if injected_bug!(context.bugs, PostingsInSecondIngest) {
             self.install(context)?;

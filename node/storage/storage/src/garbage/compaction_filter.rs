@@ -19,21 +19,21 @@ use backend::{
 use cql_mutation::{Deletion, PartitionHeader, Purged, RowBuf, RowRef, Shadowed, shadow};
 use cql_types::{Seconds, Space};
 
-use crate::compaction_log::{CompactionLog, StepProgress};
-use crate::compression::catalog::CompressionCatalog;
-use crate::compression::compaction::{PlainRun, Recompression};
-use crate::cpu_priority::{TimeSlice, Urgency};
+use super::context::FilterContext;
+use super::row_purger::RowPurger;
+use super::sstable_hooks::SstableHooks;
+use crate::engine::compression::catalog::CompressionCatalog;
+use crate::engine::compression::compaction::{PlainRun, Recompression};
+use crate::engine::operands::operator::{PARTITION_PREFIX, RowMerge};
 use crate::index::catalog::Indexes;
 use crate::index::layout::{IndexId, StoredPosting};
 use crate::layout::key::{Kind, parse_space_token, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::layout::value::CUT_LIST;
-use crate::operands::operator::{PARTITION_PREFIX, RowMerge};
-use crate::properties::hooks::SstableHooks;
-use crate::purge::context::FilterContext;
-use crate::purge::row_purger::RowPurger;
-use crate::purge::rules::{OLDEST_READ_S, SpaceRules};
-use crate::range_options::KeyRanges;
+use crate::metrics::compaction_log::{CompactionLog, StepProgress};
+use crate::scheduling::cpu_priority::{TimeSlice, Urgency};
+use crate::spaces::range_options::KeyRanges;
+use crate::spaces::rules::{OLDEST_READ_S, SpaceRules};
 use crate::statistics::observer::Observer;
 
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
@@ -80,14 +80,14 @@ impl GcHooks for CompactionFilter {
         let Some(parts) = self.parts.get() else {
             return Box::new(backend::KeepAll);
         };
-        let (rules, now) = (parts.spaces.rules(), parts.clock.purge_seconds());
+        let (rules, now) = (parts.catalogs.spaces.rules(), parts.clock.purge_seconds());
         let run = Run {
             step: self.log.merge_begins(),
-            indexes: parts.indexes.load(),
+            indexes: parts.catalogs.indexes.load(),
             now,
             parts: parts.clone(),
             purger: RowPurger::new(Space::STORE, &rules, now),
-            observer: Observer::of_compaction(&parts.statistics, last_level),
+            observer: Observer::of_compaction(&parts.catalogs.statistics, last_level),
             rules,
             deleted: None,
             counts: Counts::default(),
@@ -157,7 +157,12 @@ impl Run {
         let unpurgeable = header.deletion.filter(|deletion| {
             self.rules
                 .is_unpurgeable(space, deletion.deleted_at, self.now)
-                && !self.parts.indexes.load_for_thread().has_postings(space)
+                && !self
+                    .parts
+                    .catalogs
+                    .indexes
+                    .load_for_thread()
+                    .has_postings(space)
         });
         self.deleted = unpurgeable.map(|deletion| (prefix.to_vec(), deletion));
         let Some(row) = header.static_row else {
@@ -233,7 +238,11 @@ impl Run {
         if self.purger.space != space {
             self.purger = RowPurger::new(space, &self.rules, self.now);
             if !self.purger.is_described {
-                self.parts.statistics.unpurged.note_undescribed(space);
+                self.parts
+                    .catalogs
+                    .statistics
+                    .unpurged
+                    .note_undescribed(space);
             }
         }
         let is_cut_list = key.len() >= CUT_KEY_BYTES && value.first() == Some(&CUT_LIST);

@@ -15,9 +15,9 @@ use cql_types::{Seconds, Space, WriteTime};
 use node_env::injected_bug;
 
 use super::context::FilterContext;
-use super::rules::SpaceRules;
+use crate::engine::properties::format::Properties;
 use crate::layout::key::Kind;
-use crate::properties::format::Properties;
+use crate::spaces::rules::SpaceRules;
 
 /// The watermark is read again after so many rows, because writes may have come since.
 const ROWS_PER_WATERMARK: u32 = 256;
@@ -72,7 +72,7 @@ impl RowPurger {
             return purged;
         };
         if self.rows_left == 0 {
-            self.watermark = context.watermarks.watermark(self.space);
+            self.watermark = context.catalogs.watermarks.watermark(self.space);
             self.rows_left = ROWS_PER_WATERMARK;
         }
         let mut floor = self.watermark;
@@ -98,7 +98,11 @@ impl RowPurger {
         let mut matches = |properties: &[u8]| {
             let Some(properties) = Properties::parse(properties) else {
                 if !std::mem::replace(&mut self.has_noted_loss, true) {
-                    context.statistics.unpurged.note_loss(self.space, self.now);
+                    context
+                        .catalogs
+                        .statistics
+                        .unpurged
+                        .note_loss(self.space, self.now);
                 }
                 return true;
             };

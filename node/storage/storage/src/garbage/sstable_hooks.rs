@@ -6,11 +6,11 @@ use backend::{OverlappingSstables, PropertyCollector, PropertyHooks, Sstable};
 use cql_types::{Seconds, WriteTime};
 use node_env::injected_bug;
 
-use super::collector::Collector;
-use super::format::{Properties, SpaceRecord, key_at, position_of, spaces_of};
-use crate::expiry::garbage::GarbageEstimate;
+use super::context::FilterContext;
+use super::expiry::estimate::GarbageEstimate;
+use crate::engine::properties::collector::Collector;
+use crate::engine::properties::format::{Properties, SpaceRecord, key_at, position_of, spaces_of};
 use crate::layout::key::{SpaceToken, parse_space_token};
-use crate::purge::context::FilterContext;
 
 /// Until the storage is set up, it collects properties and lets nothing go.
 pub(crate) struct SstableHooks(pub(crate) Arc<OnceLock<FilterContext>>);
@@ -63,18 +63,19 @@ impl PropertyHooks for SstableHooks {
                 partition(sstable.first_key).zip(partition(sstable.last_key))
         {
             context
+                .catalogs
                 .statistics
                 .large_data
                 .lock()
                 .note_expired(first..=last.max(first));
-            context.statistics.wake_worker();
+            context.catalogs.statistics.wake_worker();
         }
         is_expired
     }
 
     fn is_worth_compacting(&self, sstables: &[Sstable<'_>]) -> bool {
         self.0.get().is_some_and(|context| {
-            GarbageEstimate::new(&context.statistics).is_worth_compacting(sstables)
+            GarbageEstimate::new(&context.catalogs.statistics).is_worth_compacting(sstables)
         })
     }
 
@@ -82,7 +83,8 @@ impl PropertyHooks for SstableHooks {
     fn is_overdue(&self, sstables: &[Sstable<'_>], window_seconds: u64) -> bool {
         let delay_s = u32::try_from(window_seconds.saturating_mul(2)).unwrap_or(u32::MAX);
         self.0.get().is_some_and(|context| {
-            let mut estimate = GarbageEstimate::new(&context.statistics).earlier_by(delay_s);
+            let mut estimate =
+                GarbageEstimate::new(&context.catalogs.statistics).earlier_by(delay_s);
             estimate.is_worth_compacting(sstables)
         })
     }
@@ -102,8 +104,8 @@ fn is_purgeable(
         return false;
     }
     // The watermark comes first: a flush that has dropped its pin since is among the overlapping SSTables.
-    let watermark = context.watermarks.watermark(space);
-    let rules = context.spaces.rules();
+    let watermark = context.catalogs.watermarks.watermark(space);
+    let rules = context.catalogs.spaces.rules();
     let policy = rules.policy(space, now, watermark);
     let mut has_shadowed_rows = |other: Sstable<'_>| {
         Properties::parse(other.properties).is_none_or(|other| {
@@ -116,4 +118,48 @@ fn is_purgeable(
         && (rules.is_append_only(space)
             || injected_bug!(context.bugs, ExpireWithoutOverlaps)
             || !overlapping.any(&mut has_shadowed_rows))
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::RowBuilder;
+    use cql_schema::ColumnNumber;
+    use cql_types::{PartitionKey, Space, Token};
+
+    use super::*;
+    use crate::layout::key::PartitionPrefix;
+
+    fn key(token: i64) -> Vec<u8> {
+        let key = PartitionKey::from_slice(b"a\0b").unwrap();
+        let prefix = PartitionPrefix::new(Space(2_000), Token(token), &key);
+        prefix.row(&[]).to_vec()
+    }
+
+    /// The properties, at second 1,000, of a row for each token and second of writing.
+    fn collect(rows: &[(i64, i64)]) -> Vec<u8> {
+        let mut collector = Box::new(Collector::new(Some(Seconds(1_000))));
+        for &(token, second) in rows {
+            let mut row = RowBuilder::new();
+            row.set(ColumnNumber(0), WriteTime(second * 1_000_000), &[7]);
+            let row = row.finish();
+            collector.add(&key(token), Some(row.as_bytes()));
+        }
+        collector.finish()
+    }
+
+    #[test]
+    fn write_times_from_the_future_do_not_choose_the_window() {
+        let window = |properties: &[u8]| {
+            let sstable = Sstable {
+                first_key: &key(0),
+                last_key: &key(1),
+                disk_bytes: 1,
+                properties,
+            };
+            SstableHooks(Arc::default()).time_window(sstable, 100)
+        };
+        assert_eq!(window(&collect(&[(0, 900), (1, 5_000)])), Some(9));
+        assert_eq!(window(&collect(&[(1, 5_000)])), Some(10));
+        assert_eq!(window(&[]), None);
+    }
 }

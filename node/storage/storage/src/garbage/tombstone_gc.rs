@@ -20,9 +20,7 @@
 //! memtable nor in a log that a replay would read. Numbers never come back, so nobody asks for such a space again.
 
 mod batch;
-mod cursor;
 mod index;
-mod notes;
 mod partition;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -35,14 +33,16 @@ use parking_lot::Mutex;
 
 use self::batch::GcBatch;
 use self::index::{DuePartition, IndexPage};
-pub(crate) use self::notes::GcNotes;
-use super::completion::Completion;
-use super::range_locks::{DICTIONARIES, LockSet};
-use super::{FlushContext, FlushJob, Step, WorkBudget};
 use crate::error::StorageError;
+use crate::flush::completion::Completion;
+use crate::flush::range_locks::{DICTIONARIES, LockSet};
+use crate::flush::{FlushContext, FlushJob, Step, WorkBudget};
 use crate::layout::key::SpaceToken;
 use crate::layout::long_keys::Reader;
 use crate::space::SpaceRange;
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::flush::tombstone_gc";
 
 /// How often the index is looked at while nothing is due.
 const ROUND_EVERY: Duration = Duration::from_secs(60);
@@ -54,7 +54,7 @@ const COMPACTION_WAIT: Duration = Duration::from_secs(1);
 const PARTITIONS_PER_WORKER_MIN: usize = 16;
 
 /// Tombstone GC of a node.
-pub(super) struct TombstoneGc {
+pub(crate) struct TombstoneGc {
     /// Among so many workers a page is divided.
     workers: usize,
     /// It is held while a page is read.
@@ -87,7 +87,7 @@ enum Round {
 
 /// What one batch is to look at.
 #[derive(Default)]
-pub(super) struct GcPlan {
+pub(crate) struct GcPlan {
     /// They ascend.
     due: VecDeque<DuePartition>,
     /// Entries of the index that name no partition.
@@ -95,11 +95,11 @@ pub(super) struct GcPlan {
     /// Dropped spaces of which nothing may be left.
     dropped: BTreeSet<Space>,
     /// Another worker would find a plan too.
-    pub(super) leaves_work: bool,
+    pub(crate) leaves_work: bool,
 }
 
 impl GcPlan {
-    pub(super) fn lock_set(&self) -> LockSet {
+    pub(crate) fn lock_set(&self) -> LockSet {
         let tokens = self.due.iter();
         let dropped = self.dropped.iter().copied().map(SpaceRange::whole);
         let dictionaries = (!self.dropped.is_empty()).then_some(DICTIONARIES);
@@ -110,7 +110,7 @@ impl GcPlan {
 
 impl TombstoneGc {
     /// `now` is on the monotonic clock.
-    pub(super) fn new(workers: usize, now: Duration) -> Self {
+    pub(crate) fn new(workers: usize, now: Duration) -> Self {
         Self {
             workers: workers.max(1),
             schedule: Mutex::new(Schedule {
@@ -125,23 +125,23 @@ impl TombstoneGc {
     }
 
     /// Begins a round as soon as possible, and answers when it has ended.
-    pub(super) fn request(&self, done: Completion) {
+    pub(crate) fn request(&self, done: Completion) {
         self.requested.lock().push(done);
     }
 
     /// The node stops, so no round will end.
-    pub(super) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.schedule.lock().waiting.clear();
         self.requested.lock().clear();
     }
 
     /// Whether flushes have merged so much since the last batch that the next one, if any is due, goes before them.
-    pub(super) fn is_behind_flushes(context: &FlushContext) -> bool {
+    pub(crate) fn is_behind_flushes(context: &FlushContext) -> bool {
         context.tombstone_gc.merged_rows.load(Relaxed) >= WorkBudget::GC_BATCH.rows as u64
     }
 
     /// Takes the next plan. The error is the time after which there may be one.
-    pub(super) fn claim(&self, context: &FlushContext) -> Result<GcPlan, Duration> {
+    pub(crate) fn claim(&self, context: &FlushContext) -> Result<GcPlan, Duration> {
         let schedule = &mut *self.schedule.lock();
         loop {
             if let Round::After(time) = schedule.round
@@ -191,11 +191,11 @@ impl TombstoneGc {
         from: Option<Vec<u8>>,
         context: &FlushContext,
     ) -> Result<(), StorageError> {
-        let rules = context.spaces.rules();
+        let rules = context.catalogs.spaces.rules();
         let dropped = rules.dead_ranges().filter(|range| {
             from.is_none()
                 && *range == SpaceRange::whole(range.space)
-                && !context.watermarks.is_pinned(range.space)
+                && !context.catalogs.watermarks.is_pinned(range.space)
         });
         let dropped = dropped.map(|range| range.space).collect();
         let reader = Reader::for_flush(&*context.engine);
@@ -220,7 +220,7 @@ impl TombstoneGc {
 
 impl Schedule {
     fn failed(&mut self, error: StorageError, context: &FlushContext) {
-        tracing::warn!(error = %error, "tombstone GC failed, will retry");
+        tracing::warn!(target: LOGGER, error = %error, "tombstone GC failed, will retry");
         self.sleep(context);
         if let Some(done) = self.waiting.pop() {
             done.complete(Err(error));
@@ -235,14 +235,14 @@ impl Schedule {
 }
 
 /// A batch, and the partitions that it has not come to.
-pub(super) struct GcJob {
+pub(crate) struct GcJob {
     gc: Arc<TombstoneGc>,
     batch: GcBatch,
     plan: GcPlan,
 }
 
 impl GcJob {
-    pub(super) fn new(gc: Arc<TombstoneGc>, mut plan: GcPlan, context: &FlushContext) -> Self {
+    pub(crate) fn new(gc: Arc<TombstoneGc>, mut plan: GcPlan, context: &FlushContext) -> Self {
         let mut batch = GcBatch::new(context);
         batch.drop_damaged(std::mem::take(&mut plan.damaged));
         batch.share_among(plan.due.len());

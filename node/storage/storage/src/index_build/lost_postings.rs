@@ -5,13 +5,16 @@ use std::ops::Range;
 
 use cql_types::Space;
 
-use super::FlushContext;
-use super::sink::Sink;
 use crate::error::StorageError;
+use crate::flush::FlushContext;
+use crate::flush::sink::Sink;
 use crate::index::layout::IndexId;
 use crate::index::mark::Mark;
-use crate::purge::rules::key_bounds;
 use crate::space::SpaceRange;
+use crate::spaces::rules::key_bounds;
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::flush::lost_postings";
 
 /// Each lost range that reaches behind the rows, with that part of it. Beside postings and marks, it can have hints for tombstone
 /// GC and second copies of dictionaries, which are dispensable.
@@ -47,9 +50,10 @@ pub(super) fn restart_builds(context: &FlushContext) -> Result<(), StorageError>
         ids.iter().for_each(|id| sink.postings.start_over(*id));
         sink.finish(context)?;
         context.engine.mark_restored(&lost, &keys)?;
-        context.indexes.forget_damage(&ids);
+        context.catalogs.indexes.forget_damage(&ids);
         if !ids.is_empty() {
             tracing::warn!(
+                target: LOGGER,
                 indexes = ids.len(),
                 "a damaged block had entries of attached indexes; rebuilding them, and scanning meanwhile"
             );

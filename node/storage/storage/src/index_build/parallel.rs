@@ -12,8 +12,8 @@ use cql_types::{Space, Token};
 use crate::index::catalog::Indexes;
 use crate::index::layout::IndexId;
 use crate::layout::key::{FRONT, parse_space_token};
-use crate::purge::rules::key_bounds;
 use crate::space::SpaceRange;
+use crate::spaces::rules::key_bounds;
 
 /// Each slice adds a run. So many fit between the backlog at which none begins, and that which delays writes.
 const SLICES_MAX: usize = 32;

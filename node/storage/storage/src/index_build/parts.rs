@@ -26,8 +26,8 @@ use crate::index::flush::PostingsBuffer;
 use crate::index::layout::{IndexId, RowKey};
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::{KeyScan, Reader};
-use crate::purge::rules::{SpaceRules, key_bounds};
 use crate::space::SpaceRange;
+use crate::spaces::rules::{SpaceRules, key_bounds};
 
 /// With more parts than threads, a slow thread leaves less to the worker.
 const PARTS_PER_THREAD: usize = 2;
@@ -127,7 +127,7 @@ impl Parts {
     ) -> (Self, Vec<u8>) {
         let count = PARTS_PER_THREAD * (threads.count + 1);
         let (first, others) = divide(locked, count);
-        let new_buffer = || PostingsBuffer::new(&context.indexes, context.bugs);
+        let new_buffer = || PostingsBuffer::new(&context.catalogs.indexes, context.bugs);
         let parts = others.into_iter().map(|range| {
             let (start, end) = key_bounds(range);
             Mutex::new(Some(Ok(Part {

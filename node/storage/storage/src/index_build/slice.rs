@@ -21,8 +21,8 @@ use crate::index::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, RowKey, StoredPost
 use crate::index::mark::Mark;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::KeyScan;
-use crate::purge::rules::{SpaceRules, key_bounds};
 use crate::space::SpaceRange;
+use crate::spaces::rules::{SpaceRules, key_bounds};
 
 /// Of one slice, for which a flush may have to wait: about a tenth of a second.
 const SLICE: WorkBudget = WorkBudget {

@@ -1,7 +1,7 @@
 //! An open-addressing table of hashes and numbers. Unlike in a table with control bytes, a lookup
 //! usually reads one cache line, whose address follows from the hash.
 
-use crate::cache_lines::prefetch;
+use super::cache_lines::prefetch;
 
 const SLOTS_MIN: usize = 8;
 

@@ -9,7 +9,7 @@ use cql_types::PartitionKey;
 use super::row::Row;
 use super::rows::Rows;
 use crate::commitlog::LogPosition;
-use crate::cpu_priority::TimeSlice;
+use crate::scheduling::cpu_priority::TimeSlice;
 
 /// Rows of one partition, and what shadows them.
 #[derive(Debug)]

@@ -5,9 +5,9 @@ use std::ops::RangeBounds;
 
 use hashbrown::DefaultHashBuilder;
 
+use super::cache_lines::prefetch;
 use super::hash_index::HashIndex;
 use super::token_order::TokenOrder;
-use crate::cache_lines::prefetch;
 use crate::layout::key::SpaceToken;
 
 /// The index is split, because a table that grows stops its shard while it moves its entries.

@@ -12,7 +12,7 @@ use cql_types::{Seconds, Space, Uuid, timeuuid_from};
 use node_env::NodeClock;
 use parking_lot::Mutex;
 
-use crate::compaction::threads::CompactionThreads;
+use crate::scheduling::compaction_threads::CompactionThreads;
 
 const HISTORY_MAX: usize = 1_000;
 

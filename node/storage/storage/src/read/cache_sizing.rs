@@ -18,9 +18,9 @@ use backend::Engine;
 use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority};
 
 use self::resident_limit::ResidentLimit;
+use super::row_cache::RowCache;
 use crate::index::catalog::IndexCatalog;
 use crate::options::StorageOptions;
-use crate::row_cache::RowCache;
 
 const TICK: Duration = Duration::from_millis(100);
 

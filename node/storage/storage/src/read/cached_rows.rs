@@ -5,11 +5,11 @@ use std::ops::Deref;
 use cql_mutation::{Deletion, RowRef, Shadowed, shadow};
 use cql_schema::Table;
 
+use super::row_cache::{AdmissionSampler, Epoch, RowCache, StoredRow};
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
-use crate::row_cache::{AdmissionSampler, Epoch, RowCache, StoredRow};
-use crate::stats::ShardCounters;
+use crate::metrics::stats::ShardCounters;
 
 /// One read's use of the row cache.
 #[derive(Clone, Copy)]

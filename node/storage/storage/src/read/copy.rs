@@ -477,7 +477,7 @@ mod tests {
 
     use super::*;
     use crate::memtable::Origin;
-    use crate::purge::watermark::PurgeWatermarks;
+    use crate::spaces::watermark::PurgeWatermarks;
 
     #[test]
     fn copies_take_no_more_than_a_page_may_hold() {

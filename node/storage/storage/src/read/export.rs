@@ -10,7 +10,7 @@ use backend::{Engine, Snapshot};
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef};
 use cql_types::{Space, TableId, Token};
 
-use crate::cpu_priority::YIELD_BYTES;
+use crate::engine::stored_rows::{StoredRows, StoredRowsBuilder, partitioner_of};
 use crate::error::StorageError;
 use crate::layout::key::{FRONT, SpaceToken, first_key};
 use crate::layout::large_row::LargeRow;
@@ -18,8 +18,8 @@ use crate::layout::long_keys::Reader;
 use crate::layout::range_scan::{Content, Item, RangeScan, StaticRow, StoredPartition};
 use crate::layout::range_tombstones::add_chunk;
 use crate::layout::value::owned_row;
+use crate::scheduling::cpu_priority::YIELD_BYTES;
 use crate::space::{SpaceRange, key_bounds};
-use crate::stored_rows::{StoredRows, StoredRowsBuilder, partitioner_of};
 
 /// Where an export goes on. Cursors order as the data does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,7 +9,7 @@ use backend::{Bytes, Direction, Engine, Error, ReadOptions, Scan, Snapshot};
 
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::Reader;
-use crate::purge::rules::{PurgeRules, SpaceRules};
+use crate::spaces::rules::{PurgeRules, SpaceRules};
 
 /// A reader for requests.
 #[inline]

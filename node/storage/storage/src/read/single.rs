@@ -12,6 +12,7 @@ use cql_types::{PartitionKey, Token};
 use smallvec::SmallVec;
 
 use super::cached_rows::{CacheAccess, stored_row};
+use super::row_cache::StoredRow;
 use super::versions::VersionMerge;
 use super::{ReadOutput, space_of};
 use crate::commitlog::LogPosition;
@@ -20,7 +21,6 @@ use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::layout::range_tombstones::{add_header, stored_deletion};
 use crate::memtable::{Memtable, Partition};
-use crate::row_cache::StoredRow;
 use crate::space::SpaceRange;
 
 /// The most rows that are read in one turn, each with up to two lookups in the engine.

@@ -2,8 +2,8 @@
 
 use cql_mutation::{RowRef, merge, replaces};
 
+use super::row_cache::StoredRow;
 use crate::memtable::{Partition, Row};
-use crate::row_cache::StoredRow;
 
 /// Buffers for merging, kept from row to row.
 #[derive(Default)]

@@ -17,7 +17,7 @@ use cql_types::{Space, Token};
 use parking_lot::Mutex;
 
 use crate::layout::key::SpaceToken;
-use crate::tablets::position_of;
+use crate::spaces::tablets::position_of;
 
 /// Nothing is delayed below this part of a limit, in permille.
 pub(crate) const UNTHROTTLED: u64 = 500;

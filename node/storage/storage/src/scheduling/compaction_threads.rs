@@ -16,7 +16,7 @@ struct Slot {
 }
 
 impl CompactionThreads {
-    pub(super) fn new(count: usize) -> Self {
+    pub(crate) fn new(count: usize) -> Self {
         Self((0..count).map(|_| Slot::default()).collect())
     }
 
@@ -24,7 +24,7 @@ impl CompactionThreads {
         self.0.len()
     }
 
-    pub(super) fn add(&self, number: usize, handle: LoopHandle) {
+    pub(crate) fn add(&self, number: usize, handle: LoopHandle) {
         let is_new = self.slot(number).handle.set(handle).is_ok();
         assert!(is_new, "compaction thread {number} was started twice");
     }
@@ -48,13 +48,13 @@ impl CompactionThreads {
         handle.inspect(|handle| handle.waker().wake()).is_some()
     }
 
-    pub(super) fn wake_first(&self) {
+    pub(crate) fn wake_first(&self) {
         if let Some(handle) = self.slot(0).handle.get() {
             handle.waker().wake();
         }
     }
 
-    pub(super) fn set_in_step(&self, number: usize, is_in_step: bool) {
+    pub(crate) fn set_in_step(&self, number: usize, is_in_step: bool) {
         self.slot(number).is_in_step.store(is_in_step, SeqCst);
     }
 

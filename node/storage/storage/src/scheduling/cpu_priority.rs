@@ -11,7 +11,7 @@ use std::time::Duration;
 use node_env::Stopwatch;
 use node_env::spawn::yield_cpu;
 
-use crate::backpressure::UNTHROTTLED;
+use super::backpressure::UNTHROTTLED;
 
 const SLICE_MIN: Duration = Duration::from_micros(100);
 

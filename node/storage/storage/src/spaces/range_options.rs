@@ -9,9 +9,9 @@ use cql_schema::TableOptions;
 use cql_types::{Space, Token};
 use parking_lot::{Mutex, RwLock};
 
+use super::repair_marks::RepairMarks;
+use super::tablets::{TabletBoundaries, position_of};
 use crate::layout::key::{SpaceToken, first_key};
-use crate::repair_marks::RepairMarks;
-use crate::tablets::{TabletBoundaries, position_of};
 
 /// What an engine may know of the node's key space.
 #[derive(Default)]

@@ -17,6 +17,9 @@ use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::repair_marks_prefix;
 use crate::space::{SpaceRange, key_bounds};
 
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::repair_marks";
+
 /// The format byte of the marks of a space.
 const FORMAT: u8 = 74;
 
@@ -109,7 +112,7 @@ impl RepairMarks {
     /// Reads the stored marks, and forgets those of `dead` and of lost ranges. Blocks.
     pub(crate) fn load(&self, engine: &dyn Engine, dead: &[SpaceRange]) {
         if let Err(error) = self.read(&Reader::new(engine)) {
-            tracing::warn!(%error, "failed to read the marks of earlier repairs; the next repairs are full ones");
+            tracing::warn!(target: LOGGER, %error, "failed to read the marks of earlier repairs; the next repairs are full ones");
         }
         self.forget(dead);
         self.forget_lost(&engine.damage().lost);

@@ -12,8 +12,8 @@ use crate::error::StorageError;
 use crate::index::layout::IndexId;
 use crate::layout::key::{PartitionPrefix, parse_front};
 use crate::layout::long_keys::Reader;
-use crate::purge::rules::key_bounds;
 use crate::space::SpaceRange;
+use crate::spaces::rules::key_bounds;
 
 /// Partitions that are counted; 64 of them are wrong by an eighth, as a rule.
 const PARTITIONS_COUNTED: usize = 64;

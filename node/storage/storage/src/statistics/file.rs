@@ -6,9 +6,9 @@ use cql_types::{Seconds, Space, Token, WriteTime, length_usize};
 use node_env::files::{Access, FileErrorKind, SyncPoint};
 use node_env::{Env, FileError};
 
+use super::histogram::{Bucket, ExpiryHistogram};
+use super::large_data::record::{LargeKind, LargeRecord};
 use crate::commitlog::frame::u64_at;
-use crate::expiry::histogram::{Bucket, ExpiryHistogram};
-use crate::large_data::record::{LargeKind, LargeRecord};
 use crate::layout::key::SpaceToken;
 use crate::layout::value::{put_bytes, take_bytes};
 
@@ -28,9 +28,9 @@ const KINDS: [LargeKind; 4] = [
 ];
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Saved {
-    pub(super) expiry: ExpiryHistogram,
-    pub(super) records: Vec<(SpaceToken, LargeRecord)>,
+pub(crate) struct Saved {
+    pub(crate) expiry: ExpiryHistogram,
+    pub(crate) records: Vec<(SpaceToken, LargeRecord)>,
 }
 
 impl Saved {
@@ -66,7 +66,7 @@ impl Saved {
         saved
     }
 
-    pub(super) fn save(&self, env: &Env, directory: &Path) -> Result<(), FileError> {
+    pub(crate) fn save(&self, env: &Env, directory: &Path) -> Result<(), FileError> {
         let (files, new) = (&env.files, directory.join(NEW_FILE));
         if files.entry(&new)?.is_some() {
             files.remove(&new)?;

@@ -90,7 +90,7 @@ impl Bucket {
     }
 
     /// What a compaction would remove of it.
-    pub(super) fn purgeable_bytes(&self, policy: &PurgePolicy) -> u64 {
+    pub(crate) fn purgeable_bytes(&self, policy: &PurgePolicy) -> u64 {
         if self.expires_at > policy.now {
             0
         } else if policy.can_purge(self.timestamp, self.written_at) {

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use cql_mutation::{PartitionHeader, RowRef};
 use cql_types::Space;
 
+use super::histogram::{Bucket, ExpiryHistogram};
+use super::large_data::detector::{Detector, EntryChange, Writer};
 use super::shared::Statistics;
-use crate::expiry::histogram::{Bucket, ExpiryHistogram};
-use crate::large_data::detector::{Detector, EntryChange, Writer};
 use crate::layout::key::{Kind, SpaceToken, parse_space_token, prefix_len};
 
 pub(crate) struct Observer {

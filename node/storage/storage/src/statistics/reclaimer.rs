@@ -5,13 +5,13 @@ use std::time::Duration;
 use super::histogram::ExpiryHistogram;
 
 /// Less is worth no compaction.
-pub(super) const PURGEABLE_MIN_BYTES: u64 = 256 << 10;
+pub(crate) const PURGEABLE_MIN_BYTES: u64 = 256 << 10;
 
 /// With one byte in so many purgeable, it runs at once: it rewrites three bytes for each that it frees.
 const URGENT_SHARE: u64 = 4;
 
 /// With one in so many, it runs as often as [`PATIENT_BYTES_PER_S`] allows.
-pub(super) const PATIENT_SHARE: u64 = 32;
+pub(crate) const PATIENT_SHARE: u64 = 32;
 const PATIENT_BYTES_PER_S: u64 = 256 << 10;
 const PATIENT_PAUSE_MIN_S: u64 = 300;
 
@@ -19,12 +19,12 @@ const PATIENT_PAUSE_MIN_S: u64 = 300;
 const STEADY_SHARE: u64 = 8;
 
 /// Whether a compaction frees so much that it runs at once. Both sizes are on disk.
-pub(super) const fn is_urgent(freed_bytes: u64, disk_bytes: u64) -> bool {
+pub(crate) const fn is_urgent(freed_bytes: u64, disk_bytes: u64) -> bool {
     freed_bytes >= disk_bytes / URGENT_SHARE
 }
 
 /// How long after the last one a compaction that frees little may rewrite so many bytes.
-pub(super) fn patient_pause_s(disk_bytes: u64) -> u64 {
+pub(crate) fn patient_pause_s(disk_bytes: u64) -> u64 {
     PATIENT_PAUSE_MIN_S.max(disk_bytes / PATIENT_BYTES_PER_S)
 }
 

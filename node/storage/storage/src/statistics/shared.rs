@@ -12,37 +12,37 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::file::Saved;
-use crate::expiry::garbage::UnpurgedSpaces;
-use crate::expiry::histogram::ExpiryHistogram;
-use crate::expiry::reclaimer::Reclaimer;
-use crate::large_data::tracker::Tracker;
+use super::histogram::ExpiryHistogram;
+use super::large_data::tracker::Tracker;
+use super::reclaimer::Reclaimer;
+use super::unpurged::UnpurgedSpaces;
 use crate::options::StorageOptions;
-use crate::purge::rules::PurgeRules;
-use crate::purge::watermark::PurgeWatermarks;
 use crate::space::SpaceRange;
+use crate::spaces::rules::PurgeRules;
+use crate::spaces::watermark::PurgeWatermarks;
 
 /// How long an operator's flush waits for measurements.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Statistics {
     pub(crate) large_data: Mutex<Tracker>,
-    pub(super) reclaimer: Mutex<Reclaimer>,
+    pub(crate) reclaimer: Mutex<Reclaimer>,
     /// A limit that the engine has not been told yet.
-    pub(super) filter_limit_bytes: Mutex<Option<u64>>,
+    pub(crate) filter_limit_bytes: Mutex<Option<u64>>,
     /// Who waits until the worker is idle.
-    pub(super) waiters: Mutex<Vec<oneshot::Sender<()>>>,
+    pub(crate) waiters: Mutex<Vec<oneshot::Sender<()>>>,
     /// Unflushed writes keep expired rows from being purged.
     pub(crate) flush_wanted: Notify,
     /// Memtables that were sealed for that.
     pub(crate) requested_flushes: AtomicU64,
-    pub(super) worker: OnceLock<Waker>,
+    pub(crate) worker: OnceLock<Waker>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) clock: Arc<NodeClock>,
     /// The engine takes operands, and its table properties stand in for the histogram of the reclaimer.
     pub(crate) supports_merge: bool,
     /// The worker has not looked at the properties since the start, or since an ingest.
-    pub(super) has_new_sstables: AtomicBool,
+    pub(crate) has_new_sstables: AtomicBool,
     pub(crate) unpurged: UnpurgedSpaces,
     engine_discards: bool,
     engine_limits_filters: bool,
@@ -131,7 +131,7 @@ impl Statistics {
     }
 
     /// What the compaction filter would remove now, under such purge watermarks.
-    pub(super) fn purgeable_of(
+    pub(crate) fn purgeable_of(
         &self,
         stored: &ExpiryHistogram,
         watermark: impl Fn(Space) -> WriteTime,

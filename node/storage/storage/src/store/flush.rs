@@ -10,8 +10,8 @@ use node_env::Deadline;
 
 use super::shard::{Sealed, Shard};
 use crate::error::StorageError;
-use crate::last_error::LastError;
 use crate::memtable::Origin;
+use crate::metrics::last_error::LastError;
 
 /// After a failed flush.
 const RETRY: Duration = Duration::from_millis(500);

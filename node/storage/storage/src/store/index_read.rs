@@ -126,7 +126,7 @@ impl IndexRead {
     ) -> Result<Option<Candidates>, StorageError> {
         let (lookups, attempt) = (&self.lookups, self.searches);
         let take = |memtables: &[&Memtable]| {
-            let indexes = shard.node.indexes.load_for_thread();
+            let indexes = shard.node.catalogs.indexes.load_for_thread();
             UnflushedPostings::new((table, command, owned_ranges), lookups, memtables, indexes)
                 .map(|postings| (postings, attempt, shard.node.env.bugs))
         };
@@ -163,7 +163,7 @@ impl IndexRead {
         wanted: (bool, usize),
     ) -> Result<FilterRows, StorageError> {
         let take = |memtables: &[&Memtable]| {
-            let (read, indexes) = ((table, command, owned_ranges), &shard.node.indexes);
+            let (read, indexes) = ((table, command, owned_ranges), &shard.node.catalogs.indexes);
             UnflushedPostings::new(read, &self.lookups, memtables, indexes.load_for_thread())
         };
         let read = on_shard_or_thread(
@@ -204,7 +204,7 @@ impl IndexRead {
             })
         });
         if ids
-            .filter(|id| shard.node.indexes.report_damage(*id))
+            .filter(|id| shard.node.catalogs.indexes.report_damage(*id))
             .count()
             > 0
         {

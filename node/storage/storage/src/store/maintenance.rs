@@ -84,8 +84,8 @@ impl Shard {
     /// Seals a memtable that lacks the postings of a new index: reads scan until it is flushed.
     pub(super) async fn seal_for_new_indexes(self: Rc<Self>) {
         loop {
-            let defined = self.node.indexes.was_defined.notified();
-            let is_older = self.node.indexes.load().defined().any(|id| {
+            let defined = self.node.catalogs.indexes.was_defined.notified();
+            let is_older = self.node.catalogs.indexes.load().defined().any(|id| {
                 let active = self.active.borrow();
                 !active.postings().covers(id) && active.has_some_of(&[SpaceRange::whole(id.space)])
             });
@@ -99,7 +99,7 @@ impl Shard {
     /// Seals the memtable when purge watermarks keep much expired data on disk; without writes it would never fill.
     pub(super) async fn seal_for_purging(self: Rc<Self>) {
         loop {
-            let statistics = &self.node.statistics;
+            let statistics = &self.node.catalogs.statistics;
             statistics.flush_wanted.notified().await;
             let has_rows = !self.active.borrow().is_empty();
             statistics

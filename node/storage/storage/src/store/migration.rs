@@ -12,9 +12,9 @@ use std::time::Duration;
 use node_env::{FastPaths, InjectedBugs};
 
 use super::ShardStore;
+use super::flush_hold::FlushHold;
 use crate::commitlog::LogError;
 use crate::error::StorageError;
-use crate::flush_hold::FlushHold;
 use crate::memtable::Memtable;
 use crate::space::SpaceRange;
 

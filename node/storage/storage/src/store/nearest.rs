@@ -340,7 +340,7 @@ impl<R: Read> Search<'_, R> {
         has_keys: bool,
     ) -> Result<Result<(), Unusable>, StorageError> {
         let mut probe = OwnedProbe {
-            catalog: Arc::clone(&self.shard.node.indexes),
+            catalog: Arc::clone(&self.shard.node.catalogs.indexes),
             query: self.scorer.query().into(),
             count: self.limit,
             capacity: EXACT_ROWS + 4 * self.limit,
@@ -479,7 +479,7 @@ impl<R: Read> Search<'_, R> {
             })
         });
         if ids
-            .filter(|id| self.shard.node.indexes.report_damage(*id))
+            .filter(|id| self.shard.node.catalogs.indexes.report_damage(*id))
             .count()
             > 0
         {

@@ -17,9 +17,9 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use super::shard::{Shard, flushed_position};
 use crate::commitlog::LogId;
 use crate::error::StorageError;
-use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
 use crate::memtable::Memtable;
+use crate::read::incomplete_rows::request_reader;
 
 /// Reads on the shard, and starts again on a read thread if that needs the disk.
 ///
@@ -86,7 +86,7 @@ where
     };
     let (attached, reader, positions) = loop {
         let attached = shard.attached_memtables();
-        let reader = request_reader(&*node.engine, &node.spaces, options);
+        let reader = request_reader(&*node.engine, &node.catalogs.spaces, options);
         let logs = purging_logs(shard, &attached);
         if logs.is_empty() {
             break (attached, reader, BTreeMap::new());

@@ -15,9 +15,9 @@ use super::slice_backoff::Backoff;
 use super::{ShardStore, nearest};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
+use crate::metrics::table_activity::Operation;
 use crate::read::{self, BareRow, ReadOutput};
 use crate::space::{SpaceRange, space_of};
-use crate::table_activity::Operation;
 use crate::yield_now::yield_now;
 
 /// A read returns the live rows that pass its filter, as a client sees them.

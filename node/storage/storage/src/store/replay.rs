@@ -22,6 +22,9 @@ use crate::error::StorageError;
 use crate::memtable::Memtable;
 use crate::node::{Node, ReplayGroup};
 
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::replay";
+
 /// The new owner of a mutation from an old log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
@@ -69,7 +72,7 @@ pub(crate) async fn replay(
     let group = ReplayGroup::new(Arc::clone(node), logs.clone());
     let replay = Arc::new(Replay {
         node: Arc::clone(node),
-        rules: node.spaces.rules(),
+        rules: node.catalogs.spaces.rules(),
         owner,
         group: Arc::clone(&group),
         logs,
@@ -86,7 +89,7 @@ pub(crate) async fn replay(
     node.counters.replay_skipped_dead.add(report.skipped);
     // Without a memtable to flush, the logs can go at once; if they cannot, that is no reason not to start.
     if let Err(error) = group.done().await {
-        tracing::warn!(%error, "failed to remove old commit logs, will retry after the next flush");
+        tracing::warn!(target: LOGGER, %error, "failed to remove old commit logs, will retry after the next flush");
     }
     let replayed = sealed
         .into_iter()
@@ -171,7 +174,7 @@ async fn flush_all(
     if let Some(error) = &failure {
         // The node starts all the same, and its shards go on trying. What waits is no more than what the run before held in
         // memory.
-        tracing::warn!(%error, "flush failed during commit log replay; the rows stay in memory");
+        tracing::warn!(target: LOGGER, %error, "flush failed during commit log replay; the rows stay in memory");
     }
     replay.bytes.store(0, Ordering::Relaxed);
     Ok(failure.is_none())

@@ -15,23 +15,23 @@ use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
+use super::batch::{ArchiveTime, WriteBatch};
+use super::flush_hold::FlushHold;
 use super::slice_backoff::SliceBackoff;
-use crate::backpressure::{Admission, MemtableBudget, ShardBacklog};
-use crate::batch::{ArchiveTime, WriteBatch};
 use crate::commitlog::{LogError, LogId, LogPosition, SharedLog, SyncMode, Waiters};
-use crate::cpu_priority::Urgency;
 use crate::error::{StorageError, WriteError};
-use crate::flush_hold::FlushHold;
-use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::layout::value::decode_number;
 use crate::memtable::{Memtable, Origin, large_row_bytes};
+use crate::metrics::request_samples::RequestSampler;
+use crate::metrics::stats::{LogCounters, ShardCounters};
+use crate::metrics::table_activity::{Operation, ShardActivity};
 use crate::node::{Node, ReplayGroup};
-use crate::request_samples::RequestSampler;
-use crate::row_cache::AdmissionSampler;
-use crate::stats::{LogCounters, ShardCounters};
-use crate::table_activity::{Operation, ShardActivity};
+use crate::read::incomplete_rows::request_reader;
+use crate::read::row_cache::AdmissionSampler;
+use crate::scheduling::backpressure::{Admission, MemtableBudget, ShardBacklog};
+use crate::scheduling::cpu_priority::Urgency;
 
 /// The row cache is resized when a shard's memtables have changed by this much; evicting as much takes about 0.1 ms.
 const RESIZE_STEP_BYTES: u64 = 256 << 10;
@@ -399,7 +399,7 @@ impl Shard {
             bypass_cache,
         };
         let attached = self.attached_memtables();
-        let snapshot = request_reader(&*self.node.engine, &self.node.spaces, options);
+        let snapshot = request_reader(&*self.node.engine, &self.node.catalogs.spaces, options);
         self.with_memtables_beside(attached, snapshot, flushed_position, body)
     }
 
@@ -419,8 +419,9 @@ impl Shard {
             nonblocking: true,
             bypass_cache,
         };
-        let reader =
-            LazyCell::new(|| request_reader(&*self.node.engine, &self.node.spaces, options));
+        let reader = LazyCell::new(|| {
+            request_reader(&*self.node.engine, &self.node.catalogs.spaces, options)
+        });
         let active = self.active.borrow();
         body(&[&*active], &reader)
     }

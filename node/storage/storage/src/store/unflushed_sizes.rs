@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use cql_types::{Space, Token};
 
-use crate::estimate::FirstTokens;
 use crate::layout::key::SpaceToken;
 use crate::memtable::Memtable;
+use crate::statistics::estimate::FirstTokens;
 
 /// The tokens that are copied of each space, and of all spaces of a memtable: the shard serves nobody meanwhile.
 const TOKENS_MAX: usize = 64;

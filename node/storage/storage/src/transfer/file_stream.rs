@@ -9,13 +9,13 @@ use backend::{Export, FileRange};
 use cql_types::{Space, Token, WriteTime, encode_token};
 use node_env::injected_bug;
 
+use crate::engine::operands::rule::is_indexed;
+use crate::engine::stored_rows::StoredRows;
 use crate::error::StorageError;
 use crate::flush::{FileEntries, FileImportError, ReceivedFiles};
 use crate::memtable::Origin;
 use crate::node::Node;
-use crate::operands::rule::is_indexed;
 use crate::space::{SpaceRange, key_bounds};
-use crate::stored_rows::StoredRows;
 
 /// Rows take about so many times their bytes on disk in a memtable.
 const MEMORY_FACTOR: u64 = 4;
@@ -61,7 +61,7 @@ impl FileStorage {
     /// Whether a space takes files. One with an attached index does not, since they have no postings.
     #[must_use]
     pub fn accepts(&self, space: Space) -> bool {
-        !is_indexed(&self.0.indexes.load(), space)
+        !is_indexed(&self.0.catalogs.indexes.load(), space)
             || injected_bug!(self.0.env.bugs, FilesWithoutPostings)
     }
 
@@ -136,11 +136,11 @@ impl FileStorage {
             import: node.engine.import_range(&file_range(id, range))?,
             entries: FileEntries::new(
                 &node.row_cache,
-                &node.statistics,
+                &node.catalogs.statistics,
                 memory_bytes,
                 finds_newest,
             ),
-            _pin: node.watermarks.pin(range.space, watermark),
+            _pin: node.catalogs.watermarks.pin(range.space, watermark),
         };
         Ok(Some(FileImport { node, files }))
     }

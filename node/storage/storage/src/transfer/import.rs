@@ -6,12 +6,12 @@ use cql_mutation::Mutation;
 use cql_types::{Space, WriteTime};
 
 use crate::commitlog::LogPosition;
+use crate::engine::stored_rows::StoredRows;
 use crate::error::StorageError;
 use crate::flush::CopiedRows;
 use crate::memtable::{Memtable, Origin};
 use crate::node::Node;
-use crate::purge::watermark::PurgeWatermarks;
-use crate::stored_rows::StoredRows;
+use crate::spaces::watermark::PurgeWatermarks;
 
 /// Rows of a stream or a repair, for [`Storage::install`](crate::Storage::install). Nothing reads them before.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl ImportBatch {
             memtable: node.memtable(Origin::Import),
             copies: Vec::new(),
             copied_bytes: 0,
-            watermarks: Arc::clone(&node.watermarks),
+            watermarks: Arc::clone(&node.catalogs.watermarks),
         }
     }
 

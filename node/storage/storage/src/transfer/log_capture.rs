@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use cql_types::Space;
 
-use crate::batch::BatchReader;
 use crate::commitlog::reader::{KnownLog, LogReader, OnMissing, ReplayError};
 use crate::commitlog::{Capture, LogId};
 use crate::layout::metadata_keys::RETIRED;
 use crate::node::Node;
+use crate::store::batch::BatchReader;
 
 /// The encoded mutations in the body of a frame, each with its time in microseconds and its space. That is the time at which
 /// the shard accepted it, unless it has [its own](crate::ArchiveTime). `None` if writes were not archived then.

@@ -12,14 +12,14 @@ use cql_mutation::{
 };
 use cql_types::{Partitioner, Space, TableId};
 
+use super::repair::RepairChunk;
 use crate::error::StorageError;
-use crate::export::{ExportChunk, ExportCursor, entry_key};
 use crate::layout::key::{FRONT, Kind, PartitionPrefix};
 use crate::layout::long_keys::Reader;
 use crate::layout::range_scan::{Content, Item, StoredPartition};
 use crate::layout::range_tombstones::add_chunk;
 use crate::layout::value::decode_header;
-use crate::repair::RepairChunk;
+use crate::read::export::{ExportChunk, ExportCursor, entry_key};
 
 /// As [`Storage::add_passed_deletions`](crate::Storage::add_passed_deletions). The snapshot of
 /// `reader` must not be older than that of the chunk.

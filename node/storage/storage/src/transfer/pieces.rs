@@ -7,12 +7,12 @@ use std::sync::Arc;
 use backend::{Bytes, Engine, Factory, Import, Piece, Snapshot};
 use cql_types::Space;
 
-use crate::compression::engine::with_dictionaries;
-use crate::compression::stored;
+use super::file_stream::file_range;
+use crate::engine::compression::engine::with_dictionaries;
+use crate::engine::compression::stored;
+use crate::engine::stored_rows::StoredRows;
 use crate::error::StorageError;
-use crate::file_stream::file_range;
 use crate::space::SpaceRange;
-use crate::stored_rows::StoredRows;
 
 /// What an engine has of a range.
 pub struct Pieces {

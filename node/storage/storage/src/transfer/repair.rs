@@ -18,14 +18,14 @@ pub use chunk::RepairChunk;
 pub use scan::RepairRead;
 
 use crate::error::StorageError;
-use crate::estimate::sample;
-use crate::export::ExportCursor;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::Reader;
 use crate::node::Node;
-use crate::purge::rules::{PurgeRules, TombstoneHold, key_bounds};
-use crate::repair_marks::{RepairMark, RepairMarks};
+use crate::read::export::ExportCursor;
 use crate::space::SpaceRange;
+use crate::spaces::repair_marks::{RepairMark, RepairMarks};
+use crate::spaces::rules::{PurgeRules, TombstoneHold, key_bounds};
+use crate::statistics::estimate::sample;
 
 /// An engine that cannot tell the size of a range is sampled for about so many bytes.
 const SAMPLE_BYTES: u64 = 16 << 10;
@@ -123,7 +123,10 @@ impl RepairStorage {
     /// Keeps the tombstones of a space that are not purgeable yet.
     #[must_use]
     pub fn hold_tombstones(&self, space: Space) -> TombstoneHold {
-        self.0.spaces.hold(space, self.0.env.clock.purge_seconds())
+        self.0
+            .catalogs
+            .spaces
+            .hold(space, self.0.env.clock.purge_seconds())
     }
 
     /// What the engine has now. With `skips_lost`, keys that were lost to damage are absent, instead of an error.
@@ -136,7 +139,7 @@ impl RepairStorage {
             } else {
                 engine.snapshot()
             },
-            spaces: Arc::clone(&self.0.spaces),
+            spaces: Arc::clone(&self.0.catalogs.spaces),
         }
     }
 
@@ -151,7 +154,7 @@ impl RepairStorage {
     pub fn changes_since(&self, sequence: u64) -> Option<RepairChanges> {
         Some(RepairChanges {
             entries: self.0.engine.changes_since(sequence)?,
-            spaces: Arc::clone(&self.0.spaces),
+            spaces: Arc::clone(&self.0.catalogs.spaces),
         })
     }
 
@@ -306,7 +309,7 @@ impl RepairStorage {
     /// # Errors
     /// The engine's.
     pub fn release_dead(&self) -> Result<(), StorageError> {
-        for range in self.0.spaces.rules().dead_ranges() {
+        for range in self.0.catalogs.spaces.rules().dead_ranges() {
             let is_within = |lost: &LostRange| lost.within(range).is_some();
             while let Some(lost) = self.lost_ranges().into_iter().find(is_within) {
                 self.mark_restored(&lost, range)?;

@@ -9,7 +9,6 @@
 
 mod pass;
 mod schedule;
-pub(crate) mod threads;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,10 +21,10 @@ use tokio::sync::oneshot;
 use self::pass::Waiter;
 pub(crate) use self::schedule::CompactionContext;
 use self::schedule::Schedule;
-use self::threads::CompactionThreads;
-use crate::compaction_log::CompactionLog;
 use crate::error::StorageError;
+use crate::metrics::compaction_log::CompactionLog;
 use crate::options::StorageOptions;
+use crate::scheduling::compaction_threads::CompactionThreads;
 
 /// An engine with less data has one thread. The system tables of an empty node stay below it.
 const POOL_DATA_BYTES_MIN: u64 = 1 << 20;

@@ -13,20 +13,20 @@ use node_env::{LoopHandle, Priority, Spawn};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use super::FlushContext;
-use super::completion::Completion;
-use super::copy::CopiedRows;
-use super::file_install::FileJob;
-use super::index_build::IndexBuilder;
-use super::job::Job;
-use super::metadata::MetadataChange;
-use super::range_locks::RangeLocks;
-use super::received_files::{FileImportError, ReceivedFiles};
-use super::tombstone_gc::TombstoneGc;
-use super::worker::FlushLoop;
-use crate::cpu_priority::CpuPriority;
+use super::flush_job::Job;
+use super::flush_loop::FlushLoop;
 use crate::error::StorageError;
+use crate::flush::FlushContext;
+use crate::flush::completion::Completion;
+use crate::flush::copy::CopiedRows;
+use crate::flush::file_install::FileJob;
+use crate::flush::metadata::MetadataChange;
+use crate::flush::range_locks::RangeLocks;
+use crate::flush::received_files::{FileImportError, ReceivedFiles};
+use crate::garbage::tombstone_gc::TombstoneGc;
+use crate::index_build::IndexBuilder;
 use crate::memtable::Memtable;
+use crate::scheduling::cpu_priority::CpuPriority;
 
 /// Jobs that one worker may have. Each shard has one flush at a time and a node at most 256 shards, so that a flush always finds
 /// a place; schema changes and imports beyond it wait outside.

@@ -7,16 +7,16 @@ use cql_types::{Space, Token};
 use node_env::injected_bug;
 use tokio::sync::oneshot;
 
-use super::copy::{CopiedRows, RowCopy};
-use super::dictionaries::Training;
-use super::erase::EraseOutdated;
-use super::file_install::FileJob;
-use super::index_build::{IndexBuilder, SliceJob, SlicePlan};
-use super::memtable::MemtableFlush;
-use super::metadata::MetadataChange;
-use super::range_locks::{DICTIONARIES, LockSet};
-use super::tombstone_gc::{GcJob, GcPlan, TombstoneGc};
-use super::{FlushContext, FlushJob};
+use crate::flush::copy::{CopiedRows, RowCopy};
+use crate::flush::dictionaries::Training;
+use crate::flush::erase::EraseOutdated;
+use crate::flush::file_install::FileJob;
+use crate::flush::memtable::MemtableFlush;
+use crate::flush::metadata::MetadataChange;
+use crate::flush::range_locks::{DICTIONARIES, LockSet};
+use crate::flush::{FlushContext, FlushJob};
+use crate::garbage::tombstone_gc::{GcJob, GcPlan, TombstoneGc};
+use crate::index_build::{IndexBuilder, SliceJob, SlicePlan};
 use crate::layout::key::{FRONT, SpaceToken, parse_space_token};
 use crate::memtable::Memtable;
 use crate::space::SpaceRange;
@@ -63,7 +63,7 @@ impl Job {
             Self::IndexSlice(_, plan) => plan.lock_set(),
         };
         // The lists of a vector index mix all tokens. An index that nobody has described yet may be one.
-        let indexes = context.indexes.load();
+        let indexes = context.catalogs.indexes.load();
         let may_have_lists = indexes.marks().keys().copied().chain(indexes.defined());
         let spaces = may_have_lists.filter(|id| match indexes.definition(*id) {
             Some((_, index)) => index.vector().is_some(),

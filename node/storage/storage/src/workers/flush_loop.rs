@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use node_env::{Loop, LoopPoll, Phase, Stopwatch, Waker, injected_bug};
 
-use super::completion::Completion;
-use super::dictionaries::train_next;
-use super::job::Job;
-use super::range_locks::RangeLock;
-use super::tombstone_gc::TombstoneGc;
-use super::workers::{Shared, Worker};
-use super::{FlushContext, FlushJob, Step};
-use crate::cpu_priority::Urgency;
+use super::flush::{Shared, Worker};
+use super::flush_job::Job;
 use crate::error::StorageError;
+use crate::flush::completion::Completion;
+use crate::flush::dictionaries::train_next;
+use crate::flush::range_locks::RangeLock;
+use crate::flush::{FlushContext, FlushJob, Step};
+use crate::garbage::tombstone_gc::TombstoneGc;
+use crate::scheduling::cpu_priority::Urgency;
 
 /// How often an index build looks whether a full disk has space again.
 const DISK_WAIT: Duration = Duration::from_secs(1);
@@ -211,7 +211,7 @@ impl FlushLoop {
 
     /// Trains a dictionary that is due, unless another worker has the lock and so will. Returns whether it did.
     fn train(&mut self) -> bool {
-        if self.context.compression.next_due().is_none() {
+        if self.context.catalogs.compression.next_due().is_none() {
             return false;
         }
         let lock = self.lock_for(&Job::TrainDictionary);

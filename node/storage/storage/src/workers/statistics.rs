@@ -10,21 +10,24 @@ use backend::{Engine, Stats};
 use cql_types::WriteTime;
 use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority};
 
-use super::file::Saved;
-use super::shared::Statistics;
-use crate::compaction::threads::CompactionThreads;
-use crate::cpu_priority::CpuPriority;
-use crate::estimate;
-use crate::expiry::garbage::{GarbageEstimate, NodeGarbage};
-use crate::expiry::headroom::{FlushRate, freed_bytes};
-use crate::expiry::histogram::ExpiryHistogram;
-use crate::expiry::reclaimer::is_expiring_steadily;
 use crate::flush::FlushContext;
-use crate::large_data::measurement::Measurement;
-use crate::large_data::record::LARGE_DATA_LOGGER;
-use crate::last_error::LastError;
+use crate::garbage::expiry::estimate::{GarbageEstimate, NodeGarbage};
+use crate::garbage::expiry::headroom::{FlushRate, freed_bytes};
 use crate::layout::long_keys::Reader;
-use crate::stats::NodeCounters;
+use crate::metrics::last_error::LastError;
+use crate::metrics::stats::NodeCounters;
+use crate::scheduling::compaction_threads::CompactionThreads;
+use crate::scheduling::cpu_priority::CpuPriority;
+use crate::statistics::estimate;
+use crate::statistics::file::Saved;
+use crate::statistics::histogram::ExpiryHistogram;
+use crate::statistics::large_data::measurement::Measurement;
+use crate::statistics::large_data::record::LARGE_DATA_LOGGER;
+use crate::statistics::reclaimer::is_expiring_steadily;
+use crate::statistics::shared::Statistics;
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::statistics::worker";
 
 /// How often it wakes while anything depends on time alone, and saves at most.
 const TICK: Duration = Duration::from_secs(2);
@@ -83,7 +86,7 @@ impl StatisticsWorker {
         let body = Self {
             env: env.clone(),
             directory: directory.to_owned(),
-            statistics: Arc::clone(&context.statistics),
+            statistics: Arc::clone(&context.catalogs.statistics),
             engine: Arc::clone(&context.engine),
             counters: Arc::clone(&context.counters),
             cpu_priority: Arc::clone(&context.cpu_priority),
@@ -107,7 +110,11 @@ impl StatisticsWorker {
         let thread = env
             .spawn
             .dedicated("statistics", Priority::Background, Box::new(body));
-        context.statistics.worker.get_or_init(|| thread.waker());
+        context
+            .catalogs
+            .statistics
+            .worker
+            .get_or_init(|| thread.waker());
         thread
     }
 
@@ -216,6 +223,7 @@ impl StatisticsWorker {
                 !goes_file_by_file && available.is_ok_and(|bytes| bytes < needed_bytes);
             if lacks_space && !self.lacks_space {
                 tracing::warn!(
+                    target: LOGGER,
                     needed_bytes,
                     "not enough free disk space to compact expired data"
                 );
@@ -268,6 +276,7 @@ impl StatisticsWorker {
             total.saturating_sub(std::mem::replace(&mut self.reclaimed_filter_bytes, total));
         if bytes > 0 {
             tracing::info!(
+                target: LOGGER,
                 "Reclaimed {bytes} bytes of memory from components of SSTables. Total memory reclaimed so far is {total} bytes"
             );
         }
@@ -293,7 +302,7 @@ impl StatisticsWorker {
         if let Err(error) = saved.save(&self.env, &self.directory) {
             reclaimer.lock().is_unsaved = true;
             if self.save_error.record(&error) {
-                tracing::warn!(%error, "failed to save statistics, will retry");
+                tracing::warn!(target: LOGGER, %error, "failed to save statistics, will retry");
             }
         } else {
             self.save_error.clear();

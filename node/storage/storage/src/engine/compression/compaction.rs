@@ -7,8 +7,8 @@ use backend::{Gc, GcRun, OtherVersions};
 use super::catalog::{CompressionCatalog, Compressors, decompress};
 use super::codec::{is_compressed, is_compressible};
 use super::training::FLUSH_LEVEL_MAX;
-use crate::backpressure::CompactionBacklog;
 use crate::layout::key::parse_space_token;
+use crate::scheduling::backpressure::CompactionBacklog;
 
 /// A compaction filter that knows only plain values.
 pub(crate) trait PlainRun: GcRun {

@@ -12,6 +12,9 @@ use crate::error::StorageError;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::{DictionaryKey, dictionary_prefixes};
 
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::compression::stored";
+
 const FORMAT: u8 = 73;
 
 /// The most that a space gets.
@@ -87,7 +90,7 @@ pub(crate) fn load(engine: &dyn Engine, catalog: &CompressionCatalog) -> Result<
             match found.read(&reader, (copy, prefix), direction) {
                 Ok(()) => break,
                 Err(error) if error.is_damage_or_loss() => {
-                    tracing::error!(%error, copy, "one of the two copies of a compression dictionary is damaged");
+                    tracing::error!(target: LOGGER, %error, copy, "one of the two copies of a compression dictionary is damaged");
                 }
                 Err(error) => return Err(error),
             }

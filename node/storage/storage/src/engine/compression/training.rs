@@ -8,8 +8,8 @@ use cql_types::{Space, Token};
 use super::codec::{Compressor, Dictionary, is_compressible};
 use crate::error::StorageError;
 use crate::layout::long_keys::Reader;
-use crate::purge::rules::key_bounds;
 use crate::space::SpaceRange;
+use crate::spaces::rules::key_bounds;
 
 /// Higher levels are left to compactions: writes wait for flushes.
 pub(crate) const FLUSH_LEVEL_MAX: i8 = 3;

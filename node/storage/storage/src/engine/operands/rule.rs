@@ -11,12 +11,12 @@ use cql_mutation::RowRef;
 use cql_types::Space;
 use node_env::{InjectedBugs, injected_bug};
 
+use crate::engine::properties::format::{Properties, key_at, position_of, space_of};
+use crate::engine::properties::summary::RowSummary;
 use crate::index::catalog::{Indexes, attached};
-use crate::large_data::record::LargeThresholds;
 use crate::layout::long_keys::{CUT_KEY_BYTES, Reader};
 use crate::memtable::large_row_bytes;
-use crate::properties::format::{Properties, key_at, position_of, space_of};
-use crate::properties::summary::RowSummary;
+use crate::statistics::large_data::record::LargeThresholds;
 
 /// A stretch is a 64th of the tokens of a space, so that a shard hardly looks at the SSTables of others.
 const STRETCH_MASK: u128 = (1 << 58) - 1;

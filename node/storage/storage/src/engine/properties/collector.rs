@@ -13,9 +13,9 @@ use super::format::{
     SpaceRecord, encode, position_of, space_of,
 };
 use super::summary::{RowSummary, RowsSummary};
-use crate::expiry::histogram::{Bucket, add_to_buckets, join_buckets};
 use crate::layout::key::{Kind, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
+use crate::statistics::histogram::{Bucket, add_to_buckets, join_buckets};
 
 /// A longer row is recorded with its position, so that it does not stand for all rows of its table.
 const USUAL_ROW_BYTES_MAX: u32 = 4 << 10;

@@ -8,8 +8,8 @@ use backend::{MAX_PROPERTIES_BYTES, Sstable};
 use cql_types::{Seconds, Space, WriteTime};
 
 use super::summary::RowsSummary;
-use crate::expiry::histogram::Bucket;
 use crate::layout::key::FRONT;
+use crate::statistics::histogram::Bucket;
 
 const VERSION: u8 = 1;
 

@@ -8,10 +8,10 @@ use node_env::{Rng as _, SeededRng};
 
 use super::collector::Collector;
 use super::format::{Properties, fuzz_properties, position_of};
+use crate::engine::operands::operator::{PARTITION_PREFIX, RowMerge};
 use crate::layout::key::{Kind, PartitionPrefix};
 use crate::layout::metadata_keys::{MetadataKey, encode_gc_index_key};
 use crate::layout::value::encode_number;
-use crate::operands::operator::{PARTITION_PREFIX, RowMerge};
 
 const SPACE: Space = Space(2_000);
 
@@ -220,25 +220,4 @@ fn the_format_stays() {
         "00000000001f00000000000000",
     ];
     assert_eq!(hex, expected.concat());
-}
-
-#[test]
-fn write_times_from_the_future_do_not_choose_the_window() {
-    let [past, future] = [900, 5_000].map(|second| row_of(1, second * 1_000_000));
-    let bytes = collect([(key(SPACE, 0), &past), (key(SPACE, 1), &future)]);
-    let window = |properties| {
-        let sstable = backend::Sstable {
-            first_key: &key(SPACE, 0),
-            last_key: &key(SPACE, 1),
-            disk_bytes: 1,
-            properties,
-        };
-        let hooks = crate::offline_hooks().property_hooks().unwrap();
-        hooks.time_window(sstable, 100)
-    };
-    let only_future = collect([(key(SPACE, 1), &future)]);
-    assert_eq!(
-        [window(&bytes), window(&only_future), window(&[])],
-        [Some(9), Some(10), None]
-    );
 }

@@ -3,51 +3,23 @@
 //! Compaction must end, so tombstones and expired cells count only if a merge of all their SSTables is sure to purge them, and
 //! deleted rows only while they lie in another SSTable than their tombstones.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use backend::Sstable;
 use cql_mutation::PurgePolicy;
 use cql_types::{Seconds, Space, WriteTime};
-use parking_lot::Mutex;
 
-use super::reclaimer::{PATIENT_SHARE, PURGEABLE_MIN_BYTES, is_urgent, patient_pause_s};
+use crate::engine::properties::format::{BucketRecord, Properties, SpaceRecord, spaces_of};
 use crate::layout::long_keys::Reader;
-use crate::properties::format::{BucketRecord, Properties, SpaceRecord, spaces_of};
-use crate::purge::rules::SpaceRules;
+use crate::spaces::rules::SpaceRules;
+use crate::statistics::reclaimer::{
+    PATIENT_SHARE, PURGEABLE_MIN_BYTES, is_urgent, patient_pause_s,
+};
 use crate::statistics::shared::Statistics;
 
 /// Less is not worth a compaction, however long it has waited.
 const PATIENT_MIN_BYTES: u64 = 4 << 10;
-
-/// For so long a space starts no compaction after one had to keep its tombstones for lost keys.
-const LOSS_PAUSE_S: u32 = 600;
-
-/// The spaces in which a compaction could not purge what the properties promised.
-#[derive(Debug, Default)]
-pub(crate) struct UnpurgedSpaces(Mutex<BTreeMap<Space, Seconds>>);
-
-impl UnpurgedSpaces {
-    /// Nobody has said what its table wants. It counts again once somebody has.
-    pub(crate) fn note_undescribed(&self, space: Space) {
-        self.0.lock().entry(space).or_insert(Seconds::MIN);
-    }
-
-    pub(crate) fn note_loss(&self, space: Space, now: Seconds) {
-        self.0.lock().insert(space, now.after(LOSS_PAUSE_S));
-    }
-
-    pub(crate) fn forget(&self, space: Space) {
-        self.0.lock().remove(&space);
-    }
-
-    fn has_any(&self, spaces: &RangeInclusive<Space>, rules: &SpaceRules, now: Seconds) -> bool {
-        let unpurged = self.0.lock();
-        let mut found = unpurged.range(spaces.clone());
-        found.any(|(space, until)| now < *until || rules.gc_grace_s(*space).is_none())
-    }
-}
 
 /// Bytes before compression, and about as much on disk.
 #[derive(Clone, Copy, Debug, Default)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use backend::Stats;
 use cql_types::Space;
 
-use super::histogram::ExpiryHistogram;
+use crate::statistics::histogram::ExpiryHistogram;
 
 /// A slow major compaction, on a busy node.
 const REWRITTEN_BYTES_PER_S: f64 = 20e6;
@@ -74,7 +74,7 @@ mod tests {
     use cql_types::{Seconds, WriteTime};
 
     use super::*;
-    use crate::expiry::histogram::Bucket;
+    use crate::statistics::histogram::Bucket;
 
     #[test]
     fn a_large_node_waits_until_its_flushes_are_rare() {

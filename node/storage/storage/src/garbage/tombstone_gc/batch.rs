@@ -9,18 +9,21 @@ use backend::Direction;
 use cql_types::{Seconds, Space, WriteTime};
 use node_env::injected_bug;
 
-use super::cursor::GcCursor;
 use super::index::DuePartition;
 use super::partition::{GcProgress, PartitionGc};
-use crate::compression::stored;
+use crate::engine::compression::stored;
 use crate::error::StorageError;
+use crate::flush::gc_cursor::GcCursor;
 use crate::flush::partition::gc_due;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, Step, WorkBudget};
 use crate::layout::key::PartitionPrefix;
 use crate::layout::metadata_keys::{MetadataKey, dictionary_prefixes, encode_gc_index_key};
-use crate::purge::rules::{SpaceRules, key_bounds};
 use crate::space::SpaceRange;
+use crate::spaces::rules::{SpaceRules, key_bounds};
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::flush::tombstone_gc::batch";
 
 /// Dead spaces that one batch forgets.
 const SPACES_MAX: usize = 1024;
@@ -63,7 +66,7 @@ pub(super) struct GcBatch {
 impl GcBatch {
     pub(super) fn new(context: &FlushContext) -> Self {
         Self {
-            rules: context.spaces.rules(),
+            rules: context.catalogs.spaces.rules(),
             now: context.clock.purge_seconds(),
             sink: Sink::of_background_work(context),
             left: WorkBudget::GC_BATCH,
@@ -100,7 +103,7 @@ impl GcBatch {
             let reader = &self.sink.reader;
             if range == SpaceRange::whole(range.space)
                 && locked.contains(&range.space)
-                && !context.watermarks.is_pinned(range.space)
+                && !context.catalogs.watermarks.is_pinned(range.space)
                 && !self.sink.postings.indexes.has_postings(range.space)
                 && reader
                     .scan(start, end, Direction::Forward)?
@@ -120,7 +123,8 @@ impl GcBatch {
         let mut keys: BTreeSet<Vec<u8>> = gone
             .map(|range| MetadataKey::Dead(range).encode())
             .collect();
-        let (compressed, [first, second]) = (context.compression.load(), dictionary_prefixes());
+        let (compressed, [first, second]) =
+            (context.catalogs.compression.load(), dictionary_prefixes());
         for space in self
             .forgotten
             .iter()
@@ -139,6 +143,7 @@ impl GcBatch {
     pub(super) fn drop_damaged(&mut self, entries: Vec<Vec<u8>>) {
         for entry in entries {
             tracing::error!(
+                target: LOGGER,
                 ?entry,
                 "removing a damaged entry of the tombstone GC index; tombstones of its partition are kept until it gets another one"
             );
@@ -178,7 +183,7 @@ impl GcBatch {
             Ok(Next::At(time)) => self.reschedule(due, time),
             Err(error) if error.is_damage() => {
                 let (space, token, key) = (due.space, due.token, &due.key);
-                tracing::error!(%space, ?token, ?key, error = %error, "keeping the tombstones of a partition that cannot be read completely");
+                tracing::error!(target: LOGGER, %space, ?token, ?key, error = %error, "keeping the tombstones of a partition that cannot be read completely");
                 context.counters.damaged.add(1);
                 self.reschedule(due, Some(self.now.after(RETRY_DAMAGED_S)));
             }
@@ -216,7 +221,7 @@ impl GcBatch {
                 let watermark = if injected_bug!(context.bugs, IgnorePurgeWatermark) {
                     WriteTime::MAX
                 } else {
-                    context.watermarks.watermark(due.space)
+                    context.catalogs.watermarks.watermark(due.space)
                 };
                 let policy = self.rules.policy(due.space, self.now, watermark);
                 let (deletion, tombstones) = visit.purge(due, &policy, &mut self.sink)?;
@@ -253,7 +258,7 @@ impl GcBatch {
         if !injected_bug!(context.bugs, IgnorePurgeWatermark)
             && self
                 .sink
-                .purged_above_watermark(|space| context.watermarks.watermark(space))
+                .purged_above_watermark(|space| context.catalogs.watermarks.watermark(space))
         {
             // Older writes have just arrived. The next batch knows of them, and nothing of this one has happened.
             self.again = true;
@@ -264,9 +269,9 @@ impl GcBatch {
             context.tombstone_gc.cursors.lock().set(partition, cursor);
         }
         if !self.forgotten.is_empty() {
-            tracing::debug!(spaces = ?self.forgotten, "dropped spaces are fully reclaimed");
-            context.spaces.forget_dead(&self.forgotten);
-            context.compression.forget(&self.forgotten);
+            tracing::debug!(target: LOGGER, spaces = ?self.forgotten, "dropped spaces are fully reclaimed");
+            context.catalogs.spaces.forget_dead(&self.forgotten);
+            context.catalogs.compression.forget(&self.forgotten);
         }
         Ok(())
     }

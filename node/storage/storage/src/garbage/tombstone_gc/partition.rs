@@ -2,10 +2,10 @@
 
 use cql_mutation::{Deletion, PurgePolicy, RangeTombstones, RowBuf};
 
-use super::cursor::GcCursor;
 use super::index::DuePartition;
 use crate::error::StorageError;
 use crate::flush::WorkBudget;
+use crate::flush::gc_cursor::GcCursor;
 use crate::flush::partition::StoredHead;
 use crate::flush::shadow::{ShadowWalk, is_empty_head, remaining, shadow_entry};
 use crate::flush::sink::Sink;

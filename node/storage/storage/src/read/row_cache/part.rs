@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use hashbrown::HashTable;
 
-use crate::cache_lines::{prefetch, touch};
+use crate::memtable::cache_lines::{prefetch, touch};
 
 /// A longer row costs more to copy than to find.
 pub(super) const ENTRY_BYTES_MAX: usize = 8 << 10;

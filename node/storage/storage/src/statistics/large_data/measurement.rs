@@ -18,8 +18,8 @@ use crate::error::StorageError;
 use crate::layout::key::{Kind, PartitionPrefix, STATIC_ROW, SpaceToken, parse_front};
 use crate::layout::long_keys::{KeyScan, Reader};
 use crate::layout::parts::long_value;
-use crate::purge::rules::{SpaceRules, key_bounds};
 use crate::space::SpaceRange;
+use crate::spaces::rules::{SpaceRules, key_bounds};
 
 /// Entries read by one step.
 const STEP_ENTRIES: usize = 256;

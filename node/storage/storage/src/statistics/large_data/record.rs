@@ -2,7 +2,7 @@
 
 use cql_types::Seconds;
 
-use crate::stats::NodeCounters;
+use crate::metrics::stats::NodeCounters;
 
 /// The name of the logger that warns of large data.
 pub const LARGE_DATA_LOGGER: &str = "large_data";

@@ -14,9 +14,9 @@ use super::measurement::{Measured, Measurement};
 use super::record::{LargeRecord, LargeThresholds, Size, THRESHOLD_WEIGHT};
 use crate::layout::key::SpaceToken;
 use crate::layout::long_keys::Reader;
-use crate::purge::rules::SpaceRules;
+use crate::metrics::stats::NodeCounters;
 use crate::space::SpaceRange;
-use crate::stats::NodeCounters;
+use crate::spaces::rules::SpaceRules;
 
 /// Records of a node; those of the smallest partitions give way.
 const RECORDS_MAX: usize = 1_000;

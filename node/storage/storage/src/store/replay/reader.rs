@@ -11,14 +11,17 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::{FindOwner, Owner, ReplayReport};
-use crate::batch::BatchReader;
 use crate::commitlog::reader::{LogReader, OnMissing, ReplayError};
 use crate::commitlog::{LogId, LogPosition};
 use crate::error::StorageError;
 use crate::layout::metadata_keys::RETIRED;
 use crate::memtable::{Memtable, Origin};
 use crate::node::{Node, ReplayGroup};
-use crate::purge::rules::SpaceRules;
+use crate::spaces::rules::SpaceRules;
+use crate::store::batch::BatchReader;
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::replay::reader";
 
 /// Frames of one poll.
 const FRAMES_PER_STEP: u64 = 256;
@@ -188,6 +191,7 @@ impl Reader {
                 Owner::Unknown if self.replay.node.options.start_without.contains(&log) => {
                     if self.replay.undefined.lock().insert(table) {
                         tracing::error!(
+                            target: LOGGER,
                             %log,
                             table = %table.0,
                             "skipping the rows of a table without a schema, as requested; the log is kept"
@@ -217,7 +221,7 @@ impl Reader {
             if self.dead.insert(space) {
                 replay
                     .group
-                    .pin(replay.node.watermarks.pin(space, WriteTime::MAX));
+                    .pin(replay.node.catalogs.watermarks.pin(space, WriteTime::MAX));
             }
             Owner::Gone
         } else {

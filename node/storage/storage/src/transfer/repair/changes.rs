@@ -15,15 +15,15 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::chunk::RepairChunk;
 use super::scan::{RepairRead, cursor_at, normalize};
-use crate::cpu_priority::YIELD_BYTES;
+use crate::engine::panic_safe::catch_panic;
 use crate::error::StorageError;
-use crate::export::{ExportCursor, entry_key};
 use crate::layout::key::{Kind, PartitionPrefix, STATIC_ROW, prefix_len};
 use crate::layout::long_keys::{CUT_KEY_BYTES, Reader};
 use crate::layout::range_scan::StoredPartition;
-use crate::panic_safe::catch_panic;
-use crate::purge::rules::PurgeRules;
+use crate::read::export::{ExportCursor, entry_key};
+use crate::scheduling::cpu_priority::YIELD_BYTES;
 use crate::space::{SpaceRange, key_bounds};
+use crate::spaces::rules::PurgeRules;
 
 /// What a node had flushed since a repair mark, at one moment. It keeps those files on disk.
 #[derive(Clone)]

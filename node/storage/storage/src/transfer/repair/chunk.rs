@@ -7,11 +7,11 @@ use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowRef};
 use cql_types::{Space, TableId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::engine::stored_rows::partitioner_of;
 use crate::error::StorageError;
-use crate::export::{ExportCursor, entry_key};
 use crate::layout::key::{Kind, parse_front};
 use crate::layout::value::owned_row;
-use crate::stored_rows::partitioner_of;
+use crate::read::export::{ExportCursor, entry_key};
 
 /// The positions of fragments under one key. A cell's is [`CELL`] followed by its position in its row.
 pub(super) const TOMBSTONE: &[u8] = &[];

@@ -15,14 +15,14 @@ use cql_types::{TableId, WriteTime};
 use node_env::spawn::yield_cpu;
 
 use super::chunk::{CELL, RepairChunk, TOMBSTONE, WHOLE_ROW};
-use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
-use crate::export::{ExportCursor, entry_key};
 use crate::layout::key::{FRONT, Kind, PartitionPrefix, parse_space_token};
 use crate::layout::large_row::LargeRow;
 use crate::layout::long_keys::Reader;
 use crate::layout::range_scan::{Content, Header, Item, RangeScan, StaticRow, StoredPartition};
 use crate::layout::range_tombstones;
+use crate::read::export::{ExportCursor, entry_key};
+use crate::scheduling::cpu_priority::YIELD_BYTES;
 use crate::space::{SpaceRange, key_bounds};
 
 /// A longer row is compared cell by cell.

@@ -8,13 +8,16 @@ use cql_types::{Space, Token};
 use node_env::{BackgroundBudget, Backoff, LoopPoll, NodeClock, Stopwatch, Throttle};
 
 use super::pass::{Pass, Waiter, answer};
-use crate::backpressure::CompactionBacklog;
-use crate::compaction_log::CompactionLog;
 use crate::disk::{DiskSpace, DiskState};
-use crate::last_error::LastError;
 use crate::layout::key::{SpaceToken, first_key};
+use crate::metrics::compaction_log::CompactionLog;
+use crate::metrics::last_error::LastError;
+use crate::metrics::stats::NodeCounters;
+use crate::scheduling::backpressure::CompactionBacklog;
 use crate::statistics::shared::Statistics;
-use crate::stats::NodeCounters;
+
+/// Operators know these lines by this name.
+const LOGGER: &str = "node_storage::compaction::schedule";
 
 /// After a failed step, such as one that met a full disk, the next one waits; the longer the more have failed.
 const RETRY: Duration = Duration::from_secs(5);
@@ -231,7 +234,7 @@ impl Schedule {
         match progress {
             Ok(progress) => {
                 if is_news && self.running == 0 && self.last_error.clear() {
-                    tracing::info!("compaction recovered");
+                    tracing::info!(target: LOGGER, "compaction recovered");
                 }
                 match progress {
                     Progress::Idle => self.idle(),
@@ -241,7 +244,7 @@ impl Schedule {
             Err(backend::Error::Closed) => LoopPoll::Idle,
             Err(error) => {
                 if self.last_error.record(&error) {
-                    tracing::warn!(%error, "compaction step failed, will retry");
+                    tracing::warn!(target: LOGGER, %error, "compaction step failed, will retry");
                 }
                 LoopPoll::IdleFor(self.pause)
             }
