@@ -55,9 +55,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::{BootContext as _, spawn_until_stopped};
 
-pub use node_liveness::{Heartbeat, Phase};
+pub use node_liveness::{ClockSkews, Heartbeat, Liveness, Phase};
 pub use node_membership::balancer::BalancerOptions;
-pub use node_membership::clocks::{ClockFile, ClockSkews};
+pub use node_membership::clocks::ClockFile;
 pub use node_membership::decommission::Handover;
 pub use node_membership::group0_recovery::RecoveryHandle;
 pub use node_monitor::Program;
@@ -137,31 +137,29 @@ pub(crate) async fn boot_with(
     let control = peers::ControlRpc::open(
         &env, &endpoint, &options, &published, listener, incoming, &tasks,
     )?;
-    let liveness = control.liveness(
+    let heartbeats = control.heartbeat_tasks(
         &env,
         (storage.clone(), strong.clone()),
         senders.events.clone(),
     );
-    let (recovery, service) = recovery::prepare(&env, &options, &opened, &control, &liveness)?;
+    let (recovery, service) = recovery::prepare(&env, &options, &opened, &control, &heartbeats)?;
     let start_recovery = |group0: &Group0Handle| {
         spawn_until_stopped(&tasks, "group 0 recovery", service.start(group0))
     };
     let guard = guard.with_explicit_init(options.config.options.wait_for_init);
     let is_member = guard.is_member;
-    spawn_until_stopped(&tasks, "membership", guard.watch(&liveness))?;
+    spawn_until_stopped(&tasks, "membership", guard.watch(&heartbeats))?;
     let seed = if is_member {
         control.resume(&env, &options, &opened).await?;
         None
     } else {
         control.discover(&env, &options, &mut opened).await?
     };
-    let (peer_schemas, clock_skews) = (liveness.schemas.clone(), liveness.clock_skews.clone());
-    let (phase, down) = (liveness.phase.clone(), liveness.down.clone());
-    let (full, has_stalled_shard) = (liveness.full.clone(), liveness.has_stalled_shard.clone());
-    let (reports, group0_reports) = (liveness.reports.clone(), liveness.group0_reports.clone());
-    let last_heard = liveness.last_heard.clone();
-    control.track_addresses(&env, &liveness, &tasks)?;
-    spawn_until_stopped(&tasks, "liveness", liveness.run())?;
+    let (liveness, peer_schemas) = (heartbeats.liveness.clone(), heartbeats.schemas.clone());
+    let has_stalled_shard = heartbeats.has_stalled_shard.clone();
+    let group0_reports = heartbeats.group0_reports.clone();
+    control.track_addresses(&env, &heartbeats, &tasks)?;
+    spawn_until_stopped(&tasks, "liveness", heartbeats.run())?;
     let (snapshots, config) = (opened.snapshots.clone(), Published::new(options.config));
     let raft = group0::start(
         &env,
@@ -214,13 +212,8 @@ pub(crate) async fn boot_with(
         recovery,
         requests: senders.requests,
         endpoint,
-        down,
-        full,
+        liveness,
         has_stalled_shard,
-        phase,
-        reports,
-        last_heard,
-        clock_skews,
         clock_file,
         peer_schemas,
         coordinator: Published::new(options.coordinator),
@@ -315,7 +308,7 @@ fn shard_inits(
     batchlog_pin: AllPinned,
 ) -> Vec<ShardInit> {
     let mut batchlog_pin = Some(batchlog_pin);
-    let virtual_tables = NodeVirtualTables::new(shared.virtual_table_context());
+    let virtual_tables = NodeVirtualTables::new(shared.monitor_context());
     let inits = inboxes.into_iter().zip(replayed).zip(backups);
     let inits = inits.map(|((inbox, replayed), backups)| ShardInit {
         backups,

@@ -58,7 +58,7 @@ async fn metrics_after(fault: impl FnOnce(&SimMachine, &Env)) -> (NodeStatus, Ve
     let monitor = HealthMonitor::new(control.shared.clone());
     let cluster = (monitor.now(), monitor.data());
     let status = node_status(
-        &control.shared.status_context(),
+        &control.shared.monitor_context(),
         &local,
         &cluster,
         0,
@@ -67,7 +67,7 @@ async fn metrics_after(fault: impl FnOnce(&SimMachine, &Env)) -> (NodeStatus, Ve
         directory,
     )
     .await;
-    (status, example_series(&control.shared.report_context()))
+    (status, example_series(&control.shared.monitor_context()))
 }
 
 #[test]

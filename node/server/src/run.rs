@@ -219,7 +219,7 @@ async fn start(
     if let Some(guard) = guard {
         guard.serve(node.login_context());
     }
-    node.phase.publish(Phase::Serving);
+    node.liveness.phase.publish(Phase::Serving);
     assert!(started.set(admin_api).is_ok(), "a node starts once");
     tracing::info!(%address, "Starting listening for CQL clients");
     Ok(Serving {

@@ -84,7 +84,7 @@ fn a_member_that_returns_with_a_wrong_clock_coordinates_and_purges_nothing() {
                 shard.replica.store().flush().await.unwrap();
             }
             wrong.node.shared.storage.compact().await.unwrap();
-            let skews = members[0].node.shared.clock_skews.load();
+            let skews = members[0].node.shared.liveness.clock_skews.load();
             let skew = skews.as_ref().as_ref().unwrap()[&address(nodes)];
             assert!(skew * jump.signum() < -20_000_000, "{skew}");
 
@@ -121,7 +121,7 @@ fn a_jump_that_the_others_contradict_is_not_followed_or_stops_the_node() {
         isolate(&network, 1);
         sleep(HEAL_TIMEOUT).await;
         assert!(first.is_refusing().await, "silence acquits nobody");
-        let skews = Option::clone(&first.node.shared.clock_skews.load()).unwrap();
+        let skews = Option::clone(&first.node.shared.liveness.clock_skews.load()).unwrap();
         assert!(skews.values().any(|skew| *skew < -DAY / 2), "{skews:?}");
 
         // When all clocks are corrected, all nodes follow.

@@ -263,6 +263,7 @@ fn a_node_that_stops_counts_as_down_at_once() {
         members[2]
             .node
             .shared
+            .liveness
             .phase
             .publish(messina::boot::Phase::Stopping);
         sleep(Duration::from_millis(20)).await;

@@ -128,7 +128,7 @@ impl Member {
     fn removal(&self, host: HostId, force: bool) -> NodeOperation {
         let (ignore, down) = (
             BTreeSet::new(),
-            BTreeSet::clone(&self.node.shared.down.load()),
+            BTreeSet::clone(&self.node.shared.liveness.down.load()),
         );
         NodeOperation::Remove {
             host,
@@ -250,7 +250,7 @@ impl Cluster {
     /// Kills a node, and waits until all have noticed.
     async fn lose(&mut self, number: u8) -> (HostId, Machine) {
         let (host, machine) = (self.node(number).host(), self.kill(number).await);
-        let knows = |member: &Member| member.node.shared.down.load().contains(&host);
+        let knows = |member: &Member| member.node.shared.liveness.down.load().contains(&host);
         until("a node is down", || self.members.iter().all(knows)).await;
         (host, machine)
     }

@@ -87,7 +87,7 @@ fn clients_of_every_node_hear_of_one_that_has_moved() {
             .request(One, "CREATE TABLE k.t (p int PRIMARY KEY)")
             .await
             .unwrap();
-        moved.node.shared.phase.publish(Phase::Serving);
+        moved.node.shared.liveness.phase.publish(Phase::Serving);
         members[0].insert(All, "k.t", 1).await.unwrap();
         for client in &mut clients {
             for expected in [
@@ -208,7 +208,12 @@ fn an_injection_says_when_a_voter_is_dead() {
 fn clients_hear_of_a_silent_node_later_than_coordinators() {
     run(1, async {
         let (network, members) = cluster(1, &[]).await;
-        members[2].node.shared.phase.publish(Phase::Serving);
+        members[2]
+            .node
+            .shared
+            .liveness
+            .phase
+            .publish(Phase::Serving);
         sleep(HEAL_TIMEOUT).await;
         let mut client = members[0].node.connect(0).await.unwrap();
         client.register(&[EventType::StatusChange]).await.unwrap();
@@ -218,7 +223,7 @@ fn clients_hear_of_a_silent_node_later_than_coordinators() {
                 .await
                 .is_err()
         );
-        assert_eq!(members[0].node.shared.down.load().len(), 1);
+        assert_eq!(members[0].node.shared.liveness.down.load().len(), 1);
         let event = format!(
             "{:?}",
             timeout(Duration::from_secs(2), client.event()).await

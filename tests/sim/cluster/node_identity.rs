@@ -65,7 +65,7 @@ async fn assert_all_go_on(members: &[Member]) {
     sleep(HEAL_TIMEOUT).await;
     for member in members {
         assert_eq!(member.node.shared.env.fail_stop.reason(), None);
-        assert_eq!(*member.node.shared.down.load(), [].into());
+        assert_eq!(*member.node.shared.liveness.down.load(), [].into());
     }
 }
 
@@ -94,7 +94,7 @@ fn a_wiped_first_node_ends_and_stays_down_until_it_is_forced() {
         let mut forced = kill(Member::start(1, wiped).await).await;
         forced.options.config.options.force_start = None;
         assert_all_go_on(&[Member::start(1, forced).await]).await;
-        assert_eq!(members[0].node.shared.down.load().len(), 1);
+        assert_eq!(members[0].node.shared.liveness.down.load().len(), 1);
     });
 }
 
@@ -265,7 +265,7 @@ fn a_copy_of_a_running_node_is_rejected_after_a_while_or_a_stop() {
             let member = members.remove(2);
             let backup = Backup::of(&member.machine);
             if is_stopped {
-                member.node.shared.phase.publish(Phase::Stopping);
+                member.node.shared.liveness.phase.publish(Phase::Stopping);
             }
             sleep(if is_stopped { SECOND / 10 } else { 11 * SECOND }).await;
             let mut machine = kill(member).await;

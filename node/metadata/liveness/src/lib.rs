@@ -12,17 +12,20 @@
 //!
 //! In a large cluster, most heartbeats come through a [`Relay`]. It reports only what it has heard itself, so a node that is gone
 //! does not come back by gossip. Nothing here reads a clock, waits or sends: the caller passes the time in.
+//! The caller also publishes the results, in a [`Liveness`].
 
 mod client_view;
 mod failure_detector;
 #[doc(hidden)]
 pub mod fuzz;
 mod heartbeat;
+mod liveness;
 mod monitor;
 mod relay;
 
 pub use client_view::ClientView;
 pub use failure_detector::FailureDetector;
 pub use heartbeat::{HEARTBEAT_INTERVAL, Heartbeat, Impairment, Phase, StoppedGroups};
+pub use liveness::{ClockSkews, Liveness};
 pub use monitor::{HeartbeatMonitor, LivenessView, Recipient};
 pub use relay::{Relay, RelayResponse, RelayUpdate};

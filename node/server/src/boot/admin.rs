@@ -22,7 +22,6 @@ use node_views::admin::ViewAdmin;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::identity::VERSIONS;
 use super::keys::key_source;
 use super::shared::NodeShared;
 use crate::admin::NodeAdmin;
@@ -52,9 +51,10 @@ pub(crate) fn start_admin(
     let local_status = Published::new(LocalStatus::from(parts.local));
     let reporting = LocalStatus::report(parts.local.clone(), local_status.clone());
     spawn_until_stopped(tasks, "system table status", reporting)?;
-    let health = HealthMonitor::new(node.health_context());
+    let context = node.monitor_context();
+    let health = HealthMonitor::new(Arc::clone(&context));
     spawn_until_stopped(tasks, "cluster health", health.clone().watch())?;
-    let task_log = TaskLog::new(node.task_context(), health.clone());
+    let task_log = TaskLog::new(Arc::clone(&context), health.clone());
     spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
     let scanning = node.encryption_monitor().keep_scanning();
     spawn_until_stopped(tasks, "encryption status", scanning)?;
@@ -68,18 +68,16 @@ pub(crate) fn start_admin(
     let moves = MoveProgress::default();
     let admin: Arc<dyn AdminApi> = Arc::new(NodeAdmin {
         monitoring: MonitoringAdmin {
-            status: Arc::new(node.status_context()),
-            reports: Arc::new(node.report_context()),
-            release_version: VERSIONS.release,
-            started: node.started,
-            phase: node.phase.clone(),
+            node: Arc::clone(&context),
             drainer: drainer.clone(),
             local_status,
             health: health.clone(),
             moves: moves.clone(),
             monitor: node.monitor.clone(),
         },
-        ring: ring_admin(node),
+        ring: RingAdmin {
+            node: Arc::clone(&context),
+        },
         progress: progress_admin(node, task_log.clone()),
         config: parts.config,
         storage: storage_admin(node, parts.engine, task_log.clone()),
@@ -92,7 +90,7 @@ pub(crate) fn start_admin(
         tasks: task_admin(node, task_log, drainer),
     });
     let init = MonitorInit {
-        node: node.report_context(),
+        node: context,
         admin: Arc::clone(&admin),
         health,
         moves,
@@ -100,15 +98,6 @@ pub(crate) fn start_admin(
     };
     let _stopping = parts.monitor.send((init, router));
     Ok(admin)
-}
-
-fn ring_admin(node: &NodeShared) -> RingAdmin {
-    RingAdmin {
-        published: Arc::clone(&node.published),
-        down: node.down.clone(),
-        reports: node.reports.clone(),
-        storage: node.storage.clone(),
-    }
 }
 
 fn progress_admin(node: &NodeShared, task_log: TaskLog) -> ProgressAdmin {
@@ -150,7 +139,7 @@ fn snapshot_admin(node: &NodeShared, backup_steps: mpsc::Sender<QueuedStep>) -> 
         context: SnapshotContext {
             env: node.env.clone(),
             published: Arc::clone(&node.published),
-            down: node.down.clone(),
+            liveness: node.liveness.clone(),
             snapshots: Arc::clone(&node.snapshots),
             backups: Arc::clone(node.backup_service()),
         },
@@ -205,7 +194,7 @@ fn view_admin(node: &NodeShared) -> ViewAdmin {
 fn task_admin(node: &NodeShared, task_log: TaskLog, drainer: Drainer) -> TaskAdmin {
     TaskAdmin {
         published: Arc::clone(&node.published),
-        phase: node.phase.clone(),
+        liveness: node.liveness.clone(),
         repairs: Arc::clone(&node.repairs),
         handover: Arc::clone(&node.handover),
         cluster: node.operation_context(),

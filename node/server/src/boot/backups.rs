@@ -103,7 +103,7 @@ pub(super) fn start_service(
         has_authenticator: node.config.load().options.authenticator != Authenticator::AllowAll,
         needs_encryption: node.repositories.encrypts(),
         strong: node.strong.clone(),
-        down: node.down.clone(),
+        down: node.liveness.down.clone(),
         throttle: Box::new(move |bytes| {
             streams.throttle(bytes, options.load().stream_bytes_per_second)
         }),

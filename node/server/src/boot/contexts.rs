@@ -13,11 +13,7 @@ use node_membership::drain::DrainContext;
 use node_membership::operations::OperationContext;
 use node_membership::strong_replicas::StrongReplicaContext;
 use node_membership::tablet_moves::TabletMoveContext;
-use node_monitor::health::HealthContext;
-use node_monitor::metrics::StatusContext;
-use node_monitor::reports::ReportContext;
-use node_monitor::tasks::TaskContext;
-use node_monitor::{EncryptionMonitor, VirtualTableContext};
+use node_monitor::{EncryptionMonitor, MonitorContext};
 use node_repair::local_damage::DamageContext;
 use node_roles::rest_guard::LoginContext;
 use node_roles::superuser::SuperuserContext;
@@ -54,7 +50,7 @@ impl NodeShared {
         BalancerContext {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
-            down: self.down.clone(),
+            liveness: self.liveness.clone(),
             group0: self.group0.clone(),
             balancing: self.balancing.clone(),
         }
@@ -76,7 +72,7 @@ impl NodeShared {
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
             endpoint: self.endpoint.clone(),
-            down: self.down.clone(),
+            liveness: self.liveness.clone(),
             storage: self.storage.clone(),
             balancing: self.balancing.clone(),
         }
@@ -87,7 +83,7 @@ impl NodeShared {
             archive: self.archive.clone(),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
-            phase: self.phase.clone(),
+            liveness: self.liveness.clone(),
             requests: self.requests.clone(),
             storage: self.storage.clone(),
         }
@@ -100,7 +96,7 @@ impl NodeShared {
             group0: self.group0.clone(),
             storage: self.storage.clone(),
             clock_file: self.clock_file.clone(),
-            clock_skews: self.clock_skews.clone(),
+            liveness: self.liveness.clone(),
         }
     }
 
@@ -116,8 +112,7 @@ impl NodeShared {
         DataAtRiskContext {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
-            down: self.down.clone(),
-            last_heard: self.last_heard.clone(),
+            liveness: self.liveness.clone(),
             started: self.started,
         }
     }
@@ -126,8 +121,7 @@ impl NodeShared {
         OperationContext {
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
-            down: self.down.clone(),
-            reports: self.reports.clone(),
+            liveness: self.liveness.clone(),
             requests: self.requests.clone(),
             storage: self.storage.clone(),
             recovery: self.recovery.clone(),
@@ -140,7 +134,7 @@ impl NodeShared {
             archive: self.archive.clone(),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
-            down: self.down.clone(),
+            liveness: self.liveness.clone(),
             requests: self.requests.clone(),
             coordinator: self.coordinator.clone(),
             hint_backlog: self.hint_backlog.clone(),
@@ -155,7 +149,7 @@ impl NodeShared {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
-            down: self.down.clone(),
+            liveness: self.liveness.clone(),
             strong: self.strong.clone(),
         }
     }
@@ -174,28 +168,48 @@ impl NodeShared {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
-            down: self.down.clone(),
+            liveness: self.liveness.clone(),
         }
     }
 
     /// Call it only after the backup service has started.
-    pub(crate) fn health_context(&self) -> HealthContext {
-        HealthContext {
+    pub(crate) fn monitor_context(&self) -> Arc<MonitorContext> {
+        let (options, writes) = (self.live_options(), self.system_write_context());
+        Arc::new(MonitorContext {
             env: self.env.clone(),
+            program: PROGRAM,
+            versions: VERSIONS,
+            started: self.started,
+            config: self.config.clone(),
+            set_options: Box::new(move |values, source| {
+                options.set_options(values.iter().copied(), source)
+            }),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
-            down: self.down.clone(),
-            reports: self.reports.clone(),
-            last_heard: self.last_heard.clone(),
-            started: self.started,
-            phase: self.phase.clone(),
+            write_stored: Box::new(move |mutations| system_writes::begin(&writes, mutations)),
+            endpoint: self.endpoint.clone(),
+            liveness: self.liveness.clone(),
             has_stalled_shard: self.has_stalled_shard.clone(),
-            storage: self.storage.clone(),
-            strong: self.strong.clone(),
+            clients: self.clients.clone(),
+            closes_clients: self.closes_clients.clone(),
             requests: self.requests.clone(),
+            counters: self.counters.clone(),
+            coordinator: self.coordinator.clone(),
+            coordinator_counters: Arc::clone(&self.coordinator_counters),
             hint_backlog: self.hint_backlog.clone(),
+            strong: self.strong.clone(),
+            storage: self.storage.clone(),
+            table_storage: Arc::clone(&self.table_storage),
+            encryption: self.encryption_monitor(),
+            snapshots: Arc::clone(&self.snapshots),
             backups: Arc::clone(self.backup_service()),
-        }
+            archive: self.archive.clone(),
+            streams: self.streams.clone(),
+            repairs: Arc::clone(&self.repairs),
+            view_builds: Arc::clone(&self.view_builds),
+            view_checks: Arc::clone(&self.view_checks),
+            row_expiry: Arc::clone(&self.row_expiry),
+        })
     }
 
     pub(crate) fn encryption_monitor(&self) -> EncryptionMonitor {
@@ -208,99 +222,11 @@ impl NodeShared {
         }
     }
 
-    pub(crate) fn status_context(&self) -> StatusContext {
-        StatusContext {
-            archive: self.archive.clone(),
-            encryption: self.encryption_monitor(),
-            backups: Arc::clone(self.backup_service()),
-            env: self.env.clone(),
-            published: Arc::clone(&self.published),
-            storage: self.storage.clone(),
-            snapshots: Arc::clone(&self.snapshots),
-            requests: self.requests.clone(),
-            counters: self.counters.clone(),
-            clients: self.clients.clone(),
-            closes_clients: self.closes_clients.clone(),
-            clock_skews: self.clock_skews.clone(),
-            coordinator_counters: Arc::clone(&self.coordinator_counters),
-            endpoint: self.endpoint.clone(),
-            group0_reports: self.group0.reports().clone(),
-            hint_backlog: self.hint_backlog.clone(),
-            repairs: Arc::clone(&self.repairs),
-            streams: self.streams.clone(),
-            strong: self.strong.clone(),
-            view_checks: Arc::clone(&self.view_checks),
-            row_expiry: Arc::clone(&self.row_expiry),
-        }
-    }
-
     pub(crate) fn damage_context(&self) -> DamageContext {
         DamageContext {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             storage: self.storage.clone(),
-        }
-    }
-
-    pub(crate) fn task_context(&self) -> TaskContext {
-        TaskContext {
-            env: self.env.clone(),
-            published: Arc::clone(&self.published),
-            group0: self.group0.clone(),
-            config: self.config.clone(),
-            storage: self.storage.clone(),
-            streams: self.streams.clone(),
-            repairs: Arc::clone(&self.repairs),
-            view_builds: Arc::clone(&self.view_builds),
-            view_checks: Arc::clone(&self.view_checks),
-            row_expiry: Arc::clone(&self.row_expiry),
-        }
-    }
-
-    pub(crate) fn report_context(&self) -> ReportContext {
-        ReportContext {
-            strong: self.strong.clone(),
-            env: self.env.clone(),
-            program: PROGRAM,
-            published: Arc::clone(&self.published),
-            group0: self.group0.clone(),
-            endpoint: self.endpoint.clone(),
-            down: self.down.clone(),
-            reports: self.reports.clone(),
-            config: self.config.clone(),
-            coordinator: self.coordinator.clone(),
-            coordinator_counters: Arc::clone(&self.coordinator_counters),
-            clients: self.clients.clone(),
-            requests: self.requests.clone(),
-            storage: self.storage.clone(),
-            snapshots: Arc::clone(&self.snapshots),
-            table_storage: Arc::clone(&self.table_storage),
-            streams: self.streams.clone(),
-            repairs: Arc::clone(&self.repairs),
-        }
-    }
-
-    pub(crate) fn virtual_table_context(&self) -> VirtualTableContext {
-        let (options, writes) = (self.live_options(), self.system_write_context());
-        VirtualTableContext {
-            env: self.env.clone(),
-            program: PROGRAM,
-            versions: VERSIONS,
-            started: self.started,
-            published: Arc::clone(&self.published),
-            group0: self.group0.clone(),
-            down: self.down.clone(),
-            reports: self.reports.clone(),
-            config: self.config.clone(),
-            clients: self.clients.clone(),
-            requests: self.requests.clone(),
-            storage: self.storage.clone(),
-            snapshots: Arc::clone(&self.snapshots),
-            table_storage: Arc::clone(&self.table_storage),
-            set_options: Box::new(move |values, source| {
-                options.set_options(values.iter().copied(), source)
-            }),
-            write_stored: Box::new(move |mutations| system_writes::begin(&writes, mutations)),
         }
     }
 
@@ -346,8 +272,8 @@ impl NodeShared {
     }
 }
 
-impl From<NodeShared> for HealthContext {
+impl From<NodeShared> for Arc<MonitorContext> {
     fn from(node: NodeShared) -> Self {
-        node.health_context()
+        node.monitor_context()
     }
 }

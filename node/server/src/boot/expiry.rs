@@ -25,7 +25,7 @@ pub(super) fn start(
         published: Arc::clone(&node.published),
         group0: node.group0.clone(),
         config: node.config.clone(),
-        down: node.down.clone(),
+        liveness: node.liveness.clone(),
         expiry: Arc::clone(&node.row_expiry),
     };
     if coordinator.shard() == ShardId(0) {

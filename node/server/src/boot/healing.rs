@@ -87,7 +87,7 @@ pub(super) fn watch_leader_contact(node: &NodeShared, tasks: &TaskGroup) -> Resu
         let answer = says_marked_out(&peers, &state, host, Deadline::after(ASK_DELAY)).await;
         answer.map(|is_out| is_out && believes_peers)
     };
-    let watching = cut_off::start(node.balancer_context(), node.reports.clone(), says_out);
+    let watching = cut_off::start(node.balancer_context(), says_out);
     spawn_until_stopped(tasks, "contact with the leader", watching)
 }
 
@@ -107,7 +107,7 @@ pub(super) fn start_delivery(
         env: node.env.clone(),
         storage: node.storage.clone(),
         states: Arc::clone(&node.published),
-        down: node.down.clone(),
+        liveness: node.liveness.clone(),
         shards: node.requests.clone(),
         coordinator: Rc::clone(coordinator),
         group0: node.group0.clone(),

@@ -7,7 +7,6 @@
 //! ```
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,12 +17,12 @@ use node_cluster::{ClusterState, LocalNode, StoredIdentity};
 use node_config::{InternodeCompression, ServerEncryption};
 use node_env::{Env, Published, Rng as _, TaskGroup, injected_bug};
 use node_group0::{Discovery, Outbox, PeerTransport, Versions};
-use node_liveness::Phase;
+use node_liveness::Liveness;
 use node_membership::address_book::AddressBook;
 use node_membership::clocks::readings::encode_time;
 use node_membership::discovery::{DiscoveryClient, SeedResolver};
 use node_membership::group0_recovery::MemberSlot;
-use node_membership::heartbeats::{Heartbeats, Liveness};
+use node_membership::heartbeats::{HeartbeatTasks, Heartbeats};
 use node_membership::init::wait_for_cluster;
 use node_query::Events;
 use node_rpc::{
@@ -332,11 +331,14 @@ impl ControlRpc {
     pub(super) fn track_addresses(
         &self,
         env: &Env,
-        liveness: &Liveness,
+        heartbeats: &HeartbeatTasks,
         tasks: &TaskGroup,
     ) -> Result<(), BootError> {
         let discovery = self.discovery_client();
-        let (down, reports) = (liveness.down.clone(), liveness.group0_reports.clone());
+        let (down, reports) = (
+            heartbeats.liveness.down.clone(),
+            heartbeats.group0_reports.clone(),
+        );
         let book = Rc::clone(&self.address_book);
         let searching = discovery.track_address_changes(env.clone(), down, reports);
         let tracking = async move {
@@ -345,14 +347,13 @@ impl ControlRpc {
         spawn_until_stopped(tasks, "address discovery", tracking)
     }
 
-    /// The liveness monitor for the other nodes.
-    pub(super) fn liveness(
+    pub(super) fn heartbeat_tasks(
         &self,
         env: &Env,
         (storage, strong): (Storage, node_strong::StrongHandle),
         events: Vec<mpsc::Sender<Events>>,
-    ) -> Liveness {
-        Liveness {
+    ) -> HeartbeatTasks {
+        HeartbeatTasks {
             endpoint: self.endpoint.clone(),
             has_advanced: Rc::default(),
             heartbeats: Rc::clone(&self.heartbeats),
@@ -363,13 +364,8 @@ impl ControlRpc {
             storage,
             strong,
             group0_reports: Default::default(),
-            phase: Published::new(Phase::Starting),
+            liveness: Liveness::starting(),
             has_stalled_shard: Published::new(false),
-            down: Published::new(BTreeSet::new()),
-            full: Published::new(BTreeSet::new()),
-            reports: Published::new(BTreeMap::new()),
-            last_heard: Published::new(BTreeMap::new()),
-            clock_skews: Published::new(None),
             schemas: self.heartbeats.schemas.clone(),
             events,
         }

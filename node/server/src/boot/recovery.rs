@@ -5,7 +5,7 @@ use node_group0::recovery::Markers;
 use node_membership::group0_recovery::{
     POINTS, RecoveryHandle, RecoveryService, configured_leader,
 };
-use node_membership::heartbeats::Liveness;
+use node_membership::heartbeats::HeartbeatTasks;
 
 use super::open::Opened;
 use super::peers::ControlRpc;
@@ -18,11 +18,11 @@ pub(super) fn prepare(
     options: &NodeOptions,
     opened: &Opened,
     control: &ControlRpc,
-    liveness: &Liveness,
+    heartbeats: &HeartbeatTasks,
 ) -> Result<(RecoveryHandle, RecoveryService), BootError> {
     env.injections.register(POINTS);
     let (local, tables) = (
-        liveness.published.load().local.host_id,
+        heartbeats.published.load().local.host_id,
         &opened.system_cache,
     );
     let markers = Markers::read(tables).context("use the data directory")?;
@@ -31,7 +31,7 @@ pub(super) fn prepare(
     let may_upgrade = options.group0.consistent_cluster_management;
     Ok(RecoveryService::new(
         env,
-        liveness,
+        heartbeats,
         &control.member,
         &markers,
         leader,

@@ -37,7 +37,7 @@ pub(super) fn start(
         env: node.env.clone(),
         storage: node.storage.clone(),
         states: Arc::clone(&node.published),
-        down: node.down.clone(),
+        liveness: node.liveness.clone(),
         shards: node.requests.clone(),
         coordinator: Rc::clone(coordinator),
         hints: node.hint_backlog.clone(),

@@ -227,7 +227,7 @@ impl ShardInit {
             shard_client,
             peers: Rc::clone(&peers),
             strong: shared.strong.clone(),
-            down: shared.down.subscribe(),
+            down: shared.liveness.down.subscribe(),
             peer_schemas: shared.peer_schemas.clone(),
             read_barrier: read_barrier(shared.group0.clone()),
             leader: leader(shared.group0.clone()),
@@ -307,10 +307,10 @@ fn group_host(
         client,
         inbox,
         handover,
-        clock_skews: shared.clock_skews.clone(),
+        clock_skews: shared.liveness.clock_skews.clone(),
         states: shared.published.subscribe(),
-        down: shared.down.subscribe(),
-        full: shared.full.subscribe(),
+        down: shared.liveness.down.subscribe(),
+        full: shared.liveness.full.subscribe(),
         progress: shared.group0.reports().progress.clone(),
     })
 }

@@ -1,10 +1,8 @@
 //! State shared by all threads of a node.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cql_types::HostId;
 use node_api::UnencryptedData;
 use node_archive::Archive;
 use node_cluster::ClusterState;
@@ -15,9 +13,9 @@ use node_coordinator::{
 use node_env::{Env, Published};
 use node_expiry::RowExpiry;
 use node_group0::Group0Handle;
-use node_liveness::{Heartbeat, Phase};
+use node_liveness::Liveness;
 use node_membership::balancer::BalancerOptions;
-use node_membership::clocks::{ClockFile, ClockSkews};
+use node_membership::clocks::ClockFile;
 use node_membership::decommission::Handover;
 use node_membership::group0_recovery::RecoveryHandle;
 use node_monitor::TableStorage;
@@ -65,18 +63,9 @@ pub struct NodeShared {
     pub requests: Vec<ShardHandle>,
     /// This node, as others know it.
     pub endpoint: Endpoint,
-    /// Other nodes that have been silent for too long.
-    pub down: Published<BTreeSet<HostId>>,
-    /// The nodes whose disks are full, which may include this one.
-    pub full: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// Whether one of its shards, or a sync of a shard's commit log, hangs; the other nodes are told.
     pub has_stalled_shard: Published<bool>,
-    /// Whether it starts, serves or stops; the other nodes are told.
-    pub phase: Published<Phase>,
-    /// What the other nodes have last said of themselves.
-    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
-    /// How the clocks of the other nodes differ from this one's.
-    pub clock_skews: Published<ClockSkews>,
     /// Keeps a correction of the clock for the next start.
     pub clock_file: ClockFile,
     /// The versions of the schema that they have applied.
@@ -111,8 +100,6 @@ pub struct NodeShared {
     pub view_checks: Arc<ViewChecks>,
     /// The node's scans for expired rows.
     pub row_expiry: Arc<RowExpiry>,
-    /// When each other node was last heard in this run, on the monotonic clock.
-    pub(super) last_heard: Published<BTreeMap<HostId, Duration>>,
     pub(crate) monitor: MonitorQueue,
     pub(crate) recall: RecallQueue,
     pub(crate) agreement: AgreementQueue,

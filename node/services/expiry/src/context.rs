@@ -1,15 +1,14 @@
 //! The handles of the service, and whether they allow it to delete.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::Table;
-use cql_types::HostId;
 use node_cluster::{ClusterState, RestoreMarker};
 use node_config::Config;
 use node_env::{Env, Published};
 use node_group0::Group0Handle;
+use node_liveness::Liveness;
 
 use crate::cutoff::Cutoff;
 use crate::error::ExpiryError;
@@ -30,8 +29,7 @@ pub struct ExpiryContext {
     pub group0: Group0Handle,
     /// The options that the node runs with.
     pub config: Published<Config>,
-    /// The other nodes that are down.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// The scans, which all shards share.
     pub expiry: Arc<RowExpiry>,
 }

@@ -159,7 +159,7 @@ impl PlannedTable {
         let Some((table, tablets)) = state.schema.table_by_id(id).zip(state.tablets.get(id)) else {
             return;
         };
-        let (shared, down) = (Arc::clone(&self.scan), node.down.load());
+        let (shared, down) = (Arc::clone(&self.scan), node.liveness.down.load());
         let pause = node.cutoff(table).err().map(|why| why.to_string());
         let now = node.env.clock.newest_time().millis();
         let period = node

@@ -37,7 +37,7 @@ struct AllNodes {
 
 impl AllNodes {
     fn new(node: SnapshotContext, steps: mpsc::Sender<QueuedStep>) -> Result<Self, AdminError> {
-        let (state, down) = (node.published.load(), node.down.load());
+        let (state, down) = (node.published.load(), node.liveness.down.load());
         if !state.feature_enabled(ClusterFeature::ClusterSnapshots) {
             return Err(AdminError::Rejected {
                 why: "some nodes run a release without this command; finish the upgrade, or run it without `cluster` on each node"

@@ -1,14 +1,13 @@
 //! Takes, lists and clears the snapshots of this node, and queues the steps of backups.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_types::HostId;
 use node_api::{AdminError, SnapshotRequest, SnapshotTable};
 use node_cluster::ClusterState;
 use node_config::Ttl;
 use node_env::{Env, Published};
+use node_liveness::Liveness;
 use node_snapshot::{BackupService, Names, QueuedStep, Snapshots, StepError, TableUsage, Take};
 use tokio::sync::{mpsc, oneshot};
 
@@ -19,8 +18,7 @@ pub struct SnapshotContext {
     pub env: Env,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// The snapshots of this node.
     pub snapshots: Arc<Snapshots>,
     /// This node's part in backups and restores.

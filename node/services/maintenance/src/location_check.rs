@@ -76,7 +76,7 @@ async fn ask(
 }
 
 fn live_members(node: &SnapshotContext) -> Vec<Id> {
-    let (state, down) = (node.published.load(), node.down.load());
+    let (state, down) = (node.published.load(), node.liveness.down.load());
     let topology = &state.topology;
     let is_live = |host: &HostId| {
         topology.is_member(*host) && !topology.is_excluded(*host) && !down.contains(host)

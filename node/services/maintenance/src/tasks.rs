@@ -7,7 +7,7 @@ use node_api::{AdminError, Operation, RepairId, RepairRequest, ViewCheckResult};
 use node_cluster::ClusterState;
 use node_env::Published;
 use node_group0::NodeOperation;
-use node_liveness::Phase;
+use node_liveness::{Liveness, Phase};
 use node_membership::decommission::{self, Handover};
 use node_membership::drain::Drainer;
 use node_membership::operations::{self, OperationContext};
@@ -23,8 +23,7 @@ use crate::repair::request_repair;
 pub struct TaskAdmin {
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,
-    /// Whether the node starts, serves or stops.
-    pub phase: Published<Phase>,
+    pub liveness: Liveness,
     /// The repairs that this node coordinates.
     pub repairs: Arc<Repairs>,
     /// The delivery of what only this node has, before it leaves.
@@ -45,7 +44,7 @@ impl TaskAdmin {
     pub fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>> {
         let node = self.clone();
         Box::pin(async move {
-            let is_stopping = *node.phase.load() == Phase::Stopping;
+            let is_stopping = *node.liveness.phase.load() == Phase::Stopping;
             let (cluster, tasks) = (node.cluster, node.task_log);
             match operation {
                 Operation::Drain => node.drainer.drain().await,

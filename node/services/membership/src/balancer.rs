@@ -9,15 +9,14 @@ mod pace;
 pub mod profiles;
 mod rollbacks;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::HostId;
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::spawn::offload;
 use node_env::{Deadline, Env, Published, Stopwatch};
 use node_group0::Group0Handle;
+use node_liveness::Liveness;
 use node_topology::{
     AlignmentPlan, BalancerInput, Plan, TopologyStep, plan, plan_alignment, request_steps,
 };
@@ -45,8 +44,7 @@ pub struct BalancerContext {
     pub env: Env,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
     /// The live options of balancing and streaming.
@@ -75,7 +73,7 @@ impl BalancerContext {
     ) -> impl Future<Output = Option<Planned>> + Send + use<> {
         let (state, down, loads) = (
             self.published.load(),
-            self.down.load(),
+            self.liveness.down.load(),
             self.group0.reports().loads.load(),
         );
         let (spawn, options) = (Arc::clone(&self.env.spawn), *self.balancing.load());
@@ -124,7 +122,7 @@ impl BalancerContext {
 
 /// Plans and commits tablet moves whenever this node leads group 0; never ends.
 pub async fn run(node: BalancerContext) {
-    let (mut states, mut down) = (node.published.subscribe(), node.down.subscribe());
+    let (mut states, mut down) = (node.published.subscribe(), node.liveness.down.subscribe());
     let (mut loads, mut options) = (
         node.group0.reports().loads.subscribe(),
         node.balancing.subscribe(),

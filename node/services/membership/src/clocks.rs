@@ -13,6 +13,7 @@ use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_env::{Env, Published};
 use node_group0::Group0Handle;
+use node_liveness::Liveness;
 use node_storage::Storage;
 use tokio::time::sleep;
 
@@ -20,7 +21,6 @@ use crate::LOGGER;
 use crate::node_states::others;
 
 pub use clock_file::ClockFile;
-pub use readings::ClockSkews;
 
 /// Between two comparisons.
 pub(crate) const PERIOD: Duration = Duration::from_secs(1);
@@ -43,8 +43,7 @@ pub struct ClockContext {
     pub storage: Storage,
     /// The file that keeps a correction of the clock for the next start.
     pub clock_file: ClockFile,
-    /// How the clocks of the other nodes differ from this node's.
-    pub clock_skews: Published<ClockSkews>,
+    pub liveness: Liveness,
 }
 
 /// The other nodes whose clocks have a vote: not those that are excluded, or are still joining and may never come back.
@@ -64,7 +63,7 @@ pub async fn check_at_start(node: &ClockContext, is_member: bool) {
     if members(&node.published.load()).next().is_none() {
         return node.env.clock.set_single_node();
     }
-    let mut skews = node.clock_skews.subscribe();
+    let mut skews = node.liveness.clock_skews.subscribe();
     while skews.load().is_none() {
         skews.changed().await;
     }

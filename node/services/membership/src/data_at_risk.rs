@@ -1,6 +1,6 @@
 //! Tells an operator what the cluster loses with its dead nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use cql_types::HostId;
 use node_api::{AdminError, DataAtRisk, DeadNode, EmptiedRange, TableAtRisk};
 use node_cluster::{ClusterNode, ClusterState};
 use node_env::{Env, Published};
+use node_liveness::Liveness;
 use node_rpc::Endpoint;
 use node_topology::{OperationError, TableRisk, data_at_risk, emptied_ranges};
 use system_tables::types::NodeRequest;
@@ -20,10 +21,7 @@ pub struct DataAtRiskContext {
     pub env: Env,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
-    /// When each other node was last heard in this run, on the monotonic clock.
-    pub last_heard: Published<BTreeMap<HostId, Duration>>,
+    pub liveness: Liveness,
     /// When this node started, on the monotonic clock.
     pub started: Duration,
 }
@@ -51,7 +49,7 @@ fn levels(risk: &TableRisk<'_>) -> Vec<String> {
 pub fn report(node: &DataAtRiskContext, names: &[String]) -> Result<DataAtRisk, AdminError> {
     let state = node.published.load();
     let dead = match names {
-        [] => BTreeSet::clone(&node.down.load()),
+        [] => BTreeSet::clone(&node.liveness.down.load()),
         _ => find_all(&state, names)?,
     };
     let topology = &state.topology;
@@ -94,7 +92,7 @@ fn dead_node(
     (host, dead): (HostId, &ClusterNode),
 ) -> DeadNode {
     let (topology, clock) = (&state.topology, &node.env.clock);
-    let heard = node.last_heard.load().get(&host).copied();
+    let heard = node.liveness.last_heard.load().get(&host).copied();
     let silence = clock
         .monotonic()
         .saturating_sub(heard.unwrap_or(node.started));

@@ -3,18 +3,17 @@
 //! [`decommission`] records the request in group 0, and the balancer moves the node's tablets away. Then
 //! [`run`] stops serving clients, and hands over the writes that only this node knows of.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::HostId;
 use node_api::AdminError;
 use node_archive::Archive;
 use node_cluster::{ClusterState, LocalProgress, RetainedRange};
 use node_coordinator::{Coordinator, CoordinatorOptions, HintBacklog};
 use node_env::{Deadline, Published, injected_bug};
 use node_group0::{Group0Handle, NodeOperation};
+use node_liveness::Liveness;
 use node_replica::ShardHandle;
 use node_views::ViewChecks;
 use parking_lot::Mutex;
@@ -45,8 +44,7 @@ pub struct DecommissionContext {
     pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// The request queues of the shards, by shard number.
     pub requests: Vec<ShardHandle>,
     /// The live timeouts of requests.
@@ -131,7 +129,7 @@ async fn pending_view_updates(node: &DecommissionContext) -> Option<String> {
     for shard in &node.requests {
         let stats = shard.stats().await;
         if stats.is_some_and(|stats| stats.has_pending_view_updates) {
-            let down = node.down.load();
+            let down = node.liveness.down.load();
             let down = (node.published.load().topology).format_addresses(down.iter().copied());
             let remedy = match down {
                 Some(down) => format!("start or remove the nodes that are down ({down})"),

@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 
 use crate::LOGGER;
 use crate::address_book::AddressBook;
-use crate::heartbeats::Liveness;
+use crate::heartbeats::HeartbeatTasks;
 use crate::strong_replicas::RaftLossFile;
 
 /// A running member begins a new generation so often, which dates a copy that was taken while it ran.
@@ -71,15 +71,15 @@ impl DirectoryGuard {
     }
 
     /// Records generations, and ends the node if it must not serve.
-    pub fn watch(self, liveness: &Liveness) -> impl Future<Output = ()> + use<> {
-        let book = Rc::clone(&liveness.address_book);
+    pub fn watch(self, tasks: &HeartbeatTasks) -> impl Future<Output = ()> + use<> {
+        let book = Rc::clone(&tasks.address_book);
         let recorder = Recorder {
             store: self.store.clone(),
             endpoint: self.endpoint.clone(),
-            published: Arc::clone(&liveness.published),
-            phase: liveness.phase.clone(),
-            reports: liveness.reports.clone(),
-            has_advanced: Rc::clone(&liveness.has_advanced),
+            published: Arc::clone(&tasks.published),
+            phase: tasks.liveness.phase.clone(),
+            reports: tasks.liveness.reports.clone(),
+            has_advanced: Rc::clone(&tasks.has_advanced),
             unsaved: BTreeMap::new(),
         };
         async move {

@@ -9,7 +9,7 @@ use node_archive::Archive;
 use node_cluster::ClusterState;
 use node_env::Published;
 use node_group0::Group0Handle;
-use node_liveness::Phase;
+use node_liveness::{Liveness, Phase};
 use node_replica::ShardHandle;
 use node_storage::Storage;
 use tokio::sync::{mpsc, oneshot};
@@ -34,8 +34,7 @@ pub struct DrainContext {
     pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
-    /// Whether this node starts, serves or stops.
-    pub phase: Published<Phase>,
+    pub liveness: Liveness,
     /// The request queues of the shards, by shard number.
     pub requests: Vec<ShardHandle>,
     /// The storage of all shards.
@@ -56,7 +55,7 @@ pub async fn left(group0: Group0Handle) {
 
 /// Tells the other nodes to send nothing new, and lets one of them lead.
 pub async fn announce_stop(node: &DrainContext) {
-    node.phase.publish(Phase::Stopping);
+    node.liveness.phase.publish(Phase::Stopping);
     // Alone it leads nobody; of several, another one takes over, or is elected later.
     let has_peers = node.published.load().topology.present().nth(1).is_some();
     if has_peers

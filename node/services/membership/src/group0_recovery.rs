@@ -26,7 +26,7 @@ use tokio::time::sleep;
 
 use crate::LOGGER;
 use crate::address_book::AddressBook;
-use crate::heartbeats::Liveness;
+use crate::heartbeats::HeartbeatTasks;
 use handle::Request;
 use member_rpc::Member;
 use operator_requests::{AFTER_FOUNDING, BEFORE_FOUNDING};
@@ -70,7 +70,7 @@ impl RecoveryService {
     /// Returns the operator's handle, and the service. `leader` comes from [`configured_leader`].
     pub fn new(
         env: &Env,
-        liveness: &Liveness,
+        tasks: &HeartbeatTasks,
         slot: &MemberSlot,
         markers: &Markers,
         leader: Option<Id>,
@@ -78,12 +78,12 @@ impl RecoveryService {
     ) -> (RecoveryHandle, Self) {
         let (sender, requests) = mpsc::channel(1);
         let service = Self {
-            id: liveness.published.load().local.host_id.into(),
+            id: tasks.published.load().local.host_id.into(),
             env: env.clone(),
             slot: slot.clone(),
-            peers: Rc::clone(&liveness.peers),
-            book: Rc::clone(&liveness.address_book),
-            heartbeats: liveness.reports.clone(),
+            peers: Rc::clone(&tasks.peers),
+            book: Rc::clone(&tasks.address_book),
+            heartbeats: tasks.liveness.reports.clone(),
             may_upgrade,
             leader,
             seeks_group: markers.is_detached && markers.stored_state.is_none(),

@@ -31,7 +31,7 @@ const SLOW_PERIOD: Duration = Duration::from_secs(5);
 
 /// Follows the cluster; never ends. It sleeps while all nodes are up.
 pub async fn run(node: BalancerContext) {
-    let (mut states, mut down) = (node.published.subscribe(), node.down.subscribe());
+    let (mut states, mut down) = (node.published.subscribe(), node.liveness.down.subscribe());
     let (mut options, mut watch) = (node.balancing.subscribe(), Watch::default());
     loop {
         let (state, down_now) = (Arc::clone(states.load()), Arc::clone(down.load()));
@@ -180,7 +180,7 @@ impl Watch {
         let due = subject.overdue.iter().copied();
         for host in Vec::from_iter(due.filter(|host| may_heal && may_mark_out(state, *host))) {
             // The commands before this one may have taken long.
-            if node.down.load().contains(&host)
+            if node.liveness.down.load().contains(&host)
                 && self.propose(node, HealingChange::MarkOut(host)).await
             {
                 tracing::warn!(

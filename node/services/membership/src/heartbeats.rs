@@ -1,9 +1,9 @@
 //! Sends heartbeats, and publishes which nodes are down. [`node_liveness`] decides that.
 
 mod clock_comparison;
-mod liveness;
 mod received;
 mod relay_rounds;
+mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -21,19 +21,17 @@ use crate::LOGGER;
 use crate::node_states::others;
 use received::schema_version;
 
-pub use liveness::Liveness;
 pub use received::Heartbeats;
+pub use tasks::HeartbeatTasks;
 
 /// With relays, the changes of so long are judged together, because each judgment visits all nodes.
 const JUDGMENT_GAP: Duration = Duration::from_millis(50);
 
-impl Liveness {
+impl HeartbeatTasks {
     /// Runs all its tasks; never ends.
     pub async fn run(self) {
         let this = Rc::new(self);
-        this.heartbeats
-            .liveness
-            .get_or_init(|| Rc::downgrade(&this));
+        this.heartbeats.tasks.get_or_init(|| Rc::downgrade(&this));
         tokio::join!(
             this.send_heartbeats(),
             this.monitor_heartbeats(),
@@ -49,7 +47,7 @@ impl Liveness {
         while others(states.seen()).next().is_none() {
             states.changed().await;
         }
-        let mut phase = self.phase.subscribe();
+        let mut phase = self.liveness.phase.subscribe();
         let mut last = (**phase.load(), states.load().schema.version());
         loop {
             let (current, sent) = (**phase.load(), states.load().schema.version());
@@ -71,7 +69,7 @@ impl Liveness {
     }
 
     fn broadcast(&self, is_sent: impl Fn(HostId) -> bool) {
-        let (state, down) = (self.published.load(), self.down.load());
+        let (state, down) = (self.published.load(), self.liveness.down.load());
         let mut bodies = BTreeMap::new();
         for (host, _) in others(&state).filter(|(host, _)| is_sent(*host)) {
             let Some(peer) = self.address_book.peer(host) else {
@@ -149,21 +147,21 @@ impl Liveness {
         let versions = view.heartbeats.iter();
         self.schemas
             .note_all(versions.filter_map(|(host, one)| Some((*host, schema_version(one)?))));
-        if view.down != *self.down.load() {
+        if view.down != *self.liveness.down.load() {
             let down = view.down.iter();
             let addresses =
                 down.filter_map(|host| Some(topology.nodes.get(host)?.addresses?.internal));
             tracing::info!(target: LOGGER, down = ?Vec::from_iter(addresses), "the set of down nodes has changed");
-            self.down.publish(view.down);
+            self.liveness.down.publish(view.down);
         }
         let full = view.heartbeats.iter().filter(|(_, one)| one.is_disk_full);
         let own = self.storage.disk().is_full().then_some(local);
         let full = BTreeSet::from_iter(full.map(|(host, _)| *host).chain(own));
-        if full != *self.full.load() {
-            self.full.publish(full);
+        if full != *self.liveness.full.load() {
+            self.liveness.full.publish(full);
         }
-        self.reports.publish(view.heartbeats);
-        self.last_heard.publish(view.last_heard);
+        self.liveness.reports.publish(view.heartbeats);
+        self.liveness.last_heard.publish(view.last_heard);
         self.set_recipients(view.recipients);
         (view.clients, view.next_ask)
     }

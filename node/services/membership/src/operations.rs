@@ -6,7 +6,7 @@ pub mod dry_runs;
 pub mod resize;
 pub mod waits;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{Deadline, Published};
 use node_group0::recovery::UpgradeState;
 use node_group0::{Group0Handle, NodeOperation};
-use node_liveness::Heartbeat;
+use node_liveness::Liveness;
 use node_replica::ShardHandle;
 use node_storage::Storage;
 use node_topology::{Force, check_operation, find_node, missing_replicas, unreachable_factors};
@@ -43,10 +43,7 @@ pub struct OperationContext {
     pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
-    /// The last heartbeat of each other node, unless it has timed out.
-    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
+    pub liveness: Liveness,
     /// The request queues of the shards, by shard number.
     pub requests: Vec<ShardHandle>,
     /// The storage of all shards.
@@ -70,7 +67,7 @@ pub(crate) fn removal_request(
         host: removal.host,
         ignore,
         force: force_of(removal),
-        down: BTreeSet::clone(&node.down.load()),
+        down: BTreeSet::clone(&node.liveness.down.load()),
     };
     Ok((operation, dead))
 }
@@ -94,7 +91,7 @@ pub async fn remove_node(node: &OperationContext, removal: &Removal) -> Result<(
     let (operation, dead) = removal_request(node, removal)?;
     crate::data_at_risk::log(
         &node.published.load(),
-        dead.intersection(&node.down.load()).copied(),
+        dead.intersection(&node.liveness.down.load()).copied(),
     );
     if UpgradeState::of(&node.published.load().system_cache) != UpgradeState::Recovery {
         return request(node, operation).await;
@@ -113,7 +110,7 @@ pub async fn exclude(node: &OperationContext, names: &[String]) -> Result<(), Ad
     }
     let (dead, down) = (
         find_all(&node.published.load(), names)?,
-        BTreeSet::clone(&node.down.load()),
+        BTreeSet::clone(&node.liveness.down.load()),
     );
     crate::data_at_risk::log(&node.published.load(), dead.intersection(&down).copied());
     request(node, NodeOperation::Exclude { dead, down }).await
@@ -254,7 +251,11 @@ pub async fn cleanup(node: &OperationContext, is_global: bool) -> Result<(), Adm
 
 /// Whether all other members have freed what they lost up to a version of the topology.
 fn are_others_clean(node: &OperationContext, version: i64) -> Result<bool, AdminError> {
-    let (state, down, reports) = (node.published.load(), node.down.load(), node.reports.load());
+    let (state, down, reports) = (
+        node.published.load(),
+        node.liveness.down.load(),
+        node.liveness.reports.load(),
+    );
     let topology = &state.topology;
     let is_clean = |host: &HostId| {
         reports

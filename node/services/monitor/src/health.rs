@@ -3,7 +3,6 @@
 mod alarms;
 mod availability;
 mod cluster;
-mod context;
 mod freezes;
 mod outages;
 mod restores;
@@ -23,6 +22,7 @@ use node_liveness::Phase;
 use parking_lot::Mutex;
 
 use crate::LOGGER;
+use crate::context::MonitorContext;
 use alarms::{Alarms, Event};
 use availability::Assessment;
 use freezes::Freezes;
@@ -32,7 +32,6 @@ use restores::{Restore, Restores};
 pub use availability::DataHealth;
 pub(crate) use availability::lacking_series;
 pub use cluster::ClusterHealth;
-pub use context::HealthContext;
 pub use stop_check::{Response, Standing, StopCheck};
 
 /// Between two looks at the cluster.
@@ -41,7 +40,7 @@ const PERIOD: Duration = Duration::from_millis(500);
 /// A node's view of its cluster. Clones share it.
 #[derive(Clone)]
 pub struct HealthMonitor {
-    node: HealthContext,
+    node: Arc<MonitorContext>,
     is_election_overdue: Arc<AtomicBool>,
     assessment: Arc<Mutex<Arc<Assessment>>>,
     restores: Arc<Mutex<Restores>>,
@@ -51,7 +50,7 @@ pub struct HealthMonitor {
 impl HealthMonitor {
     /// For a node that has started.
     #[must_use]
-    pub fn new(node: impl Into<HealthContext>) -> Self {
+    pub fn new(node: impl Into<Arc<MonitorContext>>) -> Self {
         Self {
             node: node.into(),
             is_election_overdue: Arc::default(),
@@ -59,10 +58,6 @@ impl HealthMonitor {
             restores: Arc::default(),
             freezes: Arc::default(),
         }
-    }
-
-    pub(crate) fn context(&self) -> &HealthContext {
-        &self.node
     }
 
     /// The cluster at this moment.
@@ -116,7 +111,7 @@ impl HealthMonitor {
     /// Notes when tablets begin to lack something, whether or not anybody asks. Control must not look at all tablets itself.
     async fn follow_data(&self) {
         let (node, mut seen) = (&self.node, None);
-        while *node.phase.load() != Phase::Stopping {
+        while *node.liveness.phase.load() != Phase::Stopping {
             let state = node.published.load();
             let inputs = Some((state.version, Outages::of(node, &state)));
             drop(state);
@@ -133,7 +128,7 @@ impl HealthMonitor {
     /// Logs when a fault of the cluster begins and when it ends.
     async fn log_faults(&self) {
         let mut alarms = Alarms::default();
-        while *self.node.phase.load() != Phase::Stopping {
+        while *self.node.liveness.phase.load() != Phase::Stopping {
             for event in alarms.observe(&self.now(), self.node.env.clock.monotonic()) {
                 match event {
                     Event::Raised(text) => tracing::warn!(target: LOGGER, "{text}"),

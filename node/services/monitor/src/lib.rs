@@ -12,10 +12,11 @@
 //! | `virtual_tables` | generates the rows of virtual tables: [`NodeVirtualTables`] |
 //! | `warnings`, `redaction` | keep the latest warnings of the log: [`RecentWarnings`] |
 //!
-//! `node_api` serves all of this over HTTP.
+//! They see the node through one [`MonitorContext`]. `node_api` serves all of this over HTTP.
 
 pub mod admin;
 pub mod compactions;
+mod context;
 mod estimates;
 pub mod health;
 pub mod index_recall;
@@ -32,12 +33,12 @@ mod unencrypted;
 mod virtual_tables;
 mod warnings;
 
+pub use context::{MonitorContext, SetOptions, WriteStored};
 pub use names::{names, table_name};
 pub use program::Program;
 pub use table_storage::{TableStorage, disk_bytes_of};
 pub use unencrypted::EncryptionMonitor;
 pub use virtual_tables::NodeVirtualTables;
-pub use virtual_tables::context::{SetOptions, VirtualTableContext, WriteStored};
 pub use warnings::RecentWarnings;
 
 /// Operators set the level of these lines with the logger `messina`.

@@ -1,7 +1,6 @@
 //! The status of the node: the metrics of all its parts, and the problems that `/health` lists.
 
 mod backups;
-mod context;
 mod disk;
 mod healing;
 mod maintenance;
@@ -18,7 +17,7 @@ use cql_types::ShardId;
 use node_api::{LevelStatus, Mode, NodeStatus, ShardStatus};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Metric, Published, metrics, offload};
-use node_membership::clocks::ClockSkews;
+use node_liveness::ClockSkews;
 use node_membership::clocks::readings::clock_problems;
 use node_membership::data_at_risk::second_cluster;
 use node_membership::node_states::{address_notice, replacement_notice};
@@ -26,9 +25,9 @@ use node_membership::operations::pending_requests;
 use node_query::ANONYMOUS;
 use node_storage::{DiskState, ShardStore};
 
+use crate::context::MonitorContext;
 use crate::health::{ClusterHealth, DataHealth};
 
-pub use context::StatusContext;
 pub(crate) use process::cpu_time;
 pub use process::resident_bytes;
 
@@ -83,7 +82,7 @@ impl From<&ShardStore> for LocalStatus {
 
 /// Asks every part of the node; shards that have stopped are left out.
 pub async fn node_status(
-    node: &StatusContext,
+    node: &MonitorContext,
     local: &LocalStatus,
     (cluster, data): &(ClusterHealth, DataHealth),
     stalled_moves: usize,
@@ -192,7 +191,7 @@ fn system_table_problems(local: &LocalStatus) -> Vec<String> {
     problems
 }
 
-fn client_metrics(node: &StatusContext) -> Vec<Metric> {
+fn client_metrics(node: &MonitorContext) -> Vec<Metric> {
     let providers = node.clients.providers.load();
     let mut metrics = node.clients.counters.counts();
     metrics.extend(providers.iter().flat_map(|provider| provider.metrics()));
@@ -202,7 +201,7 @@ fn client_metrics(node: &StatusContext) -> Vec<Metric> {
 
 /// The problems of the cluster and its data, and what an operator has to look after.
 fn notices(
-    node: &StatusContext,
+    node: &MonitorContext,
     state: &ClusterState,
     cluster: &ClusterHealth,
     data: &DataHealth,
@@ -220,7 +219,7 @@ fn notices(
     problems
 }
 
-fn node_metrics(node: &StatusContext, uptime: Duration, free: Option<u64>) -> Vec<Metric> {
+fn node_metrics(node: &MonitorContext, uptime: Duration, free: Option<u64>) -> Vec<Metric> {
     metrics! {
         /// Seconds since the process started.
         Gauge "messina_uptime_seconds" = uptime.as_secs_f64(),
@@ -233,7 +232,7 @@ fn node_metrics(node: &StatusContext, uptime: Duration, free: Option<u64>) -> Ve
     }
 }
 
-fn health_metrics(node: &StatusContext, problems: &[String]) -> Vec<Metric> {
+fn health_metrics(node: &MonitorContext, problems: &[String]) -> Vec<Metric> {
     let own = metrics! {
         /// Problems that `/health` lists.
         Gauge "messina_health_problems" = problems.len(),
@@ -253,7 +252,7 @@ fn health_metrics(node: &StatusContext, problems: &[String]) -> Vec<Metric> {
 }
 
 /// The metrics of the clock; adds what is wrong with it to the problems.
-fn clock_metrics(node: &StatusContext, problems: &mut Vec<String>) -> Vec<Metric> {
+fn clock_metrics(node: &MonitorContext, problems: &mut Vec<String>) -> Vec<Metric> {
     let jump = node.env.clock.jump() / 1_000_000;
     if jump != 0 {
         problems.push(format!(
@@ -261,7 +260,7 @@ fn clock_metrics(node: &StatusContext, problems: &mut Vec<String>) -> Vec<Metric
              correct the clock, or confirm it with POST /messina/clock"
         ));
     }
-    let skews = ClockSkews::clone(&node.clock_skews.load()).unwrap_or_default();
+    let skews = ClockSkews::clone(&node.liveness.clock_skews.load()).unwrap_or_default();
     problems.extend(clock_problems(&node.env.clock, &skews));
     let skew = skews.values().map(|skew| skew.unsigned_abs()).max();
     metrics! {
@@ -274,7 +273,7 @@ fn clock_metrics(node: &StatusContext, problems: &mut Vec<String>) -> Vec<Metric
     }
 }
 
-fn levels(node: &StatusContext, state: &ClusterState) -> Vec<LevelStatus> {
+fn levels(node: &MonitorContext, state: &ClusterState) -> Vec<LevelStatus> {
     let mut counts = BTreeMap::<_, u64>::new();
     for client in node
         .clients

@@ -9,7 +9,6 @@
 mod checklist;
 mod clients;
 mod cluster;
-mod context;
 mod diagnostics;
 mod event_sources;
 mod events;
@@ -35,7 +34,6 @@ mod tablets;
 mod tasks;
 mod transactions;
 
-pub use context::ReportContext;
 pub use moves::MoveProgress;
 pub use queue::{MonitorJob, MonitorQueue};
 pub use series::{example_series, series};

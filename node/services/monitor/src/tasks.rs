@@ -21,21 +21,15 @@ use node_cluster::{
     ClusterNode, ClusterState, NodeMap, StreamPlan, Tablet, TabletReplica, Tablets,
     TopologyRequest, Transition,
 };
-use node_config::Config;
+use node_env::TaskManager;
 use node_env::task_manager::{self, AbortError, TaskLimits};
-use node_env::{Env, Published, TaskManager};
-use node_expiry::RowExpiry;
-use node_group0::Group0Handle;
 use node_membership::tablet_moves::transition_outcome;
-use node_repair::Repairs;
 use node_snapshot::BackupTasks;
-use node_storage::Storage;
-use node_streaming::Streams;
 use node_topology::{cancellation, missing_replicas};
-use node_views::{ViewBuilds, ViewChecks};
 use parking_lot::Mutex;
 use system_tables::types::TabletStage;
 
+use crate::context::MonitorContext;
 use crate::health::HealthMonitor;
 use crate::names::{names, table_name};
 use hint_replays::HintReplays;
@@ -57,31 +51,6 @@ const ROLLBACK_SHOWN_MILLIS: i64 = 360_000;
 
 /// At most this many different reasons for rollbacks are shown.
 const ROLLBACK_REASONS_MAX: usize = 5;
-
-/// The handles that the task log uses.
-#[derive(Clone)]
-pub struct TaskContext {
-    /// The environment interfaces.
-    pub env: Env,
-    /// The newest state of the cluster.
-    pub published: Arc<Published<ClusterState>>,
-    /// The handle that proposes changes to group 0.
-    pub group0: Group0Handle,
-    /// The options that the node runs with.
-    pub config: Published<Config>,
-    /// The storage of all shards.
-    pub storage: Storage,
-    /// The tablets that this node sends and receives.
-    pub streams: Streams,
-    /// The repairs that this node coordinates.
-    pub repairs: Arc<Repairs>,
-    /// This node's parts in the builds of views.
-    pub view_builds: Arc<ViewBuilds>,
-    /// The view checks that this node runs.
-    pub view_checks: Arc<ViewChecks>,
-    /// The node's scans for expired rows.
-    pub row_expiry: Arc<RowExpiry>,
-}
 
 /// A transition, as it was last seen.
 struct SeenTransition {
@@ -113,7 +82,7 @@ struct Seen {
 /// The tasks of a node. Clones share them.
 #[derive(Clone)]
 pub struct TaskLog {
-    node: TaskContext,
+    node: Arc<MonitorContext>,
     health: HealthMonitor,
     transitions: Arc<TaskManager<SeenTransition>>,
     index_builds: Arc<IndexBuilds>,
@@ -124,7 +93,7 @@ pub struct TaskLog {
 
 impl TaskLog {
     /// Starts with no tasks; [`Self::watch`] notes them.
-    pub fn new(node: TaskContext, health: HealthMonitor) -> Self {
+    pub fn new(node: Arc<MonitorContext>, health: HealthMonitor) -> Self {
         Self {
             transitions: Arc::new(TaskManager::new(
                 &node.env,
@@ -171,7 +140,7 @@ impl TaskLog {
     }
 
     fn backups(&self) -> &BackupTasks {
-        &self.health.context().backups.tasks
+        &self.node.backups.tasks
     }
 
     /// Lists the rewrite of the files from before encryption. No such file appears after the start.
@@ -205,8 +174,8 @@ impl TaskLog {
     }
 
     fn observe_hints(&self) {
-        let (node, state) = (self.health.context(), self.node.published.load());
-        let down = node.down.load();
+        let (node, state) = (&self.node, self.node.published.load());
+        let down = node.liveness.down.load();
         // The hints of a node that has left go to the other replicas.
         let is_down = |host| down.contains(&host) && !state.topology.is_excluded(host);
         let now = self.node.env.clock.newest_time();

@@ -20,7 +20,6 @@ mod clients;
 mod cluster_status;
 mod compactions;
 mod config;
-pub(crate) mod context;
 mod disk_usage;
 mod index_info;
 mod large_data;
@@ -54,7 +53,7 @@ use system_tables::{
 };
 use tokio::sync::Semaphore;
 
-use context::VirtualTableContext;
+use crate::context::MonitorContext;
 use page_cache::{CachedRows, PageCache};
 use view::{NodeView, Rows, RowsError, RowsResult};
 
@@ -175,7 +174,7 @@ fn find<H: system_tables::Home>(
 /// The virtual tables, as all shards read them.
 #[derive(Clone)]
 pub struct NodeVirtualTables {
-    node: Arc<VirtualTableContext>,
+    node: Arc<MonitorContext>,
     /// One read at a time makes rows: the threads that do it have other work, too.
     turns: Arc<Semaphore>,
     cache: Arc<PageCache>,
@@ -183,9 +182,9 @@ pub struct NodeVirtualTables {
 
 impl NodeVirtualTables {
     /// Starts with no cached rows.
-    pub fn new(node: VirtualTableContext) -> Self {
+    pub fn new(node: Arc<MonitorContext>) -> Self {
         Self {
-            node: Arc::new(node),
+            node,
             turns: Arc::new(Semaphore::new(1)),
             cache: Arc::default(),
         }

@@ -1,6 +1,5 @@
 //! What repair uses of its node.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +9,7 @@ use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, HintBacklog};
 use node_env::{Env, Published, Throttle};
 use node_group0::Group0Handle;
+use node_liveness::Liveness;
 use node_replica::ShardHandle;
 use node_rpc::Peers;
 use node_storage::Storage;
@@ -48,8 +48,7 @@ pub struct RepairContext {
     pub storage: Storage,
     /// The states of the cluster.
     pub states: Arc<Published<ClusterState>>,
-    /// The nodes that are marked down.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// All shards, to flush them.
     pub shards: Vec<ShardHandle>,
     /// Writes rows, and replays the batchlog.
@@ -68,7 +67,7 @@ pub struct RepairContext {
 
 impl RepairContext {
     pub(crate) fn is_up(&self, host: HostId) -> bool {
-        self.states.load().topology.is_up(host, &self.down.load())
+        self.liveness.is_up(&self.states.load().topology, host)
     }
 
     /// Returns a session's throttle. The sessions of each kind are one job, so that many take no

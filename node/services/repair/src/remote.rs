@@ -59,7 +59,7 @@ pub(crate) async fn call_remote(
     let is_far = own.map(|one| &one.data_center) != other.map(|one| &one.data_center);
     drop(state);
     let is_down = async {
-        let mut down = node.down.subscribe();
+        let mut down = node.liveness.down.subscribe();
         while node.is_up(host) {
             down.changed().await;
         }

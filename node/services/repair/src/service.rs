@@ -349,7 +349,7 @@ impl RepairService {
             let status = RepairStatus::of(
                 table,
                 &state,
-                &node.down.load(),
+                &node.liveness.down.load(),
                 &node.repairs,
                 (node.options)().interval_s,
                 now,

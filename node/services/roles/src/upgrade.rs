@@ -1,16 +1,15 @@
 //! Upgrades roles and service levels from version 1 of their tables.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_config::{Authenticator, Config};
 use node_coordinator::Coordinator;
 use node_env::{Env, InjectionPoint, Published};
 use node_group0::{Group0Handle, MigrationStep};
+use node_liveness::Liveness;
 use system_tables::types::UpgradeState;
 use tokio::time::sleep;
 
@@ -33,8 +32,7 @@ pub struct RoleUpgradeContext {
     pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
 }
 
 /// Copies the rows whenever this node leads during the upgrade; ends once the cluster is at version 2.
@@ -70,16 +68,17 @@ async fn copy_next(node: &RoleUpgradeContext, coordinator: &Coordinator) -> Resu
     // Nodes that have applied the newest change have the same rows: this stands for a read at ALL.
     let topology = &node.published.load().topology;
     let is_needed = |host: &_| topology.is_normal(*host) && !topology.is_excluded(*host);
-    let missing =
-        match topology.format_addresses(node.down.load().iter().copied().filter(is_needed)) {
-            None => {
-                coordinator
-                    .schema_agreement()
-                    .wait(ClusterState::newest_change)
-                    .await
-            }
-            down => down,
-        };
+    let missing = match topology
+        .format_addresses(node.liveness.down.load().iter().copied().filter(is_needed))
+    {
+        None => {
+            coordinator
+                .schema_agreement()
+                .wait(ClusterState::newest_change)
+                .await
+        }
+        down => down,
+    };
     if let Some(nodes) = missing {
         return Err(format!(
             "waiting for {nodes}; start or remove nodes that are down"

@@ -39,7 +39,7 @@ fn assert_says(text: &str, parts: &[&str]) {
 /// A real node says so when it opens its ports.
 async fn serve(cluster: &Cluster) {
     for member in &cluster.members {
-        member.node.shared.phase.publish(Phase::Serving);
+        member.node.shared.liveness.phase.publish(Phase::Serving);
     }
     sleep(2 * SECOND).await;
 }
@@ -363,7 +363,13 @@ fn a_low_factor_can_be_accepted_while_all_other_replicas_serve() {
 fn a_drained_node_agrees_with_its_peers() {
     run(1, async {
         let cluster = serving(3, 3).await;
-        cluster.node(3).node.shared.phase.publish(Phase::Stopping);
+        cluster
+            .node(3)
+            .node
+            .shared
+            .liveness
+            .phase
+            .publish(Phase::Stopping);
         sleep(5 * SECOND).await;
         cluster.fill(Quorum).await;
         assert_says(&problems(cluster.node(3)), &["under-replicated"]);

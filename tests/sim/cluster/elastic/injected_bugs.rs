@@ -230,7 +230,7 @@ fn a_counter_update_is_not_retried_with_too_few_replicas() {
         cluster
             .network
             .set_cut(address(behind.number), address(to.number), true);
-        let down = &behind.node.shared.down;
+        let down = &behind.node.shared.liveness.down;
         until("the new replica is down", || {
             down.load().contains(&to.host())
         })

@@ -241,7 +241,13 @@ fn a_removed_node_that_is_alive_behind_a_partition_ends_when_it_is_heard_again()
         isolate(&cluster.network, hidden.number);
         let first = cluster.node(1);
         until("it is down", || {
-            first.node.shared.down.load().contains(&hidden.host())
+            first
+                .node
+                .shared
+                .liveness
+                .down
+                .load()
+                .contains(&hidden.host())
         })
         .await;
         first

@@ -21,7 +21,7 @@ const NODES: u8 = 7;
 const HOUR_MICROS: i64 = 3_600_000_000;
 
 fn down(member: &Member) -> BTreeSet<HostId> {
-    BTreeSet::clone(&member.node.shared.down.load())
+    BTreeSet::clone(&member.node.shared.liveness.down.load())
 }
 
 fn is_relay(member: &Member) -> bool {
@@ -159,7 +159,7 @@ fn only_the_dead_are_down_and_as_soon_as_without_relays() {
             assert!(lasts(12, || members().all(|one| down(one) == dead)).await);
         }
         let stopping = cluster.plain_beside(cluster.node(cluster.leader().await));
-        stopping.node.shared.phase.publish(Phase::Stopping);
+        stopping.node.shared.liveness.phase.publish(Phase::Stopping);
         sleep(SECOND / 5).await;
         for member in cluster
             .members
@@ -243,7 +243,7 @@ fn every_node_learns_of_a_wrong_clock() {
             .iter()
             .filter(|one| one.number != wrong.number)
         {
-            let skews = member.node.shared.clock_skews.load();
+            let skews = member.node.shared.liveness.clock_skews.load();
             let skews = (*skews).as_ref().unwrap();
             assert_eq!(skews.len(), usize::from(NODES) - 1);
             for (node, skew) in skews {

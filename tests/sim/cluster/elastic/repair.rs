@@ -332,7 +332,7 @@ fn the_status_names_the_node_that_holds_repair_back() {
             RepairStatus::of(
                 state.schema.table("k", "t").unwrap(),
                 &state,
-                &node.down.load(),
+                &node.liveness.down.load(),
                 &node.repairs,
                 5,
                 node.env.clock.expiry_seconds(),

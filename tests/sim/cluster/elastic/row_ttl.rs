@@ -233,7 +233,7 @@ fn a_node_that_has_missed_the_removal_of_the_ttl_deletes_nothing() {
         holder.inject("rpc_receive_group0", Action::Fail);
         cluster.network.heal();
         until("it hears the others", || {
-            holder.node.shared.down.load().is_empty()
+            holder.node.shared.liveness.down.load().is_empty()
         })
         .await;
         assert!(

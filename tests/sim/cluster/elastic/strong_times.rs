@@ -30,7 +30,7 @@ async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::By
         full: None,
         stores_no_plaintext: true,
         stall_seconds: None,
-        without: (member.node.shared.down.load().iter())
+        without: (member.node.shared.liveness.down.load().iter())
             .map(|host| host.0.into())
             .collect(),
     };

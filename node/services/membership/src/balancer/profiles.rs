@@ -1,7 +1,7 @@
 //! Keeps the load profiles of tables current: the leader of group 0 asks all nodes what their
 //! tablets hold and serve, and commits what has changed for long.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use node_cluster::{
 use node_env::spawn::offload;
 use node_env::{Deadline, Env, Published};
 use node_group0::Group0Handle;
+use node_liveness::Liveness;
 use node_rpc::{Endpoint, Handlers, Peer, Peers, Reply, body, verb};
 use node_storage::{SpaceRange, Storage};
 use node_topology::{LoadHistory, LoadLimits, LoadReport, load_report};
@@ -36,8 +37,7 @@ pub struct ProfileContext {
     pub group0: Group0Handle,
     /// This node's end of internode RPC.
     pub endpoint: Endpoint,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// The storage of all shards.
     pub storage: Storage,
     /// The live options of balancing and streaming.
@@ -85,7 +85,7 @@ impl ProfileContext {
         state: &ClusterState,
         options: BalancerOptions,
     ) -> BTreeMap<HostId, LoadReport> {
-        let (limits, down) = (options.load_limits(), self.down.load());
+        let (limits, down) = (options.load_limits(), self.liveness.down.load());
         let request = body::to_bytes(&limits);
         let deadline = Deadline::after(TIMEOUT_MIN.max(options.load_interval / 2));
         let ask = async |host: HostId| {

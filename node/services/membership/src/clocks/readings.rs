@@ -20,9 +20,6 @@ use crate::LOGGER;
 /// How old a hello may be when the first message of its connection is read.
 const HELLO_AGE: Duration = Duration::from_secs(3);
 
-/// By how many microseconds this node's clock is ahead of that of each node that answers; `None` before the first comparison.
-pub type ClockSkews = Option<BTreeMap<IpAddr, i64>>;
-
 /// The response to a heartbeat.
 #[derive(Debug, Serialize, Deserialize)]
 struct Time {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use futures_util::future::join_all;
 use node_cluster::{ClusterFeature, ClusterState};
-use node_env::{Deadline, NodeClock, Published, injected_bug};
+use node_env::{Deadline, NodeClock, injected_bug};
 use node_liveness::Heartbeat;
 use node_topology::healable_keyspaces;
 use tokio::time::sleep;
@@ -74,7 +74,6 @@ fn time_left(node: &BalancerContext, state: &ClusterState, timeout: Duration) ->
 /// answer.
 pub fn start(
     node: BalancerContext,
-    heartbeats: Published<BTreeMap<HostId, Heartbeat>>,
     says_out: impl AsyncFn(HostId) -> Option<bool>,
 ) -> impl Future<Output = ()> {
     let state = node.published.load();
@@ -87,7 +86,7 @@ pub fn start(
         }
         Deadline::after(left)
     });
-    follow(node, heartbeats, due, says_out)
+    follow(node, due, says_out)
 }
 
 /// Asks the peers that have not answered yet, and adds those that do not have this node marked out
@@ -108,11 +107,13 @@ async fn ask_peers(
 /// `due` is when the timeout of a node that is cut off ends.
 async fn follow(
     node: BalancerContext,
-    heartbeats: Published<BTreeMap<HostId, Heartbeat>>,
     mut due: Option<Deadline>,
     says_out: impl AsyncFn(HostId) -> Option<bool>,
 ) {
-    let (mut down, mut heartbeats) = (node.down.subscribe(), heartbeats.subscribe());
+    let (mut down, mut heartbeats) = (
+        node.liveness.down.subscribe(),
+        node.liveness.reports.subscribe(),
+    );
     let mut options = node.balancing.subscribe();
     let required = &node.group0.reports().quorum_keyspaces;
     // While the node has had no leader since its start: itself, and the peers that have answered

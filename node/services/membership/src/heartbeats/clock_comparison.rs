@@ -13,14 +13,14 @@ use node_liveness::{Heartbeat, Phase};
 use node_rpc::{body, verb};
 use tokio::time::timeout;
 
-use super::liveness::Liveness;
+use super::tasks::HeartbeatTasks;
 use crate::clocks::readings::{decode_time, log_changes};
 use crate::clocks::{PERIOD, READING_TTL, TIMEOUT, members};
 
-impl Liveness {
+impl HeartbeatTasks {
     /// Keeps the node's clock informed of the others; never ends.
     pub(super) async fn compare_clocks(&self) {
-        let (mut states, mut down) = (self.published.subscribe(), self.down.subscribe());
+        let (mut states, mut down) = (self.published.subscribe(), self.liveness.down.subscribe());
         let (mut readings, mut warned) = (BTreeMap::new(), BTreeSet::new());
         let mut compared = BTreeMap::new();
         loop {
@@ -48,13 +48,13 @@ impl Liveness {
             });
             let skews = BTreeMap::from_iter(skews);
             log_changes(&skews, &mut warned);
-            self.clock_skews.publish(Some(skews));
+            self.liveness.clock_skews.publish(Some(skews));
             // A node that is back is asked at once.
             let _is_time = timeout(PERIOD, down.changed()).await;
             if members(states.load()).next().is_none() {
                 // The only survivor of a recovery would wait for a peer's clock until its next start.
                 self.clock.set_single_node();
-                self.clock_skews.publish(Some(BTreeMap::new()));
+                self.liveness.clock_skews.publish(Some(BTreeMap::new()));
             }
         }
     }
@@ -103,7 +103,7 @@ impl Liveness {
     }
 
     async fn read_directly(&self, hosts: &[HostId]) -> BTreeMap<HostId, PeerClock> {
-        if hosts.is_empty() || *self.phase.load() == Phase::Stopping {
+        if hosts.is_empty() || *self.liveness.phase.load() == Phase::Stopping {
             return BTreeMap::new();
         }
         let heartbeat = body::to_bytes(&Heartbeat {

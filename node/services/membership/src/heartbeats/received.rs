@@ -13,7 +13,7 @@ use node_liveness::{Heartbeat, HeartbeatMonitor, Recipient, RelayUpdate};
 use node_rpc::body;
 use tokio::sync::Notify;
 
-use super::liveness::Liveness;
+use super::tasks::HeartbeatTasks;
 use crate::clocks::readings::Hellos;
 use crate::node_states::others;
 
@@ -36,7 +36,7 @@ pub struct Heartbeats {
     /// The clocks of this node's last comparison, if it has read all itself.
     pub(super) clocks: RefCell<BTreeMap<HostId, PeerClock>>,
     /// The running tasks, which know this node's own heartbeat.
-    pub(super) liveness: OnceCell<Weak<Liveness>>,
+    pub(super) tasks: OnceCell<Weak<HeartbeatTasks>>,
 }
 
 impl Heartbeats {
@@ -61,11 +61,11 @@ impl Heartbeats {
             self.schemas.note_majority(relay, now.saturating_sub(age));
         }
         self.change(|monitor| monitor.record_update(relay, update, now));
-        let liveness = self.liveness.get().and_then(Weak::upgrade);
-        let own = liveness.and_then(|liveness| {
-            let state = liveness.published.load();
+        let tasks = self.tasks.get().and_then(Weak::upgrade);
+        let own = tasks.and_then(|tasks| {
+            let state = tasks.published.load();
             let has_topology = others(&state).next().is_some();
-            has_topology.then(|| liveness.exchanged_heartbeat(&state, relay))
+            has_topology.then(|| tasks.exchanged_heartbeat(&state, relay))
         });
         Ok(body::to_bytes(&self.monitor.borrow().response_to(relay, own)).into())
     }

@@ -9,10 +9,10 @@ use node_liveness::{HEARTBEAT_INTERVAL, Heartbeat, Relay, RelayResponse};
 use node_rpc::{body, verb};
 use tokio::time::sleep_until;
 
-use super::liveness::Liveness;
+use super::tasks::HeartbeatTasks;
 use crate::node_states::others;
 
-impl Liveness {
+impl HeartbeatTasks {
     /// Runs rounds whenever group 0 makes this node a relay; never ends.
     pub(super) async fn relay_heartbeats(&self) {
         let mut relays = self.group0_reports.relays.subscribe();
@@ -31,7 +31,7 @@ impl Liveness {
 
     async fn run_round(&self, relay: &mut Relay) {
         let (began, end) = (self.clock.monotonic(), Deadline::after(HEARTBEAT_INTERVAL));
-        let (state, down) = (self.published.load(), self.down.load());
+        let (state, down) = (self.published.load(), self.liveness.down.load());
         let own = self.heartbeat(&state);
         let updates = Vec::from_iter(others(&state).map(|(host, _)| {
             let heartbeat = Heartbeat {

@@ -77,7 +77,7 @@ fn of_alter(node: &OperationContext, text: &str) -> Result<Vec<String>, AdminErr
     } else {
         "Nodes with auto_snapshot keep what they delete as a snapshot, so the disk space is free only when that expires or is cleared.".to_owned()
     });
-    let down = node.down.load();
+    let down = node.liveness.down.load();
     let awaited = down
         .iter()
         .copied()

@@ -12,7 +12,7 @@ fn observed(node: &OperationContext, names: &NodeSelection) -> Resize {
     Resize {
         pattern: names.pattern.clone(),
         keep: names.keep.iter().cloned().collect(),
-        down: BTreeSet::clone(&node.down.load()),
+        down: BTreeSet::clone(&node.liveness.down.load()),
         loads: BTreeMap::clone(&node.group0.reports().loads.load()),
     }
 }

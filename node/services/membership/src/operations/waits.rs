@@ -13,7 +13,7 @@ pub fn of_requests(
     state: &ClusterState,
     obstacle: Option<String>,
 ) -> Vec<String> {
-    let (topology, down) = (&state.topology, node.down.load());
+    let (topology, down) = (&state.topology, node.liveness.down.load());
     let down = down
         .iter()
         .copied()

@@ -1,12 +1,11 @@
 //! The handles that replace replicas of strongly consistent tablets.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_env::{Env, Published};
 use node_group0::Group0Handle;
+use node_liveness::Liveness;
 use node_strong::StrongHandle;
 
 /// The handles that the replacement of strongly consistent replicas uses.
@@ -18,8 +17,7 @@ pub struct StrongReplicaContext {
     pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// The Raft groups of this node's strongly consistent tablets.
     pub strong: StrongHandle,
 }

@@ -134,7 +134,11 @@ async fn agreed_time_of(
         (table, tablet.last_token),
     );
     let end = |log: &FrozenLog| (log.term, log.index);
-    while !deadline.has_passed() && !hosts.iter().any(|host| node.down.load().contains(host)) {
+    while !deadline.has_passed()
+        && !hosts
+            .iter()
+            .any(|host| node.liveness.down.load().contains(host))
+    {
         let asked = hosts.iter();
         let asked = asked.map(|host| {
             node.strong

@@ -169,7 +169,7 @@ async fn examine(
     };
     let (holders, down) = (
         ReplicaLoss::holders(tablet, &state.topology),
-        node.down.load(),
+        node.liveness.down.load(),
     );
     if !holders.contains(&local) {
         // It is still receiving the tablet, and has no vote.

@@ -12,22 +12,14 @@ use node_liveness::Phase;
 use node_membership::drain::Drainer;
 use node_membership::node_states::own_membership;
 
+use crate::context::MonitorContext;
 use crate::health::HealthMonitor;
-use crate::metrics::{LocalStatus, StatusContext, node_status};
-use crate::reports::{MonitorQueue, MoveProgress, ReportContext, series};
+use crate::metrics::{LocalStatus, node_status};
+use crate::reports::{MonitorQueue, MoveProgress, series};
 
 /// The handles that requests for the state of this node use.
 pub struct MonitoringAdmin {
-    /// The handles that the status reads.
-    pub status: Arc<StatusContext>,
-    /// The handles that the metrics by table and by kind of request read.
-    pub reports: Arc<ReportContext>,
-    /// The version that drivers are told to be compatible with.
-    pub release_version: &'static str,
-    /// When the node started, on its monotonic clock.
-    pub started: Duration,
-    /// Whether the node starts, serves or stops.
-    pub phase: Published<Phase>,
+    pub node: Arc<MonitorContext>,
     /// The handle that knows whether the node is drained.
     pub drainer: Drainer,
     /// The store of the system tables, as the control thread saw it last.
@@ -42,14 +34,14 @@ pub struct MonitoringAdmin {
 
 impl MonitoringApi for MonitoringAdmin {
     fn mode(&self) -> Mode {
-        if *self.reports.group0.reports().has_left.load() {
+        if *self.node.group0.reports().has_left.load() {
             Mode::Decommissioned
-        } else if self.status.env.fail_stop.is_ended() || self.drainer.is_drained() {
+        } else if self.node.env.fail_stop.is_ended() || self.drainer.is_drained() {
             Mode::Drained
-        } else if *self.phase.load() == Phase::Stopping {
+        } else if *self.node.liveness.phase.load() == Phase::Stopping {
             Mode::Draining
         } else {
-            match own_membership(&self.status.published.load()) {
+            match own_membership(&self.node.published.load()) {
                 Membership::Joining => Mode::Joining,
                 Membership::Normal => Mode::Normal,
                 Membership::Leaving | Membership::Excluded => Mode::Leaving,
@@ -58,32 +50,32 @@ impl MonitoringApi for MonitoringAdmin {
     }
 
     fn uptime(&self) -> Duration {
-        self.status
+        self.node
             .env
             .clock
             .monotonic()
-            .saturating_sub(self.started)
+            .saturating_sub(self.node.started)
     }
 
     fn native_transport(&self) -> bool {
         matches!(self.mode(), Mode::Joining | Mode::Normal | Mode::Leaving)
-            && !self.status.closes_clients.is_cancelled()
-            && !*self.status.clients.is_transport_disabled.load()
+            && !self.node.closes_clients.is_cancelled()
+            && !*self.node.clients.is_transport_disabled.load()
     }
 
     fn disk_bytes(&self) -> u64 {
-        self.status.storage.engine().cached_stats().disk_bytes
+        self.node.storage.engine().cached_stats().disk_bytes
     }
 
     fn identity(&self) -> Result<Identity, AdminError> {
-        let state = self.status.published.load();
-        let config = self.reports.config.load();
+        let state = self.node.published.load();
+        let config = self.node.config.load();
         let local = &state.local;
         Ok(Identity {
             host_id: local.host_id.0.to_string(),
             cluster_name: local.cluster_name.clone(),
-            release_version: self.release_version.to_owned(),
-            program_version: self.reports.program.version.to_owned(),
+            release_version: self.node.versions.release.to_owned(),
+            program_version: self.node.program.version.to_owned(),
             schema_version: state.schema.version().to_string(),
             partitioner: Partitioner::default().class().to_owned(),
             snitch: config.options.endpoint_snitch.to_string(),
@@ -94,9 +86,9 @@ impl MonitoringApi for MonitoringAdmin {
     }
 
     fn status(&self) -> BoxFuture<'static, NodeStatus> {
-        let (node, local) = (Arc::clone(&self.status), self.local_status.load());
+        let (node, local) = (Arc::clone(&self.node), self.local_status.load());
         let (mode, uptime) = (self.mode(), self.uptime());
-        let directory = self.reports.config.load().data_directory();
+        let directory = self.node.config.load().data_directory();
         let cluster = (self.health.now(), self.health.data());
         let stalled = self.moves.stalled().len();
         Box::pin(async move {
@@ -105,7 +97,7 @@ impl MonitoringApi for MonitoringAdmin {
     }
 
     fn series(&self) -> BoxFuture<'static, Vec<Series>> {
-        let (node, lacking) = (Arc::clone(&self.reports), self.health.data().series());
+        let (node, lacking) = (Arc::clone(&self.node), self.health.data().series());
         Box::pin(async move {
             let mut series = series(&node).await;
             series.extend(lacking);

@@ -1,38 +1,32 @@
 //! The nodes and keyspaces of the cluster, and the placement of their data, for operators.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_schema::{KeyspaceKind, Replication, Table};
-use cql_types::{HostId, PartitionKey, Token, Uuid, parse_scalar};
+use cql_types::{PartitionKey, Token, Uuid, parse_scalar};
 use node_api::{
     AdminError, Endpoint, Keyspace, KeyspaceOwner, Liveness, Placement, RingApi, Tablet,
 };
 use node_cluster::{ClusterState, Ring};
-use node_env::Published;
-use node_liveness::Heartbeat;
 use node_membership::node_states::{listed_nodes, membership, own_membership};
-use node_storage::Storage;
 use system_tables::types::NodeState;
 
+use crate::context::MonitorContext;
 use crate::table_storage::disk_bytes_of;
 
 /// The handles that requests about nodes, keyspaces and tokens use.
 pub struct RingAdmin {
-    /// The newest state of the cluster.
-    pub published: Arc<Published<ClusterState>>,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
-    /// The last heartbeat of each other node, unless it has timed out.
-    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
-    /// The storage of all shards.
-    pub storage: Storage,
+    pub node: Arc<MonitorContext>,
 }
 
 impl RingApi for RingAdmin {
     fn endpoints(&self) -> Result<Vec<Endpoint>, AdminError> {
-        let state = self.published.load();
-        let (local, down, reports) = (&state.local, self.down.load(), self.reports.load());
+        let state = self.node.published.load();
+        let (local, down, reports) = (
+            &state.local,
+            self.node.liveness.down.load(),
+            self.node.liveness.reports.load(),
+        );
         let others = listed_nodes(&state.topology);
         let others = others.filter(|(host, _)| *host != local.host_id);
         let others = others.filter_map(|(host, node)| {
@@ -46,7 +40,12 @@ impl RingApi for RingAdmin {
                 membership: membership(node),
                 tokens: node.tokens.clone(),
                 rpc_address: node.addresses?.clients,
-                disk_bytes: disk_bytes_of(host, &self.published, &self.storage, &self.reports),
+                disk_bytes: disk_bytes_of(
+                    host,
+                    &self.node.published,
+                    &self.node.storage,
+                    &self.node.liveness.reports,
+                ),
                 schema_version: version
                     .map(|(high, low)| Uuid::from_u64_pair(high, low).to_string()),
                 liveness: if down.contains(&host) || node.state == NodeState::Left {
@@ -66,7 +65,7 @@ impl RingApi for RingAdmin {
             membership: own_membership(&state),
             tokens: own.map(|own| own.tokens.clone()).unwrap_or_default(),
             rpc_address: local.rpc_address,
-            disk_bytes: Some(self.storage.engine().cached_stats().disk_bytes),
+            disk_bytes: Some(self.node.storage.engine().cached_stats().disk_bytes),
             schema_version: Some(state.schema.version().to_string()),
             liveness: Liveness::Up,
         };
@@ -74,7 +73,7 @@ impl RingApi for RingAdmin {
     }
 
     fn keyspaces(&self) -> Result<Vec<Keyspace>, AdminError> {
-        let state = self.published.load();
+        let state = self.node.published.load();
         Ok(state
             .schema
             .keyspaces()
@@ -99,7 +98,7 @@ impl RingApi for RingAdmin {
     }
 
     fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<Tablet>, AdminError> {
-        let state = self.published.load();
+        let state = self.node.published.load();
         let map = state.tablets.get(find_table(&state, keyspace, table)?.id);
         let map = map.ok_or_else(|| AdminError::Rejected {
             why: format!("{keyspace}.{table} has no tablets: every node stores all of it"),
@@ -112,7 +111,7 @@ impl RingApi for RingAdmin {
     }
 
     fn vnodes(&self, name: &str) -> Result<Vec<Tablet>, AdminError> {
-        let state = self.published.load();
+        let state = self.node.published.load();
         let keyspace = state.schema.keyspace(name);
         let keyspace = keyspace.ok_or_else(|| AdminError::UnknownKeyspace(name.to_owned()))?;
         if !keyspace.uses_vnodes() {
@@ -129,7 +128,7 @@ impl RingApi for RingAdmin {
     }
 
     fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, AdminError> {
-        let state = self.published.load();
+        let state = self.node.published.load();
         let table = find_table(&state, keyspace, table)?;
         let key = parse_key(table, key).map_err(|error| AdminError::Rejected {
             why: format!(

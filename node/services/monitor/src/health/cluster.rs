@@ -6,8 +6,8 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_env::{Metric, metrics};
 
-use super::context::HealthContext;
 use super::words;
+use crate::context::MonitorContext;
 
 /// A write of a log, or a response of a shard, that takes longer counts as stalled.
 pub(super) const STALL: Duration = Duration::from_secs(5);
@@ -59,9 +59,13 @@ pub struct ClusterHealth {
 }
 
 impl ClusterHealth {
-    pub(super) fn of(node: &HealthContext, is_election_overdue: bool) -> Self {
-        let (state, down, reports) = (node.published.load(), node.down.load(), node.reports.load());
-        let (now, heard) = (node.env.clock.monotonic(), node.last_heard.load());
+    pub(super) fn of(node: &MonitorContext, is_election_overdue: bool) -> Self {
+        let (state, down, reports) = (
+            node.published.load(),
+            node.liveness.down.load(),
+            node.liveness.reports.load(),
+        );
+        let (now, heard) = (node.env.clock.monotonic(), node.liveness.last_heard.load());
         let members = state.topology.present().map(|(host, member)| {
             let presence = if down.contains(&host) {
                 Presence::Down

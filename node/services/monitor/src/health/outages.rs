@@ -7,7 +7,7 @@ use node_cluster::{ClusterState, Tablet};
 use node_liveness::{Impairment, Phase, StoppedGroups};
 use node_membership::replica_status::impairment;
 
-use super::context::HealthContext;
+use crate::context::MonitorContext;
 
 /// Nodes that a sentence names for one cause.
 const NAMED_MAX: usize = 5;
@@ -120,11 +120,15 @@ pub(super) struct Outages {
 
 impl Outages {
     /// From the heartbeats. This node has started, or it could not be asked.
-    pub(super) fn of(node: &HealthContext, state: &ClusterState) -> Self {
-        let (down, reports, mut all) = (node.down.load(), node.reports.load(), Self::default());
+    pub(super) fn of(node: &MonitorContext, state: &ClusterState) -> Self {
+        let (down, reports, mut all) = (
+            node.liveness.down.load(),
+            node.liveness.reports.load(),
+            Self::default(),
+        );
         let own = impairment(&node.storage, &node.strong, *node.has_stalled_shard.load());
         // The others then count this node as down, although they hear it.
-        let is_stopping = *node.phase.load() == Phase::Stopping;
+        let is_stopping = *node.liveness.phase.load() == Phase::Stopping;
         for (host, member) in &state.topology.nodes {
             let report = reports.get(host);
             let serving = match report {

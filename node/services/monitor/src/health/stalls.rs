@@ -7,15 +7,15 @@ use node_env::Deadline;
 use node_liveness::Phase;
 
 use super::cluster::STALL;
-use super::context::HealthContext;
+use crate::context::MonitorContext;
 
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Keeps [`HealthContext::has_stalled_shard`] current until the node stops.
-pub(super) async fn watch(node: &HealthContext) {
+/// Keeps [`MonitorContext::has_stalled_shard`] current until the node stops.
+pub(super) async fn watch(node: &MonitorContext) {
     // For each shard whose responses wait for a sync: what is durable, and since when.
     let mut waits = vec![None; node.requests.len()];
-    while *node.phase.load() != Phase::Stopping {
+    while *node.liveness.phase.load() != Phase::Stopping {
         let shards = node.requests.iter();
         let all = join_all(shards.map(|shard| Deadline::after(STALL).run(shard.stats()))).await;
         let (now, mut is_stalled) = (node.env.clock.monotonic(), all.iter().any(Result::is_err));

@@ -21,9 +21,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::context::HealthContext;
 use super::outages::{Outage, Outages};
 use super::stop::Stop;
+use crate::context::MonitorContext;
 use crate::names::names;
 use crate::report_errors::is_older_release;
 
@@ -59,7 +59,7 @@ pub enum Response {
 /// A node's part in the checks. Clones share its reservation.
 #[derive(Clone)]
 pub struct StopCheck {
-    node: HealthContext,
+    node: Arc<MonitorContext>,
     /// On the monotonic clock.
     reserved_until: Arc<Mutex<Duration>>,
 }
@@ -78,7 +78,7 @@ impl Drop for Tentative<'_> {
 impl StopCheck {
     /// For a node that has started.
     #[must_use]
-    pub fn new(node: impl Into<HealthContext>) -> Self {
+    pub fn new(node: impl Into<Arc<MonitorContext>>) -> Self {
         Self {
             node: node.into(),
             reserved_until: Arc::default(),
@@ -90,8 +90,8 @@ impl StopCheck {
     pub fn standing(&self) -> Standing {
         let node = &self.node;
         let own = node.published.load().local.host_id;
-        let stopping = (*node.phase.load() == Phase::Stopping).then_some(&own);
-        let (down, hinted) = (node.down.load(), node.hint_backlog.targets());
+        let stopping = (*node.liveness.phase.load() == Phase::Stopping).then_some(&own);
+        let (down, hinted) = (node.liveness.down.load(), node.hint_backlog.targets());
         Standing {
             down: down
                 .iter()
@@ -182,7 +182,7 @@ impl StopCheck {
         ask: &impl AsyncFn(HostId) -> Response,
     ) -> StopVerdict {
         let (node, state) = (&self.node, self.node.published.load());
-        let (local, down) = (state.local.host_id, node.down.load());
+        let (local, down) = (state.local.host_id, node.liveness.down.load());
         let others = state
             .topology
             .present()
@@ -257,7 +257,7 @@ fn is_down(responses: &BTreeMap<HostId, Response>, host: HostId) -> bool {
 }
 
 fn outages(
-    node: &HealthContext,
+    node: &MonitorContext,
     state: &ClusterState,
     responses: &BTreeMap<HostId, Response>,
 ) -> Outages {

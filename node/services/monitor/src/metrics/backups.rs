@@ -6,10 +6,10 @@ use node_cluster::backups::{BackupError, BackupJob, BackupState};
 use node_env::{Metric, metrics};
 use system_tables::Timestamp;
 
-use super::context::StatusContext;
+use crate::context::MonitorContext;
 use crate::health::words;
 
-pub(super) fn notices(node: &StatusContext) -> Vec<String> {
+pub(super) fn notices(node: &MonitorContext) -> Vec<String> {
     let now = Timestamp::from(node.env.clock.request_time());
     match BackupState::from_tables(&node.published.load().system_cache) {
         Ok(Some(backups)) => problems(&backups, now),
@@ -58,7 +58,7 @@ fn problems(backups: &BackupState, now: Timestamp) -> Vec<String> {
     problems
 }
 
-pub(super) fn metrics(node: &StatusContext) -> Vec<Metric> {
+pub(super) fn metrics(node: &MonitorContext) -> Vec<Metric> {
     let now = Timestamp::from(node.env.clock.request_time());
     let stored = BackupState::from_tables(&node.published.load().system_cache);
     let backups = stored.as_ref().ok().and_then(Option::as_ref);

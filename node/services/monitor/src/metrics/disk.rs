@@ -6,12 +6,12 @@ use node_env::{Deadline, offload};
 use node_storage::DiskState;
 
 use super::DISK_TIMEOUT;
-use super::context::StatusContext;
+use crate::context::MonitorContext;
 
 const REMEDY: &str = "see docs/operations/disk-space.md";
 
 /// The problem, and whether it keeps the node from writing.
-pub(super) async fn problem(node: &StatusContext) -> Option<(String, bool)> {
+pub(super) async fn problem(node: &MonitorContext) -> Option<(String, bool)> {
     let disk = node.storage.disk().status();
     let (free, writable) = (size(disk.free_bytes), size(disk.writable_bytes));
     let state = match disk.state {
@@ -31,7 +31,7 @@ pub(super) async fn problem(node: &StatusContext) -> Option<(String, bool)> {
     ))
 }
 
-async fn snapshots(node: &StatusContext) -> String {
+async fn snapshots(node: &MonitorContext) -> String {
     let subject = match node.snapshots.count() {
         0 => return "no snapshot holds space".to_owned(),
         1 => "1 snapshot holds".to_owned(),

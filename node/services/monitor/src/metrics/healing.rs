@@ -3,15 +3,15 @@
 use node_cluster::RetainedRange;
 use node_env::{Metric, metrics};
 
-use super::context::StatusContext;
+use crate::context::MonitorContext;
 
-pub(super) fn notices(node: &StatusContext) -> Vec<String> {
-    let mut notices = node.group0_reports.healing.load().notices.clone();
-    let delivery = node.group0_reports.delivery.load();
+pub(super) fn notices(node: &MonitorContext) -> Vec<String> {
+    let mut notices = node.group0.reports().healing.load().notices.clone();
+    let delivery = node.group0.reports().delivery.load();
     notices.extend(delivery.obstacle.iter().map(|why| {
         format!("This node cannot deliver the rows of replicas that were rebuilt without it: {why}")
     }));
-    if !node.group0_reports.quorum_keyspaces.load().is_empty() {
+    if !node.group0.reports().quorum_keyspaces.load().is_empty() {
         notices.push(
             "This node is cut off from the Raft leader, and self-healing may have rebuilt its replicas, so its requests need a quorum at every consistency level; if the other nodes are dead, set self_healing_delay_in_s to 0 on this one".to_owned(),
         );
@@ -19,9 +19,9 @@ pub(super) fn notices(node: &StatusContext) -> Vec<String> {
     notices
 }
 
-pub(super) fn metrics(node: &StatusContext) -> Vec<Metric> {
+pub(super) fn metrics(node: &MonitorContext) -> Vec<Metric> {
     let state = node.published.load();
-    let (reports, healing) = (&node.group0_reports, &state.topology.healing);
+    let (reports, healing) = (node.group0.reports(), &state.topology.healing);
     let (status, delivery) = (reports.healing.load(), reports.delivery.load());
     metrics! {
         /// Time for which a node is down before its replicas are rebuilt; 0 if self-healing is off.

@@ -5,10 +5,10 @@ use node_env::Published;
 use node_repair::local_damage::{has_lost_paxos_state, lost_tables};
 use node_storage::Storage;
 
-use super::context::StatusContext;
+use crate::context::MonitorContext;
 
 /// What an operator has switched off, or has to look after.
-pub(super) fn notices(node: &StatusContext) -> impl Iterator<Item = String> {
+pub(super) fn notices(node: &MonitorContext) -> impl Iterator<Item = String> {
     let switches = [
         (
             *node.clients.is_transport_disabled.load(),
@@ -29,7 +29,7 @@ pub(super) fn notices(node: &StatusContext) -> impl Iterator<Item = String> {
 }
 
 /// Medusa takes a snapshot, finds no SSTables in it, and reports a good backup.
-fn medusa_notice(node: &StatusContext) -> Option<String> {
+fn medusa_notice(node: &MonitorContext) -> Option<String> {
     let tags = node.snapshots.tags_with_prefix("medusa-");
     let (first, more) = tags.split_first()?;
     let more = match more.len() {

@@ -4,9 +4,9 @@ use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{Metric, metrics};
 use node_membership::strong_replicas::lost_majority::lost_tablets;
 
-use super::context::StatusContext;
+use crate::context::MonitorContext;
 
-pub(super) fn metrics(node: &StatusContext, unavailable: u64) -> Vec<Metric> {
+pub(super) fn metrics(node: &MonitorContext, unavailable: u64) -> Vec<Metric> {
     let cluster = metrics! {
         /// Strongly consistent tablets of the cluster that lack a majority, because their replicas are down, starting or suspended.
         Gauge "messina_strong_tablets_unavailable" = unavailable,
@@ -15,7 +15,7 @@ pub(super) fn metrics(node: &StatusContext, unavailable: u64) -> Vec<Metric> {
 }
 
 /// Anybody may read the status, so it names no keys. A bug report leaves out what follows the colon.
-fn blocked(node: &StatusContext) -> Option<String> {
+fn blocked(node: &MonitorContext) -> Option<String> {
     const NAMED_MAX: usize = 3;
     let transactions = node.strong.transactions();
     let count = Some(transactions.blocked_partitions()).filter(|count| *count > 0)?;
@@ -32,7 +32,7 @@ fn blocked(node: &StatusContext) -> Option<String> {
 
 /// For the status of the node.
 pub(super) fn problems(
-    node: &StatusContext,
+    node: &MonitorContext,
     state: &ClusterState,
     unavailable: u64,
 ) -> impl Iterator<Item = String> + use<> {

@@ -10,8 +10,8 @@ use node_config::checks::{self, Check, NETWORK_RESTRICTIONS_IGNORED};
 use node_config::{Config, failed_checks};
 use node_env::spawn::OffloadError;
 
-use super::context::ReportContext;
 use crate::LOGGER;
+use crate::context::MonitorContext;
 
 /// With different values, the outcome depends on the node that a client reaches, or on the Raft leader.
 const SHARED_OPTIONS: &[&str] = &[
@@ -43,7 +43,7 @@ const SHARED_OPTIONS: &[&str] = &[
 /// A finding names so many keyspaces or injection points.
 const NAMES_MAX: usize = 10;
 
-pub(super) async fn report(node: &ReportContext) -> NodeChecklist {
+pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
     let default_password = has_default_password(node).await;
     let (config, state) = (node.config.load(), node.published.load());
     let policy = node.clients.policy.load();
@@ -113,7 +113,7 @@ pub(super) async fn report(node: &ReportContext) -> NodeChecklist {
 }
 
 /// Warns once, as soon as a role has a restriction that this node does not enforce.
-pub(super) async fn warn_of_ignored_restrictions(node: &ReportContext) {
+pub(super) async fn warn_of_ignored_restrictions(node: &MonitorContext) {
     let network = node.clients.policy.load().authentication.network;
     let mut states = node.published.subscribe();
     while network.unenforced(&states.load().access).is_empty() {
@@ -122,7 +122,7 @@ pub(super) async fn warn_of_ignored_restrictions(node: &ReportContext) {
     tracing::warn!(target: LOGGER, "{NETWORK_RESTRICTIONS_IGNORED}");
 }
 
-async fn has_default_password(node: &ReportContext) -> Result<bool, OffloadError> {
+async fn has_default_password(node: &MonitorContext) -> Result<bool, OffloadError> {
     if !node.clients.policy.load().authentication.accepts_passwords {
         return Ok(false);
     }

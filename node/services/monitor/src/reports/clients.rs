@@ -3,9 +3,9 @@
 use node_api::reports::ROWS_MAX;
 use serde_json::{Value, json};
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 
-pub(super) fn report(node: &ReportContext) -> Value {
+pub(super) fn report(node: &MonitorContext) -> Value {
     let shards = node.clients.connected.iter().enumerate();
     let mut all =
         shards.flat_map(|(shard, clients)| clients.iter().map(move |client| (shard, client)));

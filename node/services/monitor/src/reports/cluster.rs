@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 use crate::report_errors::is_older_release;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,7 +52,7 @@ enum NoReport {
 
 /// By data center and address.
 pub(super) async fn gather(
-    node: &ReportContext,
+    node: &MonitorContext,
     peers: &Peers,
     mut endpoints: Vec<Endpoint>,
     request: (Report, &Selection),
@@ -124,7 +124,7 @@ pub(super) async fn gather(
     nodes.collect()
 }
 
-pub(super) fn to_json(node: &ReportContext, nodes: &[NodeReport]) -> String {
+pub(super) fn to_json(node: &MonitorContext, nodes: &[NodeReport]) -> String {
     #[derive(Serialize)]
     struct Response<'r> {
         cluster_name: &'r str,

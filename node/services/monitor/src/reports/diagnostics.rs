@@ -10,8 +10,8 @@ use node_api::{
 };
 use serde_json::{Value, json};
 
-use super::context::ReportContext;
 use super::tables::user_tables;
+use crate::context::MonitorContext;
 use crate::redaction::without_cause;
 use crate::warnings::warnings;
 
@@ -42,7 +42,7 @@ fn problem(text: &str) -> String {
 }
 
 /// The topology and the schema, as this node knows them.
-pub(super) fn of_cluster(node: &ReportContext, admin: &dyn AdminApi) -> Result<Value, AdminError> {
+pub(super) fn of_cluster(node: &MonitorContext, admin: &dyn AdminApi) -> Result<Value, AdminError> {
     let state = node.published.load();
     let nodes = admin.ring().endpoints()?.into_iter().map(|endpoint| {
         let host = state.topology.find_node(&endpoint.host_id);
@@ -88,7 +88,7 @@ pub(super) fn of_cluster(node: &ReportContext, admin: &dyn AdminApi) -> Result<V
 }
 
 /// The parts that become the files of this node's folder in the archive.
-pub(super) async fn of_node(node: &ReportContext, admin: &dyn AdminApi, findings: Value) -> Value {
+pub(super) async fn of_node(node: &MonitorContext, admin: &dyn AdminApi, findings: Value) -> Value {
     let (status, series, mut topology) = tokio::join!(
         admin.monitoring().status(),
         admin.monitoring().series(),

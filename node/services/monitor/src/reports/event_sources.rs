@@ -15,8 +15,8 @@ use node_cluster::{ClusterState, TopologyRequest, history_key};
 use node_snapshot::RestoreMarker;
 use system_tables::system::group0_history;
 
-use super::context::ReportContext;
 use super::events::{Event, Events, Kind};
+use crate::context::MonitorContext;
 use crate::names::names;
 
 /// Between two looks at the nodes and at the tables of group 0.
@@ -26,7 +26,7 @@ const PERIOD: Duration = Duration::from_millis(500);
 const TIME_PERCENT: u32 = 5;
 
 /// Never ends.
-pub(super) async fn watch(node: &ReportContext, events: &RefCell<Events>, started: i64) {
+pub(super) async fn watch(node: &MonitorContext, events: &RefCell<Events>, started: i64) {
     let state = node.published.load();
     let (own, name) = (state.local.host_id, state.local.listen_address.to_string());
     events
@@ -62,7 +62,7 @@ struct Seen {
 }
 
 impl Seen {
-    fn look(&mut self, node: &ReportContext) -> Vec<Event> {
+    fn look(&mut self, node: &MonitorContext) -> Vec<Event> {
         let (state, now) = (
             node.published.load(),
             node.env.clock.request_time().millis(),
@@ -77,7 +77,10 @@ impl Seen {
             let text = format!("Node {} {what}", names(&state, [host]));
             events.push(Event::of_node(now, kind, host, text));
         };
-        let (mut down, heartbeats) = (BTreeSet::clone(&node.down.load()), node.reports.load());
+        let (mut down, heartbeats) = (
+            BTreeSet::clone(&node.liveness.down.load()),
+            node.liveness.reports.load(),
+        );
         // A node that has yet to join is not missed, and one that has left has not come back.
         down.retain(|host| state.topology.is_member(*host));
         for host in down.difference(&self.down) {
@@ -239,7 +242,7 @@ fn topology_changes(before: &ClusterState, state: &ClusterState, now: i64) -> Ve
 }
 
 /// Follows every change of the schema, because a small table is restored within milliseconds. Never ends.
-async fn watch_restores(node: &ReportContext, add: impl Fn(Vec<Event>)) {
+async fn watch_restores(node: &MonitorContext, add: impl Fn(Vec<Event>)) {
     let (mut states, clock) = (node.published.subscribe(), &node.env.clock);
     let mut schema = states.load().schema.clone();
     let mut restoring = BTreeMap::from_iter(schema.tables().filter_map(|table| restore_of(table)));

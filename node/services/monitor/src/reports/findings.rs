@@ -6,12 +6,12 @@ use node_api::reports::{ROWS_MAX, Selection};
 use node_topology::{LoadNote, load_notes};
 use serde::Serialize;
 
-use super::context::ReportContext;
 use super::hot_keys::HotKeys;
 use super::moves::{MoveProgress, STALLED_SECONDS};
 use super::statement_findings::{self, ScatteredFailure, WINDOW_MS};
 use super::statement_history::StatementHistory;
 use super::statements::slow_queries;
+use crate::context::MonitorContext;
 use crate::large_data::{LargeKind, records};
 use crate::names::{names, table_name};
 
@@ -57,7 +57,7 @@ fn first_of_each(
 }
 
 /// The statements that keep failing, and full scans.
-fn of_statements(node: &ReportContext, history: &StatementHistory) -> Vec<Finding> {
+fn of_statements(node: &MonitorContext, history: &StatementHistory) -> Vec<Finding> {
     let (state, now) = (
         node.published.load(),
         node.env.clock.request_time().millis(),
@@ -71,7 +71,7 @@ fn of_statements(node: &ReportContext, history: &StatementHistory) -> Vec<Findin
 }
 
 /// The partitions that the balancer has isolated, and the limits that its load profiles have reached.
-fn of_balancer(node: &ReportContext) -> Vec<Finding> {
+fn of_balancer(node: &MonitorContext) -> Vec<Finding> {
     let state = node.published.load();
     let notes = load_notes(&state);
     let case = |note: &LoadNote| (table_name(&state, note.table), note.text.clone());
@@ -84,7 +84,7 @@ fn of_balancer(node: &ReportContext) -> Vec<Finding> {
 
 /// The failures that may be a finding together with those of other nodes.
 pub(super) fn scattered_failures(
-    node: &ReportContext,
+    node: &MonitorContext,
     history: &StatementHistory,
 ) -> Vec<ScatteredFailure> {
     let since = node.env.clock.request_time().millis() - WINDOW_MS;
@@ -92,7 +92,7 @@ pub(super) fn scattered_failures(
 }
 
 pub(super) fn all(
-    node: &ReportContext,
+    node: &MonitorContext,
     hot_keys: &HotKeys,
     moves: &MoveProgress,
     statements: &StatementHistory,

@@ -15,8 +15,8 @@ use node_query::stats::{HotKey, KeyWatch};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::context::ReportContext;
 use super::tables::user_tables;
+use crate::context::MonitorContext;
 
 /// A minute of samples.
 const PERIODS_MAX: usize = 12;
@@ -51,7 +51,7 @@ pub(super) struct HotKeys {
 }
 
 impl HotKeys {
-    pub(super) fn sample(&self, node: &ReportContext, elapsed: Duration) {
+    pub(super) fn sample(&self, node: &MonitorContext, elapsed: Duration) {
         let samples = Vec::from_iter(node.clients.stats.iter().map(|shard| shard.keys.take()));
         let requests = samples.iter().map(|sample| sample.requests).sum();
         self.add(
@@ -62,7 +62,7 @@ impl HotKeys {
     }
 
     /// Counts the requests that have waited for a lock on this node's leaders, in place of all that it coordinates.
-    pub(super) fn sample_lock_waits(&self, node: &ReportContext, elapsed: Duration) {
+    pub(super) fn sample_lock_waits(&self, node: &MonitorContext, elapsed: Duration) {
         let mut waits = node.strong.transactions().take_lock_waits();
         // The first sample of a partition gives its key, which a transaction that reads nothing does not name.
         waits.sort_by_key(|(wait, _)| wait.key.is_empty());
@@ -134,7 +134,7 @@ impl HotKeys {
     /// Safe; the counting ends.
     pub(super) async fn top_partitions(
         &self,
-        node: &ReportContext,
+        node: &MonitorContext,
         top: &TopPartitions,
         selection: &Selection,
     ) -> Result<Value, AdminError> {
@@ -168,7 +168,7 @@ impl HotKeys {
 }
 
 /// Ends the watch of all shards when it is dropped.
-struct Watching<'n>(&'n ReportContext, &'n Cell<bool>);
+struct Watching<'n>(&'n MonitorContext, &'n Cell<bool>);
 
 impl Watching<'_> {
     fn set(&self, watch: Option<&KeyWatch>) -> Vec<HotKey> {

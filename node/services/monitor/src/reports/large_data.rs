@@ -3,10 +3,10 @@
 use node_api::reports::Selection;
 use serde_json::{Value, json};
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 use crate::large_data::records;
 
-pub(super) fn report(node: &ReportContext, selection: &Selection) -> Value {
+pub(super) fn report(node: &MonitorContext, selection: &Selection) -> Value {
     let selected = records(&node.storage, &node.snapshots, &node.published)
         .into_iter()
         .filter(|record| selection.includes(&record.keyspace, &record.table));

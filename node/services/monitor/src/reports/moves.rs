@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use system_tables::types::TabletStage;
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 
 /// A transition without progress for so many seconds is stalled.
 pub(super) const STALLED_SECONDS: u64 = 20;
@@ -26,11 +26,11 @@ struct Observed {
 pub struct MoveProgress(Arc<Mutex<BTreeMap<Uuid, Observed>>>);
 
 impl MoveProgress {
-    pub(super) fn observe(&self, node: &ReportContext) {
+    pub(super) fn observe(&self, node: &MonitorContext) {
         let (state, now, down) = (
             node.published.load(),
             node.env.clock.monotonic(),
-            node.down.load(),
+            node.liveness.down.load(),
         );
         let (streams, reported) = (node.streams.active(), node.group0.reports().progress.load());
         let mut observed = self.0.lock();

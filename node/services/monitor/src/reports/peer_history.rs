@@ -18,10 +18,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::context::ReportContext;
 use super::events::{Event, EventList, Events};
 use super::history::{History, INTERVAL_MS};
 use super::sample::Sample;
+use crate::context::MonitorContext;
 use crate::names::names;
 
 /// From this node's sample to its round, so that the peers have taken theirs.
@@ -73,7 +73,7 @@ struct Progress {
 }
 
 pub(super) struct PeerHistory<'m> {
-    pub(super) node: &'m ReportContext,
+    pub(super) node: &'m MonitorContext,
     pub(super) peers: &'m Peers,
     pub(super) history: &'m RefCell<History>,
     pub(super) events: &'m RefCell<Events>,
@@ -101,7 +101,7 @@ impl PeerHistory<'_> {
         progress: &mut BTreeMap<HostId, Progress>,
         event_rounds: &Cell<u8>,
     ) {
-        let (state, down) = (self.node.published.load(), self.node.down.load());
+        let (state, down) = (self.node.published.load(), self.node.liveness.down.load());
         let (state, own) = (&*state, state.local.host_id);
         let present = state.topology.present().map(|(host, _)| host);
         let mut live = Vec::from_iter(present.filter(|host| *host != own && !down.contains(host)));
@@ -155,7 +155,7 @@ impl PeerHistory<'_> {
     fn keepers(&self, state: &ClusterState) -> Vec<HostId> {
         let (relays, down) = (
             self.node.group0.reports().relays.load(),
-            self.node.down.load(),
+            self.node.liveness.down.load(),
         );
         let is_relay = relays.contains(&state.local.host_id);
         let up = relays
@@ -181,7 +181,7 @@ impl PeerHistory<'_> {
 
     /// Copies the samples of nodes that are down from a relay, unless this node has them anyway.
     pub(super) async fn copy_down_nodes(&self, since: i64) {
-        let (state, down) = (self.node.published.load(), self.node.down.load());
+        let (state, down) = (self.node.published.load(), self.node.liveness.down.load());
         if let Some(&relay) = self.keepers(&state).first() {
             let asked = down.iter().map(|host| (relay, *host, since));
             self.copy(&state, asked.collect()).await;

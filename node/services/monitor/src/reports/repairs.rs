@@ -6,7 +6,7 @@ use node_cluster::ClusterState;
 use node_env::metrics;
 use node_repair::RepairStatus;
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 use crate::names::names;
 
 /// One node that is down holds back all tables, so their number is bounded.
@@ -14,7 +14,7 @@ const SERIES_MAX: usize = 100;
 
 /// How long ago a table was repaired; `None` if it has one replica.
 pub(super) fn status(
-    node: &ReportContext,
+    node: &MonitorContext,
     state: &ClusterState,
     table: &Table,
 ) -> Option<RepairStatus> {
@@ -22,7 +22,7 @@ pub(super) fn status(
     RepairStatus::of(
         table,
         state,
-        &node.down.load(),
+        &node.liveness.down.load(),
         &node.repairs,
         interval_s,
         node.env.clock.expiry_seconds(),
@@ -30,7 +30,7 @@ pub(super) fn status(
 }
 
 pub(super) fn overdue<'s>(
-    node: &ReportContext,
+    node: &MonitorContext,
     state: &'s ClusterState,
 ) -> impl Iterator<Item = (&'s Table, RepairStatus)> {
     let tables = state
@@ -48,7 +48,7 @@ pub(super) fn overdue<'s>(
         })
 }
 
-pub(super) fn series(node: &ReportContext) -> Vec<Series> {
+pub(super) fn series(node: &MonitorContext) -> Vec<Series> {
     let state = node.published.load();
     let tables = overdue(node, &state).take(SERIES_MAX);
     tables

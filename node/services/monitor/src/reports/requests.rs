@@ -6,10 +6,10 @@ use node_env::metrics;
 use node_query::stats::{ClassStats, ErrorClass, RequestClass};
 use serde_json::{Value, json};
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 
 pub(super) fn by_class(
-    node: &ReportContext,
+    node: &MonitorContext,
 ) -> [(RequestClass, ClassStats); RequestClass::ALL.len()] {
     RequestClass::ALL.map(|class| {
         let mut sum = ClassStats::default();
@@ -20,7 +20,7 @@ pub(super) fn by_class(
     })
 }
 
-pub(super) fn report(node: &ReportContext) -> Value {
+pub(super) fn report(node: &MonitorContext) -> Value {
     let (classes, mut writes) = (by_class(node), ClassStats::default());
     for (class, stats) in &classes {
         if [
@@ -41,7 +41,7 @@ pub(super) fn report(node: &ReportContext) -> Value {
         .collect()
 }
 
-pub(super) fn series(node: &ReportContext) -> Vec<Series> {
+pub(super) fn series(node: &MonitorContext) -> Vec<Series> {
     let (mut latencies, mut errors) = (Vec::new(), Vec::new());
     for (class, stats) in by_class(node) {
         let kind = || ("kind", class.as_str().to_owned());

@@ -8,9 +8,9 @@ use cql_types::HostId;
 use node_env::{Deadline, LatencyHistogram, offload};
 use node_query::stats::{ClassStats, ErrorClass, RequestClass};
 
-use super::context::ReportContext;
 use super::requests::by_class;
 use super::sample::Sample;
+use crate::context::MonitorContext;
 use crate::metrics::{cpu_time, resident_bytes};
 
 /// How long a sample waits for the disk to say how much it holds.
@@ -99,7 +99,7 @@ impl Sampler {
     }
 
     /// `elapsed` is the time since the last sample.
-    pub(super) async fn take(&mut self, node: &ReportContext, elapsed: Duration) -> Sample {
+    pub(super) async fn take(&mut self, node: &MonitorContext, elapsed: Duration) -> Sample {
         let before = std::mem::replace(&mut self.requests, Requests::of(by_class(node)));
         let figures = [
             self.requests.since(&before, elapsed),
@@ -111,7 +111,7 @@ impl Sampler {
         Sample::of(figures.into_iter().flatten())
     }
 
-    fn process(&mut self, node: &ReportContext, elapsed: Duration) -> Figures {
+    fn process(&mut self, node: &MonitorContext, elapsed: Duration) -> Figures {
         let machine = node.config.load().machine();
         let before = std::mem::replace(&mut self.cpu_seconds, cpu_time());
         let cores = (self.cpu_seconds.zip(before))
@@ -128,7 +128,7 @@ impl Sampler {
         ])
     }
 
-    fn hints(&mut self, node: &ReportContext, elapsed: Duration) -> Figures {
+    fn hints(&mut self, node: &MonitorContext, elapsed: Duration) -> Figures {
         let counters = &node.coordinator_counters;
         let totals = [
             counters.hints_written.get(),
@@ -137,7 +137,7 @@ impl Sampler {
         ];
         let [written, sent, dropped] = totals;
         let [had_written, had_sent, had_dropped] = std::mem::replace(&mut self.hints, totals);
-        let (state, down) = (node.published.load(), node.down.load());
+        let (state, down) = (node.published.load(), node.liveness.down.load());
         let now = node.env.clock.monotonic();
         // An excluded node gets no hints.
         let awaited = down
@@ -158,7 +158,7 @@ impl Sampler {
     }
 
     /// Measures the disk that is shortest of space. Its limit is what it holds when the node begins to reject writes.
-    async fn disk(&self, node: &ReportContext) -> Option<Figures> {
+    async fn disk(&self, node: &MonitorContext) -> Option<Figures> {
         let asking = Arc::clone(&self.disk_query).try_lock_owned().ok()?;
         let status = node.storage.disk().status();
         let directory = status.directory;
@@ -182,7 +182,7 @@ impl Sampler {
     }
 }
 
-fn compaction(node: &ReportContext) -> Figures {
+fn compaction(node: &MonitorContext) -> Figures {
     let stats = node.storage.engine().cached_stats();
     let backlog = node.storage.compaction_backlog_bytes();
     let running = node.storage.compaction_log().in_progress().len();

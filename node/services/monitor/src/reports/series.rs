@@ -2,12 +2,12 @@
 
 use node_api::{Lack, Series, TabletsLacking};
 
-use super::context::ReportContext;
 use super::{repairs, requests, tables};
+use crate::context::MonitorContext;
 use crate::health::lacking_series;
 
 /// The series of request classes, of tables and of overdue repairs.
-pub async fn series(node: &ReportContext) -> Vec<Series> {
+pub async fn series(node: &MonitorContext) -> Vec<Series> {
     let mut series = requests::series(node);
     series.extend(tables::series(node).await);
     series.extend(repairs::series(node));
@@ -15,7 +15,7 @@ pub async fn series(node: &ReportContext) -> Vec<Series> {
 }
 
 /// A series of each kind, for the reference page of metrics: an idle node has only some of them.
-pub fn example_series(node: &ReportContext) -> Vec<Series> {
+pub fn example_series(node: &MonitorContext) -> Vec<Series> {
     let mut series = requests::series(node);
     series.push(tables::TableStats::default().series("", ""));
     series.push(repairs::overdue_series("", "", "", 0));

@@ -17,7 +17,6 @@ use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
 
-use super::context::ReportContext;
 use super::events::Events;
 use super::history::{History, INTERVAL_MS};
 use super::hot_keys::HotKeys;
@@ -30,6 +29,7 @@ use super::{
     checklist, clients, cluster, diagnostics, event_sources, findings, keyspaces, large_data,
     peer_history, requests, statements, tables, tablets, tasks, transactions,
 };
+use crate::context::MonitorContext;
 use crate::health::{HealthMonitor, StopCheck};
 
 /// Requests of each queue that run at a time.
@@ -41,7 +41,7 @@ const SAMPLES_PER_CLEANUP: usize = 12;
 /// What the monitor starts from, on the operator's thread.
 pub struct MonitorInit {
     /// The handles that reports are built from.
-    pub node: ReportContext,
+    pub node: Arc<MonitorContext>,
     /// The node as the REST API sees it.
     pub admin: Arc<dyn AdminApi>,
     /// The node's view of its cluster.
@@ -61,7 +61,7 @@ impl MonitorInit {
             let monitor = &Monitor {
                 started,
                 peers: Peers::new(self.node.endpoint.clone(), ShardId(0)),
-                stop_check: StopCheck::new(self.health.context().clone()),
+                stop_check: StopCheck::new(Arc::clone(&self.node)),
                 health: self.health,
                 node: self.node,
                 admin: self.admin,
@@ -91,7 +91,7 @@ impl MonitorInit {
 }
 
 struct Monitor {
-    node: ReportContext,
+    node: Arc<MonitorContext>,
     admin: Arc<dyn AdminApi>,
     health: HealthMonitor,
     stop_check: StopCheck,

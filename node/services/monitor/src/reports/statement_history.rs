@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use cql_types::TableId;
 use node_query::stats::{Description, ErrorClass, Failure, StatementStats};
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 
 const MINUTE_MS: i64 = 60_000;
 const MINUTES_MAX: i64 = 60;
@@ -106,7 +106,7 @@ pub(super) struct StatementHistory(RefCell<State>);
 
 impl StatementHistory {
     /// Takes what the shards have counted since the last call.
-    pub(super) fn collect(&self, node: &ReportContext) {
+    pub(super) fn collect(&self, node: &MonitorContext) {
         let mut new = Activity::default();
         for shard in node.clients.stats.iter() {
             let mut statements = shard.take_statements();
@@ -137,7 +137,7 @@ impl StatementHistory {
     }
 
     /// The whole minutes from that of `since` on, in milliseconds since the epoch; with 0, all since the node started.
-    pub(super) fn since(&self, node: &ReportContext, since: i64) -> Activity {
+    pub(super) fn since(&self, node: &MonitorContext, since: i64) -> Activity {
         self.collect(node);
         let State { total, minutes } = &*self.0.borrow();
         if since <= 0 {

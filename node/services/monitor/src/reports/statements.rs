@@ -11,9 +11,9 @@ use node_env::LatencyHistogram;
 use node_query::stats::{Description, ErrorClass, SlowQuery, StatementStats};
 use serde_json::{Value, json};
 
-use super::context::ReportContext;
 use super::statement_history::Activity;
 use crate::LOGGER;
+use crate::context::MonitorContext;
 use crate::names::table_name;
 
 const LISTED_MAX: usize = 100;
@@ -45,7 +45,11 @@ fn is_selected(selection: &Selection, table: Option<&Table>, texts: &[&str]) -> 
         && (has_filter(&format!("{keyspace}.{name}")) || texts.iter().copied().any(has_filter))
 }
 
-pub(super) fn costliest(node: &ReportContext, activity: &Activity, selection: &Selection) -> Value {
+pub(super) fn costliest(
+    node: &MonitorContext,
+    activity: &Activity,
+    selection: &Selection,
+) -> Value {
     let state = node.published.load();
     let mut all = Vec::from_iter(activity.statements.values().filter_map(|stats| {
         let statement = &stats.description;
@@ -103,7 +107,7 @@ pub(super) fn costliest(node: &ReportContext, activity: &Activity, selection: &S
 }
 
 /// The error responses by kind, and by statement and kind.
-pub(super) fn errors(node: &ReportContext, activity: &Activity, selection: &Selection) -> Value {
+pub(super) fn errors(node: &MonitorContext, activity: &Activity, selection: &Selection) -> Value {
     let state = node.published.load();
     let (mut kinds, mut all) = (BTreeMap::<_, u64>::new(), Vec::new());
     for failure in activity.failures.values() {
@@ -151,7 +155,7 @@ pub(super) fn errors(node: &ReportContext, activity: &Activity, selection: &Sele
 }
 
 /// Newest first.
-pub(super) fn slow_queries(node: &ReportContext) -> Vec<SlowQuery> {
+pub(super) fn slow_queries(node: &MonitorContext) -> Vec<SlowQuery> {
     let mut all = Vec::from_iter(
         node.clients
             .stats
@@ -164,7 +168,7 @@ pub(super) fn slow_queries(node: &ReportContext) -> Vec<SlowQuery> {
 }
 
 /// Logs the worst read of tombstones after `since`, and returns the time of the last slow query.
-pub(super) fn warn_of_tombstones(node: &ReportContext, since: WriteTime) -> WriteTime {
+pub(super) fn warn_of_tombstones(node: &MonitorContext, since: WriteTime) -> WriteTime {
     let (queries, threshold) = (
         slow_queries(node),
         node.clients.limits.load().tombstone_warn,
@@ -186,7 +190,7 @@ pub(super) fn warn_of_tombstones(node: &ReportContext, since: WriteTime) -> Writ
     queries.first().map_or(since, |query| query.time)
 }
 
-pub(super) fn slow(node: &ReportContext) -> Value {
+pub(super) fn slow(node: &MonitorContext) -> Value {
     let state = node.published.load();
     let queries = slow_queries(node).into_iter().map(|query| {
         let (keyspace, table) = table_name(&state, query.table);

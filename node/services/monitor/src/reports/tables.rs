@@ -15,7 +15,7 @@ use node_query::Clients;
 use node_query::stats::TableRequests;
 use node_repair::{RepairStatus, full_repair_age_s};
 
-use super::context::ReportContext;
+use crate::context::MonitorContext;
 
 /// How long a scrape, and a report, waits for current sizes.
 const SCRAPE_TIMEOUT: Duration = Duration::from_millis(50);
@@ -77,7 +77,7 @@ pub(crate) struct TableStats {
 
 /// Maps the tables within offset and limit; also returns how many are selected.
 async fn select<T>(
-    node: &ReportContext,
+    node: &MonitorContext,
     selection: &Selection,
     timeout: Duration,
     map: impl Fn(&ClusterState, &Table, TableStats) -> T,
@@ -151,7 +151,7 @@ async fn select<T>(
     (tables.len(), listed.collect())
 }
 
-pub(super) async fn report(node: &ReportContext, selection: &Selection) -> TableList {
+pub(super) async fn report(node: &MonitorContext, selection: &Selection) -> TableList {
     let data_files = node.storage.engine().cached_stats().files;
     let row = |state: &ClusterState,
                table: &Table,
@@ -217,7 +217,7 @@ pub(super) async fn report(node: &ReportContext, selection: &Selection) -> Table
     TableList { total, tables }
 }
 
-pub(crate) async fn series(node: &ReportContext) -> Vec<Series> {
+pub(crate) async fn series(node: &MonitorContext) -> Vec<Series> {
     let limit = node.config.load().options.max_table_metrics as usize;
     if limit == 0 {
         return Vec::new();
@@ -280,7 +280,7 @@ impl TableStats {
 }
 
 /// Frees what is recorded of tables that were dropped.
-pub(super) fn forget_dropped(node: &ReportContext) {
+pub(super) fn forget_dropped(node: &MonitorContext) {
     // The newest state each time, since a table may be created meanwhile.
     let exists = |table| node.published.load().schema.table_by_id(table).is_some();
     node.clients

@@ -4,8 +4,8 @@ use node_api::reports::Selection;
 use node_api::{ListedPartition, ListedTransaction};
 use node_strong::ReportedPartition;
 
-use super::context::ReportContext;
 use super::hot_keys::format_key;
+use crate::context::MonitorContext;
 
 fn listed(partition: &ReportedPartition) -> ListedPartition {
     let table = partition.table.as_ref();
@@ -21,7 +21,7 @@ fn listed(partition: &ReportedPartition) -> ListedPartition {
     }
 }
 
-pub(super) fn list(node: &ReportContext, selection: &Selection) -> Vec<ListedTransaction> {
+pub(super) fn list(node: &MonitorContext, selection: &Selection) -> Vec<ListedTransaction> {
     let reports = node.strong.transactions().reports().into_iter();
     let all = reports.map(|report| ListedTransaction {
         id: report.id.to_string(),

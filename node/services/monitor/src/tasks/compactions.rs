@@ -7,7 +7,7 @@ use node_api::{Progress, Task, TaskState};
 use node_env::task_manager::{self, Abortable, TaskLimits};
 use node_membership::replica_status::ranges_to_clean;
 
-use super::TaskContext;
+use crate::context::MonitorContext;
 
 /// REST bounds the commands that run at once, so they need no queue here.
 pub(super) const LIMITS: TaskLimits = TaskLimits {
@@ -43,7 +43,7 @@ impl CompactionJob {
     }
 }
 
-pub(super) fn describe(node: &TaskContext, task: &task_manager::Task<CompactionJob>) -> Task {
+pub(super) fn describe(node: &MonitorContext, task: &task_manager::Task<CompactionJob>) -> Task {
     let (kind, description) = match task.job {
         CompactionJob::Major => ("major compaction", "all data files are merged"),
         CompactionJob::Cleanup => ("cleanup", "the space of departed tablets is freed"),
@@ -61,7 +61,7 @@ pub(super) fn describe(node: &TaskContext, task: &task_manager::Task<CompactionJ
     }
 }
 
-pub(super) fn update_progress(node: &TaskContext, task: &task_manager::Task<CompactionJob>) {
+pub(super) fn update_progress(node: &MonitorContext, task: &task_manager::Task<CompactionJob>) {
     // A verification keeps its own count, whereas the storage moves on to other work.
     if (!task.has_ended() || matches!(task.job, CompactionJob::Verify { .. }))
         && let Some(progress) = measure(node, task)
@@ -70,7 +70,7 @@ pub(super) fn update_progress(node: &TaskContext, task: &task_manager::Task<Comp
     }
 }
 
-fn measure(node: &TaskContext, task: &task_manager::Task<CompactionJob>) -> Option<Progress> {
+fn measure(node: &MonitorContext, task: &task_manager::Task<CompactionJob>) -> Option<Progress> {
     let last = task.status().progress;
     match &task.job {
         CompactionJob::Major => major_step(node).or_else(|| {
@@ -103,7 +103,7 @@ fn measure(node: &TaskContext, task: &task_manager::Task<CompactionJob>) -> Opti
 }
 
 /// Returns the progress of a major compaction that is one step, and does not go file by file.
-fn major_step(node: &TaskContext) -> Option<Progress> {
+fn major_step(node: &MonitorContext) -> Option<Progress> {
     let mut steps = node.storage.compaction_log().in_progress().into_iter();
     let (passed, total) = steps.find_map(|one| Some((one.entries, one.major_input?.1)))?;
     Some(Progress {

@@ -11,7 +11,7 @@ use super::view::{NodeView, Rows, RowsResult};
 use crate::table_storage::disk_bytes_of;
 
 pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
-    let (state, down) = (&view.state, view.node.down.load());
+    let (state, down) = (&view.state, view.node.liveness.down.load());
     let count = state.topology.present().count();
     for (host, node) in listed_nodes(&state.topology) {
         let is_own = host == state.local.host_id;
@@ -25,7 +25,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
             host,
             &view.node.published,
             &view.node.storage,
-            &view.node.reports,
+            &view.node.liveness.reports,
         );
         let row = system::cluster_status::Row {
             dc: node.data_center.clone(),

@@ -7,8 +7,8 @@ use node_coordinator::{WriteCause, WriteError};
 use system_tables::system;
 use system_tables::system_views::settings;
 
-use super::context::VirtualTableContext;
 use super::view::{NodeView, Rows, RowsResult};
+use crate::context::MonitorContext;
 
 pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     for option in view.config.rows() {
@@ -49,12 +49,12 @@ fn json(option: ConfigRow) -> String {
 }
 
 /// Changes options until they are read again: all that were written, or none.
-pub(super) fn update(node: &VirtualTableContext, mutations: &[Mutation]) -> Result<(), WriteError> {
+pub(super) fn update(node: &MonitorContext, mutations: &[Mutation]) -> Result<(), WriteError> {
     let changed = change_options(node, mutations);
     changed.map_err(|why| WriteError::Rejected(WriteCause::VirtualTable(why.into())))
 }
 
-fn change_options(node: &VirtualTableContext, mutations: &[Mutation]) -> Result<(), String> {
+fn change_options(node: &MonitorContext, mutations: &[Mutation]) -> Result<(), String> {
     if !node.config.load().options.enable_cql_config_updates {
         return Err(
             "options cannot be changed with CQL: enable_cql_config_updates is false".to_owned(),

@@ -38,7 +38,7 @@ fn bigint(number: u64) -> i64 {
 pub(super) fn add_nodes(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let (state, down, loads) = (
         &view.state,
-        view.node.down.load(),
+        view.node.liveness.down.load(),
         view.node.group0.reports().loads.load(),
     );
     let profiles = load_profiles(&state.system_cache);

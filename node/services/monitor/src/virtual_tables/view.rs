@@ -15,14 +15,14 @@ use node_env::Deadline;
 use node_replica::ShardStats;
 use system_tables::{Change, Home};
 
-use super::context::VirtualTableContext;
+use crate::context::MonitorContext;
 
 /// How long a read waits for shards that have much to do: it tells what it knows without them.
 const SHARD_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The node at one moment.
 pub(super) struct NodeView {
-    pub(super) node: Arc<VirtualTableContext>,
+    pub(super) node: Arc<MonitorContext>,
     pub(super) state: Arc<ClusterState>,
     pub(super) config: Arc<Config>,
     /// The stores of the shards that have answered.
@@ -32,7 +32,7 @@ pub(super) struct NodeView {
 }
 
 impl NodeView {
-    pub(super) async fn of(node: Arc<VirtualTableContext>) -> Self {
+    pub(super) async fn of(node: Arc<MonitorContext>) -> Self {
         let deadline = Deadline::after(SHARD_TIMEOUT);
         let mut stores = Vec::with_capacity(node.requests.len());
         for shard in &node.requests {

@@ -1,15 +1,14 @@
 //! What the delivery of retained rows uses of its node.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 use node_env::{Env, Published, Throttle};
 use node_group0::Group0Handle;
+use node_liveness::Liveness;
 use node_replica::ShardHandle;
 use node_rpc::Peers;
 use node_storage::Storage;
@@ -22,8 +21,7 @@ pub struct DeliveryContext {
     pub storage: Storage,
     /// The states of the cluster.
     pub states: Arc<Published<ClusterState>>,
-    /// The nodes that are marked down.
-    pub down: Published<BTreeSet<HostId>>,
+    pub liveness: Liveness,
     /// All shards, to flush them.
     pub shards: Vec<ShardHandle>,
     /// Writes rows.

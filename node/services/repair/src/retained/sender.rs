@@ -237,7 +237,7 @@ impl Sender<'_> {
 
     /// Where the rows of some tokens go, if all replicas can take them now.
     fn target(&self, range: &RetainedRange, first: Token, last: Token) -> Result<Target, String> {
-        let (state, down) = (self.node.states.load(), self.node.down.load());
+        let (state, down) = (self.node.states.load(), self.node.liveness.down.load());
         let map = state.tablets.get(range.table);
         let hosts = map.and_then(|map| map.tablet(first)).map(hosts_of);
         let hosts = hosts.unwrap_or_default();

@@ -498,7 +498,10 @@ impl<'a> Operator<'a> {
         let id = host.id.get().unwrap();
         let attempt = || {
             let node = self.any_node(rng)?;
-            let (down, state) = (BTreeSet::clone(&node.down.load()), self.world.state());
+            let (down, state) = (
+                BTreeSet::clone(&node.liveness.down.load()),
+                self.world.state(),
+            );
             let ignore = dead.iter().filter_map(|other| other.id.get());
             let ignore = BTreeSet::from_iter(
                 ignore.filter(|other| *other != id && state.topology.is_member(*other)),

@@ -38,8 +38,8 @@ pub(crate) struct Health;
 /// A real node says so when it opens its ports, which a simulated one does without.
 fn announce_serving(world: &World) {
     for node in world.serving() {
-        if *node.phase.load() == Phase::Starting {
-            node.phase.publish(Phase::Serving);
+        if *node.liveness.phase.load() == Phase::Starting {
+            node.liveness.phase.publish(Phase::Serving);
         }
     }
 }

@@ -671,7 +671,7 @@ impl World {
             !host.expects_crash.get()
                 && host
                     .shared()
-                    .is_some_and(|node| node.down.load().is_empty())
+                    .is_some_and(|node| node.liveness.down.load().is_empty())
         })
     }
 

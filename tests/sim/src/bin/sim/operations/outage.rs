@@ -32,7 +32,7 @@ async fn take_away(cluster: &Cluster<'_>, host: &Rc<Host>) -> Machine {
         let others = cluster.world.serving();
         others
             .iter()
-            .all(|node| node.down.load().contains(&host.id.get().unwrap()))
+            .all(|node| node.liveness.down.load().contains(&host.id.get().unwrap()))
     };
     until("a node is seen as down", SECOND / 10, has_noticed).await;
     machine
@@ -107,7 +107,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let hears_all = async || {
         witness
             .shared()
-            .is_some_and(|node| node.down.load().is_empty())
+            .is_some_and(|node| node.liveness.down.load().is_empty())
     };
     until("the nodes are back", SECOND / 200, hears_all).await;
     clients.burst(Some(nodes[2])).await;

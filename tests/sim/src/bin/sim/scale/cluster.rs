@@ -84,7 +84,7 @@ async fn boot(mut machine: Machine) -> (Machine, Node) {
     let engine = SimulatedSstableFactory::with_sizes(machine.disk.clone(), Sizes::default());
     let node = machine.boot_on(1, &engine).await.unwrap();
     // A real node says so when it opens its ports.
-    node.shared.phase.publish(Phase::Serving);
+    node.shared.liveness.phase.publish(Phase::Serving);
     (machine, node)
 }
 
@@ -171,7 +171,10 @@ impl LargeCluster {
     /// Waits until every node counts exactly the lost ones as down, and there is a leader.
     async fn await_agreement(&self) {
         self.until("all nodes agree on who is down", async || {
-            self.leader().is_some() && self.nodes().all(|node| *node.down.load() == self.lost)
+            self.leader().is_some()
+                && self
+                    .nodes()
+                    .all(|node| *node.liveness.down.load() == self.lost)
         })
         .await;
     }

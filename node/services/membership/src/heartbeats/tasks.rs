@@ -1,6 +1,5 @@
 //! The handles that the heartbeat tasks share, and the heartbeat that this node makes of them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use node_cluster::ClusterState;
 use node_coordinator::PeerSchemas;
 use node_env::{NodeClock, Published};
 use node_group0::Reports;
-use node_liveness::{HEARTBEAT_INTERVAL, Heartbeat, Phase};
+use node_liveness::{HEARTBEAT_INTERVAL, Heartbeat, Liveness, Phase};
 use node_query::Events;
 use node_rpc::{Endpoint, Peers};
 use node_storage::Storage;
@@ -19,7 +18,6 @@ use tokio::sync::{Notify, mpsc};
 
 use super::received::Heartbeats;
 use crate::address_book::AddressBook;
-use crate::clocks::readings::ClockSkews;
 use crate::replica_status::{impairment, ranges_to_clean};
 
 /// With relays, a node measures its disk usage once in so long for each node of the cluster, so
@@ -27,7 +25,7 @@ use crate::replica_status::{impairment, ranges_to_clean};
 const DISK_BYTES_PERIOD: Duration = HEARTBEAT_INTERVAL;
 
 /// The heartbeat tasks, and what they publish.
-pub struct Liveness {
+pub struct HeartbeatTasks {
     /// This node's end of internode RPC.
     pub endpoint: Endpoint,
     /// This node has a new generation to announce.
@@ -48,27 +46,16 @@ pub struct Liveness {
     pub strong: StrongHandle,
     /// What group 0 reports about this node.
     pub group0_reports: Reports,
-    /// Whether this node starts, serves or stops.
-    pub phase: Published<Phase>,
+    pub liveness: Liveness,
     /// Whether a shard, or a sync of a shard's commit log, hangs.
     pub has_stalled_shard: Published<bool>,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
-    /// The nodes whose disks are full, which may include this one.
-    pub full: Published<BTreeSet<HostId>>,
-    /// The heartbeats that have not timed out.
-    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
-    /// When each other node was last heard in this run, on the monotonic clock.
-    pub last_heard: Published<BTreeMap<HostId, Duration>>,
-    /// How the clocks of the other nodes differ from this node's.
-    pub clock_skews: Published<ClockSkews>,
     /// The schema versions that the other nodes have applied.
     pub schemas: PeerSchemas,
     /// The queues of events for the clients of each shard.
     pub events: Vec<mpsc::Sender<Events>>,
 }
 
-impl Liveness {
+impl HeartbeatTasks {
     pub(super) fn is_relay(&self) -> bool {
         let local = self.published.load().local.host_id;
         self.group0_reports.relays.load().contains(&local)
@@ -77,7 +64,7 @@ impl Liveness {
     /// This node's heartbeat in its response to a relay.
     pub(super) fn exchanged_heartbeat(&self, state: &ClusterState, relay: HostId) -> Heartbeat {
         Heartbeat {
-            misses_receiver: self.down.load().contains(&relay),
+            misses_receiver: self.liveness.down.load().contains(&relay),
             needs_no_reply: true,
             ..self.heartbeat(state)
         }
@@ -85,7 +72,7 @@ impl Liveness {
 
     /// The part of this node's heartbeat that is the same for all receivers.
     pub(super) fn heartbeat(&self, state: &ClusterState) -> Heartbeat {
-        let phase = *self.phase.load();
+        let phase = *self.liveness.phase.load();
         Heartbeat {
             serves_clients: phase == Phase::Serving,
             is_stopping: phase == Phase::Stopping,
