@@ -50,10 +50,10 @@ pub use request::{
 };
 pub use response::{
     ColumnSpec, ColumnsMetadata, Described, Encoder, ErrorBody, ErrorCode, ErrorKind, Event,
-    Extensions, Failures, FrameTooLarge, FrameWriter, Head, LWT_MARK, OwnedColumn, OwnedMetadata,
-    OwnedPrepared, Prepared, RateLimitedOperation, Response, ResultBody, Rows, RowsMetadata,
-    RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, Supported,
-    TopologyChange, WriteType, put_cell,
+    Events, Extensions, Failures, FrameTooLarge, FrameWriter, Head, LWT_MARK, OwnedColumn,
+    OwnedMetadata, OwnedPrepared, Prepared, RateLimitedOperation, Response, ResultBody, Rows,
+    RowsMetadata, RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange,
+    Supported, TopologyChange, WriteType, put_cell,
 };
 pub use segment::{SegmentWriter, Segments};
 pub use version::Version;

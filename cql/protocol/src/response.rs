@@ -14,7 +14,7 @@ pub use decode::{OwnedColumn, OwnedMetadata, OwnedPrepared, Response, ResultBody
 pub use encoder::{Encoder, Extensions, FrameTooLarge, FrameWriter, Head, Supported};
 pub use error::{ErrorBody, ErrorCode, ErrorKind, Failures, RateLimitedOperation, WriteType};
 pub use event::{
-    Event, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,
+    Event, Events, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,
 };
 pub use metadata::{ColumnSpec, ColumnsMetadata, Described, LWT_MARK, Prepared, RowsMetadata};
 pub use rows::{RowsWriter, put_cell};

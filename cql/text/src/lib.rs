@@ -2,7 +2,11 @@
 //!
 //! Every file that people write by hand is read through [`decode`], so parsers see UTF-8 with LF line ends only.
 
+mod markdown;
+
 use std::fmt;
+
+pub use markdown::plain_text;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 

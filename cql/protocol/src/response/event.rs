@@ -1,6 +1,7 @@
 //! EVENT, and the schema change that is also a result.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 
@@ -9,6 +10,9 @@ use crate::read::Reader;
 use crate::request::EventType;
 use crate::version::Version;
 use crate::write;
+
+/// Events of one cause, such as everything that a change of the schema has changed.
+pub type Events = Arc<[Event]>;
 
 /// Something that happened in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]

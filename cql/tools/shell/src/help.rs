@@ -90,7 +90,7 @@ fn error(name: &str) -> Option<String> {
     let (_, text) = manual::errors().find(|(code, _)| code.eq_ignore_ascii_case(name))?;
     Some(format!(
         "{}\n\nAll codes are in docs/reference/errors.md, which each node serves at /errors on its REST port.",
-        manual::plain_text(text.trim())
+        cql_text::plain_text(text.trim())
     ))
 }
 

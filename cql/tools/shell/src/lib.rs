@@ -37,4 +37,3 @@ mod trace;
 mod undo;
 
 pub use cli::{command, cqlsh_main, main};
-pub use manual::plain_text;

@@ -1,32 +1,7 @@
-//! Pages of the manual as plain text, for terminals and for cells of tables.
+//! The page of the manual that explains error codes.
 
 /// A symbolic link to the page, which `cargo package` replaces with the file.
 const ERRORS: &str = include_str!("../errors.md");
-
-/// Markdown without the marks of code and emphasis, and with the texts of links in their place.
-#[must_use]
-pub fn plain_text(markdown: &str) -> String {
-    let (mut text, mut rest, mut is_code) = (String::new(), markdown, false);
-    while let Some(c) = rest.chars().next() {
-        let skipped = match c {
-            '`' => {
-                is_code = !is_code;
-                Some(1)
-            }
-            _ if is_code => None,
-            '*' => Some(1),
-            '[' => rest
-                .split_once(']')
-                .filter(|(_, after)| after.starts_with('('))
-                .map(|_| 1),
-            ']' if rest.starts_with("](") => rest.find(')').map(|at| at + 1),
-            _ => None,
-        };
-        text.extend(skipped.is_none().then_some(c));
-        rest = &rest[skipped.unwrap_or(c.len_utf8())..];
-    }
-    text
-}
 
 /// The codes that end error messages, each with its explanation in Markdown.
 pub(crate) fn errors() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -42,7 +17,7 @@ mod tests {
     fn marks_go_and_code_stays() {
         let markdown = "**See** [`COPY`](a.md#b), `SELECT * m['k'](x)` and [1].";
         assert_eq!(
-            super::plain_text(markdown),
+            cql_text::plain_text(markdown),
             "See COPY, SELECT * m['k'](x) and [1]."
         );
     }

@@ -69,6 +69,24 @@ pub enum Group0Error {
     Stopping,
 }
 
+impl Group0Error {
+    /// Whether the change is invalid for the state of the cluster, and so has had no effect.
+    #[must_use]
+    pub fn is_invalid_change(&self) -> bool {
+        match self {
+            Self::InvalidMove(_) | Self::InvalidOperation(_) | Self::Schema(_) => true,
+            Self::Stopping
+            | Self::Unauthorized(_)
+            | Self::TooLarge { .. }
+            | Self::Rejected(_)
+            | Self::QueueTimeout { .. }
+            | Self::Timeout { .. }
+            | Self::Internal(_)
+            | Self::OutcomeUnknown(_) => false,
+        }
+    }
+}
+
 impl From<TableError> for Group0Error {
     fn from(error: TableError) -> Self {
         Self::Internal(error.into())

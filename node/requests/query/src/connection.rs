@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use cql_protocol::Frame;
+use cql_protocol::{Events, Frame};
 use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_coordinator::ShardResponse;
@@ -40,7 +40,6 @@ use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio_util::sync::CancellationToken;
 
-use crate::events::Events;
 use crate::inbound::{Inbound, MemoryPermit};
 use crate::look_ahead::LookAhead;
 use crate::outbound::{Outbound, RequestMeta};

@@ -4,15 +4,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_protocol::{Event, EventTypes};
+use cql_protocol::{Event, EventTypes, Events};
 use tokio::sync::mpsc;
 
 /// Deliveries that may wait for one connection. A connection that falls further behind is closed, because its client would
 /// otherwise believe that it knows the schema.
 const EVENTS_MAX: usize = 256;
-
-/// Events of one cause, such as everything that a change of the schema has changed.
-pub type Events = Arc<[Event]>;
 
 /// The connections of a shard that registered for events.
 #[derive(Clone, Default)]

@@ -58,7 +58,7 @@ pub use clients::Clients;
 pub use connection::{CloseReason, serve};
 pub use counters::{AccessCounters, OpenConnection, RequestCounters};
 pub use cql_plan::KeyLimits;
-pub use events::{EventHub, Events};
+pub use events::EventHub;
 pub use exec::Executor;
 pub use latency::Latencies;
 pub use limits::{QueryLimits, QueryOptions};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_protocol::Event;
+use cql_protocol::{Event, Events};
 use node_api::Startup;
 use node_cluster::{ClusterState, LocalNode};
 use node_config::Config;
@@ -13,7 +13,6 @@ use node_group0::{
 };
 use node_local::SpaceAllocator;
 use node_membership::former_node::FormerNode;
-use node_query::Events;
 use node_rpc::Endpoint;
 use tokio::sync::mpsc;
 

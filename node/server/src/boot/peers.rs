@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cql_protocol::Events;
 use cql_types::{HostId, ShardId, length_usize};
 use node_cluster::{ClusterState, LocalNode, StoredIdentity};
 use node_config::{InternodeCompression, ServerEncryption};
@@ -24,7 +25,6 @@ use node_membership::discovery::{DiscoveryClient, SeedResolver};
 use node_membership::group0_recovery::MemberSlot;
 use node_membership::heartbeats::{HeartbeatTasks, Heartbeats};
 use node_membership::init::wait_for_cluster;
-use node_query::Events;
 use node_rpc::{
     ConnectionOptions, Endpoint, Handlers, Hello, IncomingConnection, Listener, Network, Peers,
     Reply, ServerThreads, echo, verb,

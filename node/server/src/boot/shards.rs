@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_protocol::Events;
 use cql_types::{HostId, ShardId, Space, TableId};
 use node_cluster::{ClusterState, RetainedRange};
 use node_coordinator::{Coordinator, CoordinatorParts, ReadBarrier, VirtualTables};
@@ -13,7 +14,7 @@ use node_env::{Env, Setting, TaskGroup, injected_bug};
 use node_group0::Group0Handle;
 use node_membership::balancer::load;
 use node_membership::decommission;
-use node_query::{EventHub, Events, RequestCounters, Service};
+use node_query::{EventHub, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
 use node_roles::upgrade;
 use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};

@@ -10,10 +10,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_protocol::Events;
 use cql_types::HostId;
 use node_env::injected_bug;
 use node_liveness::{ClientView, HEARTBEAT_INTERVAL, Heartbeat, Phase, Recipient};
-use node_query::Events;
 use node_rpc::{body, verb};
 use tokio::time::{sleep, timeout};
 

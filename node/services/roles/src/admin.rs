@@ -10,8 +10,7 @@ use node_auth::{CidrGroup, CidrGroupChange};
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_env::{Env, Published, offload};
-use node_group0::{Group0Handle, MigrationStep, preview_import};
-use node_membership::from_group0_error;
+use node_group0::{Group0Error, Group0Handle, MigrationStep, preview_import};
 
 use crate::LOGGER;
 use crate::agreement::AgreementQueue;
@@ -159,4 +158,15 @@ pub async fn import_roles(node: RoleAdmin, how: RoleImport) -> Result<ImportedRo
         skipped: report.invalid,
         problems: report.problems,
     })
+}
+
+fn from_group0_error(error: Group0Error) -> AdminError {
+    let why = error.to_string();
+    if matches!(error, Group0Error::Stopping) {
+        AdminError::Stopping
+    } else if error.is_invalid_change() {
+        AdminError::Rejected { why }
+    } else {
+        AdminError::Failed { why }
+    }
 }

@@ -6,7 +6,9 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, ProtocolError, Request};
+use cql_protocol::{
+    Encoder, ErrorBody, ErrorKind, Events, Frame, FrameError, ProtocolError, Request,
+};
 use futures_util::stream::FuturesUnordered;
 use node_coordinator::{Mailbox, ShardResponse};
 use node_env::Deadline;
@@ -16,7 +18,6 @@ use tokio::sync::mpsc;
 
 use crate::client_memory::ClientReservation;
 use crate::client_registry::ClientRegistration;
-use crate::events::Events;
 use crate::exec::{InFlight, Outcome, Reply, needs_offload};
 use crate::inbound::{Inbound, MemoryPermit};
 use crate::login::Credentials;

@@ -4,13 +4,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_protocol::Events;
 use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_coordinator::PeerSchemas;
 use node_env::{NodeClock, Published};
 use node_group0::Reports;
 use node_liveness::{HEARTBEAT_INTERVAL, Heartbeat, Liveness, Phase};
-use node_query::Events;
 use node_rpc::{Endpoint, Peers};
 use node_storage::Storage;
 use node_strong::StrongHandle;

@@ -1,6 +1,6 @@
 //! `system.unsupported_features`, for those who get such an error and can reach only the CQL port.
 
-use cql_shell::plain_text;
+use cql_text::plain_text;
 use system_tables::system::unsupported_features::{Key, Row, insert};
 
 use super::view::{NodeView, Rows, RowsResult};
