@@ -53,7 +53,8 @@ use node_views::checks::losses::may_lack_writes;
 use node_views::{UnsyncedFile, ViewChecks};
 use tokio_util::sync::CancellationToken;
 
-use crate::error::{BootContext as _, spawn_until_stopped};
+use crate::error::BootContext as _;
+use crate::tasks::spawn_until_stopped;
 
 pub use node_liveness::{ClockSkews, Heartbeat, Liveness, Phase};
 pub use node_membership::balancer::BalancerOptions;

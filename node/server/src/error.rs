@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use node_env::TaskGroup;
-
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action}: {why}")]
@@ -26,18 +24,4 @@ impl<T, E: fmt::Display> BootContext<T> for Result<T, E> {
             why: error.to_string(),
         })
     }
-}
-
-/// Starts a task that ends when its group is closed.
-pub(crate) fn spawn_until_stopped(
-    tasks: &TaskGroup,
-    name: &'static str,
-    work: impl Future<Output = ()> + 'static,
-) -> Result<(), BootError> {
-    let stop = tasks.stop_token();
-    tasks
-        .spawn(name, async move {
-            stop.run_until_cancelled_owned(work).await;
-        })
-        .context("start a task")
 }

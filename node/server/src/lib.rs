@@ -34,6 +34,7 @@ mod signals;
 mod sockets;
 mod storage_limits;
 mod systemd;
+mod tasks;
 
 pub use backend_engines::engines;
 pub use boot::requests::{

@@ -12,9 +12,10 @@ use node_query::Clients;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::error::{BootContext as _, BootError, spawn_until_stopped};
+use crate::error::{BootContext as _, BootError};
 use crate::listener::{Accepted, ClientListener};
 use crate::sockets::{ShardAssignment, accept, bind};
+use crate::tasks::spawn_until_stopped;
 
 const ACTION: &str = "listen for CQL clients";
 
@@ -60,7 +61,7 @@ impl NativeTransport {
         };
         acceptor.accept_on(sockets)?;
         let (requests, mut incoming) = mpsc::channel::<Request>(1);
-        spawn_until_stopped(tasks, "accept", async move {
+        let accepting = async move {
             loop {
                 tokio::select! {
                     biased;
@@ -68,7 +69,8 @@ impl NativeTransport {
                     () = &mut acceptor.accepting => {}
                 }
             }
-        })?;
+        };
+        spawn_until_stopped(tasks, "accept", Box::pin(accepting))?;
         Ok(Self(requests))
     }
 

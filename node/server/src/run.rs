@@ -28,7 +28,7 @@ use crate::admin_thread::start_admin_thread;
 use crate::boot::{AdminParts, Control, PROGRAM, Transport, boot_with, start_admin};
 use crate::certificates::watch_client_tls;
 use crate::config_reload::{LiveOptions, ReadConfig, follow_log_level};
-use crate::error::{BootContext as _, BootError, spawn_until_stopped};
+use crate::error::{BootContext as _, BootError};
 use crate::hosts::resolve_hosts;
 use crate::http_ports::HttpPorts;
 use crate::listener::ClientListener;
@@ -41,6 +41,7 @@ use crate::readiness::{announce_ready, log_complete};
 use crate::rest_host_names::rest_host_names;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread, close};
 use crate::sockets::{bind, listen};
+use crate::tasks::spawn_until_stopped;
 use crate::{signals, systemd};
 
 /// How often the node's clock looks at the time of day.
@@ -195,7 +196,7 @@ async fn start(
     let local = running.store().store().clone();
     spawn_until_stopped(&tasks, "group 0", running.run())?;
     if let Some(renewal) = renewal {
-        spawn_until_stopped(&tasks, "client certificate reload", renewal)?;
+        spawn_until_stopped(&tasks, "client certificate reload", Box::pin(renewal))?;
     }
     let queues = Vec::from_iter(shards.iter().map(|shard| shard.connections.clone()));
     let ports = (listener, shard_aware);
@@ -214,8 +215,8 @@ async fn start(
     };
     let admin_api = start_admin(&node, parts, &tasks)?;
     let logging = follow_log_level(&node.config, log_levels);
-    spawn_until_stopped(&tasks, "log level", logging)?;
-    spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
+    spawn_until_stopped(&tasks, "log level", Box::pin(logging))?;
+    spawn_until_stopped(&tasks, "clock", Box::pin(follow_wall(node.env.clone())))?;
     if let Some(guard) = guard {
         guard.serve(node.login_context());
     }

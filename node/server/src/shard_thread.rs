@@ -14,8 +14,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::boot::{Shard, ShardInit};
-use crate::error::{BootError, spawn_until_stopped};
+use crate::error::BootError;
 use crate::listener::{Accepted, ClientListener};
+use crate::tasks::spawn_until_stopped;
 
 /// A connection begins, in a task that only its client relies on.
 pub(crate) const CONNECTION_BEGINS: InjectionPoint = InjectionPoint::new(

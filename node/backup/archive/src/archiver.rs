@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all, join3};
+use futures_util::future::{LocalBoxFuture, join, join_all, join3};
 use node_cluster::ClusterState;
 use node_cluster::backups::{BackupChange, BackupJob, BackupState};
 use node_env::{Env, Published};
@@ -86,7 +86,11 @@ impl Archiver {
     ///
     /// # Cancel safety
     /// Not safe: start again with a new process.
-    pub async fn open(context: ArchiveContext) -> (Archive, Self) {
+    pub fn open(context: ArchiveContext) -> LocalBoxFuture<'static, (Archive, Self)> {
+        Box::pin(Self::open_spool(context))
+    }
+
+    async fn open_spool(context: ArchiveContext) -> (Archive, Self) {
         let (env, storage, published) = (context.env, context.storage, context.published);
         let directory = storage.data_directory().join(SPOOL_DIRECTORY);
         let archive = Archive::new(&env, Spool::new(&env, directory));
@@ -134,7 +138,11 @@ impl Archiver {
     }
 
     /// Never ends. While writes are not archived, it only looks for a timeline in each state.
-    pub async fn run(self) {
+    pub fn run(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.record_and_upload())
+    }
+
+    async fn record_and_upload(self) {
         let Self { turns, uploader } = self;
         let group0 = uploader.group0.clone();
         let recording = join(turns.follow_states(), turns.run());

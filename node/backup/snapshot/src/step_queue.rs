@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_types::ShardId;
+use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
 use node_rpc::{Endpoint, Peers};
 use tokio::sync::{mpsc, oneshot};
@@ -42,7 +43,11 @@ impl StepRouter {
     }
 
     /// Routes steps until the queue is closed.
-    pub async fn run(mut self) {
+    pub fn run(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.route_steps())
+    }
+
+    async fn route_steps(mut self) {
         let (peers, service) = (
             Peers::new(self.endpoint.clone(), ShardId(0)),
             &*self.service,

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use backend::{Engine, Factory, OpenOptions};
 use cql_types::Space;
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, Published, SyncPoint, offload};
@@ -476,7 +477,11 @@ impl Snapshots {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn run_expiry(self: Arc<Self>) {
+    pub fn run_expiry(self: Arc<Self>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.expire_periodically())
+    }
+
+    async fn expire_periodically(self: Arc<Self>) {
         let mut changes = self.kept.subscribe();
         loop {
             while self.manifests.lock().is_empty() {

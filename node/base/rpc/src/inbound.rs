@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use node_env::{Deadline, Published};
+use node_env::{Deadline, Published, TaskGroup};
+use tokio::sync::mpsc;
 
 use crate::client::CALL_OVERHEAD;
 use crate::connection_error::ConnectionError;
@@ -53,6 +54,29 @@ enum AcceptError {
 }
 
 impl Endpoint {
+    /// Serves the connections that come to this thread, each in a task of its own; never ends.
+    ///
+    /// # Cancel safety
+    /// As [`Self::serve`].
+    pub fn serve_all(
+        &self,
+        handlers: Handlers,
+        mut incoming: mpsc::Receiver<IncomingConnection>,
+    ) -> LocalBoxFuture<'static, ()> {
+        let endpoint = self.clone();
+        Box::pin(async move {
+            let handlers = Rc::new(handlers);
+            let connections = TaskGroup::new("internode connections");
+            while let Some(connection) = incoming.recv().await {
+                let (endpoint, handlers) = (endpoint.clone(), Rc::clone(&handlers));
+                let serving = async move { endpoint.serve(connection, handlers).await };
+                if connections.spawn("connection", serving).is_err() {
+                    return;
+                }
+            }
+        })
+    }
+
     /// Serves a connection until it ends, on the thread that it was dispatched to.
     ///
     /// # Cancel safety

@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_env::Deadline;
 use tokio::io::AsyncReadExt as _;
@@ -69,7 +70,15 @@ impl Endpoint {
     ///
     /// # Cancel safety
     /// Connections that have not said yet what they want are closed.
-    pub async fn listen(&self, mut listener: Box<dyn Listener>, threads: ServerThreads) {
+    pub fn listen(
+        &self,
+        listener: Box<dyn Listener>,
+        threads: ServerThreads,
+    ) -> LocalBoxFuture<'_, ()> {
+        Box::pin(self.accept_connections(listener, threads))
+    }
+
+    async fn accept_connections(&self, mut listener: Box<dyn Listener>, threads: ServerThreads) {
         assert!(!threads.shards.is_empty(), "a node has at least one shard");
         let mut pending = FuturesUnordered::new();
         loop {

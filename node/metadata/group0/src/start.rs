@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{LocalNode, SystemTableCache, load, topology_key};
 use node_env::{Deadline, InjectedBugs, Rng, SeededRng, injected_bug};
 use node_local::{LocalFrame, LocalStore};
@@ -61,7 +62,15 @@ pub fn new_host_id(rng: &mut SeededRng) -> HostId {
 ///
 /// # Cancel safety
 /// Not safe: start the node again.
-pub async fn start(
+pub fn start(
+    deps: Group0Deps,
+    versions: &Versions,
+    options: Group0Options,
+) -> LocalBoxFuture<'_, Result<(Group0Task, Group0Handle), StartError>> {
+    Box::pin(create_or_resume(deps, versions, options))
+}
+
+async fn create_or_resume(
     mut deps: Group0Deps,
     versions: &Versions,
     options: Group0Options,

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{HostId, Space, TableId};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{
     ClusterFeature, ClusterState, Drain, LocalNode, LocalProgress, NodeLoad, RetainedRange,
     SpaceAssignment, SystemTableCache,
@@ -268,7 +269,14 @@ impl Group0Task {
     ///
     /// # Cancel safety
     /// Safe: a node that is started again goes on to join.
-    pub async fn join(&mut self, on_wait: impl Fn(String)) -> Result<(), StartError> {
+    pub fn join<'a>(
+        &'a mut self,
+        on_wait: &'a dyn Fn(String),
+    ) -> LocalBoxFuture<'a, Result<(), StartError>> {
+        Box::pin(self.poll_until_joined(on_wait))
+    }
+
+    async fn poll_until_joined(&mut self, on_wait: &dyn Fn(String)) -> Result<(), StartError> {
         let waits = self.runner.published.load().local.join.waits;
         let timeout = self.timeouts.load().change;
         let (mut progress, mut deadline) = (self.group0.progress(), Deadline::after(timeout));
@@ -309,7 +317,11 @@ impl Group0Task {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn catch_up(&mut self, timeout: Duration) -> bool {
+    pub fn catch_up(&mut self, timeout: Duration) -> LocalBoxFuture<'_, bool> {
+        Box::pin(self.pass_barrier(timeout))
+    }
+
+    async fn pass_barrier(&mut self, timeout: Duration) -> bool {
         if !self.has_peers() || self.is_suspended() {
             return true;
         }
@@ -329,17 +341,23 @@ impl Group0Task {
     ///
     /// # Cancel safety
     /// A step may have been taken.
-    pub async fn await_recovery(&mut self) {
-        while self.is_suspended() && !self.runner.env.fail_stop.is_ended() {
-            self.poll(false).await;
-        }
+    pub fn await_recovery(&mut self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            while self.is_suspended() && !self.runner.env.fail_stop.is_ended() {
+                self.poll(false).await;
+            }
+        })
     }
 
     /// Serves changes until every handle is gone or the node has ended.
     ///
     /// # Cancel safety
     /// A change in flight may have been made.
-    pub async fn run(mut self) {
+    pub fn run(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.serve_changes())
+    }
+
+    async fn serve_changes(mut self) {
         self.is_running = true;
         while !self.runner.env.fail_stop.is_ended() && self.poll(true).await {}
         tracing::debug!("group 0 task stopped");

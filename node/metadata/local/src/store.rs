@@ -17,6 +17,7 @@ use std::sync::Arc;
 use cql_mutation::{Mutation, PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Seconds, Space, TableId, WriteTime};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{SystemTableCache, cached_columns};
 use node_storage::{
     LiveRows, LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError,
@@ -160,7 +161,14 @@ impl LocalStore {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn load(
+    pub fn load(
+        store: ShardStore,
+        tables: Vec<LocalTable>,
+    ) -> LocalBoxFuture<'static, Result<(Self, SystemTableCache), LocalStoreError>> {
+        Box::pin(Self::read_tables(store, tables))
+    }
+
+    async fn read_tables(
         store: ShardStore,
         tables: Vec<LocalTable>,
     ) -> Result<(Self, SystemTableCache), LocalStoreError> {

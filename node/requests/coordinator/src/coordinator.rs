@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::{Consistency, HostId, Seconds, ShardId, TableId, Token};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_env::scheduler::Scheduler;
 use node_env::{
@@ -442,8 +443,10 @@ impl Coordinator {
     ///
     /// # Cancel safety
     /// The next start sends those that are not delivered.
-    pub async fn run_view_updates(self: Rc<Self>) {
-        self.view_sender.run().await;
+    pub fn run_view_updates(self: Rc<Self>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.view_sender.run().await;
+        })
     }
 
     /// Logged batches.
@@ -498,8 +501,10 @@ impl Coordinator {
     ///
     /// # Cancel safety
     /// Writes in flight get no response.
-    pub async fn run_write_handlers(self: Rc<Self>) {
-        Rc::clone(&self.writer.in_flight).run().await;
+    pub fn run_write_handlers(self: Rc<Self>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            Rc::clone(&self.writer.in_flight).run().await;
+        })
     }
 
     /// Takes the responses of other shards to replicated reads of single rows, and hands the slow
@@ -507,18 +512,22 @@ impl Coordinator {
     ///
     /// # Cancel safety
     /// Reads in flight may get no response.
-    pub async fn run_read_handlers(self: Rc<Self>) {
-        self.rows.run().await;
+    pub fn run_read_handlers(self: Rc<Self>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.rows.run().await;
+        })
     }
 
     /// For a shard that stops, after its clients: what other replicas have not acknowledged becomes hints on its disk.
     ///
     /// # Cancel safety
     /// As a crash.
-    pub async fn flush_hints(&self) {
-        self.hints.await_stragglers().await;
-        self.writer.in_flight.expire(Deadline::never());
-        self.hints.await_all_stored().await;
+    pub fn flush_hints(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.hints.await_stragglers().await;
+            self.writer.in_flight.expire(Deadline::never());
+            self.hints.await_all_stored().await;
+        })
     }
 
     /// The newest state of the cluster. A later call may return a newer one.

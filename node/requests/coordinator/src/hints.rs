@@ -31,6 +31,8 @@ mod store;
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
+
 pub use backlog::HintBacklog;
 pub use manager::HintManager;
 pub(crate) use manager::{HintQueues, HintReceipt, Retention, lifetime_s};
@@ -41,11 +43,13 @@ impl HintManager {
     ///
     /// # Cancel safety
     /// Hints that are not stored yet are lost; the next start replays the others.
-    pub async fn run(self: Rc<Self>) {
-        tokio::join!(
-            self.store_hints(),
-            self.track_downtimes(),
-            self.replay_queues()
-        );
+    pub fn run(self: Rc<Self>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            tokio::join!(
+                self.store_hints(),
+                self.track_downtimes(),
+                self.replay_queues()
+            );
+        })
     }
 }

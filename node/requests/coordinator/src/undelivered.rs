@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use node_replica::UndeliveredScan;
 use tokio::sync::mpsc;
 
@@ -11,10 +12,10 @@ use crate::coordinator::Coordinator;
 pub fn serve_undelivered(
     coordinator: &Coordinator,
     mut scans: mpsc::Receiver<UndeliveredScan>,
-) -> impl Future<Output = ()> + use<> {
+) -> LocalBoxFuture<'static, ()> {
     let batchlog = Rc::clone(coordinator.batchlog());
     let hints = Rc::clone(coordinator.hints());
-    async move {
+    Box::pin(async move {
         while let Some(pages) = scans.recv().await {
             let scanning = Box::pin(async {
                 batchlog.scan_entries(&pages).await?;
@@ -28,5 +29,5 @@ pub fn serve_undelivered(
             let end = scanned.map(|()| None).map_err(|error| error.to_string());
             drop(pages.send(end).await);
         }
-    }
+    })
 }

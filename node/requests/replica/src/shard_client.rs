@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cql_types::ShardId;
+use futures_util::future::LocalBoxFuture;
 use node_env::scheduler::Scheduler;
 use node_env::{Deadline, FastPaths};
 use slab::Slab;
@@ -259,7 +260,11 @@ impl ShardClient {
     ///
     /// # Cancel safety
     /// Responses that were not handed out are lost; their requests are told at the deadline, if it goes on.
-    pub async fn receive(self: Rc<Self>, responses: ResponseQueue) {
+    pub fn receive(self: Rc<Self>, responses: ResponseQueue) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.dispatch_responses(responses))
+    }
+
+    async fn dispatch_responses(self: Rc<Self>, responses: ResponseQueue) {
         let mut batch = Vec::new();
         let mut tick = pin!(self.tick());
         loop {

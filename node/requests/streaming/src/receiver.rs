@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::{HostId, ShardId, Token, Uuid, WriteTime, length_usize};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterFeature, ClusterState, Completeness, LocalProgress, NodeLoad};
 use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
@@ -139,9 +140,9 @@ impl StreamReceiver {
     ///
     /// # Cancel safety
     /// Safe: the next start streams again.
-    pub fn run(self: Rc<Self>) -> impl Future<Output = ()> {
+    pub fn run(self: Rc<Self>) -> LocalBoxFuture<'static, ()> {
         self.env.injections.register(&[BEFORE_FETCH, BEFORE_IMPORT]);
-        async move {
+        Box::pin(async move {
             let postponed = Postponed::default();
             tokio::join!(
                 self.receive_in_turn(&postponed),
@@ -149,7 +150,7 @@ impl StreamReceiver {
                 self.forget_closed_sessions(),
                 self.expire_exports()
             );
-        }
+        })
     }
 
     async fn receive_in_turn(&self, postponed: &Postponed) {

@@ -14,6 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid, length_usize};
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use node_cluster::{ClusterState, LocalProgress};
@@ -195,7 +196,11 @@ impl GroupHost {
     ///
     /// # Cancel safety
     /// As a crash.
-    pub async fn run(mut self) {
+    pub fn run(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.load_and_serve())
+    }
+
+    async fn load_and_serve(mut self) {
         let stored = loop {
             let read = match self.cx.injections.check(BEFORE_READING) {
                 Ok(()) => log_store::read(&self.cx.replica).await,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::ConnectInfo;
+use futures_util::future::LocalBoxFuture;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -42,22 +43,27 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 ///
 /// # Cancel safety
 /// Dropping it drops all connections.
-pub async fn serve(name: &str, listener: TcpListener, router: Router, stop: CancellationToken) {
-    accept(name, listener, None, router, stop).await;
+pub fn serve(
+    name: &str,
+    listener: TcpListener,
+    router: Router,
+    stop: CancellationToken,
+) -> LocalBoxFuture<'_, ()> {
+    Box::pin(accept(name, listener, None, router, stop))
 }
 
 /// As [`serve`], with TLS.
 ///
 /// # Cancel safety
 /// Dropping it drops all connections.
-pub async fn serve_tls(
+pub fn serve_tls(
     name: &str,
     listener: TcpListener,
     tls: HttpTls,
     router: Router,
     stop: CancellationToken,
-) {
-    accept(name, listener, Some(Rc::new(tls)), router, stop).await;
+) -> LocalBoxFuture<'_, ()> {
+    Box::pin(accept(name, listener, Some(Rc::new(tls)), router, stop))
 }
 
 async fn accept(

@@ -26,7 +26,8 @@ use super::keys::key_source;
 use super::shared::NodeShared;
 use crate::admin::NodeAdmin;
 use crate::admin::config::ConfigAdmin;
-use crate::error::{BootError, spawn_until_stopped};
+use crate::error::BootError;
+use crate::tasks::spawn_until_stopped;
 
 /// What the process adds to a booted node for its administration.
 pub(crate) struct AdminParts<'p> {

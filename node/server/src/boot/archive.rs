@@ -13,7 +13,8 @@ use node_storage::Storage;
 use node_strong::StrongHandle;
 
 use super::group0::StartedGroup0;
-use crate::error::{BootError, spawn_until_stopped};
+use crate::error::BootError;
+use crate::tasks::spawn_until_stopped;
 
 fn describe_schema(state: &ClusterState) -> Vec<u8> {
     encode_document(&Catalog::of_schema(state))
@@ -45,7 +46,7 @@ pub(super) async fn start(
         read_marker,
         unresolved_since,
     };
-    let (archive, archiver) = Box::pin(Archiver::open(context)).await;
-    spawn_until_stopped(tasks, "archive of writes", Box::pin(archiver.run()))?;
+    let (archive, archiver) = Archiver::open(context).await;
+    spawn_until_stopped(tasks, "archive of writes", archiver.run())?;
     Ok(archive)
 }

@@ -19,7 +19,8 @@ use node_views::ViewBuilds;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::shared::NodeShared;
-use crate::error::{BootContext as _, BootError, spawn_until_stopped};
+use crate::error::{BootContext as _, BootError};
+use crate::tasks::spawn_until_stopped;
 
 /// A node works on so many exports or imports at once, and on as many tasks of restores: one for every four shards, within
 /// these bounds.

@@ -10,7 +10,8 @@ use node_env::scheduler::Share;
 use node_expiry::{ExpiryContext, planner, worker};
 
 use super::shared::NodeShared;
-use crate::error::{BootError, spawn_until_stopped};
+use crate::error::BootError;
+use crate::tasks::spawn_until_stopped;
 
 /// The worker takes its turns as a service level with this many of 1,000 shares would.
 const SHARES: u32 = 200;
@@ -36,5 +37,5 @@ pub(super) fn start(
     share.set_weight(SHARES);
     let working = worker::run(context, Rc::clone(coordinator));
     let working = Rc::clone(coordinator.scheduler()).scope(share, working);
-    spawn_until_stopped(tasks, "pages of row expiry", working)
+    spawn_until_stopped(tasks, "pages of row expiry", Box::pin(working))
 }

@@ -66,7 +66,8 @@ pub(super) async fn start(
     let is_joining = !running.has_joined();
     if is_joining && !node_env::injected_bug!(env.bugs, ServeBeforeJoin) {
         tracing::info!("joining the cluster");
-        let joining = running.join(|wait| startup.set_wait(Some(wait)));
+        let on_wait = |wait| startup.set_wait(Some(wait));
+        let joining = running.join(&on_wait);
         joining.await.context("join the cluster")?;
         startup.set_wait(None);
     } else {

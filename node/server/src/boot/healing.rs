@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::{HostId, ShardId};
+use cql_types::ShardId;
 use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 use node_env::{Deadline, Env, Published, TaskGroup, injected_bug};
@@ -15,7 +15,8 @@ use node_rpc::{Endpoint, Handlers, Peers};
 use tokio::time::sleep;
 
 use super::shared::NodeShared;
-use crate::error::{BootError, spawn_until_stopped};
+use crate::error::BootError;
+use crate::tasks::spawn_until_stopped;
 
 /// How long a node that comes back waits for the others to tell it what it has missed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -79,14 +80,17 @@ async fn ask_if_out(env: &Env, published: &Published<ClusterState>, endpoint: &E
 
 /// Keeps a node that is cut off from the Raft leader from answering alone, from this call on.
 pub(super) fn watch_leader_contact(node: &NodeShared, tasks: &TaskGroup) -> Result<(), BootError> {
-    let peers = Peers::new(node.endpoint.clone(), ShardId(0));
+    let peers = Rc::new(Peers::new(node.endpoint.clone(), ShardId(0)));
     let published = Arc::clone(&node.published);
     let believes_peers = !injected_bug!(node.env.bugs, IgnorePeerThatSaysOut);
-    let says_out = async move |host: HostId| {
-        let state = published.load();
-        let answer = says_marked_out(&peers, &state, host, Deadline::after(ASK_DELAY)).await;
-        answer.map(|is_out| is_out && believes_peers)
-    };
+    let says_out: cut_off::SaysOut = Box::new(move |host| {
+        let (peers, published) = (Rc::clone(&peers), Arc::clone(&published));
+        Box::pin(async move {
+            let state = published.load();
+            let answer = says_marked_out(&peers, &state, host, Deadline::after(ASK_DELAY)).await;
+            answer.map(|is_out| is_out && believes_peers)
+        })
+    });
     let watching = cut_off::start(node.balancer_context(), says_out);
     spawn_until_stopped(tasks, "contact with the leader", watching)
 }

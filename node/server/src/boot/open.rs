@@ -14,7 +14,8 @@ use node_snapshot::Snapshots;
 use node_storage::{Storage, StorageOptions};
 
 use super::backups::open_snapshots;
-use crate::error::{BootContext, BootError, spawn_until_stopped};
+use crate::error::{BootContext, BootError};
+use crate::tasks::spawn_until_stopped;
 
 /// A node's opened storage and tables, before it agrees with other nodes.
 pub(super) struct Opened {
@@ -43,7 +44,7 @@ pub(super) async fn open(
         .await
         .context("open the system table store")?;
     tracing::debug!(?report, "replayed the commit log of the system tables");
-    spawn_until_stopped(tasks, "system table store", local_store.run())?;
+    spawn_until_stopped(tasks, "system table store", Box::pin(local_store.run()))?;
     let tables = stored_tables().map(|(space, table)| LocalTable {
         table: Arc::clone(table.schema()),
         space,

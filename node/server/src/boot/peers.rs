@@ -26,8 +26,8 @@ use node_membership::group0_recovery::MemberSlot;
 use node_membership::heartbeats::{HeartbeatTasks, Heartbeats};
 use node_membership::init::wait_for_cluster;
 use node_rpc::{
-    ConnectionOptions, Endpoint, Handlers, Hello, IncomingConnection, Listener, Network, Peers,
-    Reply, ServerThreads, echo, verb,
+    ConnectionOptions, Endpoint, Hello, IncomingConnection, Listener, Network, Peers, Reply,
+    ServerThreads, echo, verb,
 };
 use node_storage::Storage;
 use node_tls::NodeTls;
@@ -37,8 +37,9 @@ use super::group0::check_not_ended;
 use super::identity::check_seed;
 use super::open::Opened;
 use crate::certificates::watch;
-use crate::error::{BootContext as _, BootError, spawn_until_stopped};
+use crate::error::{BootContext as _, BootError};
 use crate::options::NodeOptions;
+use crate::tasks::spawn_until_stopped;
 
 /// Connections of other nodes that may wait for one thread to take them. All nodes dial one that is back at once.
 pub(super) const CONNECTIONS_QUEUED_MAX: usize = 1_024;
@@ -128,25 +129,8 @@ fn tls(
         Ok(tls)
     })
     .context("use server_encryption_options")?;
-    spawn_until_stopped(tasks, "internode certificate reload", renewal)?;
+    spawn_until_stopped(tasks, "internode certificate reload", Box::pin(renewal))?;
     Ok(Some(tls))
-}
-
-/// Answers the connections that come to this thread; never ends.
-pub(super) async fn serve(
-    endpoint: Endpoint,
-    handlers: Handlers,
-    mut incoming: mpsc::Receiver<IncomingConnection>,
-) {
-    let handlers = Rc::new(handlers);
-    let connections = TaskGroup::new("internode connections");
-    while let Some(connection) = incoming.recv().await {
-        let (endpoint, handlers) = (endpoint.clone(), Rc::clone(&handlers));
-        let serving = async move { endpoint.serve(connection, handlers).await };
-        if connections.spawn("connection", serving).is_err() {
-            return;
-        }
-    }
 }
 
 /// The control thread's internode RPC.
@@ -240,12 +224,12 @@ impl ControlRpc {
                 Reply::Now(response.map(Bytes::from).map_err(|bad| bad.to_string()))
             });
         let (control, incoming) = mpsc::channel(CONNECTIONS_QUEUED_MAX);
-        let serving = serve(endpoint.clone(), handlers, incoming);
+        let serving = endpoint.serve_all(handlers, incoming);
         spawn_until_stopped(tasks, "internode connections", serving)?;
         if let Some(listener) = listener {
             let (endpoint, threads) = (endpoint.clone(), ServerThreads { control, shards });
             let receiving = async move { endpoint.listen(listener, threads).await };
-            spawn_until_stopped(tasks, "internode listener", receiving)?;
+            spawn_until_stopped(tasks, "internode listener", Box::pin(receiving))?;
         }
         Ok(Self {
             endpoint: endpoint.clone(),
@@ -344,7 +328,7 @@ impl ControlRpc {
         let tracking = async move {
             tokio::join!(searching, book.follow_topology());
         };
-        spawn_until_stopped(tasks, "address discovery", tracking)
+        spawn_until_stopped(tasks, "address discovery", Box::pin(tracking))
     }
 
     pub(super) fn heartbeat_tasks(

@@ -9,7 +9,8 @@ use node_repair::{RepairContext, RepairOptions, RepairService};
 use node_rpc::{Handlers, Peers};
 
 use super::shared::NodeShared;
-use crate::error::{BootError, spawn_until_stopped};
+use crate::error::BootError;
+use crate::tasks::spawn_until_stopped;
 
 /// Adds its verb to the handlers.
 pub(super) fn start(

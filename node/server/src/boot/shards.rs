@@ -30,7 +30,8 @@ use super::backups::ShardBackups;
 use super::group0::StartedGroup0;
 use super::peers;
 use super::shared::NodeShared;
-use crate::error::{BootContext, BootError, spawn_until_stopped};
+use crate::error::{BootContext, BootError};
+use crate::tasks::{scheduled, spawn_until_stopped};
 
 /// Schema changes, with all their events, that may wait for one shard.
 const EVENTS_MAX: usize = 1_024;
@@ -204,7 +205,7 @@ impl ShardInit {
         let store = shared.storage.open_shard(inbox.number, replayed);
         let name = format!("shard {}", inbox.number);
         let tasks = Rc::new(TaskGroup::vital(&name, &env.fail_stop));
-        spawn_until_stopped(&tasks, "store", store.run())?;
+        spawn_until_stopped(&tasks, "store", Box::pin(store.run()))?;
         let states = shared.published.subscribe();
         let replica = Rc::new(Replica::new(
             inbox.number,
@@ -263,16 +264,17 @@ impl ShardInit {
         spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;
         let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
         let answers = super::healing::start_delivery(&shared, &coordinator, answers, &tasks)?;
-        let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
+        let serving_peers = shared.endpoint.serve_all(answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();
         let hub = events.clone();
         let mut event_queue = inbox.events;
-        spawn_until_stopped(&tasks, "events", async move {
+        let forwarding = async move {
             while let Some(events) = event_queue.recv().await {
                 hub.send(&events);
             }
-        })?;
+        };
+        spawn_until_stopped(&tasks, "events", Box::pin(forwarding))?;
         let service = Service::new(
             &shared.clients,
             Rc::clone(&coordinator),
@@ -316,7 +318,6 @@ fn group_host(
     })
 }
 
-/// Each takes its turns as a service level with all shares would.
 fn spawn_background_work(
     shared: &NodeShared,
     coordinator: &Rc<Coordinator>,
@@ -325,7 +326,6 @@ fn spawn_background_work(
     let reads = Rc::clone(coordinator).run_read_handlers();
     spawn_until_stopped(tasks, "reads from replicas", reads)?;
     super::expiry::start(shared, coordinator, tasks)?;
-    let scheduler = || Rc::clone(coordinator.scheduler());
     if coordinator.shard() == ShardId(0) {
         shared.env.injections.register(&[upgrade::BEFORE_COPY]);
         let upgrading = upgrade::run(shared.role_upgrade_context(), Rc::clone(coordinator));
@@ -341,17 +341,17 @@ fn spawn_background_work(
     spawn_until_stopped(
         tasks,
         "batchlog replay",
-        scheduler().scope(Arc::default(), Rc::clone(coordinator.batchlog()).run()),
+        scheduled(coordinator, Rc::clone(coordinator.batchlog()).run()),
     )?;
     spawn_until_stopped(
         tasks,
         "hints",
-        scheduler().scope(Arc::default(), Rc::clone(coordinator.hints()).run()),
+        scheduled(coordinator, Rc::clone(coordinator.hints()).run()),
     )?;
     spawn_until_stopped(
         tasks,
         "Paxos",
-        scheduler().scope(Arc::default(), Rc::clone(coordinator.paxos()).run()),
+        scheduled(coordinator, Rc::clone(coordinator.paxos()).run()),
     )?;
     spawn_until_stopped(
         tasks,
@@ -360,17 +360,9 @@ fn spawn_background_work(
     )?;
     if coordinator.shard() == ShardId(0) {
         let measuring = shared.recall.clone().serve(Rc::clone(coordinator));
-        spawn_until_stopped(
-            tasks,
-            "index recall",
-            scheduler().scope(Arc::default(), measuring),
-        )?;
+        spawn_until_stopped(tasks, "index recall", scheduled(coordinator, measuring))?;
         let building = builds::run(shared.view_build_context(), Rc::clone(coordinator));
-        spawn_until_stopped(
-            tasks,
-            "view builds",
-            scheduler().scope(Arc::default(), building),
-        )?;
+        spawn_until_stopped(tasks, "view builds", scheduled(coordinator, building))?;
         spawn_until_stopped(
             tasks,
             "decommission",
@@ -380,7 +372,7 @@ fn spawn_background_work(
         spawn_until_stopped(
             tasks,
             "requested view checks",
-            scheduler().scope(Arc::default(), checks),
+            scheduled(coordinator, checks),
         )?;
         let checks = automatic::run(
             shared.view_check_context(),
@@ -390,7 +382,7 @@ fn spawn_background_work(
         spawn_until_stopped(
             tasks,
             "automatic view checks",
-            scheduler().scope(Arc::default(), checks),
+            scheduled(coordinator, checks),
         )?;
     }
     Ok(())

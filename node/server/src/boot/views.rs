@@ -9,22 +9,21 @@ use node_rpc::Handlers;
 use node_views::{builds, checks};
 
 use super::shared::NodeShared;
-use crate::error::{BootError, spawn_until_stopped};
+use crate::error::BootError;
+use crate::tasks::{scheduled, spawn_until_stopped};
 
-/// Adds the verb of view checks to the handlers. Each worker takes its turns as a service level with
-/// all shares would.
+/// Adds the verb of view checks to the handlers.
 pub(super) fn start(
     node: &NodeShared,
     coordinator: &Rc<Coordinator>,
     handlers: Handlers,
     tasks: &TaskGroup,
 ) -> Result<Handlers, BootError> {
-    let scheduler = || Rc::clone(coordinator.scheduler());
     let building = builds::worker::run(node.view_build_context(), Rc::clone(coordinator));
-    let building = scheduler().scope(Arc::default(), building);
+    let building = scheduled(coordinator, building);
     spawn_until_stopped(tasks, "pages of view builds", building)?;
     let checking = checks::worker::run(node.view_check_context(), Rc::clone(coordinator));
-    let checking = scheduler().scope(Arc::default(), checking);
+    let checking = scheduled(coordinator, checking);
     spawn_until_stopped(tasks, "rounds of view checks", checking)?;
     Ok(checks::worker::register_handlers(
         Arc::clone(&node.view_checks),

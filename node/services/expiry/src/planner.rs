@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cql_schema::{Schema, Table};
 use cql_types::{HostId, TableId, Token};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, TabletMap, TokenRanges};
 use node_coordinator::Coordinator;
 use node_env::task_manager::{Abortable, Progress, Task};
@@ -43,7 +44,11 @@ struct PlannedTable {
 }
 
 /// Plans the scans of the whole node. It runs on one shard, and never ends.
-pub async fn run(node: ExpiryContext, coordinator: Rc<Coordinator>) {
+pub fn run(node: ExpiryContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(plan_scans(node, coordinator))
+}
+
+async fn plan_scans(node: ExpiryContext, coordinator: Rc<Coordinator>) {
     let mut states = node.published.subscribe();
     let mut schema = Schema::empty(cql_types::Uuid::nil());
     let mut tables = BTreeMap::<TableId, PlannedTable>::new();

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_mutation::{ColumnSet, PageLimit, Partitions, Position, ReadCommand, Statics};
 use cql_types::{Consistency, TableId};
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt as _};
 use node_coordinator::Coordinator;
 use node_env::Stopwatch;
@@ -37,7 +38,11 @@ const STEP_MIN: Duration = Duration::from_millis(2);
 
 /// Scans one page of each table in turn, so that a large table does not delay a small one. It runs
 /// on every shard, and never ends.
-pub async fn run(node: ExpiryContext, coordinator: Rc<Coordinator>) {
+pub fn run(node: ExpiryContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(scan_pages(node, coordinator))
+}
+
+async fn scan_pages(node: ExpiryContext, coordinator: Rc<Coordinator>) {
     let (shard, clock) = (coordinator.shard(), &node.env.clock);
     loop {
         // The planner repeats this while any scan is unfinished.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_cluster::backups::BackupState;
 use node_env::Published;
@@ -54,7 +55,11 @@ impl BackupKeys {
     }
 
     /// Rekeys the location of a node that has started with several keys, since a start rotates too. It ends when that is done.
-    pub async fn rekey_after_start(self) {
+    pub fn rekey_after_start(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.rekey_with_retries())
+    }
+
+    async fn rekey_with_retries(self) {
         if !self.repositories.has_older_keys() {
             return;
         }

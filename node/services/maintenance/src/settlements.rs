@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::ShardId;
+use futures_util::future::LocalBoxFuture;
 use node_coordinator::Coordinator;
 use node_snapshot::{BackupService, Settlement};
 use tokio::sync::mpsc;
@@ -14,11 +15,11 @@ pub fn serve_settlements(
     service: Arc<BackupService>,
     coordinator: &Coordinator,
     mut settlements: mpsc::Receiver<Settlement>,
-) -> impl Future<Output = ()> + use<> {
+) -> LocalBoxFuture<'static, ()> {
     let paxos = Rc::clone(coordinator.paxos());
     // One shard can make the Raft groups of all shards catch up.
     let strong = (coordinator.shard() == ShardId(0)).then(|| Rc::clone(coordinator.strong()));
-    async move {
+    Box::pin(async move {
         while let Some((tables, done)) = settlements.recv().await {
             let mut result = Ok(());
             for table in tables {
@@ -37,5 +38,5 @@ pub fn serve_settlements(
             }
             let _is_awaited = done.send(result);
         }
-    }
+    })
 }

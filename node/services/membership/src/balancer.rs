@@ -12,6 +12,7 @@ mod rollbacks;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::spawn::offload;
 use node_env::{Deadline, Env, Published, Stopwatch};
@@ -121,7 +122,11 @@ impl BalancerContext {
 }
 
 /// Plans and commits tablet moves whenever this node leads group 0; never ends.
-pub async fn run(node: BalancerContext) {
+pub fn run(node: BalancerContext) -> LocalBoxFuture<'static, ()> {
+    Box::pin(plan_and_commit(node))
+}
+
+async fn plan_and_commit(node: BalancerContext) {
     let (mut states, mut down) = (node.published.subscribe(), node.liveness.down.subscribe());
     let (mut loads, mut options) = (
         node.group0.reports().loads.subscribe(),

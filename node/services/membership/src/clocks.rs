@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_env::{Env, Published};
 use node_group0::Group0Handle;
@@ -70,7 +71,11 @@ pub async fn check_at_start(node: &ClockContext, is_member: bool) {
 }
 
 /// Stores the node's time when that is due, and gives up the lead of group 0 while the clock is outvoted; never ends.
-pub async fn run_maintenance(node: ClockContext) {
+pub fn run_maintenance(node: ClockContext) -> LocalBoxFuture<'static, ()> {
+    Box::pin(maintain(node))
+}
+
+async fn maintain(node: ClockContext) {
     let store = async {
         let mut has_failed = false;
         loop {

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_api::AdminError;
 use node_archive::Archive;
 use node_cluster::{ClusterState, LocalProgress, RetainedRange};
@@ -205,7 +206,11 @@ async fn await_only_copies(node: &DecommissionContext, coordinator: &Coordinator
 
 /// Waits until all tablets have left the node, and then lets it leave. It runs on one shard, and
 /// never ends.
-pub async fn run(node: DecommissionContext, coordinator: Rc<Coordinator>) {
+pub fn run(node: DecommissionContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(leave_when_empty(node, coordinator))
+}
+
+async fn leave_when_empty(node: DecommissionContext, coordinator: Rc<Coordinator>) {
     let mut states = node.published.subscribe();
     let host = states.load().local.host_id;
     while states.load().topology.nodes.get(&host).map(|own| own.state)

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, timeuuid_micros};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterNode, ClusterState, NodeMap, SystemTableCache};
 use node_env::{Deadline, Env, Published, injected_bug};
 use node_group0::recovery::{Id, Markers};
@@ -41,7 +42,25 @@ pub struct DirectoryGuard {
 
 impl DirectoryGuard {
     /// Tells the endpoint what the directory remembers. Before any connection.
-    pub async fn load(
+    pub fn load<'a>(
+        env: &'a Env,
+        force_start: Option<&'a str>,
+        store: &'a LocalStore,
+        system_cache: &'a mut SystemTableCache,
+        raft_loss: &'a mut RaftLossFile,
+        endpoint: &'a Endpoint,
+    ) -> LocalBoxFuture<'a, Result<Self, Box<dyn Error>>> {
+        Box::pin(Self::read_membership(
+            env,
+            force_start,
+            store,
+            system_cache,
+            raft_loss,
+            endpoint,
+        ))
+    }
+
+    async fn read_membership(
         env: &Env,
         force_start: Option<&str>,
         store: &LocalStore,
@@ -71,7 +90,7 @@ impl DirectoryGuard {
     }
 
     /// Records generations, and ends the node if it must not serve.
-    pub fn watch(self, tasks: &HeartbeatTasks) -> impl Future<Output = ()> + use<> {
+    pub fn watch(self, tasks: &HeartbeatTasks) -> LocalBoxFuture<'static, ()> {
         let book = Rc::clone(&tasks.address_book);
         let recorder = Recorder {
             store: self.store.clone(),
@@ -82,9 +101,9 @@ impl DirectoryGuard {
             has_advanced: Rc::clone(&tasks.has_advanced),
             unsaved: BTreeMap::new(),
         };
-        async move {
+        Box::pin(async move {
             tokio::join!(self.check(&book), recorder.run());
-        }
+        })
     }
 
     async fn check(mut self, book: &AddressBook) {

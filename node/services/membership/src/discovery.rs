@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::HostId;
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_api::Startup;
 use node_cluster::SystemTableCache;
@@ -67,7 +67,17 @@ pub struct DiscoveryClient {
 
 impl DiscoveryClient {
     /// Finds a node that belongs to the cluster of this new one; `None` if this one founds it.
-    pub async fn discover(
+    pub fn discover<'a>(
+        &'a self,
+        startup: &'a Startup,
+        env: &'a Env,
+        store: &'a mut LocalStore,
+        system_cache: &'a mut SystemTableCache,
+    ) -> LocalBoxFuture<'a, Result<Option<HostId>, Box<dyn Error>>> {
+        Box::pin(self.find_member(startup, env, store, system_cache))
+    }
+
+    async fn find_member(
         &self,
         startup: &Startup,
         env: &Env,
@@ -169,7 +179,11 @@ impl DiscoveryClient {
     }
 
     /// Corrects the stored addresses of members by the names of the seeds, since all may have moved while this node was down.
-    pub async fn locate(&self, members: &mut [Peer]) {
+    pub fn locate<'a>(&'a self, members: &'a mut [Peer]) -> LocalBoxFuture<'a, ()> {
+        Box::pin(self.correct_addresses(members))
+    }
+
+    async fn correct_addresses(&self, members: &mut [Peer]) {
         if !self.seeds.has_names() {
             return;
         }
@@ -232,7 +246,15 @@ impl DiscoveryClient {
     /// They may also say that this node runs at another address. A copy must not serve then, as its writes would reach nobody.
     ///
     /// In a large cluster only the relays may know either, so with `asks_all` it waits for every member.
-    pub async fn ping_members(&self, members: &[Peer], asks_all: bool) -> Result<(), String> {
+    pub fn ping_members<'a>(
+        &'a self,
+        members: &'a [Peer],
+        asks_all: bool,
+    ) -> LocalBoxFuture<'a, Result<(), String>> {
+        Box::pin(self.ping_until_unique(members, asks_all))
+    }
+
+    async fn ping_until_unique(&self, members: &[Peer], asks_all: bool) -> Result<(), String> {
         let give_up_at = Deadline::after(DUPLICATE_TIMEOUT);
         while let Some(duplicate) = self.ping(members, asks_all).await {
             if give_up_at.has_passed() {
@@ -266,7 +288,16 @@ impl DiscoveryClient {
 
     /// Looks for members that are down at other addresses; never ends. One that has moved calls the others, but when all have, as
     /// containers do, only the names of the seeds are left.
-    pub async fn track_address_changes(
+    pub fn track_address_changes(
+        self,
+        env: Env,
+        down: Published<BTreeSet<HostId>>,
+        reports: Reports,
+    ) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.search_moved_members(env, down, reports))
+    }
+
+    async fn search_moved_members(
         self,
         env: Env,
         down: Published<BTreeSet<HostId>>,

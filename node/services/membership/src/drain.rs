@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_api::{AdminError, Membership};
 use node_archive::Archive;
 use node_cluster::ClusterState;
@@ -54,16 +55,18 @@ pub async fn left(group0: Group0Handle) {
 }
 
 /// Tells the other nodes to send nothing new, and lets one of them lead.
-pub async fn announce_stop(node: &DrainContext) {
-    node.liveness.phase.publish(Phase::Stopping);
-    // Alone it leads nobody; of several, another one takes over, or is elected later.
-    let has_peers = node.published.load().topology.present().nth(1).is_some();
-    if has_peers
-        && !*node.group0.reports().has_left.load()
-        && let Err(error) = node.group0.step_down(STEP_DOWN_TIMEOUT).await
-    {
-        tracing::info!(target: LOGGER, %error, "failed to transfer Raft leadership; the other nodes will elect a leader");
-    }
+pub fn announce_stop(node: &DrainContext) -> LocalBoxFuture<'_, ()> {
+    Box::pin(async move {
+        node.liveness.phase.publish(Phase::Stopping);
+        // Alone it leads nobody; of several, another one takes over, or is elected later.
+        let has_peers = node.published.load().topology.present().nth(1).is_some();
+        if has_peers
+            && !*node.group0.reports().has_left.load()
+            && let Err(error) = node.group0.step_down(STEP_DOWN_TIMEOUT).await
+        {
+            tracing::info!(target: LOGGER, %error, "failed to transfer Raft leadership; the other nodes will elect a leader");
+        }
+    })
 }
 
 /// Drains the node in a task of its own, which goes on if the operator stops waiting.
@@ -79,7 +82,7 @@ impl Drainer {
         node: DrainContext,
         stops_cql: CancellationToken,
         closed: Vec<CancellationToken>,
-    ) -> (Self, impl Future<Output = ()>) {
+    ) -> (Self, LocalBoxFuture<'static, ()>) {
         let (requests, mut incoming) = mpsc::channel(1);
         let drainer = Self {
             requests,
@@ -95,7 +98,7 @@ impl Drainer {
             // The task is vital: it must not end before the node.
             std::future::pending().await
         };
-        (drainer, task)
+        (drainer, Box::pin(task))
     }
 
     /// Whether a drain has succeeded.

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cql_types::HostId;
+use futures_util::future::LocalBoxFuture;
 use node_cluster::SystemTableCache;
 use node_env::{Deadline, Env, InjectionPoint, Published};
 use node_group0::Group0Handle;
@@ -93,7 +94,7 @@ impl RecoveryService {
     }
 
     /// Responds to the other members from this call on. The future never ends.
-    pub fn start(self, group0: &Group0Handle) -> impl Future<Output = ()> + use<> {
+    pub fn start(self, group0: &Group0Handle) -> LocalBoxFuture<'static, ()> {
         let member = Rc::clone(self.slot.0.get_or_init(|| {
             Rc::new(Member {
                 id: self.id,
@@ -108,9 +109,9 @@ impl RecoveryService {
             })
         }));
         let requests = self.requests;
-        async move {
+        Box::pin(async move {
             tokio::join!(run(&member), operator_requests::serve(&member, requests));
-        }
+        })
     }
 }
 

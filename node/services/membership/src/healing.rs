@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterFeature, ClusterState, PurgeHold};
 use node_env::Deadline;
 use node_env::spawn::offload;
@@ -30,7 +31,11 @@ const PERIOD: Duration = Duration::from_millis(500);
 const SLOW_PERIOD: Duration = Duration::from_secs(5);
 
 /// Follows the cluster; never ends. It sleeps while all nodes are up.
-pub async fn run(node: BalancerContext) {
+pub fn run(node: BalancerContext) -> LocalBoxFuture<'static, ()> {
+    Box::pin(follow_cluster(node))
+}
+
+async fn follow_cluster(node: BalancerContext) {
     let (mut states, mut down) = (node.published.subscribe(), node.liveness.down.subscribe());
     let (mut options, mut watch) = (node.balancing.subscribe(), Watch::default());
     loop {

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use cql_protocol::Events;
 use cql_types::HostId;
+use futures_util::future::LocalBoxFuture;
 use node_env::injected_bug;
 use node_liveness::{ClientView, HEARTBEAT_INTERVAL, Heartbeat, Phase, Recipient};
 use node_rpc::{body, verb};
@@ -29,16 +30,18 @@ const JUDGMENT_GAP: Duration = Duration::from_millis(50);
 
 impl HeartbeatTasks {
     /// Runs all its tasks; never ends.
-    pub async fn run(self) {
-        let this = Rc::new(self);
-        this.heartbeats.tasks.get_or_init(|| Rc::downgrade(&this));
-        tokio::join!(
-            this.send_heartbeats(),
-            this.monitor_heartbeats(),
-            this.compare_clocks(),
-            this.suspect_silent_peers(),
-            this.relay_heartbeats()
-        );
+    pub fn run(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            let this = Rc::new(self);
+            this.heartbeats.tasks.get_or_init(|| Rc::downgrade(&this));
+            tokio::join!(
+                this.send_heartbeats(),
+                this.monitor_heartbeats(),
+                this.compare_clocks(),
+                this.suspect_silent_peers(),
+                this.relay_heartbeats()
+            );
+        })
     }
 
     /// Sends heartbeats to the nodes for which no relay does it; never ends.

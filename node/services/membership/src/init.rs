@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use cql_types::HostId;
+use futures_util::future::LocalBoxFuture;
 use node_api::{InitRequest, Startup};
 use node_env::{Backoff, Deadline, Env};
 use node_group0::InitState;
@@ -36,7 +37,25 @@ const CALLER_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// # Cancel safety
 /// Not safe: start the node again.
-pub async fn wait_for_cluster(
+pub fn wait_for_cluster<'a>(
+    client: &'a DiscoveryClient,
+    membership: &'a Membership,
+    env: &'a Env,
+    startup: &'a Startup,
+    has_begun_join: bool,
+    may_create: Result<(), String>,
+) -> LocalBoxFuture<'a, Option<HostId>> {
+    Box::pin(await_init_or_member(
+        client,
+        membership,
+        env,
+        startup,
+        has_begun_join,
+        may_create,
+    ))
+}
+
+async fn await_init_or_member(
     client: &DiscoveryClient,
     membership: &Membership,
     env: &Env,

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_api::Task;
 use node_env::offload;
 use node_liveness::Phase;
@@ -100,12 +101,14 @@ impl HealthMonitor {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn watch(self) {
-        tokio::join!(
-            self.log_faults(),
-            self.follow_data(),
-            stalls::watch(&self.node)
-        );
+    pub fn watch(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            tokio::join!(
+                self.log_faults(),
+                self.follow_data(),
+                stalls::watch(&self.node)
+            );
+        })
     }
 
     /// Notes when tablets begin to lack something, whether or not anybody asks. Control must not look at all tablets itself.

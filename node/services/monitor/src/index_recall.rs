@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use node_api::{AdminError, IndexRecall, RecallRequest};
 use node_coordinator::{Coordinator, measure_recall};
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -39,7 +40,11 @@ impl RecallQueue {
     }
 
     /// Serves the requests on a shard; never ends.
-    pub async fn serve(self, coordinator: Rc<Coordinator>) {
+    pub fn serve(self, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.serve_requests(coordinator))
+    }
+
+    async fn serve_requests(self, coordinator: Rc<Coordinator>) {
         while let Some((request, mut response)) = self.receiver.lock().await.recv().await {
             tokio::select! {
                 biased;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use backend::Health;
 use cql_types::ShardId;
+use futures_util::future::LocalBoxFuture;
 use node_api::{LevelStatus, Mode, NodeStatus, ShardStatus};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Metric, Published, metrics, offload};
@@ -51,11 +52,13 @@ pub struct LocalStatus {
 
 impl LocalStatus {
     /// Publishes the status of the store once a second; never ends.
-    pub async fn report(store: ShardStore, status: Published<Self>) {
-        loop {
-            status.publish(Self::from(&store));
-            tokio::time::sleep(STATUS_PERIOD).await;
-        }
+    pub fn report(store: ShardStore, status: Published<Self>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                status.publish(Self::from(&store));
+                tokio::time::sleep(STATUS_PERIOD).await;
+            }
+        })
     }
 }
 

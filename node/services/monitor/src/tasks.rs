@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use cql_schema::Replication;
 use cql_types::{TableId, Token, Uuid};
+use futures_util::future::LocalBoxFuture;
 use node_api::{AdminError, Progress, Task, TaskModule, TaskState};
 use node_cluster::{
     ClusterNode, ClusterState, NodeMap, StreamPlan, Tablet, TabletReplica, Tablets,
@@ -114,8 +115,10 @@ impl TaskLog {
     }
 
     /// Follows the states of the cluster, the attached indexes and the backups; never ends.
-    pub async fn watch(self) {
-        tokio::join!(self.watch_states(), self.poll(), self.follow_encryption());
+    pub fn watch(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            tokio::join!(self.watch_states(), self.poll(), self.follow_encryption());
+        })
     }
 
     /// Runs an operator's command as a task of the module `compaction`.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_api::{AdminError, EncryptionStatus, UnencryptedData};
 use node_env::{Env, Metric, Published, metrics, offload};
 use node_snapshot::Snapshots;
@@ -56,12 +57,14 @@ impl EncryptionMonitor {
     }
 
     /// Keeps the health and the metrics up to date; never ends.
-    pub async fn keep_scanning(self) {
-        loop {
-            let status = self.scan().await;
-            let is_done = status.is_ok_and(|status| status.unencrypted.is_empty());
-            tokio::time::sleep(if is_done { IDLE_PERIOD } else { BUSY_PERIOD }).await;
-        }
+    pub fn keep_scanning(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                let status = self.scan().await;
+                let is_done = status.is_ok_and(|status| status.unencrypted.is_empty());
+                tokio::time::sleep(if is_done { IDLE_PERIOD } else { BUSY_PERIOD }).await;
+            }
+        })
     }
 
     /// What `/health` says while something is in the clear.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::Space;
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_env::{Env, Published, offload};
 use node_storage::{SpaceRange, Storage, StorageError};
@@ -28,7 +29,11 @@ pub struct DamageContext {
 }
 
 /// Has new damage isolated, and forgets the losses of dropped data and the repair marks of lost ranges; never ends.
-pub async fn run(node: DamageContext) {
+pub fn run(node: DamageContext) -> LocalBoxFuture<'static, ()> {
+    Box::pin(release_periodically(node))
+}
+
+async fn release_periodically(node: DamageContext) {
     let mut last_error = None;
     loop {
         tokio::time::sleep(PERIOD).await;

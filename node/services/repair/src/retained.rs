@@ -88,7 +88,16 @@ pub async fn is_marked_out(peers: &Peers, state: &ClusterState, deadline: Deadli
 ///
 /// # Cancel safety
 /// Safe.
-pub async fn says_marked_out(
+pub fn says_marked_out<'a>(
+    peers: &'a Peers,
+    state: &'a ClusterState,
+    host: HostId,
+    deadline: Deadline,
+) -> LocalBoxFuture<'a, Option<bool>> {
+    Box::pin(ask_standing(peers, state, host, deadline))
+}
+
+async fn ask_standing(
     peers: &Peers,
     state: &ClusterState,
     host: HostId,

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use node_api::AdminError;
 use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
@@ -38,7 +39,11 @@ impl AgreementQueue {
     }
 
     /// Serves the requests on a shard, and never ends.
-    pub async fn serve(self, coordinator: Rc<Coordinator>) {
+    pub fn serve(self, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.serve_requests(coordinator))
+    }
+
+    async fn serve_requests(self, coordinator: Rc<Coordinator>) {
         while let Some(waiter) = self.receiver.lock().await.recv().await {
             let agreement = coordinator.schema_agreement();
             let nodes = agreement.wait(ClusterState::newest_change).await;

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use node_api::{AuditEntry, AuthError, Credentials, Guard};
 use node_auth::User;
 use node_cluster::ClusterState;
@@ -280,7 +280,11 @@ impl Guard for RestGuard {
 
 impl AuditQueue {
     /// Stores the records, on the shard of the coordinator.
-    pub async fn store(mut self, coordinator: Rc<Coordinator>) {
+    pub fn store(self, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.store_records(coordinator))
+    }
+
+    async fn store_records(mut self, coordinator: Rc<Coordinator>) {
         while let Some(Queued {
             record,
             ttl,

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_auth::password::{DEFAULT_SUPERUSER, SaltedHash, plain};
 use node_auth::{Access, AccessChange};
 use node_cluster::ClusterState;
@@ -81,7 +82,14 @@ fn hash_of_file(name: &str, path: &Path) -> Result<SaltedHash, String> {
 }
 
 /// Makes it unless there are roles, and warns of a missing authenticator or authorizer, or the password that everybody knows.
-pub async fn ensure(node: SuperuserContext, superuser: Option<AccessChange>) {
+pub fn ensure(
+    node: SuperuserContext,
+    superuser: Option<AccessChange>,
+) -> LocalBoxFuture<'static, ()> {
+    Box::pin(create_or_warn(node, superuser))
+}
+
+async fn create_or_warn(node: SuperuserContext, superuser: Option<AccessChange>) {
     let Some(superuser) = superuser else {
         until(&node, Access::has_roles).await;
         tracing::warn!(target: LOGGER, "{ROLES_IGNORED}");

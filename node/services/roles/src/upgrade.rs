@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_config::{Authenticator, Config};
 use node_coordinator::Coordinator;
@@ -36,7 +37,11 @@ pub struct RoleUpgradeContext {
 }
 
 /// Copies the rows whenever this node leads during the upgrade; ends once the cluster is at version 2.
-pub async fn run(node: RoleUpgradeContext, coordinator: Rc<Coordinator>) {
+pub fn run(node: RoleUpgradeContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(copy_until_done(node, coordinator))
+}
+
+async fn copy_until_done(node: RoleUpgradeContext, coordinator: Rc<Coordinator>) {
     coordinator
         .await_state(|state| state.access.upgrade_state() != UpgradeState::NotUpgraded)
         .await;

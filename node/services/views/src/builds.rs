@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::TableId;
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, NodeViewBuild, TokenRanges};
 use node_coordinator::Coordinator;
 use node_env::task_manager::Progress;
@@ -64,7 +65,11 @@ struct LocalBuild {
 }
 
 /// Plans and reports the builds of the views that are not built yet. It runs on one shard, and never ends.
-pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
+pub fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(plan_and_report(node, coordinator))
+}
+
+async fn plan_and_report(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
     let mut states = node.published.subscribe();
     let mut builds = BTreeMap::<TableId, LocalBuild>::new();
     loop {

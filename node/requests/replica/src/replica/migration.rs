@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::{TableId, Token};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_env::{InjectionPoint, injected_bug};
 use node_storage::SpaceRange;
 
@@ -38,7 +38,14 @@ impl Replica {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn run_migrations(self: Rc<Self>, shard_client: Rc<ShardClient>) {
+    pub fn run_migrations(
+        self: Rc<Self>,
+        shard_client: Rc<ShardClient>,
+    ) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.follow_pending_tablets(shard_client))
+    }
+
+    async fn follow_pending_tablets(self: Rc<Self>, shard_client: Rc<ShardClient>) {
         let mut states = self.states.borrow().clone();
         loop {
             while self.pending_tablets.borrow().any_pending() {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use std::vec::Drain;
 
 use cql_types::ShardId;
+use futures_util::future::LocalBoxFuture;
 use node_env::{Deadline, Stopwatch, TaskGroup};
 use node_storage::{LogError, LogPosition};
 use tokio::task::yield_now;
@@ -76,7 +77,16 @@ impl Drop for Responder {
 ///
 /// # Cancel safety
 /// Requests that were taken out of the queue are lost; their senders are told.
-pub async fn serve_shards(
+pub fn serve_shards(
+    replica: Rc<Replica>,
+    shard_client: Rc<ShardClient>,
+    queue: RequestQueue,
+    tasks: Rc<TaskGroup>,
+) -> LocalBoxFuture<'static, ()> {
+    Box::pin(serve_queue(replica, shard_client, queue, tasks))
+}
+
+async fn serve_queue(
     replica: Rc<Replica>,
     shard_client: Rc<ShardClient>,
     queue: RequestQueue,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_types::{CdcStream, TableId};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, Completeness, NodeLoad, TabletMap};
 use node_env::spawn::offload;
 use node_env::{Env, Published};
@@ -54,7 +55,11 @@ pub fn free_space(env: &Env, storage: &Storage) -> FreeSpace {
 }
 
 /// Reports at every interval, and when a stream has failed. Never ends.
-pub async fn run(node: LoadContext) {
+pub fn run(node: LoadContext) -> LocalBoxFuture<'static, ()> {
+    Box::pin(report_periodically(node))
+}
+
+async fn report_periodically(node: LoadContext) {
     let reports = node.group0.reports();
     let (mut progress, mut options) = (reports.progress.subscribe(), node.balancing.subscribe());
     // The count of ingests at the last sample: without one, no table has changed.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, ShardId, TableId, Token};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::{
     ClusterFeature, ClusterState, LoadProfile, Measure, ProfileChange, load_profiles,
 };
@@ -176,7 +176,11 @@ fn bytes(
 }
 
 /// Takes a round of reports at every interval while this node leads group 0; never ends.
-pub async fn run(node: ProfileContext) {
+pub fn run(node: ProfileContext) -> LocalBoxFuture<'static, ()> {
+    Box::pin(take_rounds(node))
+}
+
+async fn take_rounds(node: ProfileContext) {
     let (mut options, mut history) = (node.balancing.subscribe(), LoadHistory::default());
     // Only a leader keeps connections for the reports.
     let mut peers = None;

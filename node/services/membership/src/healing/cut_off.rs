@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{Deadline, NodeClock, injected_bug};
 use node_liveness::Heartbeat;
@@ -69,13 +69,12 @@ fn time_left(node: &BalancerContext, state: &ClusterState, timeout: Duration) ->
     timeout.saturating_sub(Duration::from_micros(age.try_into().unwrap_or(0)))
 }
 
+/// Asks a peer whether this node is marked out, and returns `None` without an answer.
+pub type SaysOut = Box<dyn Fn(HostId) -> LocalBoxFuture<'static, Option<bool>>>;
+
 /// Judges a node that is about to serve at once, and returns the work of following it, which never
-/// ends. `says_out` asks a peer whether this node is marked out, and returns `None` without an
-/// answer.
-pub fn start(
-    node: BalancerContext,
-    says_out: impl AsyncFn(HostId) -> Option<bool>,
-) -> impl Future<Output = ()> {
+/// ends.
+pub fn start(node: BalancerContext, says_out: SaysOut) -> LocalBoxFuture<'static, ()> {
     let state = node.published.load();
     let is_leaderless = node.group0.leader() == HostId::default();
     let timeout = cut_off_timeout(&node, &state).filter(|_| is_leaderless);
@@ -86,7 +85,7 @@ pub fn start(
         }
         Deadline::after(left)
     });
-    follow(node, due, says_out)
+    Box::pin(follow(node, due, says_out))
 }
 
 /// Asks the peers that have not answered yet, and adds those that do not have this node marked out
@@ -94,7 +93,7 @@ pub fn start(
 async fn ask_peers(
     mut peers: Vec<HostId>,
     asked: &mut BTreeSet<HostId>,
-    says_out: &impl AsyncFn(HostId) -> Option<bool>,
+    says_out: &SaysOut,
 ) -> bool {
     peers.retain(|host| !asked.contains(host));
     let ask = async |host: HostId| (host, says_out(host).await);
@@ -105,11 +104,7 @@ async fn ask_peers(
 }
 
 /// `due` is when the timeout of a node that is cut off ends.
-async fn follow(
-    node: BalancerContext,
-    mut due: Option<Deadline>,
-    says_out: impl AsyncFn(HostId) -> Option<bool>,
-) {
+async fn follow(node: BalancerContext, mut due: Option<Deadline>, says_out: SaysOut) {
     let (mut down, mut heartbeats) = (
         node.liveness.down.subscribe(),
         node.liveness.reports.subscribe(),

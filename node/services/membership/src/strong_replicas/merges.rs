@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cql_schema::Table;
 use cql_types::{Uuid, WriteTime};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, InjectionPoint, injected_bug};
 use node_strong::{Freezing, FrozenLog};
@@ -33,9 +33,9 @@ const ASK_INTERVAL: Duration = Duration::from_millis(20);
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The future never ends.
-pub fn run(node: StrongReplicaContext) -> impl Future<Output = ()> {
+pub fn run(node: StrongReplicaContext) -> LocalBoxFuture<'static, ()> {
     node.env.injections.register(&[BEFORE_ENDING]);
-    watch(node)
+    Box::pin(watch(node))
 }
 
 async fn watch(node: StrongReplicaContext) {

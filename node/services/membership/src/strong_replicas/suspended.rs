@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::Table;
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::{StreamExt as _, stream};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, injected_bug, offload};
@@ -64,11 +64,11 @@ async fn await_merges(node: &StrongReplicaContext) {
 }
 
 /// To be called before the shards start. The future never ends.
-pub fn run(node: StrongReplicaContext, file: RaftLossFile) -> impl Future<Output = ()> {
+pub fn run(node: StrongReplicaContext, file: RaftLossFile) -> LocalBoxFuture<'static, ()> {
     if file.exists {
         node.strong.set_suspects(None);
     }
-    async move {
+    Box::pin(async move {
         if file.exists {
             // The node may have been a member of more groups than its own tables tell.
             while node.group0.read_barrier(TIMEOUT).await.is_err() {
@@ -91,7 +91,7 @@ pub fn run(node: StrongReplicaContext, file: RaftLossFile) -> impl Future<Output
                 give_up(&node, false).await;
             }
         }
-    }
+    })
 }
 
 /// One round over all replicas; returns whether none is suspended.

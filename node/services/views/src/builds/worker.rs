@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cql_schema::{Change, DropIndex, FailedBuild};
 use cql_types::TableId;
+use futures_util::future::LocalBoxFuture;
 use node_coordinator::{BuildError, Coordinator, TablePause};
 use node_env::Stopwatch;
 use node_group0::Author;
@@ -14,7 +15,11 @@ use crate::LOGGER;
 use crate::checks::tasks::operator_name;
 
 /// Builds one page at a time, of whichever part is next. It runs on every shard, and never ends.
-pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
+pub fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(build_pages(node, coordinator))
+}
+
+async fn build_pages(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
     let (queue, builder) = (&node.view_builds.queue, coordinator.view_builder());
     loop {
         let mut next = Some(queue.await_claim().await);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use cql_schema::Table;
 use cql_types::{HostId, TableId};
+use futures_util::future::LocalBoxFuture;
 use node_coordinator::{CheckPosition, Coordinator, RequiredCheck, RequiredChecks, ViewCheckError};
 use node_env::{Backoff, Deadline, SeededRng};
 use tokio::time::sleep;
@@ -52,7 +53,15 @@ struct AutomaticChecks<'r> {
 }
 
 /// Runs on one shard, which alone writes the table of required checks; never ends.
-pub async fn run(node: ViewCheckContext, coordinator: Rc<Coordinator>, rng: SeededRng) {
+pub fn run(
+    node: ViewCheckContext,
+    coordinator: Rc<Coordinator>,
+    rng: SeededRng,
+) -> LocalBoxFuture<'static, ()> {
+    Box::pin(serve_with_retries(node, coordinator, rng))
+}
+
+async fn serve_with_retries(node: ViewCheckContext, coordinator: Rc<Coordinator>, rng: SeededRng) {
     await_first_view(&node).await;
     let checks = AutomaticChecks {
         node: &node,

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cql_types::{HostId, ShardId};
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 use node_replica::{LossCause, PossibleLoss, PossibleLosses};
@@ -25,7 +25,11 @@ pub fn may_lack_writes(options: &StorageOptions, replay: &ReplayReport) -> bool 
 }
 
 /// Requires checks for what one shard has lost; never ends.
-pub async fn report(node: ViewCheckContext, coordinator: Rc<Coordinator>) {
+pub fn report(node: ViewCheckContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(report_periodically(node, coordinator))
+}
+
+async fn report_periodically(node: ViewCheckContext, coordinator: Rc<Coordinator>) {
     let unread = &coordinator.view_backlog().losses;
     let has_views = || node.published.load().views().next().is_some();
     if coordinator.shard() == ShardId(0) && node.may_have_lost_writes {

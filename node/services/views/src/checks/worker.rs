@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use node_coordinator::Coordinator;
 use node_rpc::{HandlerResult, Handlers, Reply, Request, verb};
 
@@ -11,8 +12,10 @@ use super::message::RoundRequest;
 use super::tasks::ViewChecks;
 
 /// Scans pages in the rounds of this node. It runs on every shard, and never ends.
-pub async fn run(node: ViewCheckContext, coordinator: Rc<Coordinator>) {
-    node.view_checks.rounds.serve(&coordinator).await;
+pub fn run(node: ViewCheckContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        node.view_checks.rounds.serve(&coordinator).await;
+    })
 }
 
 /// Adds the verb by which other nodes ask for rounds.
