@@ -19,6 +19,8 @@ pub fn statements(model: &Model) -> String {
     for (one, described) in schema.tables.iter().zip(&model.tables) {
         let remark = if described.home == Home::Virtual {
             "-- a virtual table: provided by the node\n"
+        } else if described.is_companion {
+            "-- stored in the companion space of each table: CQL cannot read it\n"
         } else {
             ""
         };

@@ -124,6 +124,12 @@ fn table_section(model: &Model, table: &Table, out: &mut String) {
         let class = table.partitioner.class();
         out.push_str(&format!("- Partitioner: `{class}`.\n"));
     }
+    if table.is_writable {
+        out.push_str("- Superusers may write to it.\n");
+    }
+    if table.is_companion {
+        out.push_str("- Stored in the companion space of each table; CQL cannot read it.\n");
+    }
     option_lines(&table.options, out);
     out.push_str("\n| column | kind | type | |\n|---|---|---|---|\n");
     for role in Role::ALL {

@@ -459,7 +459,7 @@ impl<'a> CellReader<'a> {
 }
 
 /// The column of a number that the generated code took from the same declaration as the schema object.
-fn column(table: &Table, number: u16) -> &Column {
+pub(crate) fn column(table: &Table, number: u16) -> &Column {
     match table.column_by_number(ColumnNumber(number)) {
         Some(column) => column,
         None => panic!(

@@ -42,6 +42,8 @@ pub mod keys;
 
 pub mod cells;
 
+pub mod borrowed;
+
 pub mod change;
 
 mod write;

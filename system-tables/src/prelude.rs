@@ -9,6 +9,8 @@ pub use cql_types::{
     ComponentOrder, CqlDuration, CqlType, Partitioner, Uuid, ValueError, WriteTime,
 };
 
+// A further type here could collide with a declared one, so generated code names these through their module.
+pub use crate::borrowed;
 pub use crate::cells::{CellReader, CellWriter, RowCells, StaticCells};
 pub use crate::change::{Change, Stamp};
 pub use crate::counter::Increment;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 
+use cql_schema::SystemWrites;
 use cql_types::TableId;
 
 use crate::declaration::TableDeclaration;
@@ -15,6 +16,7 @@ use crate::home::{Home, HomeKind};
 /// that the statics which hold tables hold no state.
 pub struct Table<H> {
     declaration: TableDeclaration,
+    is_writable: bool,
     schema: OnceLock<Arc<cql_schema::Table>>,
     home: PhantomData<H>,
 }
@@ -25,9 +27,17 @@ impl<H: Home> Table<H> {
     pub const fn new(declaration: TableDeclaration) -> Self {
         Self {
             declaration,
+            is_writable: false,
             schema: OnceLock::new(),
             home: PhantomData,
         }
+    }
+
+    /// Lets superusers write to the table with CQL.
+    #[must_use]
+    pub const fn writable(mut self) -> Self {
+        self.is_writable = true;
+        self
     }
 
     /// The schema object.
@@ -36,7 +46,15 @@ impl<H: Home> Table<H> {
     /// If the generated code is wrong, which a test of this crate excludes.
     pub fn schema(&self) -> &Arc<cql_schema::Table> {
         self.schema.get_or_init(|| match self.declaration.build() {
-            Ok(table) => Arc::new(table),
+            Ok(mut table) => {
+                let writes = if H::KIND == HomeKind::Virtual {
+                    SystemWrites::Updates
+                } else {
+                    SystemWrites::Stored
+                };
+                table.system_writes = self.is_writable.then_some(writes);
+                Arc::new(table)
+            }
             Err(error) => panic!(
                 "{}.{}: {error}",
                 self.declaration.keyspace, self.declaration.name

@@ -16,6 +16,7 @@ mod methods;
 mod modules;
 mod paths;
 mod source;
+mod system_tables;
 mod tokens;
 mod tree;
 
@@ -139,7 +140,7 @@ fn io_goes_through_the_simulated_interfaces() {
 
 #[test]
 fn system_tables_are_touched_through_accessors() {
-    check(source::spelled_system_tables);
+    check(system_tables::bypassed_accessors);
 }
 
 #[test]

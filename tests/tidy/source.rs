@@ -233,27 +233,6 @@ pub(crate) fn matched_booleans(tree: &Tree) -> Vec<String> {
     )
 }
 
-/// Names of system tables spelled in statements outside of their accessors.
-pub(crate) fn spelled_system_tables(tree: &Tree) -> Vec<String> {
-    lines_matching(
-        tree,
-        |file| file.path.starts_with("node/") && !file.is_test(),
-        |_, line| {
-            let code = line.split("//").next().unwrap_or_default();
-            [
-                "FROM system",
-                "INTO system",
-                "UPDATE system",
-                "\"system_schema\"",
-                "\"system.\"",
-            ]
-            .iter()
-            .find(|spelled| code.contains(*spelled))
-            .map(|spelled| format!("`{spelled}`: use the accessors of `system-tables`"))
-        },
-    )
-}
-
 /// Included files that `cargo package` would leave out.
 pub(crate) fn foreign_includes(tree: &Tree) -> Vec<String> {
     lines_matching(

@@ -78,7 +78,6 @@ pub use index::{
 pub use index_choice::{Lookup, choose_index};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
 pub use mask::Mask;
-pub use names::is_superuser_writable;
 pub use options::{
     CdcOptions, MAX_TTL_SECONDS, OptionMap, Preimage, RateLimit, SpeculativeRetry, TableOptions,
     TabletOptions, TombstoneGc, TombstoneGcMode, TransactionalMode,
@@ -86,6 +85,6 @@ pub use options::{
 pub use persistent_map::{MapChange, MapEntries, MapKey, PersistentMap};
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;
-pub use table::{Dependents, Table, TableParts, TablePartsError};
+pub use table::{Dependents, SystemWrites, Table, TableParts, TablePartsError};
 pub use types::{RawUserType, resolve_user_types};
 pub use view::{MaterializedView, View, ViewKind};

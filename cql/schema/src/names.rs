@@ -23,28 +23,6 @@ const SYSTEM_KEYSPACES: [&str; 8] = [
     "system_virtual_schema",
 ];
 
-/// The system tables that take writes from superusers: keyspace and name. Those of `system` take only the steps of a recovery.
-const SUPERUSER_WRITABLE: &[(&str, &str)] = &[
-    ("system", "discovery"),
-    ("system", "group0_history"),
-    ("system", "scylla_local"),
-    ("system", "topology"),
-    ("system_auth", "cidr_groups"),
-    ("system_auth", "cidr_permissions"),
-    ("system_auth", "network_permissions"),
-    ("system_auth", "role_attributes"),
-    ("system_auth", "role_members"),
-    ("system_auth", "role_permissions"),
-    ("system_auth", "roles"),
-    ("system_distributed", "service_levels"),
-];
-
-/// Whether this is one of the few system tables that superusers may write to.
-#[must_use]
-pub fn is_superuser_writable(keyspace: &str, table: &str) -> bool {
-    SUPERUSER_WRITABLE.contains(&(keyspace, table))
-}
-
 /// Checks the name of a new keyspace.
 pub(crate) fn check_keyspace(name: &str) -> Result<(), SchemaError> {
     if SYSTEM_KEYSPACES.contains(&name) {

@@ -42,6 +42,8 @@ pub struct Table {
     pub is_strongly_consistent: bool,
     /// The table whose changes it has, if it is a CDC log. It shares the tablets of that table.
     pub cdc_base: Option<TableId>,
+    /// The writes that it takes from superusers, if it is a system table. This comes with its declaration, and is not stored.
+    pub system_writes: Option<SystemWrites>,
     columns: Vec<Column>,
     partition_len: usize,
     clustering_len: usize,
@@ -60,6 +62,15 @@ pub struct Table {
 }
 
 const ABSENT: u16 = u16::MAX;
+
+/// The writes that a system table takes from superusers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SystemWrites {
+    /// Its rows are stored, and it takes INSERT, UPDATE and DELETE. The tables of `system` take only the steps of a recovery.
+    Stored,
+    /// It is virtual, and takes only UPDATE.
+    Updates,
+}
 
 /// The indexes and views of a table.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -186,6 +197,7 @@ impl Table {
             view,
             is_strongly_consistent,
             cdc_base: None,
+            system_writes: None,
             columns,
             partition_len,
             clustering_len,
@@ -273,6 +285,13 @@ impl Table {
             view: self.view.clone(),
             is_strongly_consistent: self.is_strongly_consistent,
         }
+    }
+
+    /// Whether this is one of the few stored system tables that superusers may write to.
+    #[must_use]
+    #[inline]
+    pub fn is_superuser_writable(&self) -> bool {
+        self.system_writes == Some(SystemWrites::Stored)
     }
 
     /// The token of a key of this table; hashes the key, so keep the answer when it is needed again.

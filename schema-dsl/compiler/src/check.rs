@@ -13,6 +13,7 @@ mod keyspaces;
 mod masks;
 mod partitioner;
 mod resolve;
+mod system_attributes;
 mod tables;
 mod types;
 mod views;

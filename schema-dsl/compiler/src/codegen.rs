@@ -5,6 +5,7 @@
 //! The file is included into a module of a crate that has `crate::prelude` and, for types, itself.
 //! That is for code inside a node; applications use [`scylla`].
 
+mod cells;
 mod extended;
 mod prefixes;
 mod readers;
@@ -81,15 +82,13 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
 
 /// Everything that exists, for those who boot a node or write documents.
 fn lists(model: &Model, out: &mut Writer) {
+    let listed = Vec::from_iter(model.tables.iter().filter(|table| !table.is_companion));
     out.doc("All tables, in declaration order.");
     out.open_with(
-        &format!(
-            "pub static TABLES: [&dyn AnyTable; {}] =",
-            model.tables.len()
-        ),
+        &format!("pub static TABLES: [&dyn AnyTable; {}] =", listed.len()),
         "[",
     );
-    for table in &model.tables {
+    for table in listed {
         out.line(&format!(
             "&{}::{}::TABLE,",
             names::snake(&table.keyspace),

@@ -119,6 +119,9 @@ codes! {
     B210 "WIRE: a function or aggregate was removed, or has other types"
         "Queries that call it fail, or get values of another type.\n\
          Keep it until no query calls it; add a changed one under a new name."
+    B211 "WIRE: a table is no longer writable"
+        "The statements that operators and tools use to write to it fail from now on.\n\
+         Keep the `@writable`, or raise the level if no external client writes to the table."
     B301 "API: an optional value has become mandatory"
         "Old rows lack it, so reading them becomes a data error; code that passes `Option` no longer compiles.\n\
          Keep the `?`."
@@ -263,6 +266,12 @@ codes! {
     S0225 "an invalid comment or security label"
         "`@comment` takes 1 to 128 characters, and `@security_label` 1 to 48. They apply to keyspaces, user-defined\n\
          types, their fields, and columns. A table takes a label; its comment is its `///` documentation."
+    S0226 "an invalid `@writable`"
+        "`@writable` lets superusers write to a system table whose home is `local`, `group0` or `virtual`:\n\
+         \x20   table system.config @writable { ... }"
+    S0227 "an invalid `@companion`"
+        "`@companion` declares a row that replicas store in the companion space of each table, such as the Paxos state.\n\
+         Its home is `shard_local`, and it has no `space` of its own."
     S0301 "an unknown type"
         "Valid types are those of CQL, and the tuples, enums and user-defined types of all files that are compiled together."
     S0302 "wrong type arguments"
@@ -294,7 +303,7 @@ codes! {
     S0401 "an invalid version"
         "`@since(n)` names the version that introduced something; versions count from 1."
     S0402 "an unknown attribute"
-        "Attributes are `@since(n)`, `@comment` and `@security_label`,\n\
+        "Attributes are `@since(n)`, `@comment` and `@security_label`, `@writable` and `@companion` for tables,\n\
          and `@extension`, `@on_disk`, `@check`, `@ttl` and masks such as `@mask_default` for columns."
     S0403 "the name of a retired column"
         "A retired name stays reserved: old nodes, backups and files still use it with its old meaning."

@@ -210,6 +210,10 @@ pub struct Table {
     pub options: Options,
     /// How its keys become tokens.
     pub partitioner: Partitioner,
+    /// Whether superusers may write to it with CQL, although it is a system table.
+    pub is_writable: bool,
+    /// Whether its rows are stored in the companion spaces of other tables, so that no schema lists it.
+    pub is_companion: bool,
     /// Its name in the text.
     pub span: Span,
 }

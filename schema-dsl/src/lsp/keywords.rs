@@ -138,7 +138,18 @@ pub(super) const ANNOTATIONS: Words = &[COMMENT, LABEL];
 
 const SINCE: (&str, &str) = ("since", "The version that added it: `@since(2)`.");
 
-pub(super) const TABLE_ATTRIBUTES: Words = &[SINCE, LABEL];
+pub(super) const TABLE_ATTRIBUTES: Words = &[
+    SINCE,
+    LABEL,
+    (
+        "writable",
+        "Superusers may write to this system table; a virtual one takes only `UPDATE`.",
+    ),
+    (
+        "companion",
+        "A row in the companion space of each table, which no schema lists.",
+    ),
+];
 
 pub(super) const COLUMN_ATTRIBUTES: Words = &[
     SINCE,

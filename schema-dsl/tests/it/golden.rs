@@ -227,6 +227,26 @@ fn what_breaks() {
 }
 
 #[test]
+fn the_attributes_of_a_system_table_are_compared() {
+    let model = |attribute: &str, home: &str| {
+        let mut sources = Sources::new();
+        let text = format!("/// Doc.\ntable t.a {attribute} {{\nhome {home}\npartition p int\n}}");
+        sources.add("a.tables", text);
+        let (model, found) = compile(&sources);
+        assert!(found.is_empty(), "{}", render(&sources, &found));
+        (model, sources)
+    };
+    let findings = |old, new, home| {
+        let ((old, _), (new, sources)) = (model(old, home), model(new, home));
+        render(&sources, &breaking::compare(&old, &new, Category::Wire))
+    };
+    assert!(findings("@writable", "", "local").contains("error[B211]"));
+    assert_eq!(findings("", "@writable", "local"), "");
+    assert!(findings("@companion", "", "shard_local").contains("error[B114]"));
+    assert!(findings("", "@companion", "shard_local").contains("error[B114]"));
+}
+
+#[test]
 fn what_changes_frozen_code() {
     let folder = data("frozen");
     let mut sources = Sources::new();

@@ -365,6 +365,7 @@ fn completion_offers_what_fits_the_place() {
         ("enum A { a }\nta|", "table", "column"),
         ("table |", "shop", "table"),
         ("table shop.t @|", "since", "on_disk"),
+        ("table shop.t @|", "writable", "extension"),
         ("table shop.t {\n  |", "partition", "table"),
         (
             "table shop.t\n{\n  options { }\n  cl|\n}",

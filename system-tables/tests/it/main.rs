@@ -1,6 +1,8 @@
 //! The integration tests of this crate, as one program, so that they are linked once.
 
 mod accessors;
+mod attributes;
+mod borrowed;
 mod kinds;
 mod tables;
 mod values;

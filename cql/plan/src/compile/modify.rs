@@ -127,7 +127,7 @@ fn timestamp_in_raft_order(span: Span) -> PlanError {
 fn checked(plan: WritePlan, span: Span) -> Result<WritePlan, PlanError> {
     let Table { keyspace, name, .. } = &*plan.table;
     if (plan.conditions.is_some() || plan.ttl.is_some() || plan.timestamp.is_some())
-        && cql_schema::is_superuser_writable(keyspace, name)
+        && plan.table.is_superuser_writable()
     {
         return Err(PlanError::invalid(format!(
             "a write to {keyspace}.{name} cannot have a condition, a TTL or a timestamp"

@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use cql_schema::{Column, Keyspace, KeyspaceKind, Schema, Table, is_superuser_writable};
+use cql_schema::{Column, Keyspace, KeyspaceKind, Schema, SystemWrites, Table};
 use cql_syntax::{Name, QualifiedName, Update};
 
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
-
-/// The tables of the node whose rows an UPDATE changes: keyspace and name.
-const UPDATED_BY_USERS: &[(&str, &str)] = &[("system", "config")];
 
 /// The schema a statement is planned against, and the session's keyspace.
 pub(crate) struct Scope<'a> {
@@ -70,7 +67,7 @@ impl<'a> Scope<'a> {
     /// The table that an UPDATE changes: a user's, or one of the few of the node that take it.
     pub(crate) fn updatable(&self, update: &Update) -> Result<&'a Arc<Table>, PlanError> {
         let (_, table) = self.table(&update.table)?;
-        if !UPDATED_BY_USERS.contains(&(&*table.keyspace, &*table.name)) {
+        if table.system_writes != Some(SystemWrites::Updates) {
             return self.writable(&update.table);
         }
         match update.using.parameters.first() {
@@ -103,9 +100,7 @@ impl<'a> Scope<'a> {
                     .help(format!("modify its base table {base}")))
             }
             KeyspaceKind::User => Ok(table),
-            KeyspaceKind::System if is_superuser_writable(&table.keyspace, &table.name) => {
-                Ok(table)
-            }
+            KeyspaceKind::System if table.is_superuser_writable() => Ok(table),
             KeyspaceKind::System | KeyspaceKind::Virtual => Err(PlanError::invalid(format!(
                 "{}.{} is a system table and is not user-modifiable",
                 table.keyspace, table.name

@@ -1,6 +1,6 @@
 //! Turns frames of the commit log into blocks of records. Ordinary mutations are copied without decoding.
 
-use cql_mutation::{CellRef, CellValue, ColumnRef, Mutation, RowRef};
+use cql_mutation::Mutation;
 use cql_types::Space;
 use node_env::{InjectedBugs, injected_bug};
 use node_paxos::{ProposerId, state_row};
@@ -30,16 +30,6 @@ pub(crate) struct Packer<'s> {
     raw: Vec<u8>,
     packed: Packed,
     pub(crate) bugs: InjectedBugs,
-}
-
-fn hint_cell<'r>(row: RowRef<'r>, name: &str) -> Option<(CellRef<'r>, &'r [u8])> {
-    let column = messina_hints::TABLE.schema().column(name)?;
-    if let ColumnRef::Simple(cell) = row.cell(column.number)?
-        && let CellValue::Live(value) = cell.value
-    {
-        return Some((cell, value));
-    }
-    None
 }
 
 impl<'s> Packer<'s> {
@@ -97,17 +87,18 @@ impl<'s> Packer<'s> {
     /// A hint without a TTL has acknowledged a write at ANY that no replica has.
     fn add_only_copies(&mut self, time: i64, hints: &Mutation) {
         for (_, row) in &hints.update.rows {
-            let hint = hint_cell(row.as_ref(), "mutation").filter(|(cell, _)| cell.ttl == 0);
-            let Some((_, bytes)) = hint else {
+            let hint = messina_hints::cell::MUTATION.get(row.as_ref());
+            let Some(hint) = hint.filter(|hint| hint.ttl_s.is_none()) else {
                 continue;
             };
-            let truncation = hint_cell(row.as_ref(), "truncation");
-            let truncation = truncation.and_then(|(_, value)| <[u8; 8]>::try_from(value).ok());
-            let (Some(truncation), Ok(mutation)) = (truncation, Mutation::decode(bytes)) else {
+            let truncation = messina_hints::cell::TRUNCATION.get(row.as_ref());
+            let truncation = truncation.and_then(|cell| cell.value().ok());
+            let (Some(truncation), Ok(mutation)) = (truncation, Mutation::decode(hint.bytes))
+            else {
                 self.packed.is_incomplete = true;
                 continue;
             };
-            self.add_undelivered(time, i64::from_be_bytes(truncation), mutation);
+            self.add_undelivered(time, truncation, mutation);
         }
     }
 

@@ -12,16 +12,16 @@ use cql_mutation::{
     RowBuf, RowBuilder, RowRef, Slice, Slices,
 };
 use cql_schema::{ColumnNumber, Table};
-use cql_types::{CqlType, Seconds, WriteTime};
+use cql_types::{Seconds, WriteTime};
+use system_tables::system::paxos;
 
 use crate::acceptor::AcceptorState;
 use crate::proposal::{Ballot, FormatError, Proposal, ProposerId, Value};
 
-const PROMISED: ColumnNumber = ColumnNumber(0);
-const ACCEPTED: ColumnNumber = ColumnNumber(1);
-const COMMITTED: ColumnNumber = ColumnNumber(2);
-/// A set of proposer ids; the write time of each is the origin of a value.
-const RECOVERED: ColumnNumber = ColumnNumber(3);
+const PROMISED: ColumnNumber = paxos::cell::PROMISED.number();
+const ACCEPTED: ColumnNumber = paxos::cell::ACCEPTED.number();
+const COMMITTED: ColumnNumber = paxos::cell::COMMITTED.number();
+const RECOVERED: ColumnNumber = paxos::cell::RECOVERED.number();
 
 /// How long the ballot of a write without Paxos is kept: longer than clocks differ and requests take.
 const DIRECT_BALLOT_TTL_S: u32 = 86_400;
@@ -30,24 +30,7 @@ const DIRECT_BALLOT_TTL_S: u32 = 86_400;
 const SMALL_CELLS_BYTES: usize = 6;
 
 /// The schema of state rows. Their partition keys are those of the table.
-pub static TABLE: LazyLock<Arc<Table>> = LazyLock::new(|| {
-    let recovered = CqlType::Set {
-        element: Arc::new(CqlType::SmallInt),
-        frozen: false,
-    };
-    let table = Table::builder("system", "paxos")
-        .partition_key("key", CqlType::Blob)
-        .regular("promised", CqlType::Blob)
-        .regular("accepted", CqlType::Blob)
-        .regular("committed", CqlType::Blob)
-        .regular("recovered", recovered);
-    let mut table = table
-        .build()
-        .unwrap_or_else(|error| unreachable!("the schema of Paxos state is invalid: {error}"));
-    // Most reads of the state overwrite it, and the row cache would keep what compactions have purged.
-    table.options.caching.clear();
-    Arc::new(table)
-});
+pub static TABLE: LazyLock<Arc<Table>> = LazyLock::new(|| Arc::clone(paxos::TABLE.schema()));
 
 /// Reads state rows.
 #[must_use]
@@ -235,4 +218,64 @@ pub fn prune(ballot: Ballot, now: Seconds) -> PartitionUpdate {
     let mut row = RowBuilder::with_capacity([SMALL_CELLS_BYTES].into_iter());
     row.tombstone(ACCEPTED, ballot.0, now);
     with_state(PartitionUpdate::default(), row)
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::{Partitioner, table_id_for};
+
+    use super::*;
+
+    #[test]
+    fn the_schema_is_that_of_every_release() {
+        let id = table_id_for("system", "paxos");
+        assert_eq!((TABLE.id.0, TABLE.version), (id, id));
+        assert_eq!(TABLE.partitioner, Partitioner::Murmur3);
+        assert!(!TABLE.options.caches_rows());
+        let columns = [PROMISED, ACCEPTED, COMMITTED, RECOVERED].map(|number| {
+            let column = TABLE.column_by_number(number).unwrap();
+            format!("{} {} {}", number.0, column.name, column.ty)
+        });
+        assert_eq!(
+            columns,
+            [
+                "0 promised blob",
+                "1 accepted blob",
+                "2 committed blob",
+                "3 recovered set<smallint>"
+            ]
+        );
+        assert_eq!(TABLE.regulars().len(), columns.len());
+        assert!(system_tables::catalog::find(TABLE.id).is_none());
+    }
+
+    #[test]
+    fn the_rows_are_those_of_every_release() {
+        let (ballot, now) = (Ballot(WriteTime(5)), Seconds(1));
+        let (state, empty) = (AcceptorState::default(), PartitionUpdate::default);
+        let proposal = Proposal {
+            ballot,
+            value: None,
+        };
+        let recovered = Value::new(Ballot(WriteTime(3)), ProposerId(0x0102), &empty());
+        let cases: [(PartitionUpdate, &[u8]); 5] = [
+            (promise(ballot, &state), &[0x00, 0]),
+            (accept(&proposal, &state), &[0x01, 0]),
+            (
+                commit(ballot, &recovered, empty()),
+                &[0x02, 0, 0x40, 6, 0, 0, 0, 0x20, 2, 1, 2, 3, 0],
+            ),
+            (
+                commit_directly(ballot, &state, empty(), now),
+                &[0x0a, 0x80, 0xa3, 0x05, 2, 0],
+            ),
+            (prune(ballot, now), &[0x11, 2]),
+        ];
+        // The format, the flags, and the ballot as the base time.
+        let front = [1, 0, 5, 0, 0, 0, 0, 0, 0];
+        for (mut update, columns) in cases {
+            let row = take(&mut update).unwrap();
+            assert_eq!(row.as_bytes(), [&front[..], columns].concat());
+        }
+    }
 }

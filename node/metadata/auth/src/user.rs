@@ -3,9 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use cql_schema::{
-    AnnotationTarget, Change, Schema, SchemaError, Signature, Table, is_superuser_writable,
-};
+use cql_schema::{AnnotationTarget, Change, Schema, SchemaError, Signature, Table};
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
 use system_tables::{
@@ -158,7 +156,7 @@ impl User {
             Modify if table.id == system::config::TABLE.id() => {
                 self.check_superuser("change options")?
             }
-            Modify if is_superuser_writable(&table.keyspace, &table.name) => {
+            Modify if table.is_superuser_writable() => {
                 self.check_superuser("write to system tables")?
             }
             Select if let Some(view) = table.view.as_ref().and_then(|view| view.materialized()) => {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cql_mutation::{CellValue, ColumnRef, Mutation};
+use cql_mutation::Mutation;
 use cql_types::WriteTime;
 use node_env::NodeClock;
 use system_tables::Timestamp;
@@ -95,10 +95,8 @@ pub fn batch_in_entry(write: &[Mutation]) -> Option<(WriteTime, Vec<Mutation>)> 
     if let [entry] = write
         && entry.table == TABLE.id()
         && let [(_, row)] = &entry.update.rows[..]
-        && let Some(column) = TABLE.schema().column("data")
-        && let Some(ColumnRef::Simple(cell)) = row.as_ref().cell(column.number)
-        && let CellValue::Live(data) = cell.value
-        && let Ok((Some(truncation), batch)) = decode(VERSION, data)
+        && let Some(data) = batchlog_v2::cell::DATA.get(row.as_ref())
+        && let Ok((Some(truncation), batch)) = decode(VERSION, data.bytes)
     {
         return Some((truncation, batch));
     }

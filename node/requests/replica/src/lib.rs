@@ -46,6 +46,7 @@ mod search_routing;
 mod shard_client;
 mod shard_handle;
 mod shard_queue;
+mod system_pager;
 mod trace;
 mod traced_call;
 pub mod truncation;
@@ -86,6 +87,7 @@ pub use shard_client::{RequestId, ShardClient};
 pub use shard_handle::{
     ReleasedRows, RequestQueue, ResponseQueue, ShardHandle, ShardInbox, ShardStats,
 };
+pub use system_pager::SystemTablePager;
 pub use trace::{Counts, Recording, Step, Trace, Tracer};
 pub use traced_call::TracedCall;
 pub use undecided::Undecided;

@@ -10,7 +10,7 @@ use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{PartitionKey, Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
 use node_cluster::SystemTableCache;
 use node_raft::{GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot};
-use node_replica::{FetchError, Replica};
+use node_replica::{FetchError, LogPosition, ReadPage, Replica, SystemTablePager};
 use system_tables::system::{
     messina_raft_groups as groups, raft_groups as log, raft_groups_snapshot_config as config,
     raft_groups_snapshots as snapshots,
@@ -332,20 +332,20 @@ async fn read_partitions(replica: &Replica, own: &Partitions) -> Result<Found, L
     ] {
         let mut command = ReadCommand::all_of(table, own.clone(), Seconds(0));
         command.page.rows = ROWS_PER_PAGE;
-        loop {
-            let mut rows = match replica
-                .read(table, &command, replica.state().tablets.moves())
-                .await
-            {
-                Err(FetchError::Moved) => continue,
-                read => read?.result,
-            };
-            tables.load(table.id, &rows);
-            command.resume = rows.more.take();
-            if command.resume.is_none() {
-                break;
+        let read = |command| async move {
+            loop {
+                match replica
+                    .read(table, &command, replica.state().tablets.moves())
+                    .await
+                {
+                    Err(FetchError::Moved) => {}
+                    read => return read.map(|read| ReadPage::of(read.result, LogPosition::NONE)),
+                }
             }
-        }
+        };
+        SystemTablePager::new(command, read)
+            .load_all(&mut tables)
+            .await?;
         if !tables.has_rows(groups::TABLE.id()) {
             break;
         }

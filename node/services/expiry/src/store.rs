@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{Consistency, TableId};
-use node_cluster::SystemTableCache;
 use node_coordinator::Coordinator;
 use node_env::Deadline;
-use node_replica::Origin;
+use node_replica::{Origin, SystemTablePager};
 use system_tables::system::messina_row_ttl_scans::{self as table, Row, TABLE};
 
 use crate::error::ExpiryError;
@@ -30,19 +29,15 @@ pub(crate) async fn load(coordinator: &Coordinator) -> Result<Checkpoints, Expir
     let (schema, now) = (TABLE.schema(), coordinator.clock().expiry_seconds());
     let mut command = ReadCommand::all_of(schema, Partitions::Keys(vec![TABLE.key(&key())?]), now);
     command.page.bytes = PAGE_BYTES;
-    let mut stored = Checkpoints::new();
-    loop {
+    let mut pages = SystemTablePager::new(command, |command| {
         let (state, level) = (coordinator.state(), Consistency::One.into());
-        let page = coordinator.read_async(state, Arc::clone(schema), command.clone(), level);
-        let (page, mut cache) = (page.await?.into_result(), SystemTableCache::default());
-        cache.load(schema.id, &page);
-        let rows = table::read(&cache, &key())?.into_iter();
-        stored.extend(rows.map(|row| (TableId(row.table_id), row)));
-        command.resume = page.more;
-        if command.resume.is_none() {
-            return Ok(stored);
-        }
+        coordinator.read_async(state, Arc::clone(schema), command, level)
+    });
+    let mut stored = Checkpoints::new();
+    while let Some(rows) = pages.next(|page| table::read(page, &key())).await? {
+        stored.extend(rows?.into_iter().map(|row| (TableId(row.table_id), row)));
     }
+    Ok(stored)
 }
 
 /// Writes the difference between two sets of checkpoints.

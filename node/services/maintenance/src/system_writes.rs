@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use cql_mutation::Mutation;
-use cql_schema::is_superuser_writable;
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{SystemWrite, WriteCause, WriteError};
@@ -84,8 +83,7 @@ async fn write_roles(
 
 fn home_of(mutation: &Mutation) -> Option<HomeKind> {
     let table = catalog::find(mutation.table)?;
-    let declared = table.declaration();
-    is_superuser_writable(declared.keyspace, declared.name).then(|| table.home())
+    table.schema().is_superuser_writable().then(|| table.home())
 }
 
 fn rejected(why: &str) -> WriteError {

@@ -94,13 +94,18 @@ impl Pair<'_> {
         );
         table(
             codes::B114,
-            was_stored && before.space != now.space,
+            was_stored && (before.space, before.is_companion) != (now.space, now.is_companion),
             format!("the space of `{full}` changed"),
         );
         table(
             codes::B116,
             before.options.transactional_mode() != now.options.transactional_mode(),
             format!("the transactional mode of `{full}` changed"),
+        );
+        table(
+            codes::B211,
+            before.is_writable && !now.is_writable,
+            format!("`{full}` is no longer writable"),
         );
         let undocumented = !before.doc.is_empty() && now.doc.is_empty();
         table(

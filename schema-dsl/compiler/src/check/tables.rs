@@ -4,7 +4,7 @@ use cql_suggest::did_you_mean;
 
 use super::checker::Checker;
 use super::resolve::Outer;
-use super::{constraints, extensions, indexes, masks, partitioner};
+use super::{constraints, extensions, indexes, masks, partitioner, system_attributes};
 use crate::ast::{self, Attribute, Member, Name, PropertyKind, Role};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
@@ -26,6 +26,8 @@ struct Attributes<'a> {
     mask: Option<&'a Attribute>,
     check: Option<&'a Attribute>,
     ttl: Option<Span>,
+    writable: Option<Span>,
+    companion: Option<Span>,
 }
 
 impl Checker {
@@ -40,7 +42,8 @@ impl Checker {
             name.span(),
             &format!("the table `{}`", name.name.text),
         );
-        let since = self.table_attributes(&table.attributes);
+        let attributes = self.table_attributes(&table.attributes);
+        let since = attributes.since.map_or(1, |(version, _)| version);
 
         let mut columns = Vec::new();
         let mut written_indexes = Vec::new();
@@ -108,10 +111,14 @@ impl Checker {
             columns,
             options,
             partitioner,
+            is_writable: attributes.writable.is_some(),
+            is_companion: attributes.companion.is_some(),
             span: name.span(),
         };
         self.check_transactional_mode(&table);
         if !is_torn {
+            let found = system_attributes::check(&table, attributes.writable, attributes.companion);
+            self.diagnostics.extend(found);
             self.table_shape(&table);
             table.indexes = indexes::check(self, &table, &written_indexes);
         }
@@ -133,16 +140,17 @@ impl Checker {
         }
     }
 
-    /// The version that introduced a table.
-    fn table_attributes(&mut self, written: &[Attribute]) -> u32 {
+    /// The attributes of a table. Those that belong to columns are reported.
+    fn table_attributes<'a>(&mut self, written: &'a [Attribute]) -> Attributes<'a> {
+        let attributes = self.attributes(written);
         let Attributes {
-            since,
             on_disk,
             extension,
             mask,
             check,
             ttl,
-        } = self.attributes(written);
+            ..
+        } = attributes;
         for mark in check.map(|check| check.span).into_iter().chain(ttl) {
             let message = "this attribute applies to a column, not to a table";
             self.report(
@@ -167,7 +175,7 @@ impl Checker {
                     .help("put it after the type of a column"),
             );
         }
-        since.map_or(1, |(version, _)| version)
+        attributes
     }
 
     fn report_duplicate(&mut self, what: &str, first: Span, again: Span) {
@@ -281,6 +289,8 @@ impl Checker {
                 "on_disk" => self.flag(attribute, &mut found.on_disk),
                 "extension" => self.flag(attribute, &mut found.extension),
                 "ttl" => self.flag(attribute, &mut found.ttl),
+                "writable" => self.flag(attribute, &mut found.writable),
+                "companion" => self.flag(attribute, &mut found.companion),
                 "check" => match found.check {
                     Some(first) => self.report_duplicate("@check", first.span, attribute.span),
                     None => found.check = Some(attribute),
@@ -293,12 +303,13 @@ impl Checker {
                 unknown => {
                     let known = ["since", "extension", "on_disk", "check", "ttl", "mask"]
                         .into_iter()
+                        .chain(["writable", "companion"])
                         .chain(AnnotationKind::ALL.map(AnnotationKind::keyword))
                         .chain(Mask::NATIVE);
                     let message = format!("unknown attribute `@{unknown}`");
                     let diagnostic = Diagnostic::error(codes::S0402, attribute.span, message)
                         .did_you_mean(did_you_mean(unknown, known))
-                        .help("valid attributes are `@since(n)`, `@extension`, `@on_disk`, `@check`, `@ttl`, `@comment`, `@security_label` and masks such as `@mask_default`");
+                        .help("valid attributes are `@since(n)`, `@extension`, `@on_disk`, `@check`, `@ttl`, `@writable`, `@companion`, `@comment`, `@security_label` and masks such as `@mask_default`");
                     self.report(diagnostic);
                 }
             }
@@ -386,7 +397,12 @@ impl Checker {
                 mask,
                 check,
                 ttl,
+                writable,
+                companion,
             } = self.attributes(&column.attributes);
+            let misplaced = writable.into_iter().chain(companion);
+            self.diagnostics
+                .extend(misplaced.map(system_attributes::on_column));
             let mask = mask.and_then(|mask| match mask.name.text.as_str() {
                 "mask" => masks::check_user_defined(
                     mask,

@@ -6,7 +6,7 @@ use super::table_code::{
 };
 use super::values::documented;
 use super::writer::Writer;
-use super::{extended, readers, writers};
+use super::{cells, extended, readers, writers};
 use crate::ast::{Order, Role};
 use crate::model::{Column, Home, Model, Table, Type};
 use crate::names;
@@ -30,6 +30,11 @@ pub(super) fn module(model: &Model, table: &Table, out: &mut Writer) {
     }
     out.blank();
     described.declaration(out);
+    cells::module(&described, out);
+    // A row in a companion space is part of a mutation of another table, so it has no keys or changes of its own.
+    if table.is_companion {
+        return out.close();
+    }
     described.keys(out);
     described.accessors(out);
     if table.has_extensions() {
@@ -123,7 +128,8 @@ impl TableCode<'_> {
         ));
         out.line("user_types: &super::super::USER_TYPES,");
         out.line("columns: COLUMNS,");
-        out.close_with("});");
+        let writable = if table.is_writable { ".writable()" } else { "" };
+        out.close_with(&format!("}}){writable};"));
     }
 
     fn column_declaration(&self, column: &Column) -> String {

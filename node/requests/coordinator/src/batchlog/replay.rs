@@ -141,15 +141,13 @@ impl BatchlogManager {
     /// no other from it.
     pub(super) async fn replay_entries(
         &self,
-        mut command: ReadCommand,
+        command: ReadCommand,
         is_due: impl Fn(&batchlog_v2::Row, &[Mutation]) -> bool,
     ) -> Result<ReplayStats, ReplayError> {
-        let table = batchlog_v2::TABLE.schema();
+        let mut pages = self.tables.pages(&batchlog_v2::TABLE, command);
         let mut stats = ReplayStats::default();
-        loop {
-            let (page, page_stats) = self.tables.read_page(table, &mut command).await?;
-            stats.visited += page_stats.rows_scanned;
-            for entries in batchlog_v2::scan(&page)? {
+        while let Some(partitions) = pages.next(batchlog_v2::scan).await? {
+            for entries in partitions? {
                 for row in &entries.rows {
                     let key = &entries.key;
                     if let Some((state, mutations)) = mutations_of(&self.local, key, row)
@@ -178,19 +176,19 @@ impl BatchlogManager {
                     }
                 }
             }
-            if command.resume.is_none() {
-                return Ok(stats);
-            }
         }
+        stats.visited = pages.rows_scanned();
+        Ok(stats)
     }
 
     /// Sends what a replay of all entries would apply, except the writes that count only once a Raft log has committed them.
     pub(crate) async fn scan_entries(&self, pages: &UndeliveredScan) -> Result<(), ReplayError> {
-        let (table, mut command) = (batchlog_v2::TABLE.schema(), entries_in(ALL_PARTITIONS));
-        loop {
-            let (page, _) = self.tables.read_page(table, &mut command).await?;
+        let mut stored = self
+            .tables
+            .pages(&batchlog_v2::TABLE, entries_in(ALL_PARTITIONS));
+        while let Some(partitions) = stored.next(batchlog_v2::scan).await? {
             let mut found = UndeliveredPage::default();
-            for entries in batchlog_v2::scan(&page)? {
+            for entries in partitions? {
                 for row in &entries.rows {
                     found.read_bytes += row.data.len() as u64;
                     let batch = mutations_of(&self.local, &entries.key, row).await;
@@ -219,10 +217,11 @@ impl BatchlogManager {
                     }
                 }
             }
-            if pages.send(Ok(Some(found))).await.is_err() || command.resume.is_none() {
-                return Ok(());
+            if pages.send(Ok(Some(found))).await.is_err() {
+                break;
             }
         }
+        Ok(())
     }
 
     /// Applies a batch again, as it is in that state, and removes its entry.

@@ -27,13 +27,12 @@ pub(super) async fn migrate(batchlog: &BatchlogManager) -> bool {
 }
 
 async fn move_entries(batchlog: &BatchlogManager) -> Result<u64, ReplayError> {
-    let (mut command, mut moved) = (entries_in(ALL_PARTITIONS), 0);
-    loop {
-        let (page, _) = batchlog
-            .tables
-            .read_page(batchlog_v2::TABLE.schema(), &mut command)
-            .await?;
-        let partitions = batchlog_v2::scan(&page)?.into_iter();
+    let mut pages = batchlog
+        .tables
+        .pages(&batchlog_v2::TABLE, entries_in(ALL_PARTITIONS));
+    let mut moved = 0;
+    while let Some(partitions) = pages.next(batchlog_v2::scan).await? {
+        let partitions = partitions?.into_iter();
         for entries in partitions.filter(|entries| entries.key.version == VERSION_1) {
             for row in &entries.rows {
                 // A batch of this node alone is replayed from where it is, by whoever holds back its tombstones.
@@ -66,8 +65,6 @@ async fn move_entries(batchlog: &BatchlogManager) -> Result<u64, ReplayError> {
                 moved += 1;
             }
         }
-        if command.resume.is_none() {
-            return Ok(moved);
-        }
     }
+    Ok(moved)
 }

@@ -10,6 +10,7 @@ use std::ops::Bound;
 use cql_mutation::{Mutation, Partitions, ReadCommand, RowRef, Slices};
 use cql_schema::Table;
 use cql_types::{HostId, WriteTime};
+use node_cluster::SystemTableCache;
 use node_env::NodeClock;
 use node_replica::{ShardView, WriteCause, WriteError};
 use system_tables::TableReader as _;
@@ -22,8 +23,22 @@ use crate::system_tables::ReplayError;
 const PAGE_HINTS: u64 = 256;
 const PAGE_BYTES: u64 = 256 << 10;
 
+/// For each hint of a queue in a page, when its write began and how it is kept.
+pub(super) fn stamps_of(
+    page: &SystemTableCache,
+    queue: &messina_hints::Key,
+) -> Result<Vec<(WriteTime, Retention)>, ReplayError> {
+    let table = &messina_hints::TABLE;
+    let stored = page.partition(table.schema(), &table.key(queue)?, &Slices::all());
+    let stored = stored.map_err(ReplayError::Cache)?;
+    let rows = stored.iter().flat_map(|stored| &stored.rows);
+    Ok(Vec::from_iter(rows.filter_map(|(_, row)| {
+        Some((row.as_ref().max_timestamp()?, retention_of(row.as_ref())))
+    })))
+}
+
 /// How a stored hint is kept.
-pub(super) fn retention_of(row: RowRef<'_>) -> Retention {
+fn retention_of(row: RowRef<'_>) -> Retention {
     match row.liveness() {
         Some(marker) if marker.ttl == 0 => Retention::OnlyCopy,
         Some(_) | None => Retention::Window,
@@ -111,29 +126,29 @@ impl HintManager {
         };
         let mut command = ReadCommand::all_of(table.schema(), all, now);
         (command.page.rows, command.page.bytes) = (PAGE_HINTS, PAGE_BYTES);
-        let mut targets = BTreeSet::new();
-        loop {
-            let (page, _) = self.tables.read_page(table.schema(), &mut command).await?;
-            let state = self.local.state();
-            for queue in messina_hints::scan(&page)? {
-                let stored =
-                    page.partition(table.schema(), &table.key(&queue.key)?, &Slices::all());
-                let stored = stored.map_err(ReplayError::Cache)?;
-                let rows = stored.iter().flat_map(|stored| &stored.rows);
-                let has_one = rows.zip(&queue.rows).any(|((_, cells), row)| {
-                    retention_of(cells.as_ref()) == Retention::OnlyCopy
-                        && Mutation::peek(&row.mutation)
-                            .is_ok_and(|header| state.route(header.table).is_some())
-                });
-                if has_one {
-                    targets.insert(HostId(queue.key.target));
-                }
+        let (mut pages, mut targets) = (self.tables.pages(table, command), BTreeSet::new());
+        while let Some(found) = pages.next(|page| self.targets_of_only_copies(page)).await? {
+            targets.extend(found?);
+            if !pages.is_done() {
+                tokio::task::yield_now().await;
             }
-            if command.resume.is_none() {
-                return Ok(targets);
-            }
-            drop(state);
-            tokio::task::yield_now().await;
         }
+        Ok(targets)
+    }
+
+    fn targets_of_only_copies(&self, page: &SystemTableCache) -> Result<Vec<HostId>, ReplayError> {
+        let (state, mut targets) = (self.local.state(), Vec::new());
+        for queue in messina_hints::scan(page)? {
+            let stamps = stamps_of(page, &queue.key)?;
+            let has_one = stamps.iter().zip(&queue.rows).any(|((_, retention), row)| {
+                *retention == Retention::OnlyCopy
+                    && Mutation::peek(&row.mutation)
+                        .is_ok_and(|header| state.route(header.table).is_some())
+            });
+            if has_one {
+                targets.push(HostId(queue.key.target));
+            }
+        }
+        Ok(targets)
     }
 }

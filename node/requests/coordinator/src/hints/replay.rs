@@ -9,7 +9,7 @@ use cql_mutation::{Mutation, Partitions, ReadCommand, Slices};
 use cql_types::{HostId, Seconds, WriteTime};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use node_cluster::TabletReplica;
+use node_cluster::{SystemTableCache, TabletReplica};
 use node_env::{Deadline, NodeClock, Stopwatch};
 use node_replica::ShardView;
 use node_replica::messages::hints::encode;
@@ -17,13 +17,12 @@ use node_replica::messages::write::WriteRequest;
 use node_replica::{Fence, UndeliveredPage, UndeliveredScan, WriteCause, WriteError};
 use node_rpc::verb;
 use smallvec::{SmallVec, smallvec};
-use system_tables::TableReader as _;
 use system_tables::system::messina_hints;
 use tokio::time::{sleep, sleep_until};
 
 use super::backlog::Queue;
 use super::manager::{Hint, HintManager, Retention, lifetime_s, send_timeout_s};
-use super::only_copies::{self, retention_of, warn_of_discarded_values};
+use super::only_copies::{self, stamps_of, warn_of_discarded_values};
 use crate::clock_check::await_checked_clock;
 use crate::remote_replicas::write_result;
 use crate::system_tables::ReplayError;
@@ -88,18 +87,15 @@ impl HintManager {
         if self.local.state().topology.nodes.len() < 2 {
             return Ok(());
         }
-        let mut command = ReadCommand {
+        let command = ReadCommand {
             per_partition_limit: Some(1),
             // The clock may not be checked yet, and a queue of expired hints ends by itself.
             now: Seconds(0),
             ..self.hint_page(self.tables.own_queues())
         };
-        loop {
-            let (page, _) = self
-                .tables
-                .read_page(messina_hints::TABLE.schema(), &mut command)
-                .await?;
-            for partition in messina_hints::scan(&page)? {
+        let mut pages = self.tables.pages(&messina_hints::TABLE, command);
+        while let Some(partitions) = pages.next(messina_hints::scan).await? {
+            for partition in partitions? {
                 let queue = Queue {
                     shard: partition.key.shard,
                     target: HostId(partition.key.target),
@@ -108,10 +104,8 @@ impl HintManager {
                 // Only reading all of it could tell.
                 self.queues.backlog.mark_only_copy(queue, None);
             }
-            if command.resume.is_none() {
-                return Ok(());
-            }
         }
+        Ok(())
     }
 
     fn hint_page(&self, partitions: Partitions) -> ReadCommand {
@@ -415,31 +409,29 @@ impl HintManager {
         let first = messina_hints::Clustering {
             written_at: after.0 + 1,
         };
-        let mut command = ReadCommand {
+        let command = ReadCommand {
             slices: Slices::new([table.slice(&(first..))?]),
             row_limit: Some(limit),
             ..self.hint_page(Partitions::Keys(vec![table.key(&queue.key())?]))
         };
-        loop {
-            let (page, _) = self.tables.read_page(table.schema(), &mut command).await?;
-            let rows = messina_hints::read(&page, &queue.key())?;
+        let decode = |page: &SystemTableCache| -> Result<_, ReplayError> {
+            let key = queue.key();
+            Ok((messina_hints::read(page, &key)?, stamps_of(page, &key)?))
+        };
+        let mut pages = self.tables.pages(table, command);
+        while let Some(page) = pages.next(decode).await? {
+            let (rows, stamps) = page?;
+            assert_eq!(
+                stamps.len(),
+                rows.len(),
+                "a page must contain only live rows"
+            );
             // Behind very many expired hints a page may end before its first row.
-            if !rows.is_empty() || command.resume.is_none() {
-                let key = table.key(&queue.key())?;
-                let stored = page.partition(table.schema(), &key, &Slices::all());
-                let stored = stored.map_err(ReplayError::Cache)?;
-                let cells = stored.iter().flat_map(|stored| &stored.rows);
-                let stamps = Vec::from_iter(cells.filter_map(|(_, row)| {
-                    Some((row.as_ref().max_timestamp()?, retention_of(row.as_ref())))
-                }));
-                assert_eq!(
-                    stamps.len(),
-                    rows.len(),
-                    "a page must contain only live rows"
-                );
+            if !rows.is_empty() {
                 return Ok((rows, stamps));
             }
         }
+        Ok((Vec::new(), Vec::new()))
     }
 
     /// The hints whose table is still there, and has not shortened its grace below their age.

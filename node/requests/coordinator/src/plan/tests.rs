@@ -47,6 +47,7 @@ fn table(name: &str) -> Arc<Table> {
     };
     let table = Table::builder(keyspace, name).id(TableId(Uuid::from_u128(id)));
     let mut table = table.partition_key("p", CqlType::Int).build().unwrap();
+    table.system_writes = (name == "scylla_local").then_some(cql_schema::SystemWrites::Stored);
     table.is_strongly_consistent = name == "strong";
     Arc::new(table)
 }

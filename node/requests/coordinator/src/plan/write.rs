@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use cql_mutation::{Mutation, is_one_partition};
-use cql_schema::{Table, is_superuser_writable};
+use cql_schema::Table;
 use cql_types::{Consistency, ShardId, TableId, Token};
 use node_cluster::ClusterFeature;
 use node_replica::{ShardView, WriteCause, WriteError};
@@ -250,7 +250,7 @@ fn plan_system_write(
 ) -> Result<WritePath, WriteError> {
     let is_stored = |mutation: &Mutation| {
         let table = planner.state.schema.table_by_id(mutation.table);
-        table.is_some_and(|table| is_superuser_writable(&table.keyspace, &table.name))
+        table.is_some_and(|table| table.is_superuser_writable())
     };
     let is_virtual = |mutation: &Mutation| (planner.is_virtual)(mutation.table);
     if mutations.iter().any(is_stored) {

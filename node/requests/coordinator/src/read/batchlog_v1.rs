@@ -4,7 +4,7 @@ use cql_mutation::{Partitions, ReadCommand};
 use cql_types::Seconds;
 use node_cluster::SystemTableCache;
 use node_replica::batchlog_entry::{VERSION_1, keys};
-use node_replica::{LogPosition, ReadCause, ReadError, ReadPage};
+use node_replica::{LogPosition, ReadCause, ReadError, ReadPage, SystemTablePager};
 use system_tables::TableError;
 use system_tables::system::{batchlog, batchlog_v2};
 use system_tables::types::BatchStage;
@@ -21,28 +21,21 @@ pub(crate) async fn read(
     read_stored: impl Fn(ReadCommand) -> PendingRead,
 ) -> Result<ReadPage, ReadError> {
     let failed = |error| ReadError::Failed(ReadCause::SystemTable(error));
-    let (mut stored, mut rows, mut bytes) = (
-        all_entries().map_err(failed)?,
-        SystemTableCache::default(),
-        0,
-    );
-    loop {
-        let page = read_stored(stored.clone()).await?;
-        bytes += convert(&page, &mut rows).map_err(failed)?;
+    let mut pages = SystemTablePager::new(all_entries().map_err(failed)?, read_stored);
+    let (mut rows, mut bytes) = (SystemTableCache::default(), 0);
+    while let Some(added) = pages.next(|page| convert(page, &mut rows)).await? {
+        bytes += added.map_err(failed)?;
         if bytes > BYTES_MAX {
             let why = format!(
                 "system.batchlog has more than {BYTES_MAX} bytes; read the rows of version 1 in system.batchlog_v2"
             );
             return Err(ReadError::Failed(ReadCause::VirtualTable(why.into())));
         }
-        stored.resume = page.more;
-        if stored.resume.is_none() {
-            return Ok(ReadPage::of(
-                rows.read(command, batchlog::TABLE.schema()),
-                LogPosition::NONE,
-            ));
-        }
     }
+    Ok(ReadPage::of(
+        rows.read(command, batchlog::TABLE.schema()),
+        LogPosition::NONE,
+    ))
 }
 
 fn all_entries() -> Result<ReadCommand, TableError> {
@@ -63,12 +56,9 @@ fn all_entries() -> Result<ReadCommand, TableError> {
 }
 
 /// Adds the entries of a page to `rows`, and returns their bytes.
-fn convert(page: &ReadPage, rows: &mut SystemTableCache) -> Result<usize, TableError> {
-    let (mut stored, mut bytes) = (SystemTableCache::default(), 0);
-    for part in &page.parts {
-        stored.load(batchlog_v2::TABLE.id(), part);
-    }
-    for entry in batchlog_v2::scan(&stored)?
+fn convert(page: &SystemTableCache, rows: &mut SystemTableCache) -> Result<usize, TableError> {
+    let mut bytes = 0;
+    for entry in batchlog_v2::scan(page)?
         .into_iter()
         .flat_map(|partition| partition.rows)
     {

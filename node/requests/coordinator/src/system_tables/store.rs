@@ -5,17 +5,15 @@ use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{Partitions, ReadCommand, ReadStats};
-use cql_schema::Table;
+use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{Partitioner, ShardId};
-use node_cluster::SystemTableCache;
 use node_env::{Deadline, DeadlinePassed, NodeClock, Setting};
-use node_replica::{LocalShards, Origin, ReadError, WriteError};
-use system_tables::{Change, ShardLocal, TableError};
+use node_replica::{LocalShards, Origin, ReadError, SystemTablePager, WriteError};
+use system_tables::{Change, ShardLocal, Table, TableError};
 use thiserror::Error;
 
 use crate::options::CoordinatorOptions;
-use crate::read::PagedReader;
+use crate::read::{PagedReader, PendingRead};
 
 /// Why hints or batchlog entries were not replayed; the replay is retried.
 #[derive(Debug, Error)]
@@ -57,19 +55,16 @@ impl SystemTableStore {
         }
     }
 
-    /// Reads a page; `command` then says where to go on.
-    pub(crate) async fn read_page(
+    /// The pages of a read of `table`.
+    pub(crate) fn pages(
         &self,
-        table: &Arc<Table>,
-        command: &mut ReadCommand,
-    ) -> Result<(SystemTableCache, ReadStats), ReadError> {
-        let page = self.reader.read_stored(table, command.clone()).await?;
-        let mut cache = SystemTableCache::default();
-        for part in &page.parts {
-            cache.load(table.id, part);
-        }
-        command.resume = page.more;
-        Ok((cache, page.stats))
+        table: &'static Table<ShardLocal>,
+        command: ReadCommand,
+    ) -> SystemTablePager<impl FnMut(ReadCommand) -> PendingRead> {
+        assert_eq!(command.table, table.id(), "the command reads another table");
+        SystemTablePager::new(command, move |command| {
+            self.reader.read_stored(table.schema(), command)
+        })
     }
 
     /// Writes rows. The next start goes on behind the times of these rows.

@@ -58,15 +58,13 @@ impl RequiredChecks {
         let mut command = ReadCommand::all_of(schema, own, now);
         command.page.bytes = PAGE_BYTES;
         let (mut checks, mut lost_nodes) = (BTreeMap::new(), BTreeSet::new());
-        loop {
-            let (page, _) = self.tables.read_page(schema, &mut command).await?;
-            let statics = table::read_static(&page, &key())?;
-            let stored = statics.and_then(|statics| statics.lost_nodes);
-            lost_nodes.extend(stored.into_iter().flatten().map(HostId));
-            for row in table::read(&page, &key())?
-                .into_iter()
-                .flat_map(|(_, rows)| rows)
-            {
+        let mut pages = self.tables.pages(&table::TABLE, command);
+        while let Some(partition) = pages.next(|page| table::read(page, &key())).await? {
+            let Some((statics, rows)) = partition? else {
+                continue;
+            };
+            lost_nodes.extend(statics.lost_nodes.into_iter().flatten().map(HostId));
+            for row in rows {
                 let position = if row.is_base_done {
                     CheckPosition::View(Token(row.next_token))
                 } else {
@@ -75,10 +73,8 @@ impl RequiredChecks {
                 let reason = row.reason;
                 checks.insert(TableId(row.view_id), RequiredCheck { reason, position });
             }
-            if command.resume.is_none() {
-                return Ok((checks, lost_nodes));
-            }
         }
+        Ok((checks, lost_nodes))
     }
 
     /// Stores a check, or removes one that has reached its end.

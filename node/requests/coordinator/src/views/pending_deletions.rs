@@ -27,9 +27,9 @@ pub(super) async fn visit_deletions(
     };
     let mut command = ReadCommand::all_of(TABLE.schema(), all, Seconds(0));
     (command.page.rows, command.page.bytes) = (PAGE_ROWS, PAGE_BYTES);
-    loop {
-        let (page, _) = tables.read_page(TABLE.schema(), &mut command).await?;
-        for queue in messina_view_updates::scan(&page)? {
+    let mut pages = tables.pages(&TABLE, command);
+    while let Some(queues) = pages.next(messina_view_updates::scan).await? {
+        for queue in queues? {
             // The replay reports those that are damaged.
             let decoded = queue
                 .rows
@@ -44,9 +44,9 @@ pub(super) async fn visit_deletions(
                 deletions.for_each(|one| visit(mutation.token, one.deleted_at));
             }
         }
-        if command.resume.is_none() {
-            return Ok(());
+        if !pages.is_done() {
+            tokio::task::yield_now().await;
         }
-        tokio::task::yield_now().await;
     }
+    Ok(())
 }

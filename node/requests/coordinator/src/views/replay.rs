@@ -58,17 +58,14 @@ impl Replay<'_> {
     pub(super) async fn pass(&self) -> Result<usize, ReplayError> {
         let mut command = ReadCommand::all_of(TABLE.schema(), self.tables.own_queues(), Seconds(0));
         (command.page.rows, command.page.bytes) = (PAGE_ROWS, FIRST_PAGE_BYTES);
-        let mut left = 0;
-        loop {
-            let (page, _) = self.tables.read_page(TABLE.schema(), &mut command).await?;
-            for queue in messina_view_updates::scan(&page)? {
+        let (mut pages, mut left) = (self.tables.pages(&TABLE, command), 0);
+        while let Some(queues) = pages.next(messina_view_updates::scan).await? {
+            for queue in queues? {
                 left += self.replay_page(&queue.key, &queue.rows).await?;
             }
-            if command.resume.is_none() {
-                return Ok(left);
-            }
-            command.page.bytes = PAGE_BYTES;
+            pages.set_page_bytes(PAGE_BYTES);
         }
+        Ok(left)
     }
 
     /// Returns the bytes that are left.

@@ -1,10 +1,11 @@
 //! `system.config`: the options that the node runs with. An UPDATE of `value` changes one of those that are live.
 
-use cql_mutation::{CellValue, ColumnRef, Mutation};
+use cql_mutation::Mutation;
 use cql_suggest::did_you_mean;
 use node_config::{ConfigError, ConfigRow, Live, Source};
 use node_coordinator::{WriteCause, WriteError};
 use system_tables::system;
+use system_tables::system::config::cell::{TYPE, VALUE};
 use system_tables::system_views::settings;
 
 use super::view::{NodeView, Rows, RowsResult};
@@ -97,20 +98,18 @@ fn live_option(name: &str) -> Result<&'static str, String> {
 
 /// The new value, as it would be in the options file.
 fn written_value(mutation: &Mutation) -> Result<String, String> {
-    let table = system::config::TABLE.schema();
-    let rows = mutation.update.rows.iter();
     let mut value = None;
-    for (number, cell) in rows.flat_map(|(_, row)| row.as_ref().cells()) {
-        match table.column_by_number(number).map(|column| &*column.name) {
-            Some("value") => {
-                if let ColumnRef::Simple(cell) = cell
-                    && let CellValue::Live(bytes) = cell.value
-                {
-                    value = Some(String::from_utf8_lossy(bytes).into_owned());
-                }
+    for (_, row) in &mutation.update.rows {
+        let mut written = row.as_ref().cells().map(|(number, _)| number);
+        match written.find(|number| *number != VALUE.number()) {
+            Some(other) if other == TYPE.number() => {
+                return Err("option type is immutable".to_owned());
             }
-            Some("type") => return Err("option type is immutable".to_owned()),
-            _ => return Err("option source is not updateable".to_owned()),
+            Some(_) => return Err("option source is not updateable".to_owned()),
+            None => {}
+        }
+        if let Some(cell) = VALUE.get(row.as_ref()) {
+            value = Some(String::from_utf8_lossy(cell.bytes).into_owned());
         }
     }
     let value = value.ok_or("option value is required")?;
