@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use backend_memory::EngineKind;
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::InjectedBugs;
 
 use crate::scenario::{ScenarioConfig, run_scenario};
 use crate::world::Workload;
@@ -39,7 +39,7 @@ fn with_two_merges_at_once_a_scenario_fails() {
         ..ScenarioConfig::new(0)
     };
     some_scenario_fails(config, |config| ScenarioConfig {
-        bugs: InjectedBugs::only(InjectedBug::ConcurrentFlushes),
+        bugs: InjectedBugs::only(node_storage::bugs::ConcurrentFlushes),
         ..config
     });
 }
@@ -51,7 +51,7 @@ fn without_the_purge_watermark_a_scenario_fails() {
         ..ScenarioConfig::new(0)
     };
     some_scenario_fails(config, |config| ScenarioConfig {
-        bugs: InjectedBugs::only(InjectedBug::IgnorePurgeWatermark),
+        bugs: InjectedBugs::only(node_storage::bugs::IgnorePurgeWatermark),
         ..config
     });
 }
@@ -60,7 +60,7 @@ fn without_the_purge_watermark_a_scenario_fails() {
 #[test]
 fn without_waiting_for_the_shard_before_a_scenario_fails() {
     some_scenario_fails(ScenarioConfig::new(0), |config| ScenarioConfig {
-        bugs: InjectedBugs::only(InjectedBug::SkipMigrationWait),
+        bugs: InjectedBugs::only(node_replica::bugs::SkipMigrationWait),
         ..config
     });
 }

@@ -7,6 +7,7 @@
     reason = "a test may stop at the first surprise"
 )]
 
+mod bugs;
 mod builds;
 mod cycles;
 mod edges;
@@ -146,6 +147,11 @@ fn system_tables_are_touched_through_accessors() {
 #[test]
 fn shipped_code_includes_only_files_of_its_crate() {
     check(source::foreign_includes);
+}
+
+#[test]
+fn every_injected_bug_is_used_and_tested() {
+    check(bugs::unproven_bugs);
 }
 
 #[test]

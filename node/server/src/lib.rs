@@ -10,6 +10,7 @@
 mod admin;
 mod admin_thread;
 pub mod boot;
+pub mod bugs;
 mod certificates;
 mod completions;
 mod config_reload;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use messina::begin_role_upgrade;
 use node_env::files::Crash;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{InjectedBug, InjectedBugs, SeededRng};
+use node_env::{InjectedBugs, SeededRng};
 use node_rpc::simulation::SimNetwork;
 use system_tables::catalog;
 use tokio::time::sleep;
@@ -325,7 +325,7 @@ fn a_version_that_is_switched_before_the_last_row_is_found() {
     };
     assert!(!loses_roles(InjectedBugs::NONE));
     assert!(loses_roles(InjectedBugs::only(
-        InjectedBug::SwitchVersionEarly
+        node_group0::bugs::SwitchVersionEarly
     )));
 }
 

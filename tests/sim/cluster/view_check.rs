@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use node_api::{TaskState, ViewCheckResult};
 use node_env::files::Crash;
 use node_env::injection::Action;
-use node_env::{Deadline, InjectedBug, InjectedBugs, Rng as _, SeededRng};
+use node_env::{Deadline, InjectedBugs, Rng as _, SeededRng};
 use node_rpc::simulation::SimLink;
 use node_storage::{LogOptions, SyncMode, WriteBatch};
 use rstest::rstest;
@@ -435,7 +435,7 @@ fn repair_under_writes(bugs: InjectedBugs) -> [u64; 3] {
 #[test]
 fn a_repair_that_reads_the_base_first_deletes_good_cells() {
     assert_eq!(repair_under_writes(InjectedBugs::NONE), [0; 3]);
-    let bug = InjectedBugs::only(InjectedBug::ReadBaseBeforeView);
+    let bug = InjectedBugs::only(node_coordinator::bugs::ReadBaseBeforeView);
     assert_eq!(repair_under_writes(bug), [0, 0, 1]);
 }
 

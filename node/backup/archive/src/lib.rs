@@ -10,6 +10,7 @@
 
 mod archiver;
 mod blocking;
+pub mod bugs;
 mod chain;
 mod chain_writer;
 mod format;

@@ -7,7 +7,7 @@
 //!
 //! - A [`Location`] says where the objects are. It has no secrets, so it can be stored and sent.
 //! - A [`Repository`] is an open location. It encrypts all objects or none, and its callers see the same names and sizes either way.
-//! - [`Repositories`] opens locations with the credentials and keys of a node. The simulator gives it [`SimStores`].
+//! - [`Repositories`] opens locations with the credentials and keys of a node. The simulator gives it `SimStores`.
 //!
 //! The crate knows nothing of what the objects contain.
 
@@ -28,6 +28,7 @@ mod repositories;
 mod repository;
 mod retirement;
 mod s3_error;
+#[cfg(false)] // For rustfmt, which does not see the declaration below.
 mod sim;
 mod storage_class;
 mod store;
@@ -44,6 +45,10 @@ pub use location::{AllowedLocations, Location};
 pub use real::{RealStores, open_store};
 pub use repositories::{Repositories, Resources};
 pub use repository::Repository;
-pub use sim::{SimFaults, SimStores};
 pub use storage_class::StorageClass;
 pub use store::{Conditional, Listing, OBJECT_BYTES_MAX, Object, Store, Stores};
+
+node_env::simulation_only! {
+    mod sim;
+    pub use sim::{SimFaults, SimStores};
+}

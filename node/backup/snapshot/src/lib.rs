@@ -12,6 +12,7 @@
 
 mod automatic;
 mod backup_tasks;
+pub mod bugs;
 mod catalog;
 mod checkpoint;
 mod chunk;

@@ -1,7 +1,7 @@
 //! Files, as the commit log needs them: synchronous, positioned, explicit about durability.
 //!
 //! Two implementations obey one contract, checked by one conformance suite (`files/conformance.rs`):
-//! [`RealFiles`] is the operating system, [`SimFiles`] keeps everything in memory, forgets at a crash what was
+//! [`RealFiles`] is the operating system, `SimFiles` keeps everything in memory, forgets at a crash what was
 //! not synced, tears sectors, runs full, fails, and records what was asked.
 //!
 //! # The contract
@@ -20,6 +20,7 @@
 
 mod error;
 mod real;
+#[cfg(feature = "simulation")]
 mod sim;
 
 #[cfg(test)]
@@ -31,6 +32,7 @@ use std::sync::Arc;
 
 pub use error::{FileError, FileErrorKind, FileOperation};
 pub use real::RealFiles;
+#[cfg(feature = "simulation")]
 pub use sim::{Crash, Fault, FileEvent, SECTOR, SimFiles, SyncFault, WriteFault};
 
 /// Why a sync is there: a short stable name, `area.what`, declared once as a constant beside the call.

@@ -10,7 +10,8 @@
 //! ```
 //!
 //! Each trait has one conformance suite that all its implementations pass. [`Env`] bundles them for a node,
-//! [`SimMachine`] for a simulated one. Timers are tokio's: with a paused runtime they are virtual.
+//! `SimMachine` for a simulated one. The simulated ones need the feature `simulation`.
+//! Timers are tokio's: with a paused runtime they are virtual.
 //! The crate also has what every part of a node needs: task ownership ([`TaskGroup`], [`Deadline`]), shared snapshots
 //! ([`Published`]), [`metrics`](mod@metrics), fault injection ([`Injections`], [`InjectedBugs`]) and stopping on a fatal
 //! error ([`FailStop`]). Retries take their delays from [`Backoff`].
@@ -41,7 +42,9 @@ mod sampling;
 pub mod scheduler;
 mod serial_offload;
 mod shard_scope;
-#[cfg(any(test, feature = "simulation"))]
+#[cfg(feature = "simulation")]
+mod sim_machine;
+#[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod spawn;
 pub mod task_manager;
@@ -49,16 +52,18 @@ mod tasks;
 mod throttle;
 
 pub use backoff::Backoff;
-pub use clock::{Clock, SimClock, SystemClock};
+#[cfg(feature = "simulation")]
+pub use clock::SimClock;
+pub use clock::{Clock, SystemClock};
 pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
 pub use encryption::Keyring;
-pub use env::{Env, SimMachine};
+pub use env::Env;
 pub use fail_stop::FailStop;
 pub use fast_paths::FastPaths;
-pub use files::{File, FileError, FileErrorKind, Files, RealFiles, SimFiles, SyncPoint};
 #[cfg(feature = "simulation")]
-pub use injected_bug::InjectedBug;
-pub use injected_bug::InjectedBugs;
+pub use files::SimFiles;
+pub use files::{File, FileError, FileErrorKind, Files, RealFiles, SyncPoint};
+pub use injected_bug::{InjectedBug, InjectedBugs};
 pub use injection::{Injected, InjectionPoint, Injections};
 pub use key_source::{KeySource, KeySourceError};
 pub use latency::LatencyHistogram;
@@ -67,11 +72,15 @@ pub use node_clock::{ClockStatus, ConditionalTimes, NodeClock, PeerClock};
 pub use pause::Pause;
 pub use process_memory::ProcessMemory;
 pub use published::{Published, Reader, Setting};
-pub use resolver::{Resolver, SimResolver, SystemResolver};
+#[cfg(feature = "simulation")]
+pub use resolver::SimResolver;
+pub use resolver::{Resolver, SystemResolver};
 pub use rng::{Rng, SeededRng};
 pub use sampling::Sampling;
 pub use serial_offload::SerialOffload;
 pub use shard_scope::ShardScope;
+#[cfg(feature = "simulation")]
+pub use sim_machine::SimMachine;
 pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offload};
 pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
@@ -79,3 +88,18 @@ pub use throttle::{BackgroundBudget, BudgetCounters, ClientLoad, Throttle};
 
 /// Whether this build has the `simulation` feature, which the program that ships lacks.
 pub const HAS_SIMULATION: bool = cfg!(feature = "simulation");
+
+/// Compiles items only with this crate's feature `simulation`. A feature of the caller's own would have to be turned on by the
+/// tests of every crate above it.
+#[cfg(feature = "simulation")]
+#[macro_export]
+macro_rules! simulation_only {
+    ($($item:item)*) => { $($item)* };
+}
+
+/// Drops items, because this build lacks the feature `simulation`.
+#[cfg(not(feature = "simulation"))]
+#[macro_export]
+macro_rules! simulation_only {
+    ($($item:item)*) => {};
+}

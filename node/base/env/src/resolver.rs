@@ -1,12 +1,14 @@
 //! Resolution of host names to addresses.
 
-use std::collections::BTreeMap;
+#[cfg(feature = "simulation")]
+mod sim;
+
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs as _};
-use std::sync::Arc;
 
-use parking_lot::Mutex;
+#[cfg(feature = "simulation")]
+pub use sim::SimResolver;
 
 /// Knows the addresses of hosts. Use [`Env::resolve`](crate::Env::resolve), which keeps no thread waiting.
 pub trait Resolver: Send + Sync + fmt::Debug {
@@ -29,34 +31,13 @@ impl Resolver for SystemResolver {
     }
 }
 
-/// A hosts table filled in by a test; a clone is the same table, so that machines can share one.
-#[derive(Clone, Debug, Default)]
-pub struct SimResolver {
-    table: Arc<Mutex<BTreeMap<String, Vec<IpAddr>>>>,
-}
-
-impl SimResolver {
-    /// From now on a host has these addresses; with none, nobody knows it.
-    pub fn set(&self, name: &str, addresses: &[IpAddr]) {
-        let mut table = self.table.lock();
-        table.insert(name.to_owned(), addresses.to_vec());
-    }
-}
-
-impl Resolver for SimResolver {
-    fn addresses(&self, name: &str) -> io::Result<Vec<IpAddr>> {
-        let table = self.table.lock();
-        Ok(table.get(name).cloned().unwrap_or_default())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use super::*;
     use crate::deadline::Deadline;
-    use crate::env::SimMachine;
+    use crate::sim_machine::SimMachine;
     use crate::simulation::run;
     use crate::spawn::SimSpawnOptions;
 

@@ -15,7 +15,9 @@
 mod pool;
 mod real;
 mod share;
+#[cfg(feature = "simulation")]
 mod sim;
+#[cfg(feature = "simulation")]
 mod step;
 mod wake;
 
@@ -30,7 +32,9 @@ use crate::fail_stop::FailStop;
 
 pub use real::{RealSpawn, RealSpawnOptions, local_runtime};
 pub(crate) use share::MinimumShare;
+#[cfg(feature = "simulation")]
 pub use sim::{SimSpawn, SimSpawnOptions};
+#[cfg(feature = "simulation")]
 pub use step::StepSpawn;
 pub use wake::{LoopEnd, LoopHandle, Waker};
 

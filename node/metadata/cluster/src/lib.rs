@@ -10,6 +10,7 @@
 
 mod annotation_rows;
 pub mod backups;
+pub mod bugs;
 mod cdc_rows;
 mod column_rule_rows;
 mod dependent_rows;

@@ -37,6 +37,7 @@
 //!
 //! A single node sends nothing, needs no ticks, and syncs once for a change.
 
+pub mod bugs;
 mod changes;
 mod command;
 mod context;

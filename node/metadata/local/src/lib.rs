@@ -8,6 +8,7 @@
 //! A node has one [`LocalStore`], writing takes it by `&mut`, and the task of group 0 owns it.
 //! So code that writes group 0 rows past the log does not compile.
 
+pub mod bugs;
 mod space_options;
 mod spaces;
 mod store;

@@ -12,6 +12,7 @@ mod admission;
 mod alignment;
 mod balance;
 mod balancer;
+pub mod bugs;
 mod cancellation;
 mod completion;
 mod cut_off;

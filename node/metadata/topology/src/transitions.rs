@@ -342,7 +342,7 @@ fn next_stage(stage: TabletStage) -> Option<TabletStage> {
 mod tests {
     use cql_types::{Seconds, ShardId};
     use node_cluster::{TabletMap, TabletReplica};
-    use node_env::{InjectedBug, InjectedBugs};
+    use node_env::InjectedBugs;
     use system_tables::types::TabletStage::*;
     use system_tables::types::{NodeState, TabletTransition};
 
@@ -597,7 +597,7 @@ mod tests {
             with(InjectedBugs::NONE),
             FORWARD.replacen("old streaming new use_new", back, 1)
         );
-        let bug = InjectedBugs::only(InjectedBug::MoveToNodeThatIsOut);
+        let bug = InjectedBugs::only(crate::bugs::MoveToNodeThatIsOut);
         assert_eq!(with(bug), FORWARD);
     }
 

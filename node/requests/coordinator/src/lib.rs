@@ -31,6 +31,7 @@
 mod audit;
 mod background;
 mod batchlog;
+pub mod bugs;
 mod cdc;
 mod clock_check;
 mod coordinator;

@@ -16,6 +16,7 @@
 
 mod audit;
 mod authorization;
+pub mod bugs;
 mod client_memory;
 mod client_registry;
 mod clients;

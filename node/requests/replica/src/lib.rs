@@ -20,6 +20,7 @@
 
 mod ballot_floors;
 pub mod batchlog_entry;
+pub mod bugs;
 pub mod cdc;
 mod completion;
 mod counters;

@@ -25,6 +25,7 @@
 //! A shard receives two streams at a time, each with one chunk and one import batch in memory. Exports and decoding run
 //! on background threads, imports on the flush worker.
 
+pub mod bugs;
 mod compare;
 mod copy;
 mod exports;

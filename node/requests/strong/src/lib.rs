@@ -20,6 +20,7 @@
 
 mod apply;
 mod barriers;
+pub mod bugs;
 mod cdc;
 mod client;
 mod command;

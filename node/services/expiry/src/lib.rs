@@ -12,6 +12,7 @@
 //! * Safety does not depend on who scans. Two nodes may expire the same row at once.
 //! * Without a table that has a TTL column, no timer runs and nothing is read.
 
+pub mod bugs;
 mod context;
 mod cutoff;
 mod delete;

@@ -19,6 +19,7 @@
 pub mod address_book;
 pub mod admin;
 pub mod balancer;
+pub mod bugs;
 pub mod clocks;
 pub mod data_at_risk;
 pub mod decommission;

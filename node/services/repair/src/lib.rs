@@ -14,6 +14,7 @@
 //! Shard 0 only chooses the work. Sessions run on all shards, with scans and hashes on offload threads. A node coordinates up to
 //! two sessions for each shard, and holds one chunk of up to 1 MiB for each session that it takes part in.
 
+pub mod bugs;
 mod claims;
 mod client;
 mod compare;

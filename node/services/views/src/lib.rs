@@ -10,6 +10,7 @@
 //! step are in `node_coordinator`, which also sends the view updates of ordinary writes.
 
 pub mod admin;
+pub mod bugs;
 pub mod builds;
 pub mod checks;
 #[doc(hidden)]

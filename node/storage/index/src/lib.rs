@@ -15,6 +15,7 @@
 //! * A posting only proposes a row; the filter decides. So a surplus posting costs time, and only a missing one is a bug.
 //! * A read that cannot rely on the mark, or on the posting set of a memtable, scans.
 
+pub mod bugs;
 pub mod built;
 pub mod candidates;
 pub mod catalog;

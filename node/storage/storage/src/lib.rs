@@ -59,6 +59,7 @@
 //!
 //! The bytes on disk are in `docs/internals/storage-format.md`.
 
+pub mod bugs;
 mod catalogs;
 mod conversion;
 mod disk;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_types::Consistency::{One, Quorum};
 use node_archive::{Base, Index, Scope, Span};
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs, SeededRng};
+use node_env::{InjectedBugs, SeededRng};
 use node_repository::SimStores;
 use tokio::time::sleep;
 
@@ -56,7 +56,7 @@ async fn count(member: &Member, base: Base, time: i64) -> usize {
 fn parts_that_are_resolved_late_keep_the_time_of_their_transaction() {
     for bugs in [
         InjectedBugs::NONE,
-        InjectedBugs::only(InjectedBug::ArchiveTransactionInParts),
+        InjectedBugs::only(node_strong::bugs::ArchiveTransactionInParts),
     ] {
         run(1, async {
             let (_server, mut members, base) = start(bugs).await;

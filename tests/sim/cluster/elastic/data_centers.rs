@@ -144,8 +144,8 @@ fn a_replica_that_is_dropped_sends_no_row_that_the_others_have() {
 }
 
 #[rstest]
-#[case(InjectedBug::CompareToEndOfReceiver)]
-#[case(InjectedBug::CompareWithoutTombstones)]
+#[case(node_streaming::bugs::CompareToEndOfReceiver)]
+#[case(node_streaming::bugs::CompareWithoutTombstones)]
 fn a_further_source_sends_all_rows_and_deletions_that_the_nearest_lacks(#[case] bug: InjectedBug) {
     assert_needed(bug, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 1, 1, WIDE_TABLE).await;
@@ -176,7 +176,7 @@ fn a_move_applies_a_deletion_that_only_its_source_gets_to_all_rows(
     #[case] deleted: &str,
     #[case] gone: Range<i32>,
 ) {
-    assert_needed(InjectedBug::SkipPassedDeletions, async |bugs| {
+    assert_needed(node_storage::bugs::SkipPassedDeletions, async |bugs| {
         let cluster = Cluster::with_bugs(bugs, 2, 1, WIDE_TABLE).await;
         cluster.stop_balancer().await;
         cluster.stop_hints();
@@ -207,7 +207,7 @@ fn a_move_applies_a_deletion_that_only_its_source_gets_to_all_rows(
 
 #[test]
 fn a_comparison_sends_a_deletion_that_only_its_source_gets_meanwhile() {
-    assert_needed(InjectedBug::SkipPassedDeletions, async |bugs| {
+    assert_needed(node_storage::bugs::SkipPassedDeletions, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 1, 1, WIDE_TABLE).await;
         cluster.stop_balancer().await;
         join_at(&mut cluster, 2, "datacenter1", "rack2").await;
@@ -275,7 +275,7 @@ fn a_learner_copies_a_follower_in_its_own_data_center() {
 
 #[test]
 fn a_learner_copies_its_leader_if_the_nearer_follower_is_behind() {
-    assert_needed(InjectedBug::CopyFromLaggingFollower, async |bugs| {
+    assert_needed(node_strong::bugs::CopyFromLaggingFollower, async |bugs| {
         let mut cluster = strong_with(bugs, 3, 3, 1).await;
         cluster.stop_balancer().await;
         join_at(&mut cluster, 4, "far", "rack1").await;

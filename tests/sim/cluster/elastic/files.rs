@@ -7,7 +7,7 @@ use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{One, Quorum};
 use messina_sim::tablets::replicas;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
+use node_env::{InjectedBugs, Rng as _, SeededRng};
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -130,41 +130,44 @@ fn rows_are_sent_where_files_are_not(#[case] change: fn(u8, &mut Machine)) {
 
 #[test]
 fn the_base_of_a_view_moves_as_rows() {
-    assert_needed(InjectedBug::FilesWithoutViewUpdates, async |bugs| {
-        let cluster = start(bugs, (2, 1), |_, _| {}).await;
-        let view = "CREATE MATERIALIZED VIEW k.by_v AS SELECT v, p FROM k.t \
+    assert_needed(
+        node_streaming::bugs::FilesWithoutViewUpdates,
+        async |bugs| {
+            let cluster = start(bugs, (2, 1), |_, _| {}).await;
+            let view = "CREATE MATERIALIZED VIEW k.by_v AS SELECT v, p FROM k.t \
                     WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)";
-        cluster.node(1).run(One, view).await;
-        let has_view = |member: &Member| {
-            let state = member.state();
-            state.views().any(|view| state.is_view_built(view.id))
-        };
-        until("the view is built", || cluster.members.iter().all(has_view)).await;
-        fill(&cluster).await;
-        // Until the view has all rows.
-        sleep(3 * SECOND).await;
-        let (from, to) = ends(&cluster);
-        to.inject("stream_before_fetch", Action::Delay(10 * SECOND));
-        begin_move(0, from, to).await;
-        to.hit("stream_before_fetch").await;
-        // Only the pending replica gets this write, and it has not seen the value that it replaces.
-        to.set_hints(|hints| hints.window = Duration::ZERO);
-        to.inject("rpc_send_write", Action::Fail);
-        to.request(One, UPDATE).await.unwrap_err();
-        to.end_injections();
-        end_move(0, to).await;
-        assert_eq!(file_bytes(to) > 0, bugs.any());
-        cluster.assert_all_have(&all_keys()).await;
-        assert_eq!(to.run(One, SELECT).await, [7]);
-        // Until the view updates are delivered.
-        sleep(10 * SECOND).await;
-        to.run(One, "SELECT p FROM k.by_v WHERE v = 1").await == Vec::from_iter(1..KEYS)
-    });
+            cluster.node(1).run(One, view).await;
+            let has_view = |member: &Member| {
+                let state = member.state();
+                state.views().any(|view| state.is_view_built(view.id))
+            };
+            until("the view is built", || cluster.members.iter().all(has_view)).await;
+            fill(&cluster).await;
+            // Until the view has all rows.
+            sleep(3 * SECOND).await;
+            let (from, to) = ends(&cluster);
+            to.inject("stream_before_fetch", Action::Delay(10 * SECOND));
+            begin_move(0, from, to).await;
+            to.hit("stream_before_fetch").await;
+            // Only the pending replica gets this write, and it has not seen the value that it replaces.
+            to.set_hints(|hints| hints.window = Duration::ZERO);
+            to.inject("rpc_send_write", Action::Fail);
+            to.request(One, UPDATE).await.unwrap_err();
+            to.end_injections();
+            end_move(0, to).await;
+            assert_eq!(file_bytes(to) > 0, bugs.any());
+            cluster.assert_all_have(&all_keys()).await;
+            assert_eq!(to.run(One, SELECT).await, [7]);
+            // Until the view updates are delivered.
+            sleep(10 * SECOND).await;
+            to.run(One, "SELECT p FROM k.by_v WHERE v = 1").await == Vec::from_iter(1..KEYS)
+        },
+    );
 }
 
 #[test]
 fn a_table_with_an_index_moves_as_rows() {
-    assert_needed(InjectedBug::FilesWithoutPostings, async |bugs| {
+    assert_needed(node_storage::bugs::FilesWithoutPostings, async |bugs| {
         let cluster = start(bugs, (2, 1), |_, _| {}).await;
         let index = "CREATE INDEX ON k.t (v) USING 'sai'";
         cluster.node(1).run(One, index).await;
@@ -181,7 +184,7 @@ fn a_table_with_an_index_moves_as_rows() {
 
 #[test]
 fn the_receiver_keeps_the_writes_that_it_has_flushed_meanwhile() {
-    assert_needed(InjectedBug::FilesReplaceOwnRows, async |bugs| {
+    assert_needed(node_storage::bugs::FilesReplaceOwnRows, async |bugs| {
         let cluster = filled(bugs, 2, 1).await;
         let (from, to) = ends(&cluster);
         to.inject("stream_before_import", HOLD);
@@ -248,19 +251,22 @@ fn a_replica_with_another_engine_is_passed_over(#[values(1, 2, 3, 4)] other: u8)
 
 #[test]
 fn a_write_that_only_the_source_of_refused_files_has_arrives() {
-    assert_needed(InjectedBug::SkipSourceOfRefusedFiles, async |bugs| {
-        let cluster = filled(bugs, 3, 2).await;
-        let (old, others) = cluster.replicas(0);
-        let (from, deaf, to) = (old[0], old[1], others[0]);
-        cluster.stop_hints();
-        deaf.inject("rpc_receive_write", Action::Fail);
-        from.run(One, UPDATE).await;
-        // A write that is still under way would hold up the move.
-        sleep(3 * SECOND).await;
-        send_bad_files(from, "damaged");
-        move_tablet(0, from, to).await;
-        to.run(One, SELECT).await == [7]
-    });
+    assert_needed(
+        node_streaming::bugs::SkipSourceOfRefusedFiles,
+        async |bugs| {
+            let cluster = filled(bugs, 3, 2).await;
+            let (old, others) = cluster.replicas(0);
+            let (from, deaf, to) = (old[0], old[1], others[0]);
+            cluster.stop_hints();
+            deaf.inject("rpc_receive_write", Action::Fail);
+            from.run(One, UPDATE).await;
+            // A write that is still under way would hold up the move.
+            sleep(3 * SECOND).await;
+            send_bad_files(from, "damaged");
+            move_tablet(0, from, to).await;
+            to.run(One, SELECT).await == [7]
+        },
+    );
 }
 
 #[test]
@@ -336,7 +342,7 @@ async fn latest(member: &Member, select: &str) -> Option<i64> {
 /// After a crash, the replica could otherwise assign write times that the rows of the files shadow.
 #[test]
 fn a_strongly_consistent_replica_stores_the_newest_write_time_before_the_files() {
-    assert_needed(InjectedBug::FilesWithoutWriteTime, async |bugs| {
+    assert_needed(node_streaming::bugs::FilesWithoutWriteTime, async |bugs| {
         let in_one_part = |_: u8, machine: &mut Machine| {
             machine.options.storage.streamed_file_bytes = 1..=1 << 20;
         };

@@ -9,8 +9,8 @@ use cql_protocol::ErrorCode;
 use cql_types::Consistency::{All, Any, One, Quorum};
 use cql_types::HostId;
 use node_cluster::{ClusterFeature, PurgeHold, RetainedRange};
+use node_env::InjectedBugs;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{InjectedBug, InjectedBugs};
 use node_group0::HealingChange;
 use node_topology::removal_stakes;
 use rstest::rstest;
@@ -163,7 +163,7 @@ fn a_healed_node_is_removed_or_replaced() {
 
 #[test]
 fn a_tablet_without_a_live_majority_is_left_alone() {
-    assert_needed(InjectedBug::HealWithoutMajority, async |bugs| {
+    assert_needed(node_topology::bugs::HealWithoutMajority, async |bugs| {
         let mut cluster = cluster(bugs, "1111", 2, TABLE).await;
         let _lost = cluster.lose(victim(&cluster)).await;
         sleep(HEALING_S * SECOND).await;
@@ -174,7 +174,7 @@ fn a_tablet_without_a_live_majority_is_left_alone() {
 
 #[test]
 fn nothing_is_healed_while_several_racks_are_affected() {
-    assert_needed(InjectedBug::HealSeveralRacks, async |bugs| {
+    assert_needed(node_topology::bugs::HealSeveralRacks, async |bugs| {
         let mut cluster = cluster(bugs, "12345", 3, TABLE).await;
         let mut lost = Vec::new();
         for _ in 0..2 {
@@ -188,7 +188,7 @@ fn nothing_is_healed_while_several_racks_are_affected() {
 
 #[test]
 fn a_tablet_never_ends_up_in_fewer_racks() {
-    assert_needed(InjectedBug::HealIntoUsedRack, async |bugs| {
+    assert_needed(node_topology::bugs::HealIntoUsedRack, async |bugs| {
         let mut cluster = cluster(bugs, "1233", 3, TABLE).await;
         let (host, _machine) = cluster.lose(2).await;
         sleep(HEALING_S * SECOND).await;
@@ -199,7 +199,7 @@ fn a_tablet_never_ends_up_in_fewer_racks() {
 
 #[test]
 fn a_maintenance_suspends_healing_until_it_expires() {
-    assert_needed(InjectedBug::HealDuringMaintenance, async |bugs| {
+    assert_needed(node_topology::bugs::HealDuringMaintenance, async |bugs| {
         let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
         let number = victim(&cluster);
         let change = HealingChange::BeginMaintenance(cluster.node(number).host(), 2 * HEALING_S);
@@ -269,7 +269,7 @@ fn a_node_that_is_cut_off_forms_no_quorum_and_delivers_its_writes() {
 
 #[rstest]
 fn a_node_that_is_cut_off_does_not_answer_alone(#[values(false, true)] restarts: bool) {
-    assert_needed(InjectedBug::ServeAloneWhileCutOff, async |bugs| {
+    assert_needed(node_membership::bugs::ServeAloneWhileCutOff, async |bugs| {
         let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
         cluster.node(1).run(All, UPDATE).await;
         let number = victim(&cluster);
@@ -356,7 +356,7 @@ fn a_survivor_that_restarts_answers_alone_once_it_hears_another_rack() {
 /// The peer is in another rack, but the two have not failed together.
 #[test]
 fn a_node_that_restarts_keeps_its_quorums_if_a_peer_says_that_it_is_out() {
-    assert_needed(InjectedBug::IgnorePeerThatSaysOut, async |bugs| {
+    assert_needed(messina::bugs::IgnorePeerThatSaysOut, async |bugs| {
         let mut cluster = cluster(bugs, "12345", 3, TABLE).await;
         cluster.node(1).run(All, UPDATE).await;
         let (number, mut lost) = (victim(&cluster), Vec::new());
@@ -379,35 +379,38 @@ fn a_node_that_restarts_keeps_its_quorums_if_a_peer_says_that_it_is_out() {
 #[rstest]
 fn a_wrong_clock_does_not_let_a_node_answer_alone(#[values(false, true)] is_corrected: bool) {
     const HOURS_MICROS: i64 = 4 * 3_600_000_000;
-    assert_needed(InjectedBug::TrustWrongClockAtStart, async |bugs| {
-        let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
-        cluster.node(1).run(All, UPDATE).await;
-        let number = victim(&cluster);
-        let mut machine = heal(&mut cluster, number).await;
-        isolate(&cluster.network, number);
-        // By this delay, a right clock shows that the node was away only briefly.
-        machine.options.balancing.healing_delay_s = Some(3_600);
-        if !is_corrected {
-            machine.sim.clock.jump_wall_micros(-HOURS_MICROS);
-        }
-        cluster.start(number, machine).await;
-        let alone = cluster.node(number);
-        if is_corrected {
-            assert_eq!(alone.run(One, SELECT).await, [7]);
-            alone.machine.sim.clock.jump_wall_micros(HOURS_MICROS);
-            alone.node.shared.env.clock.follow_wall();
-            sleep(SECOND).await;
-        }
-        let required = &alone.node.shared.group0.reports().quorum_keyspaces;
-        let needs_quorums = required.load().contains("k");
-        needs_quorums && alone.request(One, SELECT).await.is_err()
-    });
+    assert_needed(
+        node_membership::bugs::TrustWrongClockAtStart,
+        async |bugs| {
+            let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
+            cluster.node(1).run(All, UPDATE).await;
+            let number = victim(&cluster);
+            let mut machine = heal(&mut cluster, number).await;
+            isolate(&cluster.network, number);
+            // By this delay, a right clock shows that the node was away only briefly.
+            machine.options.balancing.healing_delay_s = Some(3_600);
+            if !is_corrected {
+                machine.sim.clock.jump_wall_micros(-HOURS_MICROS);
+            }
+            cluster.start(number, machine).await;
+            let alone = cluster.node(number);
+            if is_corrected {
+                assert_eq!(alone.run(One, SELECT).await, [7]);
+                alone.machine.sim.clock.jump_wall_micros(HOURS_MICROS);
+                alone.node.shared.env.clock.follow_wall();
+                sleep(SECOND).await;
+            }
+            let required = &alone.node.shared.group0.reports().quorum_keyspaces;
+            let needs_quorums = required.load().contains("k");
+            needs_quorums && alone.request(One, SELECT).await.is_err()
+        },
+    );
 }
 
 /// The one old replica is a quorum by itself, and no fence reaches it.
 #[test]
 fn a_barrier_waits_for_a_node_that_is_out_if_a_quorum_needs_no_other() {
-    assert_needed(InjectedBug::BypassWithoutQuorums, async |bugs| {
+    assert_needed(node_group0::bugs::BypassWithoutQuorums, async |bugs| {
         let cluster = cluster(bugs, "11111", 1, TABLE).await;
         cluster.fill(One).await;
         let leader = cluster.leader().await;
@@ -434,7 +437,7 @@ fn a_barrier_waits_for_a_node_that_is_out_if_a_quorum_needs_no_other() {
 /// Two replicas have acknowledged a write, and the second is lost while the first is rebuilt.
 #[test]
 fn a_stream_waits_for_a_source_that_is_out_if_a_quorum_needs_no_other() {
-    assert_needed(InjectedBug::StreamWithoutQuorums, async |bugs| {
+    assert_needed(node_streaming::bugs::StreamWithoutQuorums, async |bugs| {
         let mut cluster = nodes(bugs, "11111", |_| {}).await;
         let keyspace = format!(
             "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 1}}",
@@ -472,7 +475,7 @@ fn a_stream_waits_for_a_source_that_is_out_if_a_quorum_needs_no_other() {
 
 #[test]
 fn a_node_that_is_marked_out_catches_up_before_it_serves() {
-    assert_needed(InjectedBug::ServeBeforeCatchUp, async |bugs| {
+    assert_needed(node_membership::bugs::ServeBeforeCatchUp, async |bugs| {
         let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
         cluster.node(1).run(All, UPDATE).await;
         let number = victim(&cluster);

@@ -65,7 +65,7 @@ async fn with_keys_on_quorums(bugs: InjectedBugs) -> Cluster {
 
 #[test]
 fn a_source_is_flushed_before_it_is_exported() {
-    assert_needed(InjectedBug::ExportWithoutFlush, async |bugs| {
+    assert_needed(node_streaming::bugs::ExportWithoutFlush, async |bugs| {
         let cluster = unbalanced(bugs, 2, 1, TABLE).await;
         let (old, others) = cluster.replicas(0);
         old[0].run(One, UPDATE).await;
@@ -76,7 +76,7 @@ fn a_source_is_flushed_before_it_is_exported() {
 
 #[test]
 fn a_stream_waits_for_the_writes_of_earlier_stages() {
-    assert_needed(InjectedBug::SkipTabletBarrier, async |bugs| {
+    assert_needed(node_group0::bugs::SkipTabletBarrier, async |bugs| {
         let cluster = unbalanced(bugs, 2, 1, TABLE).await;
         let (old, others) = cluster.replicas(0);
         let (from, to) = (old[0], others[0]);
@@ -92,7 +92,7 @@ fn a_stream_waits_for_the_writes_of_earlier_stages() {
 
 #[test]
 fn a_coordinator_that_has_fallen_behind_does_not_read_the_old_replica() {
-    assert_needed(InjectedBug::SkipReadFence, async |bugs| {
+    assert_needed(node_replica::bugs::SkipReadFence, async |bugs| {
         let cluster = unbalanced(bugs, 5, 1, TABLE).await;
         cluster.fill(One).await;
         let leader = cluster.leader().await;
@@ -120,37 +120,40 @@ fn a_coordinator_that_has_fallen_behind_does_not_read_the_old_replica() {
 /// no check of the fence comes first.
 #[test]
 fn a_former_replica_calls_an_update_stale() {
-    assert_needed(InjectedBug::RejectUpdateAtFormerReplica, async |bugs| {
-        let cluster = unbalanced(bugs, 2, 1, TABLE).await;
-        let (old, others) = cluster.replicas(0);
-        let from = old[0];
-        let local = from.node.shards[0]
-            .service
-            .executor
-            .coordinator()
-            .local_shards();
-        let table = Arc::clone(from.state().schema.table("k", "t").unwrap());
-        let key = PartitionKey::from_components(&[&0_i32.to_be_bytes()]).unwrap();
-        let prepare = Arc::new(Update {
-            token: table.token(&key),
-            fencing_token: FencingToken::Fenced(fence_of(&local.state(), [table.id])),
-            table,
-            key,
-            operation: Operation::Prepare {
-                ballot: None,
-                proposer: ProposerId(0),
-                read: None,
-            },
-        });
-        move_tablet(0, from, others[0]).await;
-        let response = local.update(&prepare, Deadline::after(SECOND)).await;
-        matches!(response, Err(WriteError::Stale))
-    });
+    assert_needed(
+        node_replica::bugs::RejectUpdateAtFormerReplica,
+        async |bugs| {
+            let cluster = unbalanced(bugs, 2, 1, TABLE).await;
+            let (old, others) = cluster.replicas(0);
+            let from = old[0];
+            let local = from.node.shards[0]
+                .service
+                .executor
+                .coordinator()
+                .local_shards();
+            let table = Arc::clone(from.state().schema.table("k", "t").unwrap());
+            let key = PartitionKey::from_components(&[&0_i32.to_be_bytes()]).unwrap();
+            let prepare = Arc::new(Update {
+                token: table.token(&key),
+                fencing_token: FencingToken::Fenced(fence_of(&local.state(), [table.id])),
+                table,
+                key,
+                operation: Operation::Prepare {
+                    ballot: None,
+                    proposer: ProposerId(0),
+                    read: None,
+                },
+            });
+            move_tablet(0, from, others[0]).await;
+            let response = local.update(&prepare, Deadline::after(SECOND)).await;
+            matches!(response, Err(WriteError::Stale))
+        },
+    );
 }
 
 #[test]
 fn an_accepted_value_moves_with_its_tablet() {
-    assert_needed(InjectedBug::SkipPaxosStream, async |bugs| {
+    assert_needed(node_streaming::bugs::SkipPaxosStream, async |bugs| {
         let cluster = unbalanced(bugs, 5, 2, TABLE).await;
         let (old, others) = cluster.replicas(0);
         cluster.stop_hints();
@@ -170,7 +173,7 @@ fn an_accepted_value_moves_with_its_tablet() {
 
 #[test]
 fn paxos_state_is_streamed_before_the_rows() {
-    assert_needed(InjectedBug::StreamPaxosLast, async |bugs| {
+    assert_needed(node_streaming::bugs::StreamPaxosLast, async |bugs| {
         let cluster = unbalanced(bugs, 2, 1, TABLE).await;
         let (old, others) = cluster.replicas(0);
         let (from, to) = (old[0], others[0]);
@@ -201,7 +204,7 @@ fn paxos_state_is_streamed_before_the_rows() {
 
 #[test]
 fn the_old_replicas_vote_until_the_new_ones_have_their_rows() {
-    assert_needed(InjectedBug::OneReplicaSetVotes, async |bugs| {
+    assert_needed(node_coordinator::bugs::OneReplicaSetVotes, async |bugs| {
         let cluster = unbalanced(bugs, 2, 1, TABLE).await;
         let (old, others) = cluster.replicas(0);
         old[0].run(One, UPDATE).await;
@@ -214,40 +217,43 @@ fn the_old_replicas_vote_until_the_new_ones_have_their_rows() {
 
 #[test]
 fn a_counter_update_is_not_retried_with_too_few_replicas() {
-    assert_needed(InjectedBug::RetryCounterWithoutReplicas, async |bugs| {
-        let table = "CREATE TABLE k.t (p int PRIMARY KEY, n counter)";
-        let cluster = unbalanced(bugs, 5, 2, table).await;
-        let leader = cluster.leader().await;
-        let (old, mut others) = cluster.replicas(0);
-        others.retain(|member| member.number != leader);
-        let (to, behind) = (others[0], others[1]);
-        // It may need a snapshot to catch up.
-        behind.set_options(|options| options.counter_timeout = 60 * SECOND);
-        behind.inject("rpc_receive_group0", Action::Fail);
-        behind.inject("rpc_send_group0", Action::Fail);
-        move_tablet(0, old[0], to).await;
-        // All replicas are up for the first attempt, and the new one is down for the retry.
-        cluster
-            .network
-            .set_cut(address(behind.number), address(to.number), true);
-        let down = &behind.node.shared.liveness.down;
-        until("the new replica is down", || {
-            down.load().contains(&to.host())
-        })
-        .await;
-        let increment = behind.request(All, "UPDATE k.t SET n = n + 1 WHERE p = 0");
-        let (response, ()) = tokio::join!(increment, async {
-            sleep(SECOND / 10).await;
-            behind.end_injections();
-        });
-        let rows = old[1].run(One, "SELECT p FROM k.t WHERE p = 0").await;
-        response.unwrap_err().code() == Some(ErrorCode::Unavailable) && rows.is_empty()
-    });
+    assert_needed(
+        node_coordinator::bugs::RetryCounterWithoutReplicas,
+        async |bugs| {
+            let table = "CREATE TABLE k.t (p int PRIMARY KEY, n counter)";
+            let cluster = unbalanced(bugs, 5, 2, table).await;
+            let leader = cluster.leader().await;
+            let (old, mut others) = cluster.replicas(0);
+            others.retain(|member| member.number != leader);
+            let (to, behind) = (others[0], others[1]);
+            // It may need a snapshot to catch up.
+            behind.set_options(|options| options.counter_timeout = 60 * SECOND);
+            behind.inject("rpc_receive_group0", Action::Fail);
+            behind.inject("rpc_send_group0", Action::Fail);
+            move_tablet(0, old[0], to).await;
+            // All replicas are up for the first attempt, and the new one is down for the retry.
+            cluster
+                .network
+                .set_cut(address(behind.number), address(to.number), true);
+            let down = &behind.node.shared.liveness.down;
+            until("the new replica is down", || {
+                down.load().contains(&to.host())
+            })
+            .await;
+            let increment = behind.request(All, "UPDATE k.t SET n = n + 1 WHERE p = 0");
+            let (response, ()) = tokio::join!(increment, async {
+                sleep(SECOND / 10).await;
+                behind.end_injections();
+            });
+            let rows = old[1].run(One, "SELECT p FROM k.t WHERE p = 0").await;
+            response.unwrap_err().code() == Some(ErrorCode::Unavailable) && rows.is_empty()
+        },
+    );
 }
 
 #[test]
 fn a_rebuild_merges_all_replicas() {
-    assert_needed(InjectedBug::RebuildFromOneSource, async |bugs| {
+    assert_needed(node_streaming::bugs::RebuildFromOneSource, async |bugs| {
         let mut cluster = with_keys_on_quorums(bugs).await;
         let (dead, _) = cluster.lose(3).await;
         let mut machine = cluster.machine(4);
@@ -260,7 +266,7 @@ fn a_rebuild_merges_all_replicas() {
 
 #[test]
 fn a_replica_that_is_dropped_hands_its_rows_over() {
-    assert_needed(InjectedBug::DropWithoutStreaming, async |bugs| {
+    assert_needed(node_streaming::bugs::DropWithoutStreaming, async |bugs| {
         let cluster = with_keys_on_quorums(bugs).await;
         cluster.stop_balancer().await;
         cluster
@@ -274,7 +280,7 @@ fn a_replica_that_is_dropped_hands_its_rows_over() {
 
 #[test]
 fn a_pending_replica_keeps_its_tombstones() {
-    assert_needed(InjectedBug::PurgePendingSpace, async |bugs| {
+    assert_needed(node_cluster::bugs::PurgePendingSpace, async |bugs| {
         let cluster = unbalanced(
             bugs,
             4,
@@ -301,7 +307,7 @@ fn a_pending_replica_keeps_its_tombstones() {
 
 #[test]
 fn a_stream_imports_nothing_after_its_session() {
-    assert_needed(InjectedBug::IgnoreClosedSession, async |bugs| {
+    assert_needed(node_replica::bugs::IgnoreClosedSession, async |bugs| {
         let cluster = unbalanced(bugs, 3, 1, TABLE).await;
         let (old, others) = cluster.replicas(0);
         let (from, to) = (old[0], others[0]);
@@ -320,7 +326,7 @@ fn a_stream_imports_nothing_after_its_session() {
 
 #[test]
 fn a_value_that_was_read_does_not_leave_with_its_replica() {
-    assert_needed(InjectedBug::ReadOneReplicaSet, async |bugs| {
+    assert_needed(node_coordinator::bugs::ReadOneReplicaSet, async |bugs| {
         let cluster = unbalanced(bugs, 4, 3, TABLE).await;
         let (old, others) = cluster.replicas(0);
         let (from, to) = (old[0], others[0]);
@@ -347,7 +353,7 @@ fn a_value_that_was_read_does_not_leave_with_its_replica() {
 
 #[test]
 fn a_pending_replica_replays_its_writes() {
-    assert_needed(InjectedBug::ReplayDropsPendingWrites, async |bugs| {
+    assert_needed(messina::bugs::ReplayDropsPendingWrites, async |bugs| {
         let mut cluster = unbalanced(bugs, 5, 1, TABLE).await;
         let leader = cluster.leader().await;
         let key = (0..KEYS)
@@ -375,7 +381,7 @@ fn a_pending_replica_replays_its_writes() {
 
 #[test]
 fn a_tablet_that_returns_gets_a_new_space() {
-    assert_needed(InjectedBug::ReuseOldSpace, async |bugs| {
+    assert_needed(node_group0::bugs::ReuseOldSpace, async |bugs| {
         let cluster = unbalanced(bugs, 2, 1, TABLE).await;
         let (old, others) = cluster.replicas(0);
         old[0].run(One, UPDATE).await;
@@ -390,7 +396,7 @@ fn a_tablet_that_returns_gets_a_new_space() {
 
 #[test]
 fn a_space_keeps_its_other_ranges_when_one_leaves() {
-    assert_needed(InjectedBug::DiscardSharedSpace, async |bugs| {
+    assert_needed(node_group0::bugs::DiscardSharedSpace, async |bugs| {
         let table = format!("{TABLE} WITH tablets = {{'min_tablet_count': 16}}");
         let cluster = unbalanced(bugs, 2, 1, &table).await;
         cluster.fill(One).await;
@@ -430,7 +436,7 @@ fn a_space_keeps_its_other_ranges_when_one_leaves() {
 
 #[test]
 fn nothing_is_sent_to_a_node_that_has_left() {
-    assert_needed(InjectedBug::ForgetLeftNode, async |bugs| {
+    assert_needed(node_coordinator::bugs::ForgetLeftNode, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 3, 3, TABLE).await;
         let (dead, _) = cluster.lose(3).await;
         let mut machine = cluster.machine(4);
@@ -453,24 +459,27 @@ fn nothing_is_sent_to_a_node_that_has_left() {
 
 #[test]
 fn hints_wait_for_a_stalled_disk() {
-    assert_needed(InjectedBug::DropHintsWhileDiskStalls, async |bugs| {
-        let mut cluster = unbalanced(bugs, 3, 2, TABLE).await;
-        let (old, others) = cluster.replicas(0);
-        let (lost, number) = (old[0].number, others[0].number);
-        cluster.lose(lost).await;
-        let coordinator = cluster.node(number);
-        // The hint is the first write of its shard, so it has to wait for a commit log segment.
-        coordinator.machine.stall.hold(10 * SECOND);
-        coordinator.run(One, UPDATE).await;
-        sleep(15 * SECOND).await;
-        let counters = coordinator.counters();
-        counters.hints_written.get() > 0 && counters.hints_dropped.get() == 0
-    });
+    assert_needed(
+        node_coordinator::bugs::DropHintsWhileDiskStalls,
+        async |bugs| {
+            let mut cluster = unbalanced(bugs, 3, 2, TABLE).await;
+            let (old, others) = cluster.replicas(0);
+            let (lost, number) = (old[0].number, others[0].number);
+            cluster.lose(lost).await;
+            let coordinator = cluster.node(number);
+            // The hint is the first write of its shard, so it has to wait for a commit log segment.
+            coordinator.machine.stall.hold(10 * SECOND);
+            coordinator.run(One, UPDATE).await;
+            sleep(15 * SECOND).await;
+            let counters = coordinator.counters();
+            counters.hints_written.get() > 0 && counters.hints_dropped.get() == 0
+        },
+    );
 }
 
 #[test]
 fn a_removed_node_changes_nothing() {
-    assert_needed(InjectedBug::SkipWriteFence, async |bugs| {
+    assert_needed(node_replica::bugs::SkipWriteFence, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 4, 3, TABLE).await;
         let hidden = cluster.members.pop().unwrap();
         for member in cluster.members.iter().chain([&hidden]) {
@@ -493,7 +502,7 @@ fn a_removed_node_changes_nothing() {
 
 #[test]
 fn a_new_node_knows_the_schema_when_it_serves() {
-    assert_needed(InjectedBug::ServeBeforeJoin, async |bugs| {
+    assert_needed(messina::bugs::ServeBeforeJoin, async |bugs| {
         let mut cluster = Cluster::new(1, 1, TABLE).await;
         cluster
             .node(1)
@@ -506,7 +515,7 @@ fn a_new_node_knows_the_schema_when_it_serves() {
 
 #[test]
 fn a_new_node_founds_no_cluster_beside_a_seed_that_is_starting() {
-    assert_needed(InjectedBug::DenyClusterWhileStarting, async |bugs| {
+    assert_needed(messina::bugs::DenyClusterWhileStarting, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 1, 1, TABLE).await;
         let founder = cluster.node(1).host();
         // Only the node with the smallest host id founds a cluster. A twin shows which id it draws.
@@ -530,7 +539,7 @@ fn a_new_node_founds_no_cluster_beside_a_seed_that_is_starting() {
 
 #[test]
 fn a_tablet_in_transition_is_not_split() {
-    assert_needed(InjectedBug::SplitInTransition, async |bugs| {
+    assert_needed(node_group0::bugs::SplitInTransition, async |bugs| {
         let cluster = unbalanced(bugs, 3, 1, TABLE).await;
         let leader = cluster.leader().await;
         let key = (0..KEYS)
@@ -555,7 +564,7 @@ fn a_tablet_in_transition_is_not_split() {
 
 #[test]
 fn a_higher_factor_causes_no_outage() {
-    assert_needed(InjectedBug::CountFromNewFactor, async |bugs| {
+    assert_needed(node_coordinator::bugs::CountFromNewFactor, async |bugs| {
         let cluster = Cluster::with_bugs(bugs, 3, 1, TABLE).await;
         for member in &cluster.members {
             member.inject("stream_before_fetch", HOLD);

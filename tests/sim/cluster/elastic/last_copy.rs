@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::{One, Quorum};
 use messina_sim::tablets;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use rstest::rstest;
 use system_tables::types::TabletStage;
 use tokio::time::sleep;
@@ -84,7 +84,7 @@ async fn survives(
 
 #[rstest]
 fn the_old_replica_outlives_a_new_one_that_is_removed(#[values(false, true)] is_strong: bool) {
-    assert_needed(InjectedBug::IgnoreExcludedReplicas, async |bugs| {
+    assert_needed(node_group0::bugs::IgnoreExcludedReplicas, async |bugs| {
         survives(bugs, is_strong, TabletStage::UseNew, false).await
     });
 }
@@ -97,7 +97,7 @@ fn a_streamed_copy_outlives_its_source(#[values(false, true)] is_strong: bool) {
 
 #[test]
 fn a_strong_tablet_that_loses_its_only_source_begins_again() {
-    assert_needed(InjectedBug::IgnoreExcludedReplicas, async |bugs| {
+    assert_needed(node_group0::bugs::IgnoreExcludedReplicas, async |bugs| {
         let mut cluster = filled(bugs, true).await;
         for member in &cluster.members {
             member.inject("stream_before_fetch", HOLD);

@@ -7,7 +7,7 @@ use cql_types::Consistency::{All, One};
 use messina::boot::BalancerOptions;
 use messina_sim::tablets::{tablet, tablets, token};
 use node_cluster::{ClusterState, history_key, load_profiles};
-use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
+use node_env::{InjectedBugs, Rng as _, SeededRng};
 use node_topology::load_notes;
 use rstest::rstest;
 use system_tables::system::group0_history;
@@ -115,7 +115,7 @@ fn a_hot_range_is_spread_and_stays_so_until_it_has_long_been_cool() {
 
 #[test]
 fn a_hot_tablet_is_not_sent_home_to_a_shard_without_room() {
-    assert_needed(InjectedBug::GoHomeToHotShard, async |bugs| {
+    assert_needed(node_topology::bugs::GoHomeToHotShard, async |bugs| {
         let (cluster, keys) = with_keys_of_one_tablet(bugs).await;
         read_often(&cluster, &keys, 70).await;
         comes_to_rest(&cluster).await && shards_of(&cluster.members[0].state(), &keys) >= 4

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::{All, Any, One, Quorum, Three};
 use messina_sim::tablets::tablets;
+use node_env::Clock as _;
 use node_env::injection::Action;
-use node_env::{Clock as _, InjectedBug};
 use node_group0::NodeOperation;
 use rstest::rstest;
 use tokio::time::{Instant, sleep, timeout};
@@ -128,35 +128,38 @@ fn a_replacement_waits_until_a_node_that_has_just_died_is_down() {
 
 #[test]
 fn a_seed_that_is_behind_catches_up_before_it_calls_a_replaced_node_unknown() {
-    assert_needed(InjectedBug::RejectReplacementBeforeBarrier, async |bugs| {
-        let mut cluster = Cluster::with_bugs(bugs, 3, 3, TABLE).await;
-        cluster.stop_balancer().await;
-        let behind = 1 + cluster.leader().await % 3;
-        isolate(&cluster.network, behind);
-        sleep(3 * SECOND).await;
-        cluster.join(4).await;
-        let dead = cluster.node(4).host();
-        cluster.kill(4).await;
-        assert!(
-            !cluster
-                .node(behind)
-                .state()
-                .topology
-                .nodes
-                .contains_key(&dead)
-        );
-
-        let now = cluster.node(behind).machine.sim.clock.wall_micros();
-        let mut machine = cluster.machine(5).joining([address(behind)], now);
-        machine.set_replaced(dead);
-        cluster.network.set_cut(address(5), address(behind), false);
-        let (started, ()) = tokio::join!(refusal(&mut machine), async {
+    assert_needed(
+        node_group0::bugs::RejectReplacementBeforeBarrier,
+        async |bugs| {
+            let mut cluster = Cluster::with_bugs(bugs, 3, 3, TABLE).await;
+            cluster.stop_balancer().await;
+            let behind = 1 + cluster.leader().await % 3;
+            isolate(&cluster.network, behind);
             sleep(3 * SECOND).await;
-            cluster.network.heal();
-        });
-        // A seed that has only just learned of the node may not have marked it down yet.
-        !started.is_err_and(|why| why.contains("there is no node"))
-    });
+            cluster.join(4).await;
+            let dead = cluster.node(4).host();
+            cluster.kill(4).await;
+            assert!(
+                !cluster
+                    .node(behind)
+                    .state()
+                    .topology
+                    .nodes
+                    .contains_key(&dead)
+            );
+
+            let now = cluster.node(behind).machine.sim.clock.wall_micros();
+            let mut machine = cluster.machine(5).joining([address(behind)], now);
+            machine.set_replaced(dead);
+            cluster.network.set_cut(address(5), address(behind), false);
+            let (started, ()) = tokio::join!(refusal(&mut machine), async {
+                sleep(3 * SECOND).await;
+                cluster.network.heal();
+            });
+            // A seed that has only just learned of the node may not have marked it down yet.
+            !started.is_err_and(|why| why.contains("there is no node"))
+        },
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use cql_types::Consistency::{All, One, Quorum};
 use cql_types::HostId;
 use messina_sim::tablets;
 use node_env::injection::Action;
-use node_env::{Deadline, InjectedBug, InjectedBugs};
+use node_env::{Deadline, InjectedBugs};
 use node_group0::NodeOperation;
 use node_topology::TabletRecovery;
 use system_tables::types::TabletStage;
@@ -145,14 +145,14 @@ async fn shows_no_lost_values(bugs: InjectedBugs, is_strong: bool) -> bool {
 
 #[test]
 fn a_column_or_field_that_a_recovery_takes_back_leaves_no_values() {
-    assert_needed(InjectedBug::StoreAheadOfGroup0, async |bugs| {
+    assert_needed(node_replica::bugs::StoreAheadOfGroup0, async |bugs| {
         shows_no_lost_values(bugs, false).await
     });
 }
 
 #[test]
 fn nor_does_it_in_the_log_of_a_tablet() {
-    assert_needed(InjectedBug::StoreAheadOfGroup0, async |bugs| {
+    assert_needed(node_replica::bugs::StoreAheadOfGroup0, async |bugs| {
         shows_no_lost_values(bugs, true).await
     });
 }
@@ -177,7 +177,7 @@ fn a_replica_gets_what_it_has_refused_once_it_has_caught_up() {
 
 #[test]
 fn a_truncation_that_a_recovery_takes_back_stops_no_tablet() {
-    assert_needed(InjectedBug::StoreAheadOfGroup0, async |bugs| {
+    assert_needed(node_replica::bugs::StoreAheadOfGroup0, async |bugs| {
         let mut cluster = cluster(bugs, 3, true, &[TABLE]).await;
         cluster.fill(One).await;
         cluster.node(3).inject(GROUP0, Action::Fail);
@@ -194,7 +194,7 @@ fn a_truncation_that_a_recovery_takes_back_stops_no_tablet() {
 
 #[test]
 fn a_stream_waits_until_its_receiver_knows_the_columns() {
-    assert_needed(InjectedBug::StoreAheadOfGroup0, async |bugs| {
+    assert_needed(node_replica::bugs::StoreAheadOfGroup0, async |bugs| {
         let cluster = Cluster::with_bugs(bugs, 3, 1, TABLE).await;
         cluster.stop_balancer().await;
         let (leader, (old, others)) = (cluster.leader().await, cluster.replicas(0));
@@ -267,9 +267,10 @@ async fn goes_on_from_the_best_parent(bugs: InjectedBugs, suspends: bool) -> boo
 
 #[test]
 fn a_tablet_that_was_split_off_goes_on_from_the_best_log_of_its_parent() {
-    assert_needed(InjectedBug::RecoverChildOnAnySurvivor, async |bugs| {
-        goes_on_from_the_best_parent(bugs, false).await
-    });
+    assert_needed(
+        node_cluster::bugs::RecoverChildOnAnySurvivor,
+        async |bugs| goes_on_from_the_best_parent(bugs, false).await,
+    );
 }
 
 #[test]
@@ -336,9 +337,10 @@ async fn inherits_the_log(bugs: InjectedBugs, suspends: bool) -> bool {
 
 #[test]
 fn it_gets_the_log_of_a_parent_that_goes_on_elsewhere() {
-    assert_needed(InjectedBug::RecoverChildOnAnySurvivor, async |bugs| {
-        inherits_the_log(bugs, false).await
-    });
+    assert_needed(
+        node_cluster::bugs::RecoverChildOnAnySurvivor,
+        async |bugs| inherits_the_log(bugs, false).await,
+    );
 }
 
 #[test]
@@ -350,17 +352,20 @@ fn a_suspended_parent_leaves_its_log_too() {
 
 #[test]
 fn a_tablet_without_its_majority_is_split_only_after_its_recovery() {
-    assert_needed(InjectedBug::RecoverChildOnAnySurvivor, async |bugs| {
-        let mut cluster = cluster(bugs, 4, true, &[TABLE]).await;
-        give_up(&mut cluster, [3, 4]).await;
-        let first = cluster.node(1);
-        let count = || tablets::tablets(&first.state()).len();
-        let before = count();
-        first.run(One, SPLIT).await;
-        sleep(30 * SECOND).await;
-        let has_waited = count() == before;
-        recover_tablets(first).await;
-        until("the tablets are split", || count() >= 16).await;
-        has_waited
-    });
+    assert_needed(
+        node_cluster::bugs::RecoverChildOnAnySurvivor,
+        async |bugs| {
+            let mut cluster = cluster(bugs, 4, true, &[TABLE]).await;
+            give_up(&mut cluster, [3, 4]).await;
+            let first = cluster.node(1);
+            let count = || tablets::tablets(&first.state()).len();
+            let before = count();
+            first.run(One, SPLIT).await;
+            sleep(30 * SECOND).await;
+            let has_waited = count() == before;
+            recover_tablets(first).await;
+            until("the tablets are split", || count() >= 16).await;
+            has_waited
+        },
+    );
 }

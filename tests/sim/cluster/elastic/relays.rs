@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cql_types::Consistency::{All, One, Quorum};
 use cql_types::HostId;
 use messina::boot::Phase;
-use node_env::{Deadline, InjectedBug, InjectedBugs, NodeClock};
+use node_env::{Deadline, InjectedBugs, NodeClock};
 use node_group0::RelayOptions;
 use node_rpc::simulation::Traffic;
 use tokio::time::{sleep, timeout};
@@ -187,7 +187,7 @@ fn the_successor_of_all_relays_relays_at_once() {
 
 #[test]
 fn a_replica_that_only_its_coordinator_cannot_reach_is_down_for_that() {
-    assert_needed(InjectedBug::TrustRelaysOverLinks, async |bugs| {
+    assert_needed(node_membership::bugs::TrustRelaysOverLinks, async |bugs| {
         let cluster = relayed(bugs).await;
         let coordinator = cluster.learner();
         let replica = cluster.plain_beside(coordinator);
@@ -220,7 +220,7 @@ fn a_replica_that_only_its_coordinator_cannot_reach_is_down_for_that() {
 
 #[test]
 fn the_wrong_clock_of_a_relay_outvotes_nobody() {
-    assert_needed(InjectedBug::TakeRelayClockForAll, async |bugs| {
+    assert_needed(node_membership::bugs::TakeRelayClockForAll, async |bugs| {
         let cluster = relayed(bugs).await;
         let (relays, others): (Vec<_>, Vec<_>) =
             cluster.members.iter().partition(|one| is_relay(one));
@@ -258,7 +258,7 @@ fn every_node_learns_of_a_wrong_clock() {
 
 #[test]
 fn a_copy_of_a_node_that_only_the_relays_hear_does_not_start() {
-    assert_needed(InjectedBug::StartAfterFirstPing, async |bugs| {
+    assert_needed(messina::bugs::StartAfterFirstPing, async |bugs| {
         let mut cluster = relayed(bugs).await;
         let mut copy = cluster.machine(NODES + 1);
         let original = cluster.learner();

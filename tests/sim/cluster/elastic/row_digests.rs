@@ -5,8 +5,8 @@ use std::time::Duration;
 use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{self, All, One, Quorum};
 use node_cluster::ClusterFeature;
+use node_env::InjectedBugs;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::super::Member;
@@ -112,7 +112,7 @@ fn no_shard_of_any_node_takes_a_general_path() {
 
 #[test]
 fn a_coordinator_compares_its_row_with_the_digest() {
-    assert_needed(InjectedBug::IgnoreRowDigest, async |bugs| {
+    assert_needed(node_coordinator::bugs::IgnoreRowDigest, async |bugs| {
         let cluster = cluster_of(bugs, 3).await;
         let behind = cluster.node(2);
         write_without(behind, cluster.node(1), &update(2)).await;

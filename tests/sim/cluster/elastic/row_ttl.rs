@@ -6,7 +6,7 @@ use cql_types::Consistency::{All, LocalQuorum, One, Quorum};
 use node_cluster::RestoreMarker;
 use node_config::{Config, TtlPeriod};
 use node_env::injection::Action;
-use node_env::{Clock as _, Deadline, InjectedBug, InjectedBugs};
+use node_env::{Clock as _, Deadline, InjectedBugs};
 use node_storage::Reserve;
 use rstest::rstest;
 use tokio::time::sleep;
@@ -117,7 +117,7 @@ fn a_renewal_just_before_the_deletion_survives(
     #[case] condition: &str,
     #[case] cells: &[i32],
 ) {
-    assert_needed(InjectedBug::ExpireAtCurrentTime, async |bugs| {
+    assert_needed(node_expiry::bugs::ExpireAtCurrentTime, async |bugs| {
         let cluster = replicated(bugs, nodes, table).await;
         let node = cluster.node(1);
         insert_expiring(node, 1, -5).await;
@@ -132,7 +132,7 @@ fn a_renewal_just_before_the_deletion_survives(
 
 #[test]
 fn a_renewal_on_one_replica_keeps_its_whole_row() {
-    assert_needed(InjectedBug::ExpireByOneReplica, async |bugs| {
+    assert_needed(node_expiry::bugs::ExpireByOneReplica, async |bugs| {
         let cluster = replicated(bugs, 3, EVENTUAL).await;
         cluster.stop_hints();
         for (key, number) in (0..KEYS).zip((1..=3).cycle()) {
@@ -182,7 +182,7 @@ fn rows_wait_for_a_data_center_that_may_renew_them() {
 
 #[rstest]
 fn a_start_with_a_clock_that_is_ahead_deletes_nothing(#[values(1, 3)] nodes: u8) {
-    assert_needed(InjectedBug::ExpireByUnprovenClock, async |bugs| {
+    assert_needed(node_expiry::bugs::ExpireByUnprovenClock, async |bugs| {
         let mut cluster = replicated(bugs, nodes, EVENTUAL).await;
         insert_expiring(cluster.node(1), 1, -5).await;
         let number = hold_deletion(&cluster).await.number;

@@ -6,8 +6,8 @@ use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{Any, One, Quorum, Serial};
 use futures_util::future::join_all;
 use messina_sim::tablets;
+use node_env::InjectedBugs;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
 use super::super::Member;
@@ -780,7 +780,7 @@ fn a_trace_has_the_steps_of_a_replica_on_another_node() {
 
 #[test]
 fn a_former_leader_does_not_report_a_failed_condition() {
-    assert_needed(InjectedBug::TrustFormerLeader, async |bugs| {
+    assert_needed(node_strong::bugs::TrustFormerLeader, async |bugs| {
         let cluster = strong_with(bugs, 3, 3, 2).await;
         let (leader, followers) = leader_and_followers(&cluster);
         leader.run(One, "UPDATE k.t SET v = 1 WHERE p = 0").await;
@@ -804,7 +804,7 @@ fn a_former_leader_does_not_report_a_failed_condition() {
 
 #[test]
 fn a_failed_condition_shows_no_write_that_is_then_lost() {
-    assert_needed(InjectedBug::ReportUncommittedRows, async |bugs| {
+    assert_needed(node_strong::bugs::ReportUncommittedRows, async |bugs| {
         let mut cluster = strong_with(bugs, 3, 3, 2).await;
         let (leader, _) = leader_and_followers(&cluster);
         leader.run(One, "UPDATE k.t SET v = 0 WHERE p = 0").await;
@@ -824,7 +824,7 @@ fn a_failed_condition_shows_no_write_that_is_then_lost() {
 
 #[test]
 fn a_new_leader_evaluates_no_condition_before_it_has_applied_its_log() {
-    assert_needed(InjectedBug::LeadBeforeApplying, async |bugs| {
+    assert_needed(node_strong::bugs::LeadBeforeApplying, async |bugs| {
         let mut cluster = strong_with(bugs, 3, 3, 2).await;
         let (leader, _) = leader_and_followers(&cluster);
         // All logs get the entry, and only the next leader commits it.

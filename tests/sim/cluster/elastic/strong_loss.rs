@@ -6,7 +6,7 @@ use std::path::Path;
 use cql_types::Consistency::{One, Quorum};
 use messina_sim::tablets;
 use node_env::injection::Action;
-use node_env::{Files as _, InjectedBug, InjectedBugs};
+use node_env::{Files as _, InjectedBugs};
 use node_storage::LogId;
 use system_tables::types::TabletStage;
 use tokio::time::sleep;
@@ -97,7 +97,7 @@ pub(super) async fn heals(cluster: &Cluster, factor: usize, value: i32) -> bool 
 
 #[test]
 fn a_forced_copy_is_rebuilt_under_new_member_ids() {
-    assert_needed(InjectedBug::KeepMemberIdsAfterLoss, async |bugs| {
+    assert_needed(node_strong::bugs::KeepMemberIdsAfterLoss, async |bugs| {
         let mut cluster = strong_with(bugs, 3, 3, 2).await;
         set_all(&cluster, 0).await;
         let (old, machine) = (member_ids(&cluster, 2), cluster.kill(2).await);
@@ -145,7 +145,7 @@ fn a_forced_start_has_unique_indexes_checked() {
 
 #[test]
 fn a_member_that_has_lost_entries_elects_no_leader_that_lacks_them() {
-    assert_needed(InjectedBug::KeepMemberIdsAfterLoss, async |bugs| {
+    assert_needed(node_strong::bugs::KeepMemberIdsAfterLoss, async |bugs| {
         // Two more nodes keep the quorum of group 0.
         let mut cluster = strong_with(bugs, 5, 3, 2).await;
         cluster.stop_balancer().await;

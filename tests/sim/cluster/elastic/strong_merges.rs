@@ -9,7 +9,7 @@ use messina::health::HealthMonitor;
 use messina_sim::tablets::tablets;
 use node_cluster::ClusterState;
 use node_env::injection::Action;
-use node_env::{Clock as _, Deadline, InjectedBug, InjectedBugs};
+use node_env::{Clock as _, Deadline, InjectedBugs};
 use node_strong::Origin;
 use node_topology::{TabletChange, emptied_ranges};
 use tokio::time::sleep;
@@ -172,7 +172,7 @@ fn the_balancer_merges_and_splits_again_without_failing_a_write() {
 
 #[test]
 fn a_frozen_tablet_takes_no_write() {
-    assert_needed(InjectedBug::WriteWhileFrozen, async |bugs| {
+    assert_needed(node_strong::bugs::WriteWhileFrozen, async |bugs| {
         let cluster = halves(bugs).await;
         let (tablet_leader, followers) = leader_and_followers(&cluster);
         let (leader, _) = hold_merge(&cluster).await;
@@ -189,7 +189,7 @@ fn a_frozen_tablet_takes_no_write() {
 
 #[test]
 fn a_lagging_replica_aborts_the_merge() {
-    assert_needed(InjectedBug::MergeWithMajority, async |bugs| {
+    assert_needed(node_membership::bugs::MergeWithMajority, async |bugs| {
         let cluster = halves(bugs).await;
         let (tablet_leader, followers) = leader_and_followers(&cluster);
         followers[0].inject(TABLET_RAFT, Action::Fail);
@@ -209,7 +209,7 @@ fn a_lagging_replica_aborts_the_merge() {
 
 #[test]
 fn a_merged_tablet_writes_later_than_its_parts() {
-    assert_needed(InjectedBug::MergeWithoutWriteTime, async |bugs| {
+    assert_needed(node_membership::bugs::MergeWithoutWriteTime, async |bugs| {
         let cluster = halves(bugs).await;
         write_ahead_of_clocks(&cluster).await;
         assert!(merge(&cluster).await);
@@ -337,7 +337,7 @@ fn a_recovery_of_group_0_thaws_the_tablets() {
 
 #[test]
 fn no_recovery_prefers_the_log_of_a_part_to_that_of_the_merged_tablet() {
-    assert_needed(InjectedBug::ReportFrozenLog, async |bugs| {
+    assert_needed(node_strong::bugs::ReportFrozenLog, async |bugs| {
         let cluster = halves(bugs).await;
         let (leader, behind) = hold_merge(&cluster).await;
         cluster
@@ -364,7 +364,7 @@ fn no_recovery_prefers_the_log_of_a_part_to_that_of_the_merged_tablet() {
 
 #[test]
 fn a_node_that_loses_its_logs_after_it_has_agreed_is_rebuilt() {
-    assert_needed(InjectedBug::MergeAfterLoss, async |bugs| {
+    assert_needed(node_membership::bugs::MergeAfterLoss, async |bugs| {
         let mut cluster = halves(bugs).await;
         flush_shards(&cluster).await;
         set_all(&cluster, 1).await;

@@ -6,7 +6,7 @@ use cql_types::Consistency::{One, Quorum};
 use cql_types::{Token, WriteTime};
 use messina_sim::tablets::tablets;
 use node_env::injection::Action;
-use node_env::{Clock as _, Deadline, InjectedBug, InjectedBugs};
+use node_env::{Clock as _, Deadline, InjectedBugs};
 use node_group0::NodeOperation;
 use node_topology::TabletChange;
 use tokio::time::sleep;
@@ -216,7 +216,7 @@ fn a_node_spreads_its_tablets_over_more_shards_and_gathers_them_on_fewer() {
 
 #[test]
 fn the_new_shard_waits_for_the_one_that_has_the_raft_state() {
-    assert_needed(InjectedBug::RunGroupOnTwoShards, async |bugs| {
+    assert_needed(node_strong::bugs::RunGroupOnTwoShards, async |bugs| {
         let cluster = one_tablet(bugs, 1).await;
         let node = cluster.node(1);
         node.inject(POINTS[0], HOLD);
@@ -227,7 +227,7 @@ fn the_new_shard_waits_for_the_one_that_has_the_raft_state() {
 
 #[test]
 fn the_raft_state_is_durable_on_its_new_shard() {
-    assert_needed(InjectedBug::MoveGroupInMemory, async |bugs| {
+    assert_needed(node_strong::bugs::MoveGroupInMemory, async |bugs| {
         let mut cluster = one_tablet(bugs, 1).await;
         switch_shard(cluster.node(1), MIDDLE).await;
         until("the group has followed", || moves(cluster.node(1)) == 1).await;
@@ -238,7 +238,7 @@ fn the_raft_state_is_durable_on_its_new_shard() {
 
 #[test]
 fn a_child_takes_along_the_rows_that_its_parent_has_applied_on_another_shard() {
-    assert_needed(InjectedBug::MoveGroupWithoutRows, async |bugs| {
+    assert_needed(node_strong::bugs::MoveGroupWithoutRows, async |bugs| {
         let cluster = one_tablet(bugs, 3).await;
         let (leader, followers) = leader_and_followers(&cluster);
         let has_two_shards = |member: &&Member| member.state().local.shards == 2;

@@ -4,7 +4,7 @@ use cql_types::Consistency::{One, Quorum};
 use cql_types::ShardId;
 use messina_sim::tablets;
 use node_env::injection::Action;
-use node_env::{Clock as _, InjectedBug, InjectedBugs};
+use node_env::{Clock as _, InjectedBugs};
 use node_rpc::Peers;
 use node_snapshot::{
     Chunk, ColumnMap, Exported, FullReplicas, Id, LimitedRequest, Limits, Manifest, Message, Names,
@@ -151,7 +151,7 @@ async fn wake_groups(cluster: &Cluster) {
 
 #[test]
 fn writes_follow_restored_rows_that_are_ahead_of_the_clocks() {
-    assert_needed(InjectedBug::ImportOutsideTabletLog, async |bugs| {
+    assert_needed(node_strong::bugs::ImportOutsideTabletLog, async |bugs| {
         let cluster = strong_with(bugs, 3, 3, 2).await;
         restore_rows(&cluster, SKEW).await;
         keeps_updates(&cluster).await
@@ -160,7 +160,7 @@ fn writes_follow_restored_rows_that_are_ahead_of_the_clocks() {
 
 #[test]
 fn an_outvoted_leader_writes_above_restored_rows() {
-    assert_needed(InjectedBug::ImportOutsideTabletLog, async |bugs| {
+    assert_needed(node_strong::bugs::ImportOutsideTabletLog, async |bugs| {
         // A sole replica cannot make way for another.
         let mut cluster = strong_with(bugs, 3, 1, 8).await;
         restore_rows(&cluster, 0).await;
@@ -172,7 +172,7 @@ fn an_outvoted_leader_writes_above_restored_rows() {
 #[test]
 fn an_outvoted_leader_writes_above_rows_that_an_older_release_has_restored() {
     run(1, async {
-        let older = InjectedBugs::only(InjectedBug::ImportOutsideTabletLog);
+        let older = InjectedBugs::only(node_strong::bugs::ImportOutsideTabletLog);
         let mut cluster = strong_with(older, 3, 1, 8).await;
         restore_rows(&cluster, 0).await;
         restart_with_clock(&mut cluster, 3, HOUR, InjectedBugs::NONE).await;
@@ -225,36 +225,39 @@ fn a_replica_that_is_down_during_a_restore_returns_with_the_rows() {
 
 #[test]
 fn the_replay_of_a_batch_overwrites_no_later_write() {
-    assert_needed(InjectedBug::BatchTimeOutsideTabletLog, async |bugs| {
-        let mut cluster = strong_with(bugs, 3, 3, 2).await;
-        restart_with_clock(&mut cluster, 3, SKEW, bugs).await;
-        wake_groups(&cluster).await;
-        let (node, ahead) = (cluster.node(1), cluster.node(3));
-        ahead.inject("batch_logged", Action::Fail);
-        let inserts = all_keys()
-            .into_iter()
-            .map(|key| format!("INSERT INTO k.t (p, v) VALUES ({key}, 0);"));
-        let batch = format!(
-            "BEGIN BATCH {} {} APPLY BATCH",
-            String::from_iter(inserts),
-            too_many_deletes()
-        );
-        ahead.request(One, &batch).await.unwrap_err();
-        let mut expected = vec![0];
-        for key in all_keys().into_iter().skip(1) {
-            node.run(One, &format!("UPDATE k.t SET v = 1 WHERE p = {key}"))
-                .await;
-            expected.push(1);
-        }
-        for _ in 0..30 {
-            sleep(5 * SECOND).await;
-            if node.run(Quorum, "SELECT v FROM k.t WHERE p = 0").await == [0] {
-                sleep(SECOND).await;
-                return node.run(Quorum, "SELECT v FROM k.t").await == expected;
+    assert_needed(
+        node_coordinator::bugs::BatchTimeOutsideTabletLog,
+        async |bugs| {
+            let mut cluster = strong_with(bugs, 3, 3, 2).await;
+            restart_with_clock(&mut cluster, 3, SKEW, bugs).await;
+            wake_groups(&cluster).await;
+            let (node, ahead) = (cluster.node(1), cluster.node(3));
+            ahead.inject("batch_logged", Action::Fail);
+            let inserts = all_keys()
+                .into_iter()
+                .map(|key| format!("INSERT INTO k.t (p, v) VALUES ({key}, 0);"));
+            let batch = format!(
+                "BEGIN BATCH {} {} APPLY BATCH",
+                String::from_iter(inserts),
+                too_many_deletes()
+            );
+            ahead.request(One, &batch).await.unwrap_err();
+            let mut expected = vec![0];
+            for key in all_keys().into_iter().skip(1) {
+                node.run(One, &format!("UPDATE k.t SET v = 1 WHERE p = {key}"))
+                    .await;
+                expected.push(1);
             }
-        }
-        panic!("the batch was not replayed");
-    });
+            for _ in 0..30 {
+                sleep(5 * SECOND).await;
+                if node.run(Quorum, "SELECT v FROM k.t WHERE p = 0").await == [0] {
+                    sleep(SECOND).await;
+                    return node.run(Quorum, "SELECT v FROM k.t").await == expected;
+                }
+            }
+            panic!("the batch was not replayed");
+        },
+    );
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{All, One, Quorum};
+use node_env::Counter;
 use node_env::injection::Action;
-use node_env::{Counter, InjectedBug};
 use node_storage::ShardCounters;
 use rstest::rstest;
 use tokio::task::yield_now;
@@ -103,29 +103,32 @@ fn searches_are_right_while_nodes_join_and_after_one_dies(#[values(1, 3)] factor
 
 #[test]
 fn a_quorum_finds_no_row_that_a_stale_replica_still_has() {
-    assert_needed(InjectedBug::TrustNearestCandidates, async |bugs| {
-        let cluster = Cluster::with_bugs(bugs, 3, 3, TABLE).await;
-        fill(&cluster, 60).await;
-        cluster.stop_hints();
-        // Each replica misses a third of the changes, so each ranks rows first that are gone.
-        for p in 0..30_u8 {
-            let (coordinator, deaf) = (cluster.node(1 + p % 3), cluster.node(1 + (p + 1) % 3));
-            deaf.inject("rpc_receive_write", Action::Fail);
-            let change = match p % 2 {
-                0 => format!("DELETE FROM k.t WHERE p = {p}"),
-                _ => format!("UPDATE k.t SET v = [999, 1] WHERE p = {p}"),
-            };
-            coordinator.run(Quorum, &change).await;
-            sleep(SECOND / 50).await;
-            deaf.node
-                .shared
-                .env
-                .injections
-                .disable("rpc_receive_write")
-                .unwrap();
-        }
-        nearest(cluster.node(1), Quorum, "", 0.0).await == [30, 31, 32]
-    });
+    assert_needed(
+        node_coordinator::bugs::TrustNearestCandidates,
+        async |bugs| {
+            let cluster = Cluster::with_bugs(bugs, 3, 3, TABLE).await;
+            fill(&cluster, 60).await;
+            cluster.stop_hints();
+            // Each replica misses a third of the changes, so each ranks rows first that are gone.
+            for p in 0..30_u8 {
+                let (coordinator, deaf) = (cluster.node(1 + p % 3), cluster.node(1 + (p + 1) % 3));
+                deaf.inject("rpc_receive_write", Action::Fail);
+                let change = match p % 2 {
+                    0 => format!("DELETE FROM k.t WHERE p = {p}"),
+                    _ => format!("UPDATE k.t SET v = [999, 1] WHERE p = {p}"),
+                };
+                coordinator.run(Quorum, &change).await;
+                sleep(SECOND / 50).await;
+                deaf.node
+                    .shared
+                    .env
+                    .injections
+                    .disable("rpc_receive_write")
+                    .unwrap();
+            }
+            nearest(cluster.node(1), Quorum, "", 0.0).await == [30, 31, 32]
+        },
+    );
 }
 
 #[test]

@@ -12,7 +12,7 @@ use cql_types::{Seconds, ShardId};
 use node_backup_format::Root;
 use node_env::files::Crash;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs, SimClock};
+use node_env::{InjectedBugs, SimClock};
 use node_repository::SimStores;
 use node_rpc::Peers;
 use node_snapshot::{CutScope, CutStep, Names, Step, Take, call_node};
@@ -124,7 +124,7 @@ async fn saves_whole_transactions(cluster: &Cluster) -> bool {
 
 #[test]
 fn a_backup_has_each_transaction_wholly_or_not_at_all() {
-    let bug = InjectedBugs::only(InjectedBug::BackupWithoutDraining);
+    let bug = InjectedBugs::only(node_snapshot::bugs::BackupWithoutDraining);
     for (factor, bugs) in [(1, InjectedBugs::NONE), (3, InjectedBugs::NONE), (1, bug)] {
         let is_whole = run(1, async {
             saves_whole_transactions(&start(factor, bugs).await).await

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::{All, One};
 use node_api::ViewCheckResult;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
 use super::super::{Member, NODES, cluster_with};
@@ -124,6 +124,6 @@ fn missing_after_a_retry(bugs: InjectedBugs) -> u64 {
 #[test]
 fn a_check_resumes_where_its_slowest_node_was() {
     assert_eq!(missing_after_a_retry(InjectedBugs::NONE), 0);
-    let bug = InjectedBugs::only(InjectedBug::ResumeCheckOfFastestNode);
+    let bug = InjectedBugs::only(node_views::bugs::ResumeCheckOfFastestNode);
     assert!(missing_after_a_retry(bug) > 0);
 }

@@ -91,6 +91,7 @@ impl Signal {
     }
 
     /// Waits for a wake-up, as a task. Cancel safe: a wake-up stays pending until [`Signal::take`].
+    #[cfg(feature = "simulation")]
     pub(super) async fn woken(&self) {
         while !self.is_pending() {
             self.task.notified().await;

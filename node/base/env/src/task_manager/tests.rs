@@ -8,7 +8,7 @@ use futures_util::future::join;
 use tokio::time::sleep;
 
 use super::*;
-use crate::env::SimMachine;
+use crate::sim_machine::SimMachine;
 use crate::simulation::run;
 use crate::spawn::SimSpawnOptions;
 

@@ -98,7 +98,6 @@ fn undelivered(
 mod tests {
     use cql_types::{HostId, Seconds, ShardId};
     use node_cluster::{Tablet, TabletReplica, Transition};
-    use node_env::InjectedBug;
     use node_local::SpaceRange;
     use system_tables::types::{TabletStage, TabletTransition};
 
@@ -168,7 +167,7 @@ mod tests {
             retained(InjectedBugs::NONE),
             expected.map(|(space, first, last)| (Space(space), Token(first), Token(last)))
         );
-        let with_bug = retained(InjectedBugs::only(InjectedBug::RetainPendingRanges));
+        let with_bug = retained(InjectedBugs::only(crate::bugs::RetainPendingRanges));
         assert!(with_bug.contains(&(Space(2), Token(40), Token(49))));
     }
 }

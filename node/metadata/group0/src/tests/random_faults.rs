@@ -368,10 +368,10 @@ fn lose_snapshot_response(seed: u64, bugs: InjectedBugs) {
 
 /// The other rules are broken in whole nodes, by the program `sim`.
 #[rstest]
-#[case(InjectedBug::ForgetVote, elect)]
-#[case(InjectedBug::ForgetCommitIndex, replace_voter)]
-#[case(InjectedBug::AcceptStaleDataDirectory, restore)]
-#[case(InjectedBug::AwaitLostSnapshotResponse, lose_snapshot_response)]
+#[case(crate::bugs::ForgetVote, elect)]
+#[case(crate::bugs::ForgetCommitIndex, replace_voter)]
+#[case(crate::bugs::AcceptStaleDataDirectory, restore)]
+#[case(crate::bugs::AwaitLostSnapshotResponse, lose_snapshot_response)]
 fn an_injected_bug_is_detected(#[case] bug: InjectedBug, #[case] scenario: fn(u64, InjectedBugs)) {
     let found = (0..1_000).find(|seed| {
         scenario(*seed, InjectedBugs::NONE);

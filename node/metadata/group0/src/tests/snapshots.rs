@@ -2,7 +2,7 @@
 
 use cql_schema::{Change, PropertyValue};
 use cql_types::WriteTime;
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::InjectedBugs;
 use node_local::LocalFrame;
 
 use super::scripts::{create_keyspace, create_table};
@@ -80,7 +80,7 @@ fn a_partition_that_exceeds_a_frame_is_installed_in_frames_that_fit() {
     };
     let bytes = largest_frame(InjectedBugs::NONE);
     assert!(bytes <= FRAME_MAX, "a frame has {bytes} bytes");
-    let bug = InjectedBugs::only(InjectedBug::OversizedSnapshotChunks);
+    let bug = InjectedBugs::only(crate::bugs::OversizedSnapshotChunks);
     assert!(largest_frame(bug) > FRAME_MAX);
 }
 
@@ -103,6 +103,6 @@ fn no_frame_of_a_snapshot_from_a_clock_that_is_ahead_moves_the_local_clock() {
     };
     let micros = largest_lead(InjectedBugs::NONE);
     assert!(micros < SECOND, "a frame moves the clock by {micros} µs");
-    let bug = InjectedBugs::only(InjectedBug::FollowSnapshotClockLate);
+    let bug = InjectedBugs::only(crate::bugs::FollowSnapshotClockLate);
     assert!(largest_lead(bug) > 500 * SECOND);
 }

@@ -227,7 +227,6 @@ mod tests {
     use cql_mutation::{CellRef, PartitionUpdate, RowBuilder};
     use cql_schema::ColumnNumber;
     use cql_types::{ComponentOrder, CqlType, PartitionKey};
-    use node_env::InjectedBug;
 
     use super::*;
 
@@ -260,7 +259,7 @@ mod tests {
             mutations
         };
         assert_eq!(written(InjectedBugs::NONE), Vec::<Mutation>::new());
-        let bug = InjectedBugs::only(InjectedBug::DeliverOldCounterTombstones);
+        let bug = InjectedBugs::only(crate::bugs::DeliverOldCounterTombstones);
         assert_eq!(written(bug), [fold(false)]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_types::{Space, Token};
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::InjectedBugs;
 use node_layout::key::{SpaceToken, first_key};
 
 use super::PostingsBuffer;
@@ -81,7 +81,7 @@ fn a_mark_stops_where_a_flush_has_left_out_postings_whichever_ends_first() {
     for is_flush_first in [false, true] {
         let mark = mark_after(is_flush_first, InjectedBugs::NONE);
         assert_eq!(mark, Mark::stale_from(&key(5)));
-        let bugs = InjectedBugs::only(InjectedBug::IndexMarkPassesSkippedRows);
+        let bugs = InjectedBugs::only(crate::bugs::IndexMarkPassesSkippedRows);
         assert!(mark_after(is_flush_first, bugs).is_built());
     }
 }

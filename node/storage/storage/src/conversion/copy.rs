@@ -186,7 +186,6 @@ mod tests {
 
     use backend::{Factory as _, KeepAll, OpenOptions};
     use backend_memory::{MemoryDisk, MemoryFactory};
-    use node_env::InjectedBug;
 
     use super::*;
 
@@ -210,7 +209,7 @@ mod tests {
     #[test]
     fn a_copy_has_no_repair_marks() {
         assert_eq!(copy_with_mark(InjectedBugs::NONE), (1, false));
-        let bug = InjectedBugs::only(InjectedBug::ConversionKeepsRepairMarks);
+        let bug = InjectedBugs::only(crate::bugs::ConversionKeepsRepairMarks);
         assert_eq!(copy_with_mark(bug), (2, true));
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuilder};
 use cql_types::{PartitionKey, Token, WriteTime};
 use node_env::simulation::run;
-use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
+use node_env::{InjectedBugs, Rng as _, SeededRng};
 use node_storage::{FileImport, FileImportError, SpaceRange, StorageOptions};
 use rstest::rstest;
 
@@ -120,7 +120,7 @@ fn files_merge_with_older_and_newer_rows_and_tombstones(#[values(0, 1, 2, 3)] se
 
 #[rstest]
 #[case::with_the_rule(InjectedBugs::NONE, Some("sent"))]
-#[case::without_the_rule(InjectedBugs::only(InjectedBug::FilesKeepCachedRows), None)]
+#[case::without_the_rule(InjectedBugs::only(node_storage::bugs::FilesKeepCachedRows), None)]
 fn a_cached_row_gets_the_cells_of_the_files(
     #[case] bugs: InjectedBugs,
     #[case] sent: Option<&str>,
@@ -148,7 +148,7 @@ fn a_cached_row_gets_the_cells_of_the_files(
 
 #[rstest]
 #[case::with_the_rule(InjectedBugs::NONE, false)]
-#[case::without_the_rule(InjectedBugs::only(InjectedBug::FilesKeepShadowedRows), true)]
+#[case::without_the_rule(InjectedBugs::only(node_storage::bugs::FilesKeepShadowedRows), true)]
 fn a_cached_row_that_the_files_delete_does_not_come_back(
     #[case] bugs: InjectedBugs,
     #[case] comes_back: bool,
@@ -193,7 +193,7 @@ async fn stays_deleted(bugs: InjectedBugs) -> bool {
 #[test]
 fn tombstones_wait_for_the_files_that_are_on_their_way_in() {
     assert!(run(stays_deleted(InjectedBugs::NONE)));
-    let bug = InjectedBugs::only(InjectedBug::PurgeBeforeFiles);
+    let bug = InjectedBugs::only(node_storage::bugs::PurgeBeforeFiles);
     assert!(!run(stays_deleted(bug)), "{bug:?} does no harm");
 }
 
@@ -257,7 +257,7 @@ async fn purged_after_an_import(bugs: InjectedBugs) -> u64 {
 
 #[test]
 fn the_tombstones_of_files_are_purged_when_they_are_due() {
-    let bug = InjectedBugs::only(InjectedBug::FilesWithoutTombstoneIndex);
+    let bug = InjectedBugs::only(node_storage::bugs::FilesWithoutTombstoneIndex);
     assert_eq!(run(purged_after_an_import(InjectedBugs::NONE)), 1);
     assert_eq!(run(purged_after_an_import(bug)), 0);
 }
@@ -284,6 +284,6 @@ async fn keeps_concurrent_flushes(seed: u64, bugs: InjectedBugs) -> bool {
 fn an_install_takes_turns_with_flushes() {
     let always = |bugs| (0..4).all(|seed| run(keeps_concurrent_flushes(seed, bugs)));
     assert!(always(InjectedBugs::NONE));
-    let bug = InjectedBugs::only(InjectedBug::FilesWithoutRangeLock);
+    let bug = InjectedBugs::only(node_storage::bugs::FilesWithoutRangeLock);
     assert!(!always(bug), "the range lock is not what protects them");
 }

@@ -127,7 +127,7 @@ fn a_range_dies_after_the_flushes_that_write_it() {
 #[rstest]
 fn a_put_hides_an_operand_only_without_the_range_lock(#[values(false, true)] has_bug: bool) {
     run(async {
-        let mut world = world(bug_if(has_bug, InjectedBug::OperandWithoutRangeLock));
+        let mut world = world(bug_if(has_bug, node_storage::bugs::OperandWithoutRangeLock));
         let instance = world.boot(2).await.unwrap();
         for (time, write) in [
             (0, Write::DeleteRange { from: 0, to: 2 }),
@@ -149,7 +149,10 @@ fn a_put_hides_an_operand_only_without_the_range_lock(#[values(false, true)] has
 #[rstest]
 fn the_assigned_time_goes_back_only_without_the_maximum(#[values(false, true)] has_bug: bool) {
     run(async {
-        let mut world = world(bug_if(has_bug, InjectedBug::SharedKeysWithoutMaximum));
+        let mut world = world(bug_if(
+            has_bug,
+            node_storage::bugs::SharedKeysWithoutMaximum,
+        ));
         let instance = world.boot(2).await.unwrap();
         fill(&instance, 0, 10).await;
         apply(
@@ -191,7 +194,7 @@ fn create_index(world: &mut World, instance: &mut Instance) {
 #[rstest]
 fn an_index_misses_a_running_flush_only_if_it_does_not_wait(#[values(false, true)] has_bug: bool) {
     run(async {
-        let mut world = world(bug_if(has_bug, InjectedBug::IndexWithoutFlushWait));
+        let mut world = world(bug_if(has_bug, node_storage::bugs::IndexWithoutFlushWait));
         world.table = Arc::new(plain_table());
         let mut instance = world.boot(2).await.unwrap();
         apply(&instance, 0, indexed_rows(&instance, 0..2_600, 1)).await;
@@ -290,7 +293,7 @@ fn postings_ahead_of_the_mark_follow_their_rows_also_over_a_power_cut() {
             "{seed}"
         );
     }
-    let bugs = InjectedBugs::only(InjectedBug::IndexFlushStopsAtMark);
+    let bugs = InjectedBugs::only(node_index::bugs::IndexFlushStopsAtMark);
     assert!((1..10).any(|seed| !parallel_build_follows_imports(seed, None, bugs)));
 }
 

@@ -346,10 +346,10 @@ fn an_index_gives_the_rows_of_a_scan() {
 #[rstest]
 fn a_broken_index_gives_other_rows(
     #[values(
-        InjectedBug::PostingsInSecondIngest,
-        InjectedBug::PostingWithoutPath,
-        InjectedBug::TrustPostings,
-        InjectedBug::IntersectBeforeUnion
+        node_storage::bugs::PostingsInSecondIngest,
+        node_index::bugs::PostingWithoutPath,
+        node_storage::bugs::TrustPostings,
+        node_index::bugs::IntersectBeforeUnion
     )]
     bug: InjectedBug,
 ) {

@@ -12,7 +12,7 @@ use cql_mutation::{
 use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::files::{Access, read_all as read_file};
 use node_env::simulation::{keep_busy, run};
-use node_env::{InjectedBug, InjectedBugs, Stopwatch};
+use node_env::{InjectedBugs, Stopwatch};
 use node_storage::{LiveRows, SpaceRange, WriteBatch};
 
 use crate::index_model::{alter, await_builds, postings};
@@ -312,7 +312,7 @@ fn the_flush_worker_reads_the_parts_that_no_offload_thread_has() {
     let build =
         |bugs| build_on_four_shards(EngineKind::Memory, ROWS, Duration::from_millis(200), bugs);
     assert_eq!(build(InjectedBugs::NONE), (true, 2 * ROWS, 0));
-    let (is_same, ..) = build(InjectedBugs::only(InjectedBug::IndexSkipsUnreadPart));
+    let (is_same, ..) = build(InjectedBugs::only(node_storage::bugs::IndexSkipsUnreadPart));
     assert!(!is_same);
 }
 

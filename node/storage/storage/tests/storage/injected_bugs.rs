@@ -4,8 +4,8 @@ use cql_mutation::{
     CellRef, ClusteringKey, Mutation, PartitionUpdateBuilder, Partitions, ReadCommand, RowBuilder,
 };
 use cql_types::{Seconds, ShardId, WriteTime};
+use node_env::InjectedBugs;
 use node_env::simulation::run;
-use node_env::{InjectedBug, InjectedBugs};
 use node_storage::{LiveRows, Owner, SpaceOptions, SpaceRange, Storage, WriteBatch};
 
 use crate::model::{Batch, Col, Seen, Write};
@@ -84,7 +84,7 @@ fn merges_take_turns() {
 #[test]
 fn two_merges_at_once_lose_a_row() {
     let seen = run(merge_at_once(InjectedBugs::only(
-        InjectedBug::ConcurrentFlushes,
+        node_storage::bugs::ConcurrentFlushes,
     )));
     let (v, w) = &seen.rows[&1];
     assert!(
@@ -124,7 +124,7 @@ fn a_tombstone_stays_while_older_writes_wait() {
 fn without_the_watermark_a_deleted_row_comes_back() {
     assert!(
         !run(delete_before_an_older_write(InjectedBugs::only(
-            InjectedBug::IgnorePurgeWatermark
+            node_storage::bugs::IgnorePurgeWatermark
         )))
         .is_empty()
     );
@@ -244,7 +244,7 @@ fn rows_of_old_logs_hold_the_watermark_until_the_logs_are_gone() {
 fn without_the_watermark_a_second_replay_brings_a_deleted_row_back() {
     assert!(
         !run(replay_twice(InjectedBugs::only(
-            InjectedBug::IgnorePurgeWatermark
+            node_storage::bugs::IgnorePurgeWatermark
         )))
         .is_empty()
     );

@@ -15,7 +15,7 @@ use cql_mutation::{
 use cql_schema::ColumnNumber;
 use cql_types::{Seconds, Space, WriteTime};
 use node_env::simulation::run;
-use node_env::{InjectedBug, InjectedBugs, Rng as _};
+use node_env::{InjectedBugs, Rng as _};
 use node_layout::key::PartitionPrefix;
 use node_storage::{SpaceOptions, SpaceRange, Storage, WriteBatch};
 use parking_lot::Mutex;
@@ -389,7 +389,11 @@ impl OtherVersions for Interrupting<&mut dyn OtherVersions> {
 #[rstest]
 #[case::before_the_row(true, InjectedBugs::NONE, false)]
 #[case::between_the_two_checks(false, InjectedBugs::NONE, false)]
-#[case::without_the_rule(true, InjectedBugs::only(InjectedBug::PurgeWithoutNewerSstables), true)]
+#[case::without_the_rule(
+    true,
+    InjectedBugs::only(node_storage::bugs::PurgeWithoutNewerSstables),
+    true
+)]
 fn a_flush_lands_in_the_middle_of_a_compaction(
     #[case] is_early: bool,
     #[case] bugs: InjectedBugs,

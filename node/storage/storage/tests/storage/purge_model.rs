@@ -412,10 +412,10 @@ fn nothing_comes_back_and_nothing_is_lost() {
 }
 
 #[rstest]
-#[case::older(InjectedBug::PurgeWithoutOlderSstables)]
-#[case::newer(InjectedBug::PurgeWithoutNewerSstables)]
-#[case::expiry(InjectedBug::ExpireWithoutOverlaps)]
-#[case::large_row(InjectedBug::OperandOnLargeRow)]
+#[case::older(node_storage::bugs::PurgeWithoutOlderSstables)]
+#[case::newer(node_storage::bugs::PurgeWithoutNewerSstables)]
+#[case::expiry(node_storage::bugs::ExpireWithoutOverlaps)]
+#[case::large_row(node_storage::bugs::OperandOnLargeRow)]
 fn the_model_finds(#[case] bug: InjectedBug) {
     let failure = |seed| run_trial(seed, InjectedBugs::only(bug), &mut Coverage::default()).err();
     let found = seeds(24).find_map(failure);

@@ -11,7 +11,7 @@ use cql_mutation::{
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{CqlType, Seconds, WriteTime};
 use node_env::simulation::run;
-use node_env::{InjectedBug, InjectedBugs, Rng};
+use node_env::{InjectedBugs, Rng};
 use node_storage::WriteBatch;
 use rstest::rstest;
 
@@ -225,7 +225,7 @@ fn a_flushed_operand_is_merged_into_the_cached_row() {
     };
     assert!(is_current(InjectedBugs::NONE));
     assert!(!is_current(InjectedBugs::only(
-        InjectedBug::RowCacheWithoutOperand
+        node_storage::bugs::RowCacheWithoutOperand
     )));
 }
 

@@ -14,7 +14,7 @@ use cql_schema::{Analysis, Index, IndexClass, IndexTarget, OptionMap, Table, Vec
 use cql_types::{ComponentOrder, CqlType, Space, Token, WriteTime};
 use cql_vector::{SearchWidth, Similarity};
 use node_env::simulation::run;
-use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
+use node_env::{InjectedBugs, Rng as _, SeededRng};
 use node_storage::{PART_BYTES, SpaceRange, WriteBatch};
 use rstest::rstest;
 
@@ -442,7 +442,7 @@ fn a_search_gives_the_rows_that_a_scan_ranks_first() {
 
 #[test]
 fn a_search_that_misses_sealed_memtables_gives_other_rows() {
-    let bug = InjectedBugs::only(InjectedBug::SearchWithoutSealedMemtables);
+    let bug = InjectedBugs::only(node_storage::bugs::SearchWithoutSealedMemtables);
     assert!((0..40).any(|seed| run(check(seed, bug)).is_err()));
 }
 

@@ -6,9 +6,9 @@ use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{One, Quorum, Serial};
 use cql_types::{ShardId, Token, WriteTime};
 use messina_sim::tablets::{migration, token};
+use node_env::Clock as _;
 use node_env::files::{Crash, Fault, WriteFault};
 use node_env::injection::Action;
-use node_env::{Clock as _, InjectedBug};
 use node_strong::Origin;
 use node_topology::TabletChange;
 use rstest::rstest;
@@ -26,7 +26,7 @@ const HIGH: i32 = 0;
 
 #[test]
 fn a_torn_commit_log_has_a_write_with_its_log_rows_or_neither() {
-    assert_needed(InjectedBug::CdcLogInOwnFrame, async |bugs| {
+    assert_needed(node_replica::bugs::CdcLogInOwnFrame, async |bugs| {
         let mut cluster = Setup {
             bugs,
             nodes: 1,
@@ -63,27 +63,30 @@ fn a_torn_commit_log_has_a_write_with_its_log_rows_or_neither() {
 
 #[test]
 fn whoever_finishes_a_paxos_round_writes_its_log_rows() {
-    assert_needed(InjectedBug::CdcPaxosRecoveryWithoutLog, async |bugs| {
-        let cluster = Setup { bugs, ..DEFAULT }.start().await;
-        let [first, second, third] = [1, 2, 3].map(|number| cluster.node(number));
-        // Only the first node accepts the proposal, and every majority has that node.
-        for verb in ["read", "prepare", "propose"] {
-            third.inject(&format!("rpc_receive_paxos_{verb}"), Action::Fail);
-        }
-        second.inject("rpc_receive_paxos_propose", Action::Fail);
-        first
-            .request(Quorum, &format!("{} IF NOT EXISTS", insert(1)))
-            .await
-            .unwrap_err();
-        sleep(SECOND / 10).await;
-        second.end_injections();
-        assert!(second.run(Quorum, LOGGED_KEYS).await.is_empty());
-        assert_eq!(
-            second.run(Serial, "SELECT p FROM k.t WHERE p = 1").await,
-            [1]
-        );
-        second.run(Quorum, LOGGED_KEYS).await == [1]
-    });
+    assert_needed(
+        node_coordinator::bugs::CdcPaxosRecoveryWithoutLog,
+        async |bugs| {
+            let cluster = Setup { bugs, ..DEFAULT }.start().await;
+            let [first, second, third] = [1, 2, 3].map(|number| cluster.node(number));
+            // Only the first node accepts the proposal, and every majority has that node.
+            for verb in ["read", "prepare", "propose"] {
+                third.inject(&format!("rpc_receive_paxos_{verb}"), Action::Fail);
+            }
+            second.inject("rpc_receive_paxos_propose", Action::Fail);
+            first
+                .request(Quorum, &format!("{} IF NOT EXISTS", insert(1)))
+                .await
+                .unwrap_err();
+            sleep(SECOND / 10).await;
+            second.end_injections();
+            assert!(second.run(Quorum, LOGGED_KEYS).await.is_empty());
+            assert_eq!(
+                second.run(Serial, "SELECT p FROM k.t WHERE p = 1").await,
+                [1]
+            );
+            second.run(Quorum, LOGGED_KEYS).await == [1]
+        },
+    );
 }
 
 /// Splits the tablet between the two keys, and takes the write times of the lower one an hour ahead.
@@ -105,53 +108,59 @@ async fn split_and_hasten_low(cluster: &Cluster) {
 
 #[test]
 fn a_tablet_whose_times_lag_writes_nothing_before_a_position() {
-    assert_needed(InjectedBug::CdcFeedWithoutEmptyEntry, async |bugs| {
-        let cluster = Setup {
-            bugs,
-            is_strong: true,
-            ..DEFAULT
-        }
-        .start()
-        .await;
-        let (node, mut reader) = (cluster.node(1), Reader::default());
-        split_and_hasten_low(&cluster).await;
-        write(node, LOW).await;
-        assert_eq!(reader.keys(node).await, [LOW]);
-        write(node, HIGH).await;
-        reader.keys(node).await == [HIGH]
-    });
+    assert_needed(
+        node_coordinator::bugs::CdcFeedWithoutEmptyEntry,
+        async |bugs| {
+            let cluster = Setup {
+                bugs,
+                is_strong: true,
+                ..DEFAULT
+            }
+            .start()
+            .await;
+            let (node, mut reader) = (cluster.node(1), Reader::default());
+            split_and_hasten_low(&cluster).await;
+            write(node, LOW).await;
+            assert_eq!(reader.keys(node).await, [LOW]);
+            write(node, HIGH).await;
+            reader.keys(node).await == [HIGH]
+        },
+    );
 }
 
 #[test]
 fn a_node_that_has_missed_a_split_gives_no_position_for_half_of_a_tablet() {
-    assert_needed(InjectedBug::CdcFeedWithoutCoverage, async |bugs| {
-        let cluster = Setup {
-            bugs,
-            nodes: 4,
-            factor: 1,
-            is_strong: true,
-            ..DEFAULT
-        }
-        .start()
-        .await;
-        let leader = cluster.node(cluster.leader().await);
-        let mut others = cluster.replicas(HIGH).1.into_iter();
-        let lagging = others
-            .find(|member| {
-                ![leader.number, cluster.replicas(LOW).0[0].number].contains(&member.number)
-            })
-            .unwrap();
-        lagging.inject("rpc_receive_group0", Action::Fail);
-        split_and_hasten_low(&cluster).await;
-        let attempt = page(lagging, "now()").await;
-        lagging.end_injections();
-        let mut reader = match attempt {
-            Ok(page) => Reader(page.end),
-            Err(_) => Reader::from_now(lagging).await,
-        };
-        write(leader, HIGH).await;
-        reader.keys(leader).await == [HIGH]
-    });
+    assert_needed(
+        node_coordinator::bugs::CdcFeedWithoutCoverage,
+        async |bugs| {
+            let cluster = Setup {
+                bugs,
+                nodes: 4,
+                factor: 1,
+                is_strong: true,
+                ..DEFAULT
+            }
+            .start()
+            .await;
+            let leader = cluster.node(cluster.leader().await);
+            let mut others = cluster.replicas(HIGH).1.into_iter();
+            let lagging = others
+                .find(|member| {
+                    ![leader.number, cluster.replicas(LOW).0[0].number].contains(&member.number)
+                })
+                .unwrap();
+            lagging.inject("rpc_receive_group0", Action::Fail);
+            split_and_hasten_low(&cluster).await;
+            let attempt = page(lagging, "now()").await;
+            lagging.end_injections();
+            let mut reader = match attempt {
+                Ok(page) => Reader(page.end),
+                Err(_) => Reader::from_now(lagging).await,
+            };
+            write(leader, HIGH).await;
+            reader.keys(leader).await == [HIGH]
+        },
+    );
 }
 
 #[rstest]
@@ -161,7 +170,7 @@ fn a_write_that_is_acknowledged_after_the_feed_has_passed_it_gets_a_copy(
     #[case] condition: &str,
     #[case] point: &str,
 ) {
-    assert_needed(InjectedBug::CdcWithoutLateCopy, async |bugs| {
+    assert_needed(node_replica::bugs::CdcWithoutLateCopy, async |bugs| {
         let cluster = Setup {
             bugs,
             nodes: 4,
@@ -193,7 +202,7 @@ fn a_write_that_is_acknowledged_after_the_feed_has_passed_it_gets_a_copy(
 
 #[test]
 fn a_batch_that_falls_back_to_the_batchlog_gets_a_copy() {
-    assert_needed(InjectedBug::CdcWithoutLateCopy, async |bugs| {
+    assert_needed(node_replica::bugs::CdcWithoutLateCopy, async |bugs| {
         let mut cluster = Setup {
             bugs,
             nodes: 1,

@@ -6,7 +6,6 @@ use cql_types::Consistency::Quorum;
 use messina_sim::changes::{LogRow, keys_of_stream, parse_log, select_log};
 use messina_sim::tablets::{tablets, token};
 use messina_tests::transactions::Rows;
-use node_env::InjectedBug;
 use node_topology::TabletChange;
 use rstest::rstest;
 use tokio::time::sleep;
@@ -145,48 +144,52 @@ fn forms([a, b]: &[String; 2], [first, second]: [&[LogRow]; 2]) -> Vec<(String, 
 fn a_stream_that_splits_have_cut_reads_the_same_in_every_form(
     #[values(false, true)] is_strong: bool,
 ) {
-    assert_needed(InjectedBug::CdcMergeSkipsPartition, async |bugs| {
-        let cdc = "'enabled': true, 'postimage': true";
-        let cluster = Setup {
-            bugs,
-            is_strong,
-            cdc,
-            ..DEFAULT
-        }
-        .start()
-        .await;
-        let (node, state, log) = (cluster.node(2), cluster.node(2).state(), select_log());
-        // The streams of these keys ascend by token and by ID.
-        let keys = [(1, 4), (0, 2)]
-            .map(|(key, count)| Vec::from_iter(keys_of_stream(&state, key).take(count)));
-        let ids = [1, 0].map(|key| CdcStream::of(token(&state, key)).id());
-        let literals = ids.map(|id| format!("{:#034x}", u128::from_be_bytes(id)));
-        let written = write_around_splits(cluster.node(1), &keys.concat()).await;
+    assert_needed(
+        node_coordinator::bugs::CdcMergeSkipsPartition,
+        async |bugs| {
+            let cdc = "'enabled': true, 'postimage': true";
+            let cluster = Setup {
+                bugs,
+                is_strong,
+                cdc,
+                ..DEFAULT
+            }
+            .start()
+            .await;
+            let (node, state, log) = (cluster.node(2), cluster.node(2).state(), select_log());
+            // The streams of these keys ascend by token and by ID.
+            let keys = [(1, 4), (0, 2)]
+                .map(|(key, count)| Vec::from_iter(keys_of_stream(&state, key).take(count)));
+            let ids = [1, 0].map(|key| CdcStream::of(token(&state, key)).id());
+            let literals = ids.map(|id| format!("{:#034x}", u128::from_be_bytes(id)));
+            let written = write_around_splits(cluster.node(1), &keys.concat()).await;
 
-        let mut streams = Vec::new();
-        for (id, keys) in literals.iter().zip(&keys) {
-            let rows = parse_log(read(node, &format!("{log} WHERE {STREAM} = {id}"), 100).await);
-            let expected = written.iter().filter(|(key, _)| keys.contains(key));
-            let found = rows.iter().map(|row| (row.key.0, row.values[0].unwrap()));
-            if !found.eq(expected.flat_map(|write| [*write; 2])) {
-                return false;
+            let mut streams = Vec::new();
+            for (id, keys) in literals.iter().zip(&keys) {
+                let rows =
+                    parse_log(read(node, &format!("{log} WHERE {STREAM} = {id}"), 100).await);
+                let expected = written.iter().filter(|(key, _)| keys.contains(key));
+                let found = rows.iter().map(|row| (row.key.0, row.values[0].unwrap()));
+                if !found.eq(expected.flat_map(|write| [*write; 2])) {
+                    return false;
+                }
+                streams.push(rows);
             }
-            streams.push(rows);
-        }
-        for size in [3, 100] {
-            for (clauses, expected) in forms(&literals, [&streams[0], &streams[1]]) {
-                let rows = parse_log(read(node, &format!("{log} {clauses}"), size).await);
-                assert_eq!(rows, expected, "{clauses} with pages of {size}");
+            for size in [3, 100] {
+                for (clauses, expected) in forms(&literals, [&streams[0], &streams[1]]) {
+                    let rows = parse_log(read(node, &format!("{log} {clauses}"), size).await);
+                    assert_eq!(rows, expected, "{clauses} with pages of {size}");
+                }
+                let distinct = format!("SELECT DISTINCT {STREAM} FROM k.t_scylla_cdc_log");
+                assert_eq!(
+                    read(node, &distinct, size).await,
+                    ids.map(|id| [Some(id.to_vec())])
+                );
+                let counts = format!("SELECT count(*) FROM k.t_scylla_cdc_log GROUP BY {STREAM}");
+                let expected = [24_i64, 12].map(|count| [Some(count.to_be_bytes().to_vec())]);
+                assert_eq!(read(node, &counts, size).await, expected);
             }
-            let distinct = format!("SELECT DISTINCT {STREAM} FROM k.t_scylla_cdc_log");
-            assert_eq!(
-                read(node, &distinct, size).await,
-                ids.map(|id| [Some(id.to_vec())])
-            );
-            let counts = format!("SELECT count(*) FROM k.t_scylla_cdc_log GROUP BY {STREAM}");
-            let expected = [24_i64, 12].map(|count| [Some(count.to_be_bytes().to_vec())]);
-            assert_eq!(read(node, &counts, size).await, expected);
-        }
-        true
-    });
+            true
+        },
+    );
 }

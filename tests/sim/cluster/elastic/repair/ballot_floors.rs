@@ -1,7 +1,7 @@
 //! The least ballot of a table comes from the times that conditional updates have used, and from no clock as such.
 
 use cql_types::Consistency::{All, One};
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::InjectedBugs;
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -45,7 +45,7 @@ async fn is_deletable(member: &Member) -> bool {
 
 #[rstest]
 fn a_wrong_clock_puts_no_transaction_ahead(#[values(1, 3)] factor: usize) {
-    assert_needed(InjectedBug::BallotFloorFromClock, async |bugs| {
+    assert_needed(node_cluster::bugs::BallotFloorFromClock, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 3, 1, TABLE).await;
         cluster.stop_balancer().await;
         let (replicas, others) = cluster.replicas(1);

@@ -3,8 +3,8 @@
 use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::Token;
 use node_api::RepairRequest;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
 use super::super::injected_bugs::assert_needed;
@@ -153,7 +153,7 @@ fn settled_paxos_state_is_purged_and_an_undecided_value_is_not() {
 
 #[test]
 fn an_undecided_value_takes_back_no_repair_time_of_another_tablet() {
-    assert_needed(InjectedBug::RepairTimeOfOtherTablet, async |bugs| {
+    assert_needed(node_repair::bugs::RepairTimeOfOtherTablet, async |bugs| {
         let cluster = Cluster::for_repair(bugs, 3, &format!("{TABLE} {OPTIONS}")).await;
         let node = cluster.node(1);
         for member in &cluster.members {

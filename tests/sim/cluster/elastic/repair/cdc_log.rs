@@ -8,7 +8,7 @@ use cql_types::{Space, Token, WriteTime};
 use messina_sim::tablets::tablets;
 use node_api::RepairRequest;
 use node_cluster::RestoreMarker;
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::InjectedBugs;
 use node_group0::NodeOperation;
 use node_storage::{ExportCursor, SmallRows, SpaceRange};
 use node_topology::TabletChange;
@@ -110,7 +110,7 @@ fn generation(member: &Member) -> WriteTime {
 
 #[rstest]
 fn a_move_takes_the_log_along(#[values(false, true)] is_strong: bool) {
-    assert_needed(InjectedBug::CdcMoveWithoutLog, async |bugs| {
+    assert_needed(node_streaming::bugs::CdcMoveWithoutLog, async |bugs| {
         let cluster = one_tablet(bugs, (2, 1), is_strong).await;
         cluster.fill(Quorum).await;
         let (old, others) = cluster.replicas(0);
@@ -214,7 +214,7 @@ fn a_replacement_gets_the_records_of_all_sources() {
 
 #[test]
 fn a_member_behind_the_raft_log_copies_the_cdc_log() {
-    assert_needed(InjectedBug::CdcMoveWithoutLog, async |bugs| {
+    assert_needed(node_streaming::bugs::CdcMoveWithoutLog, async |bugs| {
         let mut cluster = one_tablet(bugs, (3, 3), true).await;
         let number = leader_and_followers(&cluster).1[0].number;
         let (_, machine) = cluster.lose(number).await;
@@ -294,13 +294,16 @@ fn the_records_of_a_damaged_block_are_restored() {
 
 #[test]
 fn a_record_that_only_a_healed_node_had_is_delivered() {
-    assert_needed(InjectedBug::DiscardRowsOfHealedReplica, async |bugs| {
-        let mut cluster = healing::cluster(bugs, "1111", 3, CAPTURED).await;
-        let (number, machine) = lone_write(&mut cluster).await;
-        cluster.start(number, machine).await;
-        healing::await_delivered(&cluster).await;
-        cluster.node(1).run(All, LOGGED).await == [0]
-    });
+    assert_needed(
+        node_group0::bugs::DiscardRowsOfHealedReplica,
+        async |bugs| {
+            let mut cluster = healing::cluster(bugs, "1111", 3, CAPTURED).await;
+            let (number, machine) = lone_write(&mut cluster).await;
+            cluster.start(number, machine).await;
+            healing::await_delivered(&cluster).await;
+            cluster.node(1).run(All, LOGGED).await == [0]
+        },
+    );
 }
 
 #[rstest]

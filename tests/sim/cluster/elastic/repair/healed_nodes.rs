@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::{All, One};
 use cql_types::{HostId, ShardId};
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use node_rpc::Peers;
 use node_snapshot::{
     Description, Id, Manifest, Message, Names, Request, Step, StepError, Take, route,
@@ -61,7 +61,7 @@ async fn read_alone(cluster: &Cluster) -> Vec<i32> {
 
 #[test]
 fn a_node_that_is_out_waits_for_the_end_of_a_recovery_and_then_delivers() {
-    assert_needed(InjectedBug::ServeDuringRecovery, async |bugs| {
+    assert_needed(messina::bugs::ServeDuringRecovery, async |bugs| {
         let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
         let (number, machine) = lone_write(&mut cluster).await;
         let dead = lose_majority(&mut cluster, number).await;

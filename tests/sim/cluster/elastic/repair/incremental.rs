@@ -222,27 +222,30 @@ fn a_moved_or_truncated_tablet_gets_a_full_repair() {
 
 #[test]
 fn a_delete_that_may_be_purged_before_its_repair_needs_a_full_one() {
-    assert_needed(InjectedBug::IncrementalRepairAfterGrace, async |bugs| {
-        let table = format!(
-            "{TABLE} WITH gc_grace_seconds = 20 AND tombstone_gc = {{'mode': 'timeout', 'propagation_delay_in_seconds': 0}}"
-        );
-        let cluster = exact(bugs, 3, &table).await;
-        let node = cluster.node(1);
-        node.run(All, INSERT).await;
-        repair_changes(node).await;
-        assert_eq!(count_full(node).await, 0);
-        node.run_alone(&["DELETE FROM k.t WHERE p = 0"]).await;
-        sleep(25 * SECOND).await;
-        cluster.purge_all().await;
-        let incremental = repair_changes(node).await.tablets_incremental;
-        assert_eq!(incremental > 0, bugs.any());
-        node.keys("k.t").await == cluster.node(2).keys("k.t").await
-    });
+    assert_needed(
+        node_repair::bugs::IncrementalRepairAfterGrace,
+        async |bugs| {
+            let table = format!(
+                "{TABLE} WITH gc_grace_seconds = 20 AND tombstone_gc = {{'mode': 'timeout', 'propagation_delay_in_seconds': 0}}"
+            );
+            let cluster = exact(bugs, 3, &table).await;
+            let node = cluster.node(1);
+            node.run(All, INSERT).await;
+            repair_changes(node).await;
+            assert_eq!(count_full(node).await, 0);
+            node.run_alone(&["DELETE FROM k.t WHERE p = 0"]).await;
+            sleep(25 * SECOND).await;
+            cluster.purge_all().await;
+            let incremental = repair_changes(node).await.tablets_incremental;
+            assert_eq!(incremental > 0, bugs.any());
+            node.keys("k.t").await == cluster.node(2).keys("k.t").await
+        },
+    );
 }
 
 #[test]
 fn a_mark_covers_nothing_that_was_flushed_during_its_session() {
-    assert_needed(InjectedBug::RepairMarkAtEnd, async |bugs| {
+    assert_needed(node_repair::bugs::RepairMarkAtEnd, async |bugs| {
         let cluster = exact(bugs, 3, TABLE).await;
         let node = cluster.node(1);
         node.inject("repair_before_close", HOLD);
@@ -259,21 +262,24 @@ fn a_mark_covers_nothing_that_was_flushed_during_its_session() {
 
 #[test]
 fn a_failed_session_marks_nothing_that_it_has_not_compared() {
-    assert_needed(InjectedBug::RepairMarkWithoutComparison, async |bugs| {
-        let cluster = exact(bugs, 3, TABLE).await;
-        let node = cluster.node(1);
-        node.run_alone(&[INSERT]).await;
-        node.inject("repair_before_write", Action::Fail);
-        node.try_repair(incremental()).await.unwrap_err();
-        node.end_injections();
-        repair_changes(node).await;
-        cluster.node(2).keys("k.t").await == [0]
-    });
+    assert_needed(
+        node_repair::bugs::RepairMarkWithoutComparison,
+        async |bugs| {
+            let cluster = exact(bugs, 3, TABLE).await;
+            let node = cluster.node(1);
+            node.run_alone(&[INSERT]).await;
+            node.inject("repair_before_write", Action::Fail);
+            node.try_repair(incremental()).await.unwrap_err();
+            node.end_injections();
+            repair_changes(node).await;
+            cluster.node(2).keys("k.t").await == [0]
+        },
+    );
 }
 
 #[rstest]
-#[case(InjectedBug::KeepRepairMarkAfterLoss)]
-#[case(InjectedBug::IgnoreMissingRepairMark)]
+#[case(node_storage::bugs::KeepRepairMarkAfterLoss)]
+#[case(node_repair::bugs::IgnoreMissingRepairMark)]
 fn a_replica_that_has_lost_rows_gets_a_full_repair(#[case] bug: InjectedBug) {
     assert_needed(bug, async |bugs| {
         let cluster = exact(bugs, 3, TABLE).await;
@@ -290,7 +296,7 @@ fn a_replica_that_has_lost_rows_gets_a_full_repair(#[case] bug: InjectedBug) {
 
 #[test]
 fn a_repaired_row_does_not_travel_back() {
-    assert_needed(InjectedBug::CompareOnlyOwnChanges, async |bugs| {
+    assert_needed(node_repair::bugs::CompareOnlyOwnChanges, async |bugs| {
         let cluster = exact(bugs, 3, TABLE).await;
         let node = cluster.node(1);
         repair_changes(node).await;
@@ -331,39 +337,42 @@ fn the_first_repair_after_a_restart_folds_counters() {
 
 #[test]
 fn a_repair_time_ahead_of_the_clocks_needs_a_full_repair() {
-    assert_needed(InjectedBug::IncrementalRepairWithTimeAhead, async |bugs| {
-        let table = format!(
-            "{TABLE} WITH gc_grace_seconds = 0 AND tombstone_gc = {{'propagation_delay_in_seconds': 0}}"
-        );
-        let cluster = exact(bugs, 3, &table).await;
-        let node = cluster.node(1);
-        node.run(All, INSERT).await;
-        repair_changes(node).await;
-        let (shared, state) = (&node.node.shared, node.state());
-        let id = state.schema.table("k", "t").unwrap().id;
-        let ahead = RepairRecord {
-            table: id,
-            truncation: state.truncation(id),
-            ranges: TokenRanges::from_iter([(Token::MIN, Token::MAX)]),
-            has_flushed_hints: false,
-            times: RepairTimes {
-                repaired: Some(shared.env.clock.expiry_seconds().after(30)),
-                paxos_settled_before: None,
-            },
-        };
-        shared.group0.record_repair(ahead).await.unwrap();
-        // That time lets the delete be purged before any repair has seen it.
-        node.run_alone(&["DELETE FROM k.t WHERE p = 0"]).await;
-        sleep(2 * SECOND).await;
-        cluster.purge_all().await;
-        repair_changes(node).await;
-        node.keys("k.t").await == cluster.node(2).keys("k.t").await
-    });
+    assert_needed(
+        node_repair::bugs::IncrementalRepairWithTimeAhead,
+        async |bugs| {
+            let table = format!(
+                "{TABLE} WITH gc_grace_seconds = 0 AND tombstone_gc = {{'propagation_delay_in_seconds': 0}}"
+            );
+            let cluster = exact(bugs, 3, &table).await;
+            let node = cluster.node(1);
+            node.run(All, INSERT).await;
+            repair_changes(node).await;
+            let (shared, state) = (&node.node.shared, node.state());
+            let id = state.schema.table("k", "t").unwrap().id;
+            let ahead = RepairRecord {
+                table: id,
+                truncation: state.truncation(id),
+                ranges: TokenRanges::from_iter([(Token::MIN, Token::MAX)]),
+                has_flushed_hints: false,
+                times: RepairTimes {
+                    repaired: Some(shared.env.clock.expiry_seconds().after(30)),
+                    paxos_settled_before: None,
+                },
+            };
+            shared.group0.record_repair(ahead).await.unwrap();
+            // That time lets the delete be purged before any repair has seen it.
+            node.run_alone(&["DELETE FROM k.t WHERE p = 0"]).await;
+            sleep(2 * SECOND).await;
+            cluster.purge_all().await;
+            repair_changes(node).await;
+            node.keys("k.t").await == cluster.node(2).keys("k.t").await
+        },
+    );
 }
 
 #[test]
 fn a_mark_is_saved_only_with_the_rows_of_its_session() {
-    assert_needed(InjectedBug::RepairMarkBeforeFlush, async |bugs| {
+    assert_needed(node_repair::bugs::RepairMarkBeforeFlush, async |bugs| {
         let mut cluster = exact(bugs, 3, TABLE).await;
         cluster.node(1).run_alone(&[INSERT]).await;
         repair_changes(cluster.node(1)).await;
@@ -396,7 +405,7 @@ async fn resize(cluster: &Cluster, change: TabletChange) {
 
 #[test]
 fn a_split_keeps_the_mark_and_a_merge_only_one_that_both_halves_have() {
-    assert_needed(InjectedBug::RepairMarkOfOnePart, async |bugs| {
+    assert_needed(node_repair::bugs::RepairMarkOfOnePart, async |bugs| {
         let cluster = exact(bugs, 3, TABLE).await;
         let node = cluster.node(1);
         // The row lies in the upper half.
@@ -452,7 +461,7 @@ async fn repair_older_copy(bugs: InjectedBugs, has_missed_repair: bool) -> (u64,
 
 #[test]
 fn an_older_copy_that_has_missed_a_repair_gets_a_full_one() {
-    assert_needed(InjectedBug::IgnoreMissingRepairMark, async |bugs| {
+    assert_needed(node_repair::bugs::IgnoreMissingRepairMark, async |bugs| {
         repair_older_copy(bugs, true).await.1
     });
 }

@@ -1,8 +1,8 @@
 //! A large deletion in a table with an index is not acknowledged before it is applied, and never expires.
 
 use cql_types::Consistency::{All, One, Quorum};
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
 use super::super::injected_bugs::assert_needed;
@@ -47,24 +47,27 @@ async fn rows_after_outage(mut cluster: Cluster) -> Vec<i32> {
 
 #[test]
 fn a_repair_waits_for_a_large_deletion() {
-    assert_needed(InjectedBug::AcknowledgeDeferredDeletion, async |bugs| {
-        let cluster = with_rows(bugs, "repair").await;
-        let (first, third) = (cluster.node(1), cluster.node(3));
-        third.inject("rpc_receive_write", Action::Fail);
-        first.run(Quorum, DELETE).await;
-        sleep(3 * SECOND).await;
-        third.end_injections();
-        third.inject("view_update_send", HOLD);
-        tokio::select! {
-            _ = first.repair_all() => {}
-            () = async {
-                sleep(8 * SECOND).await;
-                third.end_injections();
-                std::future::pending().await
-            } => {}
-        }
-        rows_after_outage(cluster).await == [0]
-    });
+    assert_needed(
+        node_replica::bugs::AcknowledgeDeferredDeletion,
+        async |bugs| {
+            let cluster = with_rows(bugs, "repair").await;
+            let (first, third) = (cluster.node(1), cluster.node(3));
+            third.inject("rpc_receive_write", Action::Fail);
+            first.run(Quorum, DELETE).await;
+            sleep(3 * SECOND).await;
+            third.end_injections();
+            third.inject("view_update_send", HOLD);
+            tokio::select! {
+                _ = first.repair_all() => {}
+                () = async {
+                    sleep(8 * SECOND).await;
+                    third.end_injections();
+                    std::future::pending().await
+                } => {}
+            }
+            rows_after_outage(cluster).await == [0]
+        },
+    );
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{One, Serial};
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -61,7 +61,7 @@ async fn after_outage(
 
 #[test]
 fn an_old_commit_is_sent_again_with_its_update() {
-    assert_needed(InjectedBug::CommitWithoutUpdate, async |bugs| {
+    assert_needed(node_coordinator::bugs::CommitWithoutUpdate, async |bugs| {
         after_outage(bugs, "", TRANSACTION, &[]).await == [7, 7, 10, 20]
     });
 }

@@ -4,7 +4,7 @@
 use cql_types::Consistency::{All, One};
 use node_cluster::{PurgeHold, RetainedRange};
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{Deadline, InjectedBug, InjectedBugs};
+use node_env::{Deadline, InjectedBugs};
 use node_group0::NodeOperation;
 use tokio::time::sleep;
 
@@ -65,13 +65,16 @@ async fn release_holds(cluster: &Cluster, machine: &Machine) {
 
 #[test]
 fn a_write_that_only_the_healed_node_had_is_delivered() {
-    assert_needed(InjectedBug::DiscardRowsOfHealedReplica, async |bugs| {
-        let mut cluster = cluster(bugs, RACKS, 3, TABLE).await;
-        let (number, machine) = lone_write(&mut cluster).await;
-        cluster.start(number, machine).await;
-        await_delivered(&cluster).await;
-        cluster.node(1).run(All, SELECT).await == [7]
-    });
+    assert_needed(
+        node_group0::bugs::DiscardRowsOfHealedReplica,
+        async |bugs| {
+            let mut cluster = cluster(bugs, RACKS, 3, TABLE).await;
+            let (number, machine) = lone_write(&mut cluster).await;
+            cluster.start(number, machine).await;
+            await_delivered(&cluster).await;
+            cluster.node(1).run(All, SELECT).await == [7]
+        },
+    );
 }
 
 #[test]
@@ -91,7 +94,7 @@ fn a_delivery_obeys_the_throughput_limit_of_streams() {
 
 #[test]
 fn a_table_without_a_grace_waits_for_the_delivery_too() {
-    assert_needed(InjectedBug::ReleaseHoldEarly, async |bugs| {
+    assert_needed(node_cluster::bugs::ReleaseHoldEarly, async |bugs| {
         let table = format!("{TABLE} WITH gc_grace_seconds = 0");
         let mut cluster = cluster(bugs, RACKS, 3, &table).await;
         let (number, machine) = lone_write(&mut cluster).await;
@@ -137,7 +140,7 @@ fn the_rows_outlast_restarts_and_the_return_of_their_tablet() {
 
 #[test]
 fn tombstones_are_kept_until_the_node_has_delivered() {
-    assert_needed(InjectedBug::PurgeDuringHold, async |bugs| {
+    assert_needed(node_local::bugs::PurgeDuringHold, async |bugs| {
         let table = format!(
             "{TABLE} WITH tombstone_gc = {{'mode': 'repair', 'propagation_delay_in_seconds': 0}}"
         );
@@ -160,7 +163,7 @@ fn tombstones_are_kept_until_the_node_has_delivered() {
 /// The second node has taken part in a repair, but that lacked the delete of the first.
 #[test]
 fn a_delivered_delete_is_kept_for_a_node_that_was_lost_later() {
-    assert_needed(InjectedBug::HoldOnlySinceRepair, async |bugs| {
+    assert_needed(node_group0::bugs::HoldOnlySinceRepair, async |bugs| {
         let table = format!(
             "{TABLE} WITH gc_grace_seconds = 0 \
              AND tombstone_gc = {{'mode': 'repair', 'propagation_delay_in_seconds': 0}}"
@@ -192,7 +195,7 @@ fn a_delivered_delete_is_kept_for_a_node_that_was_lost_later() {
 
 #[test]
 fn rows_that_are_too_old_are_reported_and_only_their_deletes_arrive() {
-    assert_needed(InjectedBug::DeliverAfterHold, async |bugs| {
+    assert_needed(node_repair::bugs::DeliverAfterHold, async |bugs| {
         let mut cluster = cluster(bugs, RACKS, 3, WITHOUT_GRACE).await;
         for row in 1..=3 {
             let insert = format!("INSERT INTO k.t (p, c) VALUES (0, {row}) USING TIMESTAMP 1");
@@ -223,7 +226,7 @@ fn rows_that_are_too_old_are_reported_and_only_their_deletes_arrive() {
 
 #[test]
 fn a_late_delete_is_kept_until_every_replica_has_it() {
-    assert_needed(InjectedBug::PurgeLateDeletes, async |bugs| {
+    assert_needed(node_local::bugs::PurgeLateDeletes, async |bugs| {
         let mut cluster = cluster(bugs, RACKS, 3, WITHOUT_GRACE).await;
         let insert = "INSERT INTO k.t (p, c) VALUES (0, 1) USING TIMESTAMP 1";
         let delete = "DELETE FROM k.t USING TIMESTAMP 2 WHERE p = 0 AND c = 1";
@@ -254,7 +257,7 @@ fn a_late_delete_is_kept_until_every_replica_has_it() {
 
 #[test]
 fn a_truncation_takes_the_retained_rows_along() {
-    assert_needed(InjectedBug::DeliverTruncatedRows, async |bugs| {
+    assert_needed(node_repair::bugs::DeliverTruncatedRows, async |bugs| {
         let mut cluster = cluster(bugs, RACKS, 3, TABLE).await;
         let (number, machine) = lone_write(&mut cluster).await;
         start_without_delivery(&mut cluster, number, machine).await;
@@ -290,7 +293,7 @@ fn a_drop_ends_the_hold_of_a_node_that_is_still_away() {
 
 #[test]
 fn the_counter_totals_of_the_node_are_not_folded_before_it_has_delivered() {
-    assert_needed(InjectedBug::FoldDuringHold, async |bugs| {
+    assert_needed(node_repair::bugs::FoldDuringHold, async |bugs| {
         let table = "CREATE TABLE k.t (p int PRIMARY KEY, n counter) \
                      WITH tombstone_gc = {'propagation_delay_in_seconds': 0}";
         let mut cluster = cluster(bugs, RACKS, 3, table).await;
@@ -317,7 +320,7 @@ fn the_counter_totals_of_the_node_are_not_folded_before_it_has_delivered() {
 
 #[test]
 fn a_node_delivers_before_it_is_decommissioned() {
-    assert_needed(InjectedBug::LeaveWithRetainedRows, async |bugs| {
+    assert_needed(node_membership::bugs::LeaveWithRetainedRows, async |bugs| {
         let mut cluster = cluster(bugs, RACKS, 3, TABLE).await;
         let (number, machine) = lone_write(&mut cluster).await;
         start_without_delivery(&mut cluster, number, machine).await;

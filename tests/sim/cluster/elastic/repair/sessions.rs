@@ -2,7 +2,7 @@
 
 use backend_memory::EngineKind;
 use cql_types::Consistency::One;
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::InjectedBugs;
 use tokio::time::sleep;
 
 use super::super::injected_bugs::assert_needed;
@@ -86,23 +86,26 @@ fn a_row_crosses_between_data_centers_once() {
 /// A batch that the flush has missed would be given up, since the repair time claims to cover it.
 #[test]
 fn no_shard_flushes_the_batchlog_beside_its_replay() {
-    assert_needed(InjectedBug::FlushBesideBatchlogReplay, async |bugs| {
-        let mut cluster = Cluster::empty(bugs);
-        for number in [1, 3, 5] {
-            cluster.join(number).await;
-        }
-        let table = format!("{TEXTS} WITH tombstone_gc = {{'mode': 'repair'}}");
-        let cluster = Cluster::found_for_repair(cluster, 0, &table).await;
-        let node = cluster.node(1);
-        node.inject("skip_batch_replay", HOLD);
-        node.hit("skip_batch_replay").await;
-        // One repair for each of the two shards.
-        for _ in 0..2 {
-            drop(node.try_repair(whole()).await);
-        }
-        let has_waited = node.repair_times().iter().all(Option::is_none);
-        node.end_injections();
-        node.repair_all().await;
-        has_waited && node.repair_times().iter().all(Option::is_some)
-    });
+    assert_needed(
+        node_coordinator::bugs::FlushBesideBatchlogReplay,
+        async |bugs| {
+            let mut cluster = Cluster::empty(bugs);
+            for number in [1, 3, 5] {
+                cluster.join(number).await;
+            }
+            let table = format!("{TEXTS} WITH tombstone_gc = {{'mode': 'repair'}}");
+            let cluster = Cluster::found_for_repair(cluster, 0, &table).await;
+            let node = cluster.node(1);
+            node.inject("skip_batch_replay", HOLD);
+            node.hit("skip_batch_replay").await;
+            // One repair for each of the two shards.
+            for _ in 0..2 {
+                drop(node.try_repair(whole()).await);
+            }
+            let has_waited = node.repair_times().iter().all(Option::is_none);
+            node.end_injections();
+            node.repair_all().await;
+            has_waited && node.repair_times().iter().all(Option::is_some)
+        },
+    );
 }

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::{All, Any, One};
 use node_api::RepairRequest;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
 use super::super::super::address;
@@ -81,14 +81,14 @@ fn each_mode_waits_for_what_it_says() {
 
 #[test]
 fn a_tombstone_waits_for_repair() {
-    assert_needed(InjectedBug::IgnoreRepairTime, async |bugs| {
+    assert_needed(node_local::bugs::IgnoreRepairTime, async |bugs| {
         stays_deleted(&with_row(bugs, true).await).await
     });
 }
 
 #[test]
 fn a_repair_without_one_replica_records_no_time() {
-    assert_needed(InjectedBug::RepairTimeWithoutReplica, async |bugs| {
+    assert_needed(node_repair::bugs::RepairTimeWithoutReplica, async |bugs| {
         let cluster = with_row(bugs, true).await;
         cluster
             .node(1)
@@ -105,7 +105,7 @@ fn a_repair_without_one_replica_records_no_time() {
 
 #[test]
 fn the_repair_time_is_its_start() {
-    assert_needed(InjectedBug::RepairTimeAtEnd, async |bugs| {
+    assert_needed(node_repair::bugs::RepairTimeAtEnd, async |bugs| {
         let cluster = with_row(bugs, false).await;
         let node = cluster.node(1);
         node.inject("repair_before_close", HOLD);
@@ -121,33 +121,36 @@ fn the_repair_time_is_its_start() {
 
 #[test]
 fn a_failed_flush_of_hints_records_no_time() {
-    assert_needed(InjectedBug::RepairTimeAfterFailedFlush, async |bugs| {
-        let cluster = Cluster::for_repair(bugs, 4, &table(900, "repair")).await;
-        let (replicas, others) = cluster.replicas(0);
-        cluster.set_hint_window(900);
-        for point in ["rpc_send_write", "rpc_send_hints"] {
-            others[0].inject(point, Action::Fail);
-        }
-        others[0].run(Any, INSERT).await;
-        sleep(2 * SECOND).await;
-        let tablets = node_api::RepairTablets::Owning(vec![messina_sim::tablets::token(
-            &others[0].state(),
-            0,
-        )]);
-        let outcome = replicas[0]
-            .try_repair(RepairRequest { tablets, ..whole() })
-            .await;
-        assert!(bugs.any() || outcome.unwrap_err().contains("hints were not delivered"));
-        others[0].end_injections();
-        sleep(5 * SECOND).await;
-        replicas[0].run(All, "SELECT p FROM k.t").await == [0]
-    });
+    assert_needed(
+        node_repair::bugs::RepairTimeAfterFailedFlush,
+        async |bugs| {
+            let cluster = Cluster::for_repair(bugs, 4, &table(900, "repair")).await;
+            let (replicas, others) = cluster.replicas(0);
+            cluster.set_hint_window(900);
+            for point in ["rpc_send_write", "rpc_send_hints"] {
+                others[0].inject(point, Action::Fail);
+            }
+            others[0].run(Any, INSERT).await;
+            sleep(2 * SECOND).await;
+            let tablets = node_api::RepairTablets::Owning(vec![messina_sim::tablets::token(
+                &others[0].state(),
+                0,
+            )]);
+            let outcome = replicas[0]
+                .try_repair(RepairRequest { tablets, ..whole() })
+                .await;
+            assert!(bugs.any() || outcome.unwrap_err().contains("hints were not delivered"));
+            others[0].end_injections();
+            sleep(5 * SECOND).await;
+            replicas[0].run(All, "SELECT p FROM k.t").await == [0]
+        },
+    );
 }
 
 /// Its coordinator joins after the repair with a clock that is behind, so the hint is dated before it.
 #[test]
 fn a_hint_from_before_a_repair_is_not_replayed() {
-    assert_needed(InjectedBug::ReplayAfterRepair, async |bugs| {
+    assert_needed(node_cluster::bugs::ReplayAfterRepair, async |bugs| {
         let mut cluster = Cluster::for_repair(bugs, 3, &table(900, "repair")).await;
         cluster.node(1).run(All, DELETE).await;
         sleep(2 * SECOND).await;
@@ -168,7 +171,7 @@ fn a_hint_from_before_a_repair_is_not_replayed() {
 
 #[test]
 fn nothing_is_purged_between_reading_and_writing() {
-    assert_needed(InjectedBug::PurgeDuringRepair, async |bugs| {
+    assert_needed(node_repair::bugs::PurgeDuringRepair, async |bugs| {
         let cluster = Cluster::for_repair(bugs, 3, &table(0, "immediate")).await;
         let node = cluster.node(1);
         node.run_alone(&[INSERT]).await;
@@ -185,7 +188,7 @@ fn nothing_is_purged_between_reading_and_writing() {
 
 #[test]
 fn a_repair_writes_nothing_after_its_tablet_has_moved() {
-    assert_needed(InjectedBug::IgnoreClosedSession, async |bugs| {
+    assert_needed(node_replica::bugs::IgnoreClosedSession, async |bugs| {
         let cluster = Cluster::for_repair(bugs, 4, &table(0, "immediate")).await;
         let (replicas, others) = cluster.replicas(0);
         let (node, moved) = (replicas[0], replicas[1]);

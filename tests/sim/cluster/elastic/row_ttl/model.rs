@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cql_types::Consistency::Quorum;
 use messina_sim::tablets;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
+use node_env::{InjectedBugs, Rng as _, SeededRng};
 use node_topology::TabletChange;
 use rstest::rstest;
 use tokio::time::sleep;
@@ -108,6 +108,6 @@ fn rows_live_until_their_time_and_then_expire(#[values(EVENTUAL, STRONG)] table:
 
 #[test]
 fn the_model_finds_a_deletion_at_the_current_time() {
-    let bugs = InjectedBugs::only(InjectedBug::ExpireAtCurrentTime);
+    let bugs = InjectedBugs::only(node_expiry::bugs::ExpireAtCurrentTime);
     assert!((0..10).any(|seed| run(seed, workload(bugs, EVENTUAL, seed)).is_err()));
 }

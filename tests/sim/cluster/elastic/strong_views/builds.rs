@@ -5,8 +5,8 @@ use std::cell::Cell;
 use cql_types::Consistency::{One, Quorum};
 use futures_util::future::join_all;
 use messina_sim::tablets;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -36,7 +36,7 @@ fn end_injections(cluster: &Cluster) {
     "BEGIN BATCH UPDATE k.t SET v = 1 WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH"
 )]
 fn a_coordinator_that_has_missed_a_view_waits_for_it(#[case] write: &str) {
-    assert_needed(InjectedBug::WriteWithoutNewView, async |bugs| {
+    assert_needed(node_strong::bugs::WriteWithoutNewView, async |bugs| {
         let cluster = strong_with(bugs, 3, 1, 1).await;
         cluster.stop_balancer().await;
         let leader = cluster.node(cluster.leader().await);

@@ -3,8 +3,8 @@
 use cql_types::Consistency::Quorum;
 use futures_util::future::join_all;
 use messina_sim::tablets::token;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use node_storage::Reserve;
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
@@ -149,7 +149,7 @@ fn a_coordinator_that_dies_at_any_step_blocks_nothing_for_long() {
 
 #[test]
 fn a_lock_of_a_former_leader_admits_no_prepare() {
-    assert_needed(InjectedBug::PrepareInAnotherTerm, async |bugs| {
+    assert_needed(node_strong::bugs::PrepareInAnotherTerm, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.set_timeout(20 * SECOND);
         bank.inject_all(PREPARE, HOLD);
@@ -166,7 +166,7 @@ fn a_lock_of_a_former_leader_admits_no_prepare() {
 
 #[test]
 fn what_a_transaction_has_read_holds_until_it_commits() {
-    assert_needed(InjectedBug::NoRecordForReads, async |bugs| {
+    assert_needed(node_strong::bugs::NoRecordForReads, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.set_timeout(20 * SECOND);
         bank.node(2).inject(PREPARE, HOLD);
@@ -188,7 +188,7 @@ fn what_a_transaction_has_read_holds_until_it_commits() {
 
 #[test]
 fn a_prepare_without_a_response_leaves_the_outcome_unknown() {
-    assert_needed(InjectedBug::AbortOnTimeout, async |bugs| {
+    assert_needed(node_strong::bugs::AbortOnTimeout, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.set_timeout(8 * SECOND);
         // All logs get the record, and only the next leader commits it.
@@ -201,7 +201,7 @@ fn a_prepare_without_a_response_leaves_the_outcome_unknown() {
 
 #[test]
 fn a_recovery_counts_no_record_that_is_then_lost() {
-    assert_needed(InjectedBug::RefuseWithoutEntry, async |bugs| {
+    assert_needed(node_strong::bugs::RefuseWithoutEntry, async |bugs| {
         let mut bank = Bank::new(bugs).await;
         bank.set_timeout(20 * SECOND);
         bank.node(1).inject(PREPARE, HOLD);
@@ -227,7 +227,7 @@ fn a_recovery_counts_no_record_that_is_then_lost() {
 
 #[test]
 fn a_prepare_that_comes_after_a_recovery_is_refused() {
-    assert_needed(InjectedBug::PrepareAfterRefusal, async |bugs| {
+    assert_needed(node_strong::bugs::PrepareAfterRefusal, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.set_timeout(20 * SECOND);
         bank.node(1).inject(PREPARE, HOLD);
@@ -243,7 +243,7 @@ fn a_prepare_that_comes_after_a_recovery_is_refused() {
 
 #[test]
 fn a_commit_is_remembered_while_a_partition_is_prepared() {
-    assert_needed(InjectedBug::ForgetCommitEarly, async |bugs| {
+    assert_needed(node_strong::bugs::ForgetCommitEarly, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.transfer_unresolved().await;
         bank.end_injection(2, RESOLVE);
@@ -254,7 +254,7 @@ fn a_commit_is_remembered_while_a_partition_is_prepared() {
 
 #[test]
 fn a_new_leader_keeps_prepared_partitions_locked() {
-    assert_needed(InjectedBug::LeadWithoutLocks, async |bugs| {
+    assert_needed(node_strong::bugs::LeadWithoutLocks, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.set_timeout(20 * SECOND);
         bank.transfer_unresolved().await;
@@ -271,7 +271,7 @@ fn a_new_leader_keeps_prepared_partitions_locked() {
 
 #[test]
 fn a_write_comes_after_a_commit_whose_time_is_ahead_of_its_clock() {
-    assert_needed(InjectedBug::CommitKeepsWriteTime, async |bugs| {
+    assert_needed(node_strong::bugs::CommitKeepsWriteTime, async |bugs| {
         let bank = Bank::new(bugs).await;
         let node = bank.node(3);
         node.run(Quorum, "CREATE TABLE k.u (p int PRIMARY KEY, v int)")

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::Quorum;
 use futures_util::future::join_all;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::{sleep, timeout};
 
 use super::super::SECOND;
@@ -14,7 +14,7 @@ use crate::machine::run;
 
 #[test]
 fn every_linearizable_read_waits_for_a_prepared_transaction() {
-    assert_needed(InjectedBug::ReadIgnoresRecords, async |bugs| {
+    assert_needed(node_strong::bugs::ReadIgnoresRecords, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.node(1).run(Quorum, "CREATE INDEX ON k.t (v)").await;
         sleep(5 * SECOND).await;
@@ -67,7 +67,7 @@ fn an_undecided_transaction_blocks_only_its_partitions_and_is_named_as_the_cause
 
 #[test]
 fn a_former_leader_answers_no_read_only_transaction() {
-    assert_needed(InjectedBug::UnconfirmedReadOnly, async |bugs| {
+    assert_needed(node_strong::bugs::UnconfirmedReadOnly, async |bugs| {
         let bank = Bank::new(bugs).await;
         // The leader is idle, and does not notice that it is cut off.
         sleep(3 * SECOND).await;
@@ -91,7 +91,7 @@ fn a_former_leader_answers_no_read_only_transaction() {
 
 #[test]
 fn a_read_only_transaction_shows_no_write_that_is_then_lost() {
-    assert_needed(InjectedBug::ConfirmBeforeCommit, async |bugs| {
+    assert_needed(node_strong::bugs::ConfirmBeforeCommit, async |bugs| {
         let mut bank = Bank::new(bugs).await;
         let leader = bank.node(1);
         // Only the leader's log gets the entry; a heartbeat is answered sooner than it is sent again.

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::Quorum;
 use messina_sim::tablets::{tablets, token};
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use node_topology::TabletChange;
 use tokio::time::{sleep, timeout};
 
@@ -16,7 +16,7 @@ use crate::machine::run;
 
 #[test]
 fn records_move_with_their_tablet_and_survive_a_power_loss() {
-    assert_needed(InjectedBug::SnapshotWithoutRecords, async |bugs| {
+    assert_needed(node_strong::bugs::SnapshotWithoutRecords, async |bugs| {
         let mut bank = Bank::with_factor(bugs, 1).await;
         bank.transfer_unresolved().await;
         move_tablet(bank.from, bank.node(1), bank.node(3)).await;
@@ -29,7 +29,7 @@ fn records_move_with_their_tablet_and_survive_a_power_loss() {
 
 #[test]
 fn records_follow_a_split() {
-    assert_needed(InjectedBug::SplitWithoutRecords, async |bugs| {
+    assert_needed(node_strong::bugs::SplitWithoutRecords, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.transfer_unresolved().await;
         let split = TabletChange::Split(vec![token(&bank.node(1).state(), bank.from)]);
@@ -41,7 +41,7 @@ fn records_follow_a_split() {
 
 #[test]
 fn a_merge_waits_for_the_records_of_its_tablets() {
-    assert_needed(InjectedBug::MergeWithRecords, async |bugs| {
+    assert_needed(node_strong::bugs::MergeWithRecords, async |bugs| {
         let cluster = strong_with(bugs, 3, 3, 1).await;
         cluster.stop_balancer().await;
         resize(cluster.node(1), TabletChange::Split(vec![MIDDLE])).await;
@@ -58,7 +58,7 @@ fn a_merge_waits_for_the_records_of_its_tablets() {
 
 #[test]
 fn a_repair_does_not_end_before_a_prepared_transaction() {
-    assert_needed(InjectedBug::RepairIgnoresRecords, async |bugs| {
+    assert_needed(node_strong::bugs::RepairIgnoresRecords, async |bugs| {
         let bank = Bank::new(bugs).await;
         bank.transfer_unresolved().await;
         // Its time would let the tombstones of the transaction be purged before all replicas have them.

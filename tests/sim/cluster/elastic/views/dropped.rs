@@ -6,8 +6,8 @@ use cql_schema::IndexTarget;
 use cql_types::Consistency::{One, Quorum};
 use cql_types::{CqlType, PartitionKey};
 use node_cluster::ClusterState;
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -142,7 +142,7 @@ fn a_node_that_has_just_been_cut_off_gives_no_partial_answer(
 /// The two are cut off together, so the others may elect a leader and drop the index.
 #[test]
 fn a_leader_that_relays_no_majority_vouches_for_no_index() {
-    assert_needed(InjectedBug::VouchWithoutMajority, async |bugs| {
+    assert_needed(node_coordinator::bugs::VouchWithoutMajority, async |bugs| {
         let table =
             "CREATE TABLE k.t (p int PRIMARY KEY, a int) WITH tablets = {'min_tablet_count': 16}";
         let cluster = Cluster::with_relays(bugs, (5, 5), 1, table).await;

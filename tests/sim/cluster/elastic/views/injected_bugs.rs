@@ -13,7 +13,7 @@ use super::{BY_A, insert};
 
 #[test]
 fn a_pending_view_update_is_in_the_frame_of_its_write() {
-    assert_needed(InjectedBug::ViewUpdatesOutsideFrame, async |bugs| {
+    assert_needed(node_replica::bugs::ViewUpdatesOutsideFrame, async |bugs| {
         let mut cluster = Cluster::with_views(bugs, 3, 1, &[BY_A]).await;
         cluster.stop_balancer().await;
         let (base, value) = cluster.apart_from_view();
@@ -29,7 +29,7 @@ fn a_pending_view_update_is_in_the_frame_of_its_write() {
 
 #[test]
 fn a_view_update_leaves_only_when_its_write_is_durable() {
-    assert_needed(InjectedBug::SendViewUpdatesEarly, async |bugs| {
+    assert_needed(node_coordinator::bugs::SendViewUpdatesEarly, async |bugs| {
         let mut cluster = Cluster::with_views(bugs, 3, 1, &[BY_A]).await;
         cluster.stop_balancer().await;
         let (base, value) = cluster.apart_from_view();
@@ -49,7 +49,7 @@ fn a_view_update_leaves_only_when_its_write_is_durable() {
 
 #[test]
 fn no_write_comes_between_the_read_of_a_range_and_its_deletion() {
-    assert_needed(InjectedBug::SkipViewLock, async |bugs| {
+    assert_needed(node_replica::bugs::SkipViewLock, async |bugs| {
         let cluster = Cluster::with_views(bugs, 1, 1, &[BY_A]).await;
         let member = cluster.node(1);
         tokio::join!(
@@ -67,7 +67,7 @@ fn no_write_comes_between_the_read_of_a_range_and_its_deletion() {
 
 #[test]
 fn a_retraction_goes_to_all_view_replicas() {
-    assert_needed(InjectedBug::RetractAtPartnerOnly, async |bugs| {
+    assert_needed(node_replica::bugs::RetractAtPartnerOnly, async |bugs| {
         let mut cluster = Cluster::with_views(bugs, 3, 3, &[BY_A]).await;
         let (_, machine) = cluster.lose(3).await;
         // Only the first base replica ever has this value, and with a node down it sends its assertion to all.
@@ -93,7 +93,7 @@ fn a_build_retracts_what_a_stale_base_replica_asserts(
     )]
     missed: &str,
 ) {
-    assert_needed(InjectedBug::BuildFromOwnRows, async |bugs| {
+    assert_needed(node_coordinator::bugs::BuildFromOwnRows, async |bugs| {
         let mut cluster = Cluster::with_views(bugs, 3, 3, &[]).await;
         cluster.node(1).run(All, &insert(0, 0, 1)).await;
         cluster.stop_hints();
@@ -118,7 +118,7 @@ fn a_late_hint_of_a_value_that_was_overwritten_before_the_build_asserts_nothing(
     )]
     missed: &str,
 ) {
-    assert_needed(InjectedBug::BuildWithoutRepair, async |bugs| {
+    assert_needed(node_coordinator::bugs::BuildWithoutRepair, async |bugs| {
         let mut cluster = Cluster::with_views(bugs, 3, 3, &[]).await;
         cluster.stop_hints();
         let (_, machine) = cluster.lose(3).await;
@@ -142,7 +142,7 @@ fn a_late_hint_of_a_value_that_was_overwritten_before_the_build_asserts_nothing(
 
 #[test]
 fn a_range_that_arrives_during_a_build_is_built() {
-    assert_needed(InjectedBug::BuildForgetsRange, async |bugs| {
+    assert_needed(node_cluster::bugs::BuildForgetsRange, async |bugs| {
         let cluster = filled(bugs, 2, 1, 12).await;
         cluster.stop_balancer().await;
         let (old, others) = cluster.replicas(0);
@@ -158,31 +158,34 @@ fn a_range_that_arrives_during_a_build_is_built() {
 
 #[test]
 fn a_streamed_row_that_meets_a_newer_one_is_retracted() {
-    assert_needed(InjectedBug::StreamWithoutViewUpdates, async |bugs| {
-        let cluster = Cluster::with_views(bugs, 2, 1, &[BY_A]).await;
-        cluster.stop_balancer().await;
-        let (old, others) = cluster.replicas(0);
-        let (from, to) = (old[0], others[0]);
-        from.run(One, &insert(0, 0, 1)).await;
-        to.inject("stream_before_fetch", Action::Delay(10 * SECOND));
-        begin_move(0, from, to).await;
-        to.hit("stream_before_fetch").await;
-        // Only the pending replica gets this write.
-        to.set_hints(|hints| hints.window = std::time::Duration::ZERO);
-        to.inject("rpc_send_write", Action::Fail);
-        to.request(One, "UPDATE k.t SET a = 2 WHERE p = 0 AND c = 0")
-            .await
-            .unwrap_err();
-        to.end_injections();
-        end_move(0, to).await;
-        assert_eq!(to.run(One, "SELECT a FROM k.t").await, [2]);
-        cluster.divergence().await.is_none()
-    });
+    assert_needed(
+        node_streaming::bugs::StreamWithoutViewUpdates,
+        async |bugs| {
+            let cluster = Cluster::with_views(bugs, 2, 1, &[BY_A]).await;
+            cluster.stop_balancer().await;
+            let (old, others) = cluster.replicas(0);
+            let (from, to) = (old[0], others[0]);
+            from.run(One, &insert(0, 0, 1)).await;
+            to.inject("stream_before_fetch", Action::Delay(10 * SECOND));
+            begin_move(0, from, to).await;
+            to.hit("stream_before_fetch").await;
+            // Only the pending replica gets this write.
+            to.set_hints(|hints| hints.window = std::time::Duration::ZERO);
+            to.inject("rpc_send_write", Action::Fail);
+            to.request(One, "UPDATE k.t SET a = 2 WHERE p = 0 AND c = 0")
+                .await
+                .unwrap_err();
+            to.end_injections();
+            end_move(0, to).await;
+            assert_eq!(to.run(One, "SELECT a FROM k.t").await, [2]);
+            cluster.divergence().await.is_none()
+        },
+    );
 }
 
 #[rstest::rstest]
-#[case(InjectedBug::DigestWithoutRejected)]
-#[case(InjectedBug::CandidatesByWholeFilter)]
+#[case(node_coordinator::bugs::DigestWithoutRejected)]
+#[case(node_coordinator::bugs::CandidatesByWholeFilter)]
 fn attached_indexes_find_a_row_whose_cells_are_on_different_replicas(#[case] bug: InjectedBug) {
     assert_needed(bug, async |bugs| {
         let indexes = [

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::One;
 use cql_types::{PartitionKey, TableId};
+use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -95,7 +95,7 @@ fn each_shard_builds_pages_and_no_row_is_read_twice(#[values(BY_A, INDEX)] view:
 
 #[test]
 fn a_restart_builds_exactly_what_no_shard_had_built_at_the_last_report() {
-    assert_needed(InjectedBug::ReportUnbuiltParts, async |bugs| {
+    assert_needed(node_views::bugs::ReportUnbuiltParts, async |bugs| {
         let mut cluster = Cluster::with_views(bugs, 1, 1, &[]).await;
         fill(cluster.node(1)).await;
         // The first page, and then one of each half of the rest.

@@ -16,66 +16,96 @@ use crate::{
 /// Rules, each with the workload that misses it and the seed at which its search begins.
 /// Others have scenarios in `node/metadata/group0/src/tests`.
 const RULES: [(InjectedBug, &str, u64); 23] = [
-    (InjectedBug::ForgetMembers, "ddl", 0),
-    (InjectedBug::ForgetCommitIndex, "voters", 3),
-    (InjectedBug::RespondBeforeCommit, "ddl", 1),
-    (InjectedBug::WriteOutsideRaftLog, "ddl", 0),
-    (InjectedBug::SkipStateIdCheck, "ddl", 1),
-    (InjectedBug::SkipCommandSizeCheck, "ddl", 0),
-    (InjectedBug::KeepRowsMissingInSnapshot, "ddl", 0),
-    (InjectedBug::SkipPartialSnapshotMark, "ddl", 16),
-    (InjectedBug::AdoptRemoteClock, "ddl", 2),
-    (InjectedBug::InstallOlderTables, "recovery-survivors", 27),
-    (InjectedBug::AcceptFormerGroup, "recovery-survivors", 0),
-    (InjectedBug::ReconcileWithoutTombstones, "register", 0),
-    (InjectedBug::SkipReadRepair, "list", 39),
-    (InjectedBug::CountAckTwice, "register", 7),
-    (InjectedBug::CountNonReplica, "register", 25),
-    (InjectedBug::SkipWriteFence, "truncate", 5),
-    (InjectedBug::ReplayTruncatedHints, "truncate", 2),
-    (InjectedBug::KeepStalePermissions, "roles", 0),
-    (InjectedBug::IgnoreRepairTime, "repair", 0),
-    (InjectedBug::SkipPaxosSync, "cas-list", 6),
-    (InjectedBug::SkipPaxosRecoveryOnRead, "cas", 11),
-    (InjectedBug::UnlockBeforeAppend, "counter", 0),
-    (InjectedBug::ReuseCounterWriterId, "counter", 2),
+    (node_group0::bugs::ForgetMembers, "ddl", 0),
+    (node_group0::bugs::ForgetCommitIndex, "voters", 3),
+    (node_group0::bugs::RespondBeforeCommit, "ddl", 1),
+    (node_group0::bugs::WriteOutsideRaftLog, "ddl", 0),
+    (node_group0::bugs::SkipStateIdCheck, "ddl", 1),
+    (node_group0::bugs::SkipCommandSizeCheck, "ddl", 0),
+    (node_group0::bugs::KeepRowsMissingInSnapshot, "ddl", 0),
+    (node_group0::bugs::SkipPartialSnapshotMark, "ddl", 16),
+    (node_group0::bugs::AdoptRemoteClock, "ddl", 2),
+    (
+        node_group0::bugs::InstallOlderTables,
+        "recovery-survivors",
+        27,
+    ),
+    (
+        node_membership::bugs::AcceptFormerGroup,
+        "recovery-survivors",
+        0,
+    ),
+    (
+        node_coordinator::bugs::ReconcileWithoutTombstones,
+        "register",
+        0,
+    ),
+    (node_coordinator::bugs::SkipReadRepair, "list", 39),
+    (node_coordinator::bugs::CountAckTwice, "register", 7),
+    (node_coordinator::bugs::CountNonReplica, "register", 25),
+    (node_replica::bugs::SkipWriteFence, "truncate", 5),
+    (node_replica::bugs::ReplayTruncatedHints, "truncate", 2),
+    (node_query::bugs::KeepStalePermissions, "roles", 0),
+    (node_local::bugs::IgnoreRepairTime, "repair", 0),
+    (node_replica::bugs::SkipPaxosSync, "cas-list", 6),
+    (node_coordinator::bugs::SkipPaxosRecoveryOnRead, "cas", 11),
+    (node_replica::bugs::UnlockBeforeAppend, "counter", 0),
+    (node_replica::bugs::ReuseCounterWriterId, "counter", 2),
 ];
 
 /// Rules of transitions. These and the others also have scenarios of their own, which are cheaper: `tests/sim/cluster/elastic/injected_bugs.rs`.
 const CHURN_RULES: [(InjectedBug, &str, u64); 8] = [
-    (InjectedBug::ExportWithoutFlush, "churn-purge", 0),
-    (InjectedBug::OneReplicaSetVotes, "churn-cas", 0),
-    (InjectedBug::SkipTabletBarrier, "churn-purge", 0),
-    (InjectedBug::SkipPaxosStream, "churn-cas-list", 0),
-    (InjectedBug::RebuildFromOneSource, "churn-list", 0),
-    (InjectedBug::DropWithoutStreaming, "churn-counter", 0),
-    (InjectedBug::PurgePendingSpace, "churn-purge", 0),
-    (InjectedBug::SkipReadFence, "churn-purge", 0),
+    (node_streaming::bugs::ExportWithoutFlush, "churn-purge", 0),
+    (node_coordinator::bugs::OneReplicaSetVotes, "churn-cas", 0),
+    (node_group0::bugs::SkipTabletBarrier, "churn-purge", 0),
+    (node_streaming::bugs::SkipPaxosStream, "churn-cas-list", 0),
+    (node_streaming::bugs::RebuildFromOneSource, "churn-list", 0),
+    (
+        node_streaming::bugs::DropWithoutStreaming,
+        "churn-counter",
+        0,
+    ),
+    (node_cluster::bugs::PurgePendingSpace, "churn-purge", 0),
+    (node_replica::bugs::SkipReadFence, "churn-purge", 0),
 ];
 
 /// Rules of the Raft groups of tablets. Those that need rare timing have scenarios in `tests/sim/cluster/elastic/strong.rs`.
 const STRONG_RULES: [(InjectedBug, &str, u64); 5] = [
-    (InjectedBug::ForgetTabletVote, "strong-cas", 0),
+    (node_strong::bugs::ForgetTabletVote, "strong-cas", 0),
     (
-        InjectedBug::AcknowledgeEntryBeforeSync,
+        node_strong::bugs::AcknowledgeEntryBeforeSync,
         "strong-cas-list",
         0,
     ),
-    (InjectedBug::ReuseMemberId, "churn-strong-cas", 0),
-    (InjectedBug::EvaluateBesideUnapplied, "strong-counter", 0),
-    (InjectedBug::SkipTabletReadBarrier, "strong-cas", 0),
+    (node_cluster::bugs::ReuseMemberId, "churn-strong-cas", 0),
+    (
+        node_strong::bugs::EvaluateBesideUnapplied,
+        "strong-counter",
+        0,
+    ),
+    (node_strong::bugs::SkipTabletReadBarrier, "strong-cas", 0),
 ];
 
 /// The rules of transactions that a seed is known to detect. Only `sim --rules` seeks them all. Tests rely on the scenarios
 /// that these and the others have, mostly in `tests/sim/cluster/elastic/transactions`.
 const TRANSACTION_RULES: [(InjectedBug, &str, u64, &[&str]); 6] = [
-    (InjectedBug::ReadIgnoresRecords, TRANSACTIONS, 0, &[]),
-    (InjectedBug::LeadWithoutLocks, TRANSACTIONS, 20, &[]),
-    (InjectedBug::CommitKeepsWriteTime, TRANSACTIONS, 7, &[]),
-    (InjectedBug::ForgetCommitEarly, TRANSACTIONS, 124, &[]),
-    (InjectedBug::SplitWithoutRecords, CHURN_TRANSACTIONS, 2, &[]),
+    (node_strong::bugs::ReadIgnoresRecords, TRANSACTIONS, 0, &[]),
+    (node_strong::bugs::LeadWithoutLocks, TRANSACTIONS, 20, &[]),
     (
-        InjectedBug::BackupWithoutDraining,
+        node_strong::bugs::CommitKeepsWriteTime,
+        TRANSACTIONS,
+        7,
+        &[],
+    ),
+    (node_strong::bugs::ForgetCommitEarly, TRANSACTIONS, 124, &[]),
+    (
+        node_strong::bugs::SplitWithoutRecords,
+        CHURN_TRANSACTIONS,
+        2,
+        &[],
+    ),
+    (
+        node_snapshot::bugs::BackupWithoutDraining,
         OPERATIONS_TRANSACTIONS,
         21,
         &["restore"],
@@ -84,56 +114,56 @@ const TRANSACTION_RULES: [(InjectedBug, &str, u64, &[&str]); 6] = [
 
 /// Rules of operands and of concurrent flushes, each with the seed of [`STORAGE`] at which its search begins.
 const STORAGE_RULES: [(InjectedBug, u64); 8] = [
-    (InjectedBug::PurgeWithoutOlderSstables, 0),
-    (InjectedBug::PurgeWithoutNewerSstables, 0),
-    (InjectedBug::ExpireWithoutOverlaps, 0),
-    (InjectedBug::OperandWithoutRangeLock, 0),
-    (InjectedBug::SharedKeysWithoutMaximum, 5),
-    (InjectedBug::OperandOnLargeRow, 1),
-    (InjectedBug::RowCacheWithoutOperand, 0),
-    (InjectedBug::IndexWithoutFlushWait, 0),
+    (node_storage::bugs::PurgeWithoutOlderSstables, 0),
+    (node_storage::bugs::PurgeWithoutNewerSstables, 0),
+    (node_storage::bugs::ExpireWithoutOverlaps, 0),
+    (node_storage::bugs::OperandWithoutRangeLock, 0),
+    (node_storage::bugs::SharedKeysWithoutMaximum, 5),
+    (node_storage::bugs::OperandOnLargeRow, 1),
+    (node_storage::bugs::RowCacheWithoutOperand, 0),
+    (node_storage::bugs::IndexWithoutFlushWait, 0),
 ];
 
 /// Rules of procedures, each with the seed of [`OPERATIONS`] at which its search begins, and the words that the plan of a
 /// seed must have for it to be run.
 const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
     (
-        InjectedBug::ImportOutsideTabletLog,
+        node_strong::bugs::ImportOutsideTabletLog,
         288,
         &["undo", "wrong-clock", "strong"],
     ),
     (
-        InjectedBug::CommitWithoutUpdate,
+        node_coordinator::bugs::CommitWithoutUpdate,
         69,
         &["outage", "eventual", "conditional", "factor-3"],
     ),
     (
-        InjectedBug::StoreAheadOfGroup0,
+        node_replica::bugs::StoreAheadOfGroup0,
         65,
         &["recovery", "columns"],
     ),
     (
-        InjectedBug::AcknowledgeDeferredDeletion,
+        node_replica::bugs::AcknowledgeDeferredDeletion,
         61,
         &["outage", "large-partition", "factor-3", "gc-repair"],
     ),
     (
-        InjectedBug::RecoverChildOnAnySurvivor,
+        node_cluster::bugs::RecoverChildOnAnySurvivor,
         25,
         &["tablet-recovery", "factor-4"],
     ),
     (
-        InjectedBug::IgnoreExcludedReplicas,
+        node_group0::bugs::IgnoreExcludedReplicas,
         4,
         &["removal", "strong", "factor-1"],
     ),
     (
-        InjectedBug::KeepMemberIdsAfterLoss,
+        node_strong::bugs::KeepMemberIdsAfterLoss,
         12,
         &["forced-start", "strong", "factor-3"],
     ),
     (
-        InjectedBug::BallotFloorFromClock,
+        node_cluster::bugs::BallotFloorFromClock,
         160,
         &[
             "topology",
@@ -144,7 +174,7 @@ const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
         ],
     ),
     (
-        InjectedBug::BatchTimeOutsideTabletLog,
+        node_coordinator::bugs::BatchTimeOutsideTabletLog,
         841,
         &["writes", "strong", "batches", "skew"],
     ),
@@ -152,18 +182,34 @@ const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
 
 /// Rules of the archive of writes, with seeds of [`POINT_IN_TIME`] and words as for those of procedures.
 const POINT_IN_TIME_RULES: [(InjectedBug, u64, &[&str]); 5] = [
-    (InjectedBug::ArchiveUncommittedEntry, 12, &["isolation"]),
-    (InjectedBug::ArchiveUndecidedValue, 72, &["isolation"]),
-    (InjectedBug::ArchiveByWriteTime, 0, &[]),
-    (InjectedBug::ArchiveWithoutOldLogs, 0, &["power-loss"]),
-    (InjectedBug::IgnoreArchiveGap, 3, &["full-spools"]),
+    (
+        node_archive::bugs::ArchiveUncommittedEntry,
+        12,
+        &["isolation"],
+    ),
+    (
+        node_archive::bugs::ArchiveUndecidedValue,
+        72,
+        &["isolation"],
+    ),
+    (node_archive::bugs::ArchiveByWriteTime, 0, &[]),
+    (
+        node_archive::bugs::ArchiveWithoutOldLogs,
+        0,
+        &["power-loss"],
+    ),
+    (node_archive::bugs::IgnoreArchiveGap, 3, &["full-spools"]),
 ];
 
 /// Each bug of CDC also has a scenario. These show that the workloads can fail.
 const FEED_RULES: [(InjectedBug, &str, u64); 3] = [
-    (InjectedBug::CdcMergeSkipsPartition, "feed", 1),
-    (InjectedBug::CdcFeedWithoutEmptyEntry, "strong-feed", 7),
-    (InjectedBug::CdcMoveWithoutLog, "churn-feed", 5),
+    (node_coordinator::bugs::CdcMergeSkipsPartition, "feed", 1),
+    (
+        node_coordinator::bugs::CdcFeedWithoutEmptyEntry,
+        "strong-feed",
+        7,
+    ),
+    (node_streaming::bugs::CdcMoveWithoutLog, "churn-feed", 5),
 ];
 
 /// Seeds that are tried to find a bug, unless more or fewer are asked for.
@@ -272,7 +318,7 @@ mod tests {
 
     #[test]
     fn the_workload_of_transactions_can_fail() {
-        detect(|rule| rule.bug == InjectedBug::ReadIgnoresRecords, 50);
+        detect(|rule| rule.bug == node_strong::bugs::ReadIgnoresRecords, 50);
     }
 
     #[test]

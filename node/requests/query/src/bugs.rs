@@ -1,0 +1,6 @@
+//! The bugs that a simulation can inject into this crate.
+
+node_env::declare_bugs! {
+    /// Requests are authorized with the permissions at login, not with the current ones.
+    KeepStalePermissions,
+}

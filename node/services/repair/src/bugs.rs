@@ -1,0 +1,41 @@
+//! The bugs that a simulation can inject into this crate.
+
+pub(crate) use node_replica::bugs::{AcknowledgeDeferredDeletion, IgnoreClosedSession};
+
+node_env::declare_bugs! {
+    /// The repair time advances although hints or logged batches were not flushed.
+    RepairTimeAfterFailedFlush,
+    /// The repair time advances although a replica was left out.
+    RepairTimeWithoutReplica,
+    /// The repair time is the end of the repair.
+    RepairTimeAtEnd,
+    /// Tombstones are purged between a repair's read and its write.
+    PurgeDuringRepair,
+    /// A repair compares only changes although a replica has no mark of the same session.
+    IgnoreMissingRepairMark,
+    /// A repair mark has the sequence number of the session's end, not that of its snapshot.
+    RepairMarkAtEnd,
+    /// A session marks the tablets that it has not finished.
+    RepairMarkWithoutComparison,
+    /// A replica sets repair marks before it has flushed what the session wrote.
+    RepairMarkBeforeFlush,
+    /// A merged tablet has the repair mark of its first part.
+    RepairMarkOfOnePart,
+    /// A repair compares only changes although a delete that no repair has covered is past its grace.
+    IncrementalRepairAfterGrace,
+    /// A repair compares only changes although the tablet's repair time is ahead of the clocks.
+    IncrementalRepairWithTimeAhead,
+    /// Where changes differ, a replica compares only the rows that it has changed itself, and so
+    /// gets the others again at every repair.
+    CompareOnlyOwnChanges,
+    /// New replicas take the rows of a node that returns although the hold on their tombstones is released.
+    DeliverAfterHold,
+    /// A node that returns delivers rows from before a truncation.
+    DeliverTruncatedRows,
+    /// A repair folds the shards of counters that a node which is marked out has yet to deliver.
+    FoldDuringHold,
+    /// The tombstones of counters that are too old are delivered without their totals.
+    DeliverOldCounterTombstones,
+    /// An undecided Paxos value of one tablet takes back the repair times of the others in its session.
+    RepairTimeOfOtherTablet,
+}
