@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
 use node_cluster::HexId;
+use node_env::ColdSort as _;
 use node_repository::{Error, Fault, Location, Repository};
 
 use crate::chain::{Chain, Gap};
@@ -279,7 +280,7 @@ impl Index {
                 }));
             }
         }
-        gaps.sort_by_key(|gap| gap.from);
+        gaps.cold_sort_by_key(|gap| gap.from);
         gaps
     }
 }

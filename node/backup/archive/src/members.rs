@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cql_schema::{KeyspaceKind, Replication};
 use node_cluster::backups::BackupState;
 use node_cluster::{ClusterState, HexId};
+use node_env::ColdCollect as _;
 use serde::{Deserialize, Serialize};
 use system_tables::types::NodeState;
 
@@ -49,11 +50,11 @@ impl Members {
         let backups = BackupState::from_tables(&state.system_cache).ok().flatten();
         let imports = backups.into_iter().flat_map(|backups| backups.imports);
         Self {
-            nodes: nodes.collect(),
-            spare: spare.collect(),
+            nodes: nodes.cold_collect(),
+            spare: spare.cold_collect(),
             imports: imports
                 .map(|(table, since)| (HexId::from(table.0), since.0))
-                .collect(),
+                .cold_collect(),
         }
     }
 

@@ -7,7 +7,7 @@ use cql_schema::Schema;
 use cql_types::{ShardId, WriteTime, timeuuid_micros};
 use node_cluster::backups::{BackupJob, BackupState};
 use node_cluster::{ClusterState, HexId, SystemTableCache};
-use node_env::{ClockStatus, Env, Published, injected_bug};
+use node_env::{ClockStatus, ColdFromIter as _, Env, Published, injected_bug};
 use node_storage::{LogId, Positions, ShardLogs, Storage};
 use system_tables::Timestamp;
 use system_tables::system::role_permissions;
@@ -145,7 +145,7 @@ impl Recorder {
         self.chain = Some(ChainWriter::start(
             Arc::clone(&self.shared),
             (timeline, state.local.host_id.0.into()),
-            (generation, BTreeMap::from_iter(by_shard)),
+            (generation, BTreeMap::cold_from_iter(by_shard)),
             has_no_writes || awaits_first_base(&state, timeline),
             self.bytes_max(),
         ));

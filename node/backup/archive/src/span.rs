@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use node_cluster::HexId;
+use node_env::{ColdFromIter as _, ColdSort as _};
 
 use crate::chain::Gap;
 use crate::index::Index;
@@ -101,7 +102,7 @@ impl Scope {
         // An empty set would stand for all tables, and no table has this ID.
         Self {
             keyspaces: BTreeSet::new(),
-            tables: BTreeSet::from([HexId(0)]),
+            tables: BTreeSet::cold_from_iter([HexId(0)]),
         }
     }
 }
@@ -125,12 +126,12 @@ fn quorum_end(index: &Index, gaps: &[&Gap], start: i64, scope: &Scope) -> i64 {
         let open = gaps
             .iter()
             .filter(|gap| gap.from <= *time && *time <= gap.until.saturating_add(SKEW_MICROS));
-        let missing = BTreeSet::from_iter(open.map(|gap| gap.host)).len();
+        let missing = BTreeSet::cold_from_iter(open.map(|gap| gap.host)).len();
         let position = index.members.partition_point(|(at, _)| at <= time);
         let members = index.members.get(position.saturating_sub(1));
         members.is_none_or(|(_, members)| missing > spare_nodes(members, scope))
     };
-    let times = BTreeSet::from_iter(times.map(|time| time.max(start)));
+    let times = BTreeSet::cold_from_iter(times.map(|time| time.max(start)));
     times.into_iter().find(lacks_quorum).unwrap_or(i64::MAX)
 }
 
@@ -188,7 +189,7 @@ impl Span {
                 .filter(|gap| earliest.is_some_and(|earliest| gap.until >= earliest));
             span.gaps.extend(met.map(|gap| (index.timeline, gap)));
         }
-        span.intervals.sort_by_key(|interval| interval.from);
+        span.intervals.cold_sort_by_key(|interval| interval.from);
         span
     }
 
@@ -216,7 +217,7 @@ impl Span {
     #[must_use]
     pub fn merged(&self, bases: &[Base]) -> Vec<(i64, i64, Coverage)> {
         let bounds = self.intervals.iter().flat_map(|one| [one.from, one.until]);
-        let bounds = BTreeSet::from_iter(bounds);
+        let bounds = BTreeSet::cold_from_iter(bounds);
         let mut merged = Vec::<(i64, i64, Coverage)>::new();
         for (&from, &until) in bounds.iter().zip(bounds.iter().skip(1)) {
             let Some(chosen) = self.choose(from, bases) else {

@@ -10,6 +10,7 @@ use node_backup_format::{
     BackupId, LeftOut, Root, SavedSchema, draft_folder, follow, pin, unpin_all,
 };
 use node_cluster::backups::{BackupPhase, BackupState, GoodBackup, Run, Step as StateStep};
+use node_env::ColdFromIter as _;
 use node_repository::{Fault, OBJECT_BYTES_MAX};
 use node_snapshot::{
     CUT_ATTEMPTS, Catalog, CutScope, CutStep, Description, Id, Manifest, Member, Names, Step,
@@ -319,7 +320,7 @@ async fn check_snapshot(
     let (host, address) = (member.host, member.address.clone());
     let manifest: Option<Manifest> = leader.call_step(host, &Step::Find(tag.to_owned())).await?;
     let manifest = manifest.ok_or_else(|| format!("node {address}: its snapshot was cleared"))?;
-    let own = BTreeMap::from_iter(manifest.catalog.tables.iter().map(|own| (own.id, own)));
+    let own = BTreeMap::cold_from_iter(manifest.catalog.tables.iter().map(|own| (own.id, own)));
     let changed = catalog.tables.iter().find(|table| {
         let own = own.get(&table.id);
         !own.is_some_and(|own| has_replicas(own, host, table, &table.ranges))

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use node_backup_format::{BackupId, LeftOut, Root, SavedNode, SavedSchema, Unread, Uploaded};
+use node_env::ColdSort as _;
 use node_snapshot::{Id, SavedRange, SavedTable, covers, may_lose_quorum_writes};
 use serde::{Deserialize, Serialize};
 
@@ -148,7 +149,7 @@ impl Draft {
         let found = findings.into_iter().filter(|(_, all)| !all.is_empty());
         let found = found.map(|(text, all)| format!("{text} {}", first_few(all, ", ")));
         root.warnings.splice(..0, found);
-        root.nodes.sort_by_key(|node| node.host);
+        root.nodes.cold_sort_by_key(|node| node.host);
         for table in &mut schema.catalog.tables {
             table.ranges = Vec::new();
         }

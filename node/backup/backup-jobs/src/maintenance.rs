@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use node_archive::{Index, SKEW_MICROS, archiving_hosts};
 use node_backup_format::{BackupId, Kept, Verified, expire, verify_earlier_documents};
 use node_cluster::backups::{BackupChange, BackupState, JobResult};
+use node_env::ColdFromIter as _;
 use node_repository::Fault;
 use node_snapshot::Id;
 use system_tables::Timestamp;
@@ -180,7 +181,7 @@ async fn prune_archive(
     beginnings: &Beginnings,
     kept: &Kept,
 ) -> Result<(), Stop> {
-    let mut timelines = BTreeSet::from_iter(state.timeline.map(Id::from));
+    let mut timelines = BTreeSet::cold_from_iter(state.timeline.map(Id::from));
     let mut times = Vec::new();
     for id in kept.ids() {
         let known = beginnings.get(id).copied();

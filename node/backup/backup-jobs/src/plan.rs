@@ -1,6 +1,7 @@
 //! Divides a snapshot into parts. The result depends only on its manifest, so an upload finds its parts again after a restart.
 
 use node_backup_format::Position;
+use node_env::ColdSort as _;
 use node_snapshot::{Catalog, Id, SavedRange};
 
 /// A part takes no further range once it has about this share of the node's data, but at least these bytes, or so many ranges.
@@ -19,7 +20,7 @@ pub(crate) struct PlannedPart<'c> {
 
 pub(crate) fn plan_parts(catalog: &Catalog) -> Vec<PlannedPart<'_>> {
     let mut tables = Vec::from_iter(&catalog.tables);
-    tables.sort_by_key(|table| table.id);
+    tables.cold_sort_by_key(|table| table.id);
     let total: u64 = tables.iter().map(|table| table.disk_bytes).sum();
     let (bytes_max, mut parts) = (BYTES_MIN.max(total / PARTS), Vec::<PlannedPart<'_>>::new());
     for table in tables {

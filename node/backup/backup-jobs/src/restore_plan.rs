@@ -7,6 +7,7 @@ use futures_util::TryStreamExt as _;
 use node_archive::{Base, Index, LATEST, Run, Scope, Span, span_line, timelines};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
+use node_env::ColdFromIter as _;
 use node_snapshot::{Catalog, SavedTable, decode_document};
 
 use crate::context::Node;
@@ -183,7 +184,7 @@ async fn plan_base(
 ) -> Result<Plan, Failure> {
     let schema = backups.schema(root.id).await.map_err(failure)?;
     let catalog = later.unwrap_or_else(|| schema.catalog.clone());
-    let saved = BTreeMap::from_iter(schema.catalog.tables.iter().map(|one| (one.id, one)));
+    let saved = BTreeMap::cold_from_iter(schema.catalog.tables.iter().map(|one| (one.id, one)));
     let mut bases = BTreeMap::new();
     for table in chosen(&catalog, wanted) {
         let name = table.full_name();
@@ -408,7 +409,7 @@ async fn plan_time(
     }));
     if !is_complete {
         let gaps = span.gaps_of(&base, time).into_iter();
-        let nodes = BTreeSet::from_iter(gaps.map(|gap| gap.address.as_str()));
+        let nodes = BTreeSet::cold_from_iter(gaps.map(|gap| gap.address.as_str()));
         plan.warnings.push(format!(
             "the archive lacks writes of node {} before that time; every write at QUORUM or LOCAL_QUORUM is restored, but those at lower levels may be missing",
             Vec::from_iter(nodes.into_iter().take(LISTED_MAX)).join(", ")

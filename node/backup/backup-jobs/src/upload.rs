@@ -8,7 +8,7 @@ use node_backup_format::{
     BackupId, Backups, Blob, Distrusted, Extent, ExtentWriter, NodeManifest, Part, PartRef, Range,
     Unread, Uploaded, audit,
 };
-use node_env::offload;
+use node_env::{ColdSort as _, offload};
 use node_snapshot::{Checkpoint, Id, Manifest, SavedRange, StepError, read_chunk};
 
 use crate::bases::{Bases, Known};
@@ -136,7 +136,7 @@ impl Upload<'_> {
                 return Err(StepError::Permanent(range.why.clone()));
             }
         }
-        saved.manifest.parts.sort_by_key(|part| part.first);
+        saved.manifest.parts.cold_sort_by_key(|part| part.first);
         Ok(saved)
     }
 

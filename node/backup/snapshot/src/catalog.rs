@@ -10,6 +10,7 @@ use cql_schema::{
 use cql_types::{ComponentOrder, CqlType, Space, Token};
 use node_auth::describe_grants;
 use node_cluster::{ClusterState, Completeness, RestoreMarker, Tablet, TabletMap};
+use node_env::{ColdCollect as _, ColdSort as _};
 use node_storage::SpaceRange;
 use serde::{Deserialize, Serialize};
 
@@ -370,7 +371,7 @@ fn split_annotations(description: String) -> (String, Vec<String>) {
 
 fn saved_types(keyspace: &Keyspace) -> Vec<SavedType> {
     let mut types = Vec::from_iter(keyspace.types.values());
-    types.sort_by_cached_key(|def| {
+    types.cold_sort_by_key(|def| {
         CqlType::Udt {
             def: Arc::clone(def),
             frozen: true,
@@ -468,7 +469,7 @@ impl SavedTable {
                 .keys()
                 .filter(is_used)
                 .map(ToString::to_string)
-                .collect(),
+                .cold_collect(),
             dependents: indexes.chain(views).collect(),
             grants: Vec::new(),
             disk_bytes: 0,

@@ -12,7 +12,7 @@ use cql_schema::Table;
 use cql_types::HostId;
 use futures_util::future::join_all;
 use node_cluster::{ClusterFeature, ClusterState};
-use node_env::{Deadline, injected_bug};
+use node_env::{ColdCollect as _, Deadline, injected_bug};
 
 use crate::catalog::Names;
 use crate::cut_step::{CutRound, CutScope, NodeCut, Round};
@@ -104,7 +104,7 @@ impl<F: AsyncFn(Id, CutRound) -> Option<NodeCut>> ClusterCut<'_, F> {
             };
             Some((host, deadline.run((self.call)(host, request)).await.ok()??))
         });
-        join_all(calls).await.into_iter().flatten().collect()
+        join_all(calls).await.into_iter().flatten().cold_collect()
     }
 
     async fn reports(&self) -> Responses {

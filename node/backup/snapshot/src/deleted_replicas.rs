@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use cql_schema::Table;
 use cql_types::{TableId, Token, timeuuid_micros};
 use node_cluster::{ClusterState, ReplicationChange, Tablet, TabletMap, TokenRanges};
+use node_env::ColdSort as _;
 use node_storage::Storage;
 use system_tables::types::TabletStage;
 
@@ -125,7 +126,7 @@ fn add_earlier(catalog: &mut Catalog, earlier: &Catalog) {
             None => catalog.tables.push(old.clone()),
         }
     }
-    catalog.tables.sort_by(|a, b| a.name.cmp(&b.name));
+    catalog.tables.cold_sort_by(|a, b| a.name.cmp(&b.name));
 }
 
 /// About the bytes of a table's ranges. The size of their spaces would include the tablets that have stayed. Blocks.

@@ -5,6 +5,7 @@ use cql_schema::{Change, Schema};
 use cql_syntax::{Statement, parse_statement};
 use node_auth::{AccessStatement, CidrGroup, CidrGroupChange, operator_login};
 use node_cluster::{ClusterState, RestoreMarker};
+use node_env::ColdSort as _;
 use node_group0::{Author, Group0Error, Group0Handle, recovery};
 use system_tables::types::UpgradeState;
 
@@ -138,7 +139,7 @@ fn repeatable(mut change: Change, column_order: &[String]) -> Option<Change> {
         Change::CreateType(create) => create.if_not_exists = true,
         Change::CreateTable(create) => {
             create.if_not_exists = true;
-            create.columns.sort_by_cached_key(|column| {
+            create.columns.cold_sort_by_key(|column| {
                 column_order.iter().position(|name| *name == column.name)
             });
         }

@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 
 use node_env::files::{Access, read_all};
-use node_env::{Env, FileError, FileErrorKind, SyncPoint};
+use node_env::{ColdFromIter as _, Env, FileError, FileErrorKind, SyncPoint};
 use node_storage::Storage;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -231,7 +231,7 @@ impl JournalFile {
         {
             let journal = &mut *self.journal.lock();
             if let Phase::Ended(undone) = &mut record.phase {
-                let known = BTreeSet::from_iter(journal.undone.iter().copied());
+                let known = BTreeSet::cold_from_iter(journal.undone.iter().copied());
                 journal
                     .undone
                     .extend(undone.drain(..).filter(|one| !known.contains(one)));

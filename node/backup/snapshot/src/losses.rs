@@ -9,7 +9,7 @@ use cql_schema::{
 };
 use cql_types::{TableId, Uuid, timeuuid_micros};
 use node_cluster::{ClusterState, load, reload_schema};
-use node_env::offload;
+use node_env::{ColdFromIter as _, ColdSort as _, offload};
 use node_group0::is_partial_snapshot;
 use node_local::LocalFrame;
 use system_tables::{catalog, system, system_schema};
@@ -68,7 +68,7 @@ impl Recorder {
         let statics = rows
             .clone()
             .filter(|one| one.table == tablets && one.update.static_row.is_some());
-        let mut truncated = BTreeSet::from_iter(
+        let mut truncated = BTreeSet::cold_from_iter(
             statics.filter_map(|one| Uuid::from_slice(one.key.as_bytes()).ok().map(TableId)),
         );
         let mut tables = rows.clone().filter_map(|one| catalog::find(one.table));
@@ -94,7 +94,7 @@ impl Recorder {
         let mut losses = Vec::new();
         let changed = after.schema.tables_changed_since(&before.schema);
         let mut changed = Vec::from_iter(changed.into_iter().filter_map(|(_, old, _)| old));
-        changed.sort_by(|a, b| (&a.keyspace, &a.name).cmp(&(&b.keyspace, &b.name)));
+        changed.cold_sort_by(|a, b| (&a.keyspace, &a.name).cmp(&(&b.keyspace, &b.name)));
         let keyspaces = before.schema.keyspaces();
         for keyspace in keyspaces
             .take_while(|_| !after.schema.is(&before.schema))

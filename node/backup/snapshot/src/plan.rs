@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cql_schema::{Change, DataCenter, Proposer, Replication, Schema, apply};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_cluster::ClusterState;
+use node_env::ColdFromIter as _;
 
 use crate::error::StepError;
 use crate::execute::{parse, schema_change};
@@ -42,7 +43,7 @@ pub(crate) fn plan(
     statements: &[String],
     is_from_scratch: bool,
 ) -> Vec<Option<String>> {
-    let mut nodes = BTreeMap::from([(&*state.local.data_center, 0)]);
+    let mut nodes = BTreeMap::cold_from_iter([(&*state.local.data_center, 0)]);
     for (_, node) in state.topology.present() {
         *nodes.entry(&node.data_center).or_default() += 1;
     }

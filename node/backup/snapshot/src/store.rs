@@ -13,7 +13,7 @@ use cql_types::Space;
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all};
-use node_env::{Env, FileError, FileErrorKind, Published, SyncPoint, offload};
+use node_env::{ColdSort as _, Env, FileError, FileErrorKind, Published, SyncPoint, offload};
 use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_engine_name};
 use parking_lot::Mutex;
 
@@ -498,7 +498,7 @@ impl Snapshots {
             }
             // The clock of purges does not follow a jump.
             let (now, mut all, mut automatic) = (self.env.clock.purge_seconds().0, self.all(), 0);
-            all.sort_by_key(|one| std::cmp::Reverse(one.created_at));
+            all.cold_sort_by_key(|one| std::cmp::Reverse(one.created_at));
             for one in all {
                 automatic += usize::from(one.content == Content::Kept);
                 if one.content == Content::Kept && automatic > SNAPSHOTS_MAX {

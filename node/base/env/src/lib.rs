@@ -20,6 +20,7 @@
 
 mod backoff;
 pub mod clock;
+mod cold;
 
 mod deadline;
 mod env;
@@ -55,6 +56,7 @@ pub use backoff::Backoff;
 #[cfg(feature = "simulation")]
 pub use clock::SimClock;
 pub use clock::{Clock, SystemClock};
+pub use cold::{ColdCollect, ColdFromIter, ColdSort};
 pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
 pub use encryption::Keyring;
 pub use env::Env;

@@ -15,6 +15,7 @@ use cql_types::Uuid;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::cold::ColdSort as _;
 use crate::env::Env;
 use crate::node_clock::NodeClock;
 use crate::rng::{Rng as _, SeededRng};
@@ -223,7 +224,7 @@ impl<J> TaskManager<J> {
         let tasks = self.tasks.lock();
         let mut all = Vec::from_iter(tasks.ended.iter().chain(tasks.pending.values()).cloned());
         drop(tasks);
-        all.sort_by_key(|task| task.sequence);
+        all.cold_sort_by_key(|task| task.sequence);
         all
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cql_mutation::Mutation;
 use cql_schema::{Schema, SchemaError};
 use cql_syntax::Permission;
+use node_env::ColdCollect as _;
 use rpds::RedBlackTreeMapSync;
 use system_tables::system::{
     network_permissions, role_attributes, role_permissions, roles, service_levels_v2, topology,
@@ -216,7 +217,7 @@ impl Access {
             attributes: attributes
                 .into_iter()
                 .map(|row| (row.name, row.value))
-                .collect(),
+                .cold_collect(),
             grants,
         };
         self.attachments += attachments(&role);

@@ -1,6 +1,7 @@
 //! Roles, service levels and permissions as the statements that create them, for backups.
 
 use cql_types::quoted;
+use node_env::ColdSort as _;
 use system_tables::types::WorkloadType;
 
 use crate::access::{Access, IDENTITY, LEVEL, OPTION, Role};
@@ -49,7 +50,7 @@ pub fn describe_roles(access: &Access) -> Vec<String> {
     );
     // Members before the roles that they have: a role that is inherited already cannot be granted.
     let mut roles = Vec::from_iter(access.roles.values());
-    roles.sort_by_cached_key(|role| std::cmp::Reverse(access.roles_of(&role.name).len()));
+    roles.cold_sort_by_key(|role| std::cmp::Reverse(access.roles_of(&role.name).len()));
     for role in roles {
         let name = text(&role.name);
         statements.extend(

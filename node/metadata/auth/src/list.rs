@@ -7,6 +7,7 @@ use cql_syntax::ListServiceLevels;
 use cql_syntax::Permission::Describe;
 use cql_types::CqlType::{self, Boolean, Int, Text};
 use cql_types::Value;
+use node_env::ColdSort as _;
 use system_tables::types::WorkloadType;
 
 use crate::access::{Access, LEVEL, OPTION, Role};
@@ -195,7 +196,7 @@ fn grants(
                 .iter()
                 .filter(|(resource, _)| resources.is_none_or(|all| all.contains(resource))),
         );
-        grants.sort_by_cached_key(|(resource, _)| resource.path());
+        grants.cold_sort_by_key(|(resource, _)| resource.path());
         for (resource, granted) in grants {
             rows.extend(granted.within(permissions).iter().map(|one| {
                 row([

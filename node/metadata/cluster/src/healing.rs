@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cql_types::{HostId, Seconds};
+use node_env::ColdFromIter as _;
 use system_tables::system::messina_healing;
 use system_tables::{TableError, Timestamp};
 
@@ -34,7 +35,7 @@ impl Healing {
             return Ok(Self::default());
         };
         let times = |time: fn(&messina_healing::Row) -> Option<Timestamp>| {
-            BTreeMap::from_iter(rows.iter().filter_map(|row| {
+            BTreeMap::cold_from_iter(rows.iter().filter_map(|row| {
                 let second = Seconds(time(row)?.0.div_euclid(1_000));
                 Some((HostId(row.host_id), second))
             }))

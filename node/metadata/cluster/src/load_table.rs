@@ -10,6 +10,7 @@ use cql_schema::{
     TransactionalMode, ViewParts, cdc, index_table,
 };
 use cql_types::{ComponentOrder, Partitioner, TableId, UdtType, Uuid, WriteTime, parse_type};
+use node_env::ColdSort as _;
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{system, system_schema};
 
@@ -154,7 +155,7 @@ fn load_view(
     let mut columns: Vec<_> =
         system_schema::columns::rows_by_table_name(system_cache, &key, &own.view_name)
             .collect::<Result<_, _>>()?;
-    columns.sort_by_key(|column| column.position);
+    columns.cold_sort_by_key(|column| column.position);
     let of_role = |role| {
         let columns = columns.iter().filter(move |column| column.kind == role);
         columns.map(|column| {

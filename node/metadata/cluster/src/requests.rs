@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, TableId, Uuid};
+use node_env::ColdSort as _;
 use system_tables::Timestamp;
 use system_tables::system::topology_requests;
 
@@ -78,7 +79,7 @@ impl ClusterState {
             Err(error) => unreachable!("a request has only optional columns: {error}"),
         };
         let mut requests = Vec::from_iter(rows.map(|(key, row)| TopologyRequest::of(key.id, row)));
-        requests.sort_by_key(|request| request.started);
+        requests.cold_sort_by_key(|request| request.started);
         requests
     }
 

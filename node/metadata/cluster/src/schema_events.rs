@@ -7,6 +7,7 @@ use cql_schema::{
     ChangeKind, ChangeTarget, Keyspace, KeyspaceKind, Schema, SchemaChange, Table, function_events,
 };
 use cql_types::TableId;
+use node_env::ColdCollect as _;
 
 /// Everything that users have changed, in the order in which it can be read again: what is gone goes from the inside out,
 /// what is new comes from the outside in.
@@ -28,7 +29,7 @@ pub fn schema_events(
             .filter(|table| table.keyspace == keyspace.name && !table.is_index());
         tables
             .map(|table| (Arc::clone(&table.name), Arc::clone(table)))
-            .collect()
+            .cold_collect()
     };
     let mut events = Vec::new();
     for old in before.keyspaces().filter(of_user) {

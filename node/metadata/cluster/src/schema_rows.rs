@@ -11,6 +11,7 @@ use cql_schema::{
     TransactionalMode, cdc,
 };
 use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime, length_u32};
+use node_env::{ColdCollect as _, ColdFromIter as _};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
 
@@ -107,7 +108,7 @@ fn keyspace_row(keyspace: &Keyspace, at: WriteTime) -> Change<Group0> {
         ));
     }
     if keyspace.uses_vnodes() {
-        let options = BTreeMap::from([(VNODES.0.to_owned(), VNODES.1.to_owned())]);
+        let options = BTreeMap::cold_from_iter([(VNODES.0.to_owned(), VNODES.1.to_owned())]);
         change.add(system_schema::scylla_keyspaces::set_storage_options(
             &scylla, &options, at,
         ));
@@ -229,7 +230,7 @@ fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
             .iter()
             .flat_map(|after| after.columns())
             .map(|column| &*column.name)
-            .collect();
+            .cold_collect();
         for column in before.columns() {
             if !kept.contains(&*column.name) {
                 let (key, clustering) = column_clustering(before, &column.name);
@@ -331,7 +332,7 @@ fn options_row(table: &Table) -> system_schema::tables::Row {
         crc_check_chance: options.crc_check_chance,
         dclocal_read_repair_chance: Some(0.0),
         default_time_to_live: int(options.default_time_to_live),
-        extensions: BTreeMap::from_iter(
+        extensions: BTreeMap::cold_from_iter(
             [
                 (CdcOptions::NAME, cdc::to_extension(options.cdc)),
                 (RateLimit::NAME, options.rate_limit.to_bytes()),

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use cql_types::{HostId, Uuid};
+use node_env::ColdCollect as _;
 use node_rpc::body::{self, BadBody};
 use serde::{Deserialize, Serialize};
 
@@ -255,7 +256,12 @@ impl Discovery {
         body::to_bytes(&DiscoveryMessage {
             host: self.own.1.0.as_u128(),
             is_member,
-            known: self.known.keys().copied().chain([self.own.0]).collect(),
+            known: self
+                .known
+                .keys()
+                .copied()
+                .chain([self.own.0])
+                .cold_collect(),
             init: self.init,
             group: self.group.map(|group| group.as_u128()),
             has_unresolved_seed: self.resolving.contains(&self.own.0),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, Uuid};
 use node_cluster::{ClusterFeature, ClusterState, Topology};
+use node_env::{ColdFromIter as _, ColdSort as _};
 
 use crate::message::{Load, Status, Summary};
 use crate::options::RelayOptions;
@@ -201,7 +202,7 @@ impl Relays {
             return None;
         }
         self.summary_tick = Some(tick);
-        let silent = BTreeMap::from_iter(summary.silent);
+        let silent = BTreeMap::cold_from_iter(summary.silent);
         // A truncation must not wait for a node that only the relays reach.
         let relayed =
             other_nodes(state).filter(|host| !self.awaits_all_nodes && !self.direct.contains(host));
@@ -240,14 +241,14 @@ fn spread(topology: &Topology, voters: &BTreeSet<HostId>) -> Vec<HostId> {
         *rank += 1;
         ranked.push((*rank, host, &node.data_center));
     }
-    ranked.sort_unstable();
+    ranked.cold_sort();
     let mut hosts = Vec::new();
     for (rack_rank, host, center) in ranked {
         let rank: &mut usize = in_center.entry(center).or_default();
         *rank += 1;
         hosts.push((*rank, rack_rank, host));
     }
-    hosts.sort_unstable();
+    hosts.cold_sort();
     hosts.into_iter().map(|(.., host)| host).collect()
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{LocalNode, SystemTableCache, load, topology_key};
-use node_env::{Deadline, InjectedBugs, Rng, SeededRng, injected_bug};
+use node_env::{ColdCollect as _, Deadline, InjectedBugs, Rng, SeededRng, injected_bug};
 use node_local::{LocalFrame, LocalStore};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
 use node_topology::member_id;
@@ -322,7 +322,7 @@ impl Start<'_> {
         let state = load(Arc::new(frame.system_cache().clone()), self.local)?;
         check_supported(&state.topology.features, versions)?;
         let applied = Applied {
-            tables: state.spaces.keys().copied().collect(),
+            tables: state.spaces.keys().copied().cold_collect(),
             dead: dead_spaces(&state.system_cache)?,
             spaces_used: 0,
             state,
@@ -378,7 +378,7 @@ impl Start<'_> {
         let driver = Driver::new(settings(self.frame_max), self.rng.fork("raft"));
         let log = RetainedLog::after(index, self.log_retention);
         let applied = Applied {
-            tables: state.spaces.keys().copied().collect(),
+            tables: state.spaces.keys().copied().cold_collect(),
             dead: Vec::new(),
             spaces_used: 0,
             state,

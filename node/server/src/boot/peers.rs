@@ -16,7 +16,7 @@ use cql_protocol::Events;
 use cql_types::{HostId, ShardId, length_usize};
 use node_cluster::{ClusterState, LocalNode, StoredIdentity};
 use node_config::{InternodeCompression, ServerEncryption};
-use node_env::{Env, Published, Rng as _, TaskGroup, injected_bug};
+use node_env::{ColdCollect as _, Env, Published, Rng as _, TaskGroup, injected_bug};
 use node_group0::{Discovery, Outbox, PeerTransport, Versions};
 use node_liveness::Liveness;
 use node_membership::address_book::AddressBook;
@@ -82,7 +82,11 @@ pub(super) fn endpoint(
         data_center: local.data_center.clone(),
         incarnation: env.rng("incarnation").next_u64(),
         address: (identity.listen_address, identity.storage_port).into(),
-        features: versions.features.iter().map(ToString::to_string).collect(),
+        features: versions
+            .features
+            .iter()
+            .map(ToString::to_string)
+            .cold_collect(),
         claims: Default::default(),
         shards: local.shards,
         // A node takes as much from another as from all clients together.

@@ -13,6 +13,7 @@ use node_api::{
     AdminError, ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots, SnapshotRequest,
 };
 use node_cluster::ClusterFeature;
+use node_env::{ColdCollect as _, ColdFromIter as _};
 use node_snapshot::{
     CUT_ATTEMPTS, CutScope, CutStep, Message, Names, QueuedStep, Request, SnapshotStep, Step,
     StepError, TableUsage, Take, watch_moves,
@@ -54,7 +55,7 @@ impl AllNodes {
             node,
             steps,
             hosts,
-            failed: down.into_iter().map(is_down).collect(),
+            failed: down.into_iter().map(is_down).cold_collect(),
         })
     }
 
@@ -217,7 +218,7 @@ impl AllNodes {
         names: Names,
     ) -> Result<ClusterSnapshotChange, AdminError> {
         let cleared = self.ask_all::<Vec<String>>(SnapshotStep::Clear(tag, names));
-        let tags = BTreeSet::from_iter(cleared.await?.into_iter().flat_map(|(_, tags)| tags));
+        let tags = BTreeSet::cold_from_iter(cleared.await?.into_iter().flat_map(|(_, tags)| tags));
         self.check_complete(
             "the matching snapshots were cleared",
             "Repeat the command when those nodes are back.",

@@ -17,7 +17,7 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_api::Startup;
 use node_cluster::SystemTableCache;
-use node_env::{Backoff, Deadline, Env, Published};
+use node_env::{Backoff, ColdCollect as _, ColdFromIter as _, Deadline, Env, Published};
 use node_group0::{Discovery, DiscoveryOutcome, Reports, SeedStatus};
 use node_local::{LocalFrame, LocalStore};
 use node_rpc::{CallError, Peer, Peers, verb};
@@ -187,7 +187,7 @@ impl DiscoveryClient {
         if !self.seeds.has_names() {
             return;
         }
-        let found = BTreeMap::from_iter(self.survey().await.members().unwrap_or_default());
+        let found = BTreeMap::cold_from_iter(self.survey().await.members().unwrap_or_default());
         for member in members {
             if let Some(address) = member.host_id.and_then(|host| found.get(&host)) {
                 member.address = *address;
@@ -373,7 +373,7 @@ impl DiscoveryClient {
             tracing::debug!(target: LOGGER, %address, why = failure.why, "no response from seed yet");
             Some((*address, failure))
         });
-        join_all(queries).await.into_iter().flatten().collect()
+        join_all(queries).await.into_iter().flatten().cold_collect()
     }
 
     async fn call(&self, address: SocketAddr, request: &[u8]) -> Result<Bytes, SeedFailure> {

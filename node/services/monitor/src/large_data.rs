@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use node_cluster::ClusterState;
-use node_env::Published;
+use node_env::{ColdSort as _, Published};
 use node_snapshot::Snapshots;
 use node_storage::Storage;
 
@@ -24,6 +24,6 @@ pub(crate) fn records(
         }
     }
     let mut records = storage.large_records_in(&|space| !kept.contains(&space));
-    records.sort_by_key(|record| Reverse(record.bytes));
+    records.cold_sort_by_key(|record| Reverse(record.bytes));
     records
 }

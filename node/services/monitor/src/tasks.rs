@@ -22,8 +22,8 @@ use node_cluster::{
     ClusterNode, ClusterState, NodeMap, StreamPlan, Tablet, TabletReplica, Tablets,
     TopologyRequest, Transition,
 };
-use node_env::TaskManager;
 use node_env::task_manager::{self, AbortError, TaskLimits};
+use node_env::{ColdFromIter as _, ColdSort as _, TaskManager};
 use node_membership::tablet_moves::transition_outcome;
 use node_snapshot::BackupTasks;
 use node_topology::{cancellation, missing_replicas};
@@ -249,7 +249,7 @@ impl TaskLog {
             .replication_changes
             .values()
             .map(|change| change.request);
-        let pending = BTreeSet::from_iter(of_nodes.chain(changes));
+        let pending = BTreeSet::cold_from_iter(of_nodes.chain(changes));
         seen.totals.retain(|id, _| pending.contains(id));
         for id in pending {
             let left = || tablets_left(state, &state.request(id)?);
@@ -297,7 +297,7 @@ impl TaskLog {
                     .collect()
             }
         };
-        tasks.sort_by_key(|task| task.started);
+        tasks.cold_sort_by_key(|task| task.started);
         let options = &self.node.config.load().options;
         let ttl = match module {
             TaskModule::NodeOps

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cql_types::Space;
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
-use node_env::{Env, Published, offload};
+use node_env::{ColdSort as _, Env, Published, offload};
 use node_storage::{SpaceRange, Storage, StorageError};
 
 /// Operators set the level of these lines with the logger `messina`.
@@ -85,7 +85,7 @@ pub fn lost_tables(states: &Published<ClusterState>, storage: &Storage) -> Optio
         is_affected.then(|| format!("{}.{}", table.keyspace, table.name))
     });
     let mut names = Vec::from_iter(tables);
-    names.sort();
+    names.cold_sort();
     let more = names.len().saturating_sub(NAMED_MAX);
     names.truncate(NAMED_MAX);
     names.extend((more > 0).then(|| format!("and {more} more")));

@@ -20,7 +20,7 @@ use std::rc::Rc;
 use cql_types::HostId;
 use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::ClusterState;
-use node_env::Deadline;
+use node_env::{ColdSort as _, Deadline};
 use node_rpc::{Handlers, Peers, Reply, verb};
 
 use self::message::{Request, Standing, call};
@@ -77,7 +77,7 @@ pub async fn is_marked_out(peers: &Peers, state: &ClusterState, deadline: Deadli
     let (topology, voters) = (&state.topology, state.voters());
     let others = topology.present().map(|(host, _)| host);
     let mut hosts = Vec::from_iter(others.filter(|host| *host != state.local.host_id));
-    hosts.sort_by_key(|host| !voters.iter().any(|set| set.contains(host)));
+    hosts.cold_sort_by_key(|host| !voters.iter().any(|set| set.contains(host)));
     hosts.truncate(PEERS_ASKED);
     let ask = async |host| says_marked_out(peers, state, host, deadline).await;
     let answers = join_all(hosts.into_iter().map(ask)).await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cql_schema::{Keyspace, Table};
 use node_api::{AdminError, ViewBuildStatus, ViewCheckResult};
 use node_cluster::ClusterState;
-use node_env::Published;
+use node_env::{ColdSort as _, Published};
 
 use crate::checks::context::ViewCheckContext;
 use crate::checks::tasks::operator_name;
@@ -131,6 +131,6 @@ fn build_statuses(
     let mut statuses = Vec::from_iter(
         nodes.filter_map(|(host, node)| Some((node.addresses?.internal, status(host)))),
     );
-    statuses.sort_by_key(|(address, _)| *address);
+    statuses.cold_sort_by_key(|(address, _)| *address);
     Ok(statuses)
 }

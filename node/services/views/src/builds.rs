@@ -18,7 +18,7 @@ use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, NodeViewBuild, TokenRanges};
 use node_coordinator::Coordinator;
 use node_env::task_manager::Progress;
-use node_env::{BackgroundBudget, Deadline, Published, Reader, Stopwatch};
+use node_env::{BackgroundBudget, ColdFromIter as _, Deadline, Published, Reader, Stopwatch};
 use node_group0::Group0Handle;
 use system_tables::system::messina_view_builds;
 use tokio::time::sleep;
@@ -120,7 +120,7 @@ async fn await_work(states: &mut Reader<ClusterState>, has_builds: bool) {
 /// Begins, updates and ends the builds as `state` requires.
 fn plan(node: &ViewBuildContext, state: &ClusterState, builds: &mut BTreeMap<TableId, LocalBuild>) {
     let views = state.views().map(|view| view.id);
-    let unbuilt = BTreeSet::from_iter(views.filter(|view| !state.is_view_built(*view)));
+    let unbuilt = BTreeSet::cold_from_iter(views.filter(|view| !state.is_view_built(*view)));
     for (view, mut local) in builds.extract_if(.., |view, _| !unbuilt.contains(view)) {
         node.view_builds.queue.remove(view);
         local.end_task(node, state.schema.table_by_id(view).is_some());

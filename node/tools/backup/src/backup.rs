@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use node_env::Deadline;
+use node_env::{ColdFromIter as _, Deadline};
 use node_nodetool::remote::size;
 use node_repository::Fault;
 use node_snapshot::{
@@ -327,7 +327,7 @@ impl Upload<'_> {
         }
         self.task
             .begin(work.values().map(|replicas| replicas.to_save.len()).sum());
-        let tables = BTreeMap::from_iter(
+        let tables = BTreeMap::cold_from_iter(
             backup
                 .catalog
                 .tables

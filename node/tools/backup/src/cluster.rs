@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_env::Deadline;
+use node_env::{ColdSort as _, Deadline};
 use node_nodetool::remote::{
     BackupSchedule, BackupScheduleRequest, ProgressBar, Remote, RemoteError,
 };
@@ -334,7 +334,7 @@ impl<'c> Cluster<'c> {
                 Some(_) | None => done.extend(again),
             }
         }
-        done.sort_by_key(|(member, _)| member.host);
+        done.cold_sort_by_key(|(member, _)| member.host);
         Ok(done)
     }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use node_backup_format::restore::{Task, Wanted, time_text};
+use node_env::ColdFromIter as _;
 use node_snapshot::{Description, Id, Names, Phase, SavedTable};
 
 use crate::cluster::Cluster;
@@ -30,7 +31,7 @@ async fn unfinished_time(
     let mut live = cluster.describe(targets).await?;
     let tables = live.catalog.tables.iter();
     let marked = tables.filter(|table| table.restore.is_some());
-    let marked = BTreeSet::from_iter(marked.map(SavedTable::full_name));
+    let marked = BTreeSet::cold_from_iter(marked.map(SavedTable::full_name));
     if marked.is_empty() {
         return Ok(None);
     }

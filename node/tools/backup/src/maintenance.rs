@@ -5,7 +5,7 @@ use std::time::Duration;
 use encryption::MasterKeys;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_backup_format::{BackupId, Backups};
-use node_env::Deadline;
+use node_env::{ColdSort as _, Deadline};
 use node_nodetool::remote::{ProgressBar, size};
 use node_repository::Fault;
 
@@ -35,7 +35,7 @@ async fn all_ids(
     let mut ids = Vec::from_iter(repository.ids().await?.into_iter().map(|id| (id, None)));
     let others = of_nodes.ids().await?.into_iter();
     ids.extend(others.map(|id| (id.to_string(), Some(id))));
-    ids.sort();
+    ids.cold_sort();
     Ok(ids)
 }
 

@@ -9,6 +9,7 @@ use node_backup_format::BackupId;
 use node_backup_format::restore::{
     Action, Destination, Done, Failure, Found, Order, Plan, Status, Table, Task, Wanted, decode,
 };
+use node_env::ColdCollect as _;
 use node_snapshot::{Catalog, Id, Member, SavedRange, SavedTable, StepError};
 
 use crate::cluster::{Cluster, ReadError};
@@ -206,7 +207,7 @@ impl Scheduled {
             location: &self.location,
             readers: &self.readers,
             tasks: &self.tasks,
-            tables: tables.collect(),
+            tables: tables.cold_collect(),
             import_bytes,
         }
     }

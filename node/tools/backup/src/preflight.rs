@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use node_env::ColdFromIter as _;
 use node_snapshot::{
     ColumnMap, Description, Member, Names, RestoreMarker, SavedRange, SavedTable, Step, covers,
 };
@@ -413,7 +414,7 @@ fn absent_replicas(cluster: &Cluster<'_>, table: &SavedTable) -> Result<Option<S
             cluster.address(range.host)
         ));
     }
-    let nodes = BTreeSet::from_iter(absent().map(|range| cluster.address(range.host)));
+    let nodes = BTreeSet::cold_from_iter(absent().map(|range| cluster.address(range.host)));
     Ok((!nodes.is_empty()).then(|| {
         format!(
             "{name} is strongly consistent, so the tablets that get rows give up their replicas on {}. \

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use node_archive::{Base, Cause, Gap, Index, Scope, Span, span_line, span_period, span_time};
 use node_backup_format::BackupId;
+use node_env::ColdFromIter as _;
 use node_repository::{Error, Repository};
 use node_snapshot::Id;
 
@@ -95,7 +96,7 @@ pub(crate) async fn lines(
         return Ok(Vec::new());
     }
     let mut indexes = Vec::new();
-    for timeline in BTreeSet::from_iter(bases.iter().map(|base| base.timeline)) {
+    for timeline in BTreeSet::cold_from_iter(bases.iter().map(|base| base.timeline)) {
         indexes.push(Index::load(repository, timeline).await?);
     }
     let span = Span::of(&indexes, &bases, &Scope::default());

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_syntax::{ColumnMask, StatementKind};
 use cql_types::quoted;
+use node_env::{ColdFromIter as _, ColdSort as _};
 use node_snapshot::{
     Catalog, Dependent, Description, RestoreMarker, SavedKeyspace, SavedTable, Step, StepError,
     keyspace_statements,
@@ -276,7 +277,7 @@ pub(crate) fn statements(
         .filter(|table| live.table(&table.keyspace, &table.name).is_none())
     {
         let mut columns = Vec::from_iter(&table.columns);
-        columns.sort_by_key(|column| column.number);
+        columns.cold_sort_by_key(|column| column.number);
         let [old, new] = [table.restore, marker(table)]
             .map(|marker| format!("\n    AND {}\n", comment_option(table, marker)));
         // Only the name of a column could have the same text, and it comes earlier.
@@ -353,7 +354,7 @@ pub(crate) fn grants<'c>(saved: &'c Catalog, except: &Catalog) -> Vec<&'c String
 /// A permission on what exists may have been revoked, or an earlier run may have ended before granting it.
 pub(crate) fn warn_of_missing_grants(cluster: &Cluster<'_>, saved: &Catalog, live: &Catalog) {
     let nothing = Catalog::default();
-    let granted = BTreeSet::from_iter(
+    let granted = BTreeSet::cold_from_iter(
         grants(live, &nothing)
             .into_iter()
             .chain(grants(saved, live)),
@@ -374,7 +375,7 @@ pub(crate) async fn restore_access(
     statements: Vec<&String>,
     live: &Description,
 ) -> Result<(), String> {
-    let present = BTreeSet::from_iter(
+    let present = BTreeSet::cold_from_iter(
         live.roles
             .iter()
             .chain(grants(&live.catalog, &Catalog::default())),

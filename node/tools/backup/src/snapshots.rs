@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use node_env::{ColdFromIter as _, ColdSort as _};
 use node_snapshot::{
     Catalog, Id, KeptTable, Manifest, Member, Names, Step, is_of_deleted_replicas,
 };
@@ -35,7 +36,7 @@ pub(crate) async fn kept(
     {
         kept.extend(tables.into_iter().map(|table| (member.host, table)));
     }
-    kept.sort_by_key(|(_, table)| table.created_at);
+    kept.cold_sort_by_key(|(_, table)| table.created_at);
     Ok(kept)
 }
 
@@ -47,7 +48,7 @@ pub(crate) async fn by_tag(
 ) -> Result<Found, String> {
     let kept = kept(cluster, members, names).await?;
     let tagged = kept.iter().filter(|(_, one)| one.tag == tag);
-    let wanted = BTreeSet::from_iter(tagged.map(|(_, one)| one.incarnation));
+    let wanted = BTreeSet::cold_from_iter(tagged.map(|(_, one)| one.incarnation));
     if !wanted.is_empty() {
         return automatic(cluster, members, &kept, tag, &wanted).await;
     }
@@ -55,7 +56,7 @@ pub(crate) async fn by_tag(
         cluster.warn("this snapshot has only the replicas that an ALTER KEYSPACE deleted, each as it was at that moment; other tablets and later writes are not in it");
     }
     let mut manifests = manifests(cluster, members, tag).await?;
-    manifests.sort_by_key(|manifest| manifest.created_at);
+    manifests.cold_sort_by_key(|manifest| manifest.created_at);
     warn_of_missing(cluster, members, tag, &manifests);
     Ok(Found {
         tag: tag.to_owned(),
@@ -75,7 +76,7 @@ pub(crate) async fn automatic(
     let copies = kept
         .iter()
         .filter(|(_, one)| wanted.contains(&one.incarnation));
-    let tags = BTreeSet::from_iter(copies.map(|(_, one)| (one.created_at, one.tag.as_str())));
+    let tags = BTreeSet::cold_from_iter(copies.map(|(_, one)| (one.created_at, one.tag.as_str())));
     let mut found = Vec::new();
     for (_, tag) in tags.into_iter().rev() {
         for mut manifest in manifests(cluster, members, tag).await? {

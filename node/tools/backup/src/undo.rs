@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
+use node_env::{ColdCollect as _, ColdFromIter as _, ColdSort as _};
 use node_snapshot::{Description, Id, Journal, KeptTable, Loss, LossKind, Names, Step};
 
 use crate::cluster::Cluster;
@@ -27,7 +28,7 @@ struct Last<'l> {
 /// A node that applies several statements at once knows only an interval for each, so the earliest end counts.
 fn history(journals: &BTreeMap<Id, Journal>) -> Vec<(i64, &Loss)> {
     let mut statements = Vec::from_iter(journals.values().flat_map(|journal| &journal.statements));
-    statements.sort_by_key(|statement| (statement.at, Reverse(statement.after)));
+    statements.cold_sort_by_key(|statement| (statement.at, Reverse(statement.after)));
     let (mut all, mut times, mut tables) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
     for statement in statements {
         for loss in &statement.losses {
@@ -84,7 +85,10 @@ fn last_recorded<'l>(history: &[(i64, &'l Loss)], names: &Names) -> Option<Last<
         Some(keyspace) => statement(keyspace),
         None => Vec::from_iter(losses.iter().map(|loss| statement(loss))).join("; "),
     };
-    let tables = losses.iter().filter_map(|loss| loss.incarnation).collect();
+    let tables = losses
+        .iter()
+        .filter_map(|loss| loss.incarnation)
+        .cold_collect();
     Some(Last {
         at,
         text,
@@ -95,7 +99,8 @@ fn last_recorded<'l>(history: &[(i64, &'l Loss)], names: &Names) -> Option<Last<
 
 /// The newest snapshot that no journal has, as one of the previous release.
 fn last_unrecorded<'l>(history: &[(i64, &Loss)], kept: &[(Id, KeptTable)]) -> Option<Last<'l>> {
-    let mut seen = BTreeSet::from_iter(history.iter().filter_map(|(_, loss)| loss.incarnation));
+    let mut seen =
+        BTreeSet::cold_from_iter(history.iter().filter_map(|(_, loss)| loss.incarnation));
     let earliest = Vec::from_iter(
         kept.iter()
             .map(|(_, one)| one)
@@ -112,7 +117,7 @@ fn last_unrecorded<'l>(history: &[(i64, &Loss)], kept: &[(Id, KeptTable)]) -> Op
         }
         .to_owned(),
         losses: Vec::new(),
-        tables: tagged.map(|one| one.incarnation).collect(),
+        tables: tagged.map(|one| one.incarnation).cold_collect(),
     })
 }
 
@@ -238,7 +243,7 @@ pub(crate) async fn find(
             first.tag
         )));
     }
-    let mut wanted = BTreeSet::from_iter(copies.iter().map(|(_, one)| one.incarnation));
+    let mut wanted = BTreeSet::cold_from_iter(copies.iter().map(|(_, one)| one.incarnation));
     let is_copy = rename.is_some_and(|name| {
         let own = Names(vec![name.to_owned()]);
         let mut losses = last.losses.iter();
@@ -248,7 +253,7 @@ pub(crate) async fn find(
         .values()
         .flat_map(|journal| &journal.undone)
         .filter(|_| !is_copy);
-    let undone = BTreeSet::from_iter(undone.copied());
+    let undone = BTreeSet::cold_from_iter(undone.copied());
     if wanted.is_subset(&undone) {
         return Err(refuse(&format!(
             "It is already undone. Loading its rows again could bring deleted ones back; for that, use --snapshot {} --merge.",

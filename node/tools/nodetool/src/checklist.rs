@@ -11,6 +11,7 @@ use bytes::Bytes;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use http::{Method, StatusCode};
 use node_api_types::checklist::{Finding, NodeChecklist, Severity};
+use node_env::{ColdFromIter as _, ColdSort as _};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -155,7 +156,7 @@ fn check_names(nodes: &[Node], names: &[&str]) -> Result<(), String> {
             .map(String::as_str)
             .chain([NODES_DIFFER])
     });
-    let known = BTreeSet::from_iter(of_nodes);
+    let known = BTreeSet::cold_from_iter(of_nodes);
     match names
         .iter()
         .find(|name| !known.is_empty() && !known.contains(*name))
@@ -180,7 +181,7 @@ fn differences(nodes: &[Node]) -> BTreeMap<Finding, Vec<IpAddr>> {
     let mut found = BTreeMap::new();
     for (name, values) in settings {
         let mut values = Vec::from_iter(values);
-        values.sort_by_key(|(_, nodes)| nodes.len());
+        values.cold_sort_by_key(|(_, nodes)| nodes.len());
         let Some((common, most)) = values.pop() else {
             continue;
         };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::{Arg, ArgMatches, Command};
 use http::Method;
 use node_api_types::{CompactionRecord, CompactionStatus};
+use node_env::ColdFromIter as _;
 use serde_json::json;
 
 use crate::arguments::{flag, list_of, text};
@@ -183,7 +184,7 @@ fn history(records: &[CompactionRecord], is_json: bool) -> Output {
     });
     let objects = rows
         .clone()
-        .map(|row| BTreeMap::from_iter(HEADER.into_iter().zip(row)));
+        .map(|row| BTreeMap::cold_from_iter(HEADER.into_iter().zip(row)));
     let json = json!({"CompactionHistory": Vec::from_iter(objects)});
     let mut lines = vec!["Compaction History:".to_owned()];
     if is_json {

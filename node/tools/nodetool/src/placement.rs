@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Arg, ArgMatches, Command};
 use node_api_types::{APPLICATION_STATES, EndpointState, Pair, TokenRange};
+use node_env::{ColdCollect as _, ColdSort as _};
 use serde::Serialize;
 use serde_json::json;
 
@@ -125,7 +126,7 @@ fn or_unknown(text: Option<String>) -> String {
 
 async fn nodes(node: &Client<'_>) -> Result<Vec<EndpointState>, String> {
     let mut nodes: Vec<EndpointState> = node.get("/failure_detector/endpoints").await?;
-    nodes.sort_by_key(|node| node.addrs.parse::<std::net::IpAddr>().ok());
+    nodes.cold_sort_by_key(|node| node.addrs.parse::<std::net::IpAddr>().ok());
     Ok(nodes)
 }
 
@@ -133,11 +134,11 @@ async fn nodes(node: &Client<'_>) -> Result<Vec<EndpointState>, String> {
 pub(crate) async fn host_ids_by_name(node: &Client<'_>) -> BTreeMap<String, String> {
     let mut nodes = nodes(node).await.unwrap_or_default();
     // An excluded node shares its name with its successor, which a repeated removal must not hit.
-    nodes.sort_by_key(|node| node.state_value("STATUS") == "removing");
+    nodes.cold_sort_by_key(|node| node.state_value("STATUS") == "removing");
     let named = nodes
         .iter()
         .filter_map(|node| Some((node.name.clone()?, node.state_value("HOST_ID").to_owned())));
-    named.collect()
+    named.cold_collect()
 }
 
 async fn tokens(node: &Client<'_>) -> Result<Vec<RingEntry>, String> {
@@ -199,7 +200,7 @@ async fn members(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<M
 }
 
 fn datacenters(members: &[Member]) -> BTreeSet<&String> {
-    members.iter().map(|one| &one.datacenter).collect()
+    members.iter().map(|one| &one.datacenter).cold_collect()
 }
 
 /// Scripts count the columns, so the released form stays without Tokens.

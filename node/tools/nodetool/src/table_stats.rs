@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use clap::{Arg, ArgMatches, Command, value_parser};
 use node_api_types::reports::{LatencySummary, ROWS_MAX, TableList, TableReport};
+use node_env::ColdSort as _;
 use serde_json::{Map, Value, json};
 
 use crate::arguments::{flag, text};
@@ -84,7 +85,7 @@ pub(crate) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
         tables.extend(fetch(node, name).await?);
     }
     let name = |table: &TableReport| (table.keyspace.clone(), table.table.clone());
-    tables.sort_by_cached_key(name);
+    tables.cold_sort_by_key(name);
     tables.dedup_by_key(|table| name(table));
     if given.get_flag("ignore") || !given.contains_id("tables") {
         let ignored = std::mem::replace(&mut tables, fetch(node, "").await?);
@@ -131,9 +132,9 @@ fn sort(tables: &mut [TableFacts], by: &str) {
     let statistic = STATISTICS.iter().find(|one| one.key == key);
     if let Some(value) = statistic.and_then(|one| one.value) {
         // No value is negative, so their bits sort as they do.
-        tables.sort_by_key(|table| Reverse(value(table).map(f64::to_bits)));
+        tables.cold_sort_by_key(|table| Reverse(value(table).map(f64::to_bits)));
     } else if by == "table_name" {
-        tables.sort_by(|a, b| a.report.table.cmp(&b.report.table));
+        tables.cold_sort_by(|a, b| a.report.table.cmp(&b.report.table));
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Command;
 use node_api_types::ListedTransaction;
+use node_env::ColdSort as _;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -58,7 +59,7 @@ fn merge(reports: impl Iterator<Item = ListedTransaction>) -> Vec<ListedTransact
         }
     }
     let mut all = Vec::from_iter(by_id.into_values());
-    all.sort_by_key(|one| one.since);
+    all.cold_sort_by_key(|one| one.since);
     all
 }
 

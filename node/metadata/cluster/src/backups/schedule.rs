@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use node_env::ColdSort as _;
 use system_tables::Timestamp;
 
 const DAY: u32 = 86_400;
@@ -186,7 +187,7 @@ impl Schedule {
     #[must_use]
     pub fn oldest_kept(&self, times: &[Timestamp], last_good: Timestamp) -> Option<Timestamp> {
         let mut times = Vec::from_iter(times.iter().copied().filter(|time| *time <= last_good));
-        times.sort_unstable();
+        times.cold_sort();
         times.reverse();
         let count = |count: u32| usize::try_from(count).unwrap_or(usize::MAX);
         let by_age = self.keep_seconds.map(|seconds| {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use cql_types::{TableId, Uuid, WriteTime, timeuuid_micros};
+use node_env::ColdCollect as _;
 use system_tables::system::{
     messina_backup_imports as imports, messina_backup_outcomes as outcomes,
     messina_backup_schedule as schedules,
@@ -155,7 +156,7 @@ pub(super) fn node_addresses(state: &ClusterState) -> BTreeSet<String> {
     others
         .chain([own_address(state)])
         .chain(deployment(state))
-        .collect()
+        .cold_collect()
 }
 
 /// Whether writes are archived. Unlike a whole state, this costs nothing for each imported table.
@@ -242,14 +243,14 @@ impl BackupState {
             owner: row.owner_id,
             requested_at: row.requested_at,
             run,
-            outcomes: ended.collect(),
+            outcomes: ended.cold_collect(),
             last_good,
             is_prune_pending: row.is_prune_pending,
             timeline: row.timeline,
             base_needed_since: row.base_needed_since.map(WriteTime),
             imports: imported
                 .map(|row| (TableId(row.table_id), WriteTime(row.since)))
-                .collect(),
+                .cold_collect(),
         }))
     }
 

@@ -8,6 +8,7 @@ use cql_mutation::{
     CellRef, ColumnRef, Deletion, Liveness, Mutation, PartitionUpdate, RowBuf, RowBuilder,
 };
 use cql_types::{PartitionKey, TableId, WriteTime};
+use node_env::ColdCollect as _;
 use system_tables::{AnyTable, catalog};
 
 use super::digest::values;
@@ -47,7 +48,7 @@ impl SystemTableCache {
             Some((table.id(), rows))
         });
         Self {
-            tables: tables.collect(),
+            tables: tables.cold_collect(),
         }
     }
 
@@ -98,7 +99,7 @@ impl SystemTableCache {
         at: WriteTime,
         chunk_bytes: usize,
     ) -> Vec<Mutation> {
-        let ids: BTreeSet<&TableId> = self.tables.keys().chain(other.tables.keys()).collect();
+        let ids: BTreeSet<&TableId> = self.tables.keys().chain(other.tables.keys()).cold_collect();
         let mut chunks = Vec::new();
         for id in ids {
             let Some(table) = catalog::find(*id) else {

@@ -8,7 +8,7 @@ use cql_types::{HostId, Uuid, WriteTime};
 use node_auth::AccessVersion;
 use node_cluster::ClusterState;
 use node_cluster::backups::recovery_rows;
-use node_env::injected_bug;
+use node_env::{ColdCollect as _, injected_bug};
 use node_local::LocalFrame;
 use node_raft::{GroupId, GroupState, MemberId, Members};
 use node_topology::{JoinRejection, NodeOperation, TopologyStep, member_id};
@@ -103,12 +103,12 @@ impl Group0 {
                 .filter(|(host, node)| topology.is_member(*host) && !node.is_excluded);
             members
                 .map(|(host, node)| (host.into(), node.addresses.map(|at| at.internal)))
-                .collect()
+                .cold_collect()
         } else {
             let peers = system::peers::scan(tables).map_err(failed)?.into_iter();
             peers
                 .filter_map(|(key, row)| Some((HostId(row.host_id?).into(), Some(key.peer))))
-                .collect()
+                .cold_collect()
         };
         let hosts = |voters: BTreeSet<MemberId>| {
             voters

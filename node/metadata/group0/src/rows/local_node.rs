@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cql_types::{Partitioner, Uuid, WriteTime};
 use node_auth::{AccessVersion, stored_upgrade_state};
 use node_cluster::{ClusterFeature, ClusterState, LocalNode, SystemTableCache, topology_key};
+use node_env::ColdCollect as _;
 use node_topology::{name_owner, parse_tokens};
 use system_tables::types::{BootstrapState, NodeState};
 use system_tables::{Change, Group0, Local, TableError, system};
@@ -85,8 +86,14 @@ pub(crate) fn own_tokens(
         .and_then(|text| parse_tokens(text).ok());
     Ok(match (row, given) {
         (Some(row), _) if !row.tokens.is_empty() => row.tokens,
-        (None, Some(tokens)) => tokens.iter().map(|token| token.0.to_string()).collect(),
-        _ => local.ring_tokens().map(|token| token.to_string()).collect(),
+        (None, Some(tokens)) => tokens
+            .iter()
+            .map(|token| token.0.to_string())
+            .cold_collect(),
+        _ => local
+            .ring_tokens()
+            .map(|token| token.to_string())
+            .cold_collect(),
     })
 }
 
@@ -124,7 +131,7 @@ pub(crate) fn topology_rows(
         .features
         .iter()
         .map(|name| (*name).to_owned())
-        .collect();
+        .cold_collect();
     let stored = system::topology::read(&*state.system_cache, &key)?;
     let mut rows = stored.iter().flat_map(|(_, rows)| rows);
     let own = rows.find(|row| row.host_id == local.host_id.0);

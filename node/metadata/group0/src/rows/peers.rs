@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use cql_types::{HostId, Uuid, WriteTime};
 use node_cluster::{ClusterState, LocalNode, SystemTableCache, topology_key};
+use node_env::{ColdFromIter as _, ColdSort as _};
 use system_tables::types::NodeState;
 use system_tables::{Change, Local, TableError, system};
 
@@ -95,9 +96,10 @@ fn difference(
     let others = nodes
         .into_iter()
         .filter(|node| node.host_id != local.host_id.0 && node.node_state == NodeState::Normal);
-    let listed = BTreeSet::from_iter(peers.iter().map(|(key, row)| (Some(key.peer), row.host_id)));
+    let listed =
+        BTreeSet::cold_from_iter(peers.iter().map(|(key, row)| (Some(key.peer), row.host_id)));
     let mut others = Vec::from_iter(others);
-    others.sort_by_key(|node| {
+    others.cold_sort_by_key(|node| {
         let is_listed = listed.contains(&(node.broadcast_address, Some(node.host_id)));
         (arrived.contains(&node.host_id), is_listed)
     });

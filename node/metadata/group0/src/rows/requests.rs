@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_cluster::{ClusterFeature, ClusterState, topology_key};
+use node_env::ColdSort as _;
 use system_tables::system::{topology, topology_requests as requests};
 use system_tables::types::GlobalRequest;
 use system_tables::{Change, Group0, TableError, Timestamp};
@@ -43,7 +44,7 @@ pub(crate) fn opened(
         .filter(|(_, row)| !began.contains(&row.end_time))
         .filter_map(|(key, row)| Some((at.millis() - row.end_time?.0, key)));
     let mut done = Vec::from_iter(done);
-    done.sort_by_key(|(age, _)| *age);
+    done.cold_sort_by_key(|(age, _)| *age);
     for (newer, (age, key)) in done.iter().enumerate() {
         if newer >= RETAINED_MAX || *age > RETENTION_MILLIS {
             rows.add(requests::delete_partition(key, at));

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use cql_mutation::{PageLimit, Partitions, Position, ReadCommand, ReadResult};
 use cql_types::{HostId, Seconds, TableId, Uuid};
 use node_cluster::{SystemTableCache, group0_tables};
+use node_env::ColdSort as _;
 use node_raft::{Members, Snapshot};
 use serde_bytes::ByteBuf;
 use system_tables::{AnyTable, TableError, catalog};
@@ -68,7 +69,7 @@ impl SnapshotFetch {
     /// Prepares the first request for a snapshot that includes entry `min_index`.
     pub(super) fn new(from: HostId, transfer: u64, min_index: u64, tick: u64) -> Self {
         let mut tables: Vec<TableId> = group0_tables().map(|table| table.id()).collect();
-        tables.sort_by_key(|table| features::of_table(*table).is_some());
+        tables.cold_sort_by_key(|table| features::of_table(*table).is_some());
         let mut fetch = Self {
             from,
             request: SnapshotRequest {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use cql_mutation::Mutation;
 use cql_types::WriteTime;
 use node_cluster::{SystemTableCache, load};
-use node_env::injected_bug;
+use node_env::{ColdCollect as _, injected_bug};
 use node_local::LocalFrame;
 use node_raft::{HardState, Snapshot};
 use system_tables::{Group0Rows, TableError};
@@ -170,7 +170,7 @@ impl SnapshotInstall {
                 .keys()
                 .chain(old.spaces.keys())
                 .copied()
-                .collect(),
+                .cold_collect(),
             dead,
             spaces_used: 0,
             state,

@@ -7,7 +7,7 @@ use cql_mutation::Mutation;
 use cql_types::{HostId, WriteTime};
 use futures_util::future::try_join_all;
 use node_cluster::ClusterState;
-use node_env::{Deadline, injected_bug};
+use node_env::{ColdCollect as _, Deadline, injected_bug};
 use node_replica::{WriteCause, WriteError};
 use node_rpc::verb;
 use system_tables::Stamp;
@@ -49,7 +49,7 @@ impl HintManager {
         since
             .iter()
             .map(|(host, since)| (*host, now - *since))
-            .collect()
+            .cold_collect()
     }
 
     /// Rejects a write to nodes whose hints come faster than the disk takes them.
@@ -280,7 +280,7 @@ impl HintManager {
                 .load()
                 .iter()
                 .map(|host| (*host, before.get(host).copied().unwrap_or(now)));
-            self.queues.down_since.replace(since.collect());
+            self.queues.down_since.replace(since.cold_collect());
             down.changed().await;
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use node_env::ColdFromIter as _;
 
 use super::arguments::Arguments;
 use super::endpoint::{Endpoint, Handler, HandlerResult, json};
@@ -45,7 +46,7 @@ fn count_connections(services: &Services, _: &Arguments) -> BoxFuture<'static, H
         .monitoring()
         .status()
         .map(|status| {
-            json(BTreeMap::from_iter(status.levels.into_iter().map(
+            json(BTreeMap::cold_from_iter(status.levels.into_iter().map(
                 |level| (format!("sl:{}", level.name), level.connections),
             )))
         })

@@ -1,6 +1,7 @@
 //! Requests for what is not there: what may have been meant.
 
 use cql_suggest::did_you_mean;
+use node_env::ColdSort as _;
 
 use super::listing;
 use crate::error::ApiError;
@@ -66,7 +67,7 @@ fn near(path: &str) -> Vec<&'static str> {
         }
         let mut found: Vec<&str> = siblings().filter(|_| right > 0).collect();
         // Right to the end: shorter paths come first, the one that was meant if it exists.
-        found.sort_by_key(|path| parts(path).count());
+        found.cold_sort_by_key(|path| parts(path).count());
         found.dedup();
         if found
             .first()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use node_env::ColdFromIter as _;
 use serde_json::{Value, json};
 
 use super::endpoint::{Endpoint, Handler, Presence};
@@ -64,7 +65,7 @@ fn operation(endpoint: &Endpoint) -> BTreeMap<&'static str, Value> {
         "200": {"description": "The result, if there is one.", "content": {"*/*": {"schema": {}}}},
         "default": {"$ref": "#/components/responses/Error"},
     });
-    let mut operation = BTreeMap::from([
+    let mut operation = BTreeMap::cold_from_iter([
         ("operationId", json!(endpoint.id())),
         ("summary", json!(endpoint.summary)),
         ("tags", json!([area.map_or("general", |(area, _)| area)])),

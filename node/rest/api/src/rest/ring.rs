@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use node_api_types::{EndpointDetail, Pair, TokenRange};
+use node_env::ColdCollect as _;
 
 use super::arguments::Arguments;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, json};
@@ -56,7 +57,10 @@ fn ranges(
         (vnodes, wrapped)
     };
     let nodes = services.admin().ring().endpoints()?;
-    let nodes: BTreeMap<_, _> = nodes.iter().map(|node| (&node.host_id, node)).collect();
+    let nodes: BTreeMap<_, _> = nodes
+        .iter()
+        .map(|node| (&node.host_id, node))
+        .cold_collect();
     let ranges = tablets.iter().map(|tablet| {
         let end = tablet.last_token.0;
         let start = std::mem::replace(&mut before, end);
@@ -86,8 +90,9 @@ fn ranges(
 
 fn ownership(services: &Services, arguments: &Arguments) -> HandlerResult {
     let nodes = services.admin().ring().endpoints()?.into_iter();
-    let mut tokens: BTreeMap<String, u64> =
-        nodes.map(|node| (node.address.to_string(), 0)).collect();
+    let mut tokens: BTreeMap<String, u64> = nodes
+        .map(|node| (node.address.to_string(), 0))
+        .cold_collect();
     for range in ranges(services, arguments, "cf")? {
         let (start, end) = range.tokens;
         for address in range.endpoints {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::header::{CONTENT_TYPE, HOST};
+use node_env::ColdFromIter as _;
 use serde_json::{Value, json};
 
 use super::arguments::Arguments;
@@ -27,7 +28,7 @@ fn module(endpoint: &Endpoint) -> &'static str {
 /// The resource listing: the modules that have commands.
 pub(super) fn modules(endpoints: impl Iterator<Item = &'static Endpoint>) -> Value {
     let commands = endpoints.filter(|endpoint| endpoint.path.matches('/').count() > 1);
-    let mut modules = BTreeSet::from_iter(commands.map(module));
+    let mut modules = BTreeSet::cold_from_iter(commands.map(module));
     modules.retain(|name| !["api-doc", "console"].contains(name));
     let apis = modules.into_iter().map(|name| {
         json!({"path": format!("/{name}"), "description": format!("the endpoints below /{name}")})

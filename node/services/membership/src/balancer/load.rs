@@ -7,7 +7,7 @@ use cql_types::{CdcStream, TableId};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, Completeness, NodeLoad, TabletMap};
 use node_env::spawn::offload;
-use node_env::{Env, Published};
+use node_env::{ColdCollect as _, Env, Published};
 use node_group0::Group0Handle;
 use node_storage::{SpaceRange, Storage, StorageError};
 use node_streaming::FreeSpace;
@@ -115,7 +115,7 @@ fn table_bytes(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, u64
         );
         Some((table, bytes.ok().filter(|bytes| *bytes > 0)?))
     });
-    sizes.collect()
+    sizes.cold_collect()
 }
 
 /// The tokens of the complete tablets of this node. Neighbours in one space are one range.

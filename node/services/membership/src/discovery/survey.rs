@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use cql_types::HostId;
+use node_env::ColdFromIter as _;
 use node_group0::{InitState, SeedStatus};
 
 /// A message names at most so many seeds.
@@ -31,7 +32,8 @@ impl Survey {
         let groups = members
             .clone()
             .filter_map(|(address, seed)| Some((seed.group?, address)));
-        if let [one, other, ..] = Vec::from_iter(BTreeMap::from_iter(groups).into_values())[..] {
+        if let [one, other, ..] = Vec::from_iter(BTreeMap::cold_from_iter(groups).into_values())[..]
+        {
             return Err(format!(
                 "the seeds {one} and {other} belong to two different clusters of the same name; remove the wrong one from the seeds"
             ));

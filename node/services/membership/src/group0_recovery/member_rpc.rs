@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use futures_util::future::join_all;
-use node_env::{Deadline, Env, Published};
+use node_env::{ColdCollect as _, ColdFromIter as _, Deadline, Env, Published};
 use node_group0::Group0Handle;
 use node_group0::recovery::{Id, MemberReport, RecoveryError, RecoveryStep, Survey};
 use node_liveness::Heartbeat;
@@ -77,7 +77,7 @@ impl Member {
             .load()
             .keys()
             .map(|host| Id::from(*host))
-            .collect();
+            .cold_collect();
         report.may_upgrade |= self.may_upgrade;
         report.recovery_leader = self.recovery_leader.get();
         report.seeks_group = self.seeks_group.get();
@@ -143,11 +143,12 @@ impl Member {
 
     /// Asks all members where they stand.
     pub(super) async fn survey(&self) -> Result<Survey, RecoveryError> {
-        let mut reports = BTreeMap::from([(self.id, self.step(RecoveryStep::Report).await?)]);
-        let mut asked = BTreeMap::from([(self.id, None)]);
+        let mut reports =
+            BTreeMap::cold_from_iter([(self.id, self.step(RecoveryStep::Report).await?)]);
+        let mut asked = BTreeMap::cold_from_iter([(self.id, None)]);
         for _ in 0..SURVEY_ROUNDS {
             // A founder that has joined after this node's last state is known only by its messages.
-            let mut new = BTreeMap::from_iter(
+            let mut new = BTreeMap::cold_from_iter(
                 self.book
                     .advertised
                     .borrow()

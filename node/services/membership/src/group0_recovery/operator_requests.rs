@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_api::{RecoveryNode, RecoveryStatus};
 use node_cluster::ClusterState;
-use node_env::{Deadline, InjectionPoint};
+use node_env::{ColdCollect as _, ColdSort as _, Deadline, InjectionPoint};
 use node_group0::recovery::{Id, Procedure, RecoveryError, RecoveryStep, Survey};
 use node_topology::{Force, RemovalError, check_data_loss, data_at_risk};
 use tokio::sync::mpsc;
@@ -63,7 +63,7 @@ async fn status(member: &Member) -> Result<RecoveryStatus, RecoveryError> {
         &missing.map(|id| id.host()).collect(),
     );
     let mut members = Vec::from_iter(&survey.members);
-    members.sort_by_key(|(_, address)| **address);
+    members.cold_sort_by_key(|(_, address)| **address);
     let nodes = members.into_iter().map(|(id, _)| RecoveryNode {
         host_id: id.to_string(),
         address: survey.name(*id),
@@ -124,7 +124,7 @@ async fn mark_removed(
     // Together with the earlier ones, which the topology does not show.
     let checked = force.check(&member.book.published.load(), &dead);
     checked.map_err(|error| RecoveryError::Failed(error.to_string()))?;
-    let dead = dead.into_iter().map(Id::from).collect();
+    let dead = dead.into_iter().map(Id::from).cold_collect();
     survey.check_dead(&dead)?;
     member
         .ask_all(&survey, |_| RecoveryStep::MarkRemoved(dead.clone()))

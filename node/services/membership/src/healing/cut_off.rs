@@ -11,7 +11,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::{ClusterFeature, ClusterState};
-use node_env::{Deadline, NodeClock, injected_bug};
+use node_env::{ColdFromIter as _, Deadline, NodeClock, injected_bug};
 use node_liveness::Heartbeat;
 use node_topology::healable_keyspaces;
 use tokio::time::sleep;
@@ -190,7 +190,9 @@ fn look(
         let known = required.load();
         if asked.is_some() && !is_out && !known.is_subset(&names) {
             tracing::info!(target: LOGGER, "this node reaches peers that rule out a rebuild of its replicas in some keyspaces, and serves all consistency levels there again");
-            required.publish(BTreeSet::from_iter(known.intersection(&names).cloned()));
+            required.publish(BTreeSet::cold_from_iter(
+                known.intersection(&names).cloned(),
+            ));
         }
         require_quorums(node, state, names);
     }

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::HostId;
 use futures_util::future::join_all;
-use node_env::{ClockStatus, Deadline, NodeClock, PeerClock, injected_bug};
+use node_env::{
+    ClockStatus, ColdCollect as _, ColdFromIter as _, Deadline, NodeClock, PeerClock, injected_bug,
+};
 use node_liveness::{Heartbeat, Phase};
 use node_rpc::{body, verb};
 use tokio::time::timeout;
@@ -46,7 +48,7 @@ impl HeartbeatTasks {
                     self.clock.skew(clock),
                 ))
             });
-            let skews = BTreeMap::from_iter(skews);
+            let skews = BTreeMap::cold_from_iter(skews);
             log_changes(&skews, &mut warned);
             self.liveness.clock_skews.publish(Some(skews));
             // A node that is back is asked at once.
@@ -113,7 +115,7 @@ impl HeartbeatTasks {
         let calls = hosts
             .iter()
             .map(async |host| Some((*host, self.read_clock(*host, &heartbeat).await?)));
-        join_all(calls).await.into_iter().flatten().collect()
+        join_all(calls).await.into_iter().flatten().cold_collect()
     }
 
     async fn read_clock(&self, host: HostId, heartbeat: &[u8]) -> Option<PeerClock> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use node_api::{AdminError, NodeSelection, Stakes};
+use node_env::ColdCollect as _;
 use node_group0::NodeOperation;
 use node_topology::Resize;
 
@@ -11,7 +12,7 @@ use super::{OperationContext, await_request, rejected, request};
 fn observed(node: &OperationContext, names: &NodeSelection) -> Resize {
     Resize {
         pattern: names.pattern.clone(),
-        keep: names.keep.iter().cloned().collect(),
+        keep: names.keep.iter().cloned().cold_collect(),
         down: BTreeSet::clone(&node.liveness.down.load()),
         loads: BTreeMap::clone(&node.group0.reports().loads.load()),
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use node_api::reports::Selection;
 use node_api::{DataProblem, Lack, Series, TabletsLacking};
 use node_cluster::ClusterState;
-use node_env::{Metric, metrics};
+use node_env::{ColdSort as _, Metric, metrics};
 use node_topology::unreachable_factors;
 
 use super::outages::Outages;
@@ -97,7 +97,7 @@ impl Group {
         need: Need,
         mut tables: Vec<Arc<TableGaps>>,
     ) -> Self {
-        tables.sort_by_cached_key(|one| words::full_name(&one.table));
+        tables.cold_sort_by_key(|one| words::full_name(&one.table));
         let mut group = Self {
             need,
             tables,

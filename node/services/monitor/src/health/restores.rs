@@ -8,7 +8,7 @@ use cql_schema::Table;
 use cql_types::{TableId, Uuid};
 use node_api::{DataProblem, Progress, Task, TaskState};
 use node_cluster::ClusterState;
-use node_env::{Metric, metrics};
+use node_env::{ColdSort as _, Metric, metrics};
 use node_snapshot::{RESTORE_HEARTBEAT_INTERVAL, RestoreActivity, RestoreMarker};
 
 use super::words;
@@ -131,7 +131,7 @@ pub(super) fn restore_problems(restores: &[Restore]) -> impl Iterator<Item = Dat
         restores.iter().partition(|one| one.silence.is_some());
     let names = |some: &[&Restore]| {
         let mut names = Vec::from_iter(some.iter().map(|one| words::full_name(&one.table)));
-        names.sort();
+        names.cold_sort();
         words::tables(names.into_iter())
     };
     let silence = stopped.iter().filter_map(|one| one.silence).max();

@@ -13,7 +13,7 @@ use futures_util::future::{join, join_all};
 use node_api::reports::{Report, Selection};
 use node_api::{AdminError, Membership, StopRequest, StopVerdict};
 use node_cluster::ClusterState;
-use node_env::Deadline;
+use node_env::{ColdCollect as _, ColdFromIter as _, Deadline};
 use node_liveness::Phase;
 use node_membership::node_states::membership;
 use node_rpc::{Peer, Peers, verb};
@@ -97,14 +97,14 @@ impl StopCheck {
                 .iter()
                 .chain(stopping)
                 .map(ToString::to_string)
-                .collect(),
-            hinted: hinted.iter().map(ToString::to_string).collect(),
+                .cold_collect(),
+            hinted: hinted.iter().map(ToString::to_string).cold_collect(),
             behind: node
                 .strong
                 .nodes_behind()
                 .iter()
                 .map(ToString::to_string)
-                .collect(),
+                .cold_collect(),
             is_reserved: node.env.clock.monotonic() < *self.reserved_until.lock(),
         }
     }
@@ -189,7 +189,7 @@ impl StopCheck {
             .filter(|(host, member)| *host != local && !member.is_excluded && !down.contains(host));
         let asking = join_all(others.map(async |(host, _)| (host, ask(host).await)));
         let (responses, barrier) = join(asking, node.group0.read_barrier(TIMEOUT)).await;
-        let mut responses = BTreeMap::from_iter(responses);
+        let mut responses = BTreeMap::cold_from_iter(responses);
         responses.insert(local, Response::Standing(self.standing()));
 
         let state = node.published.load();

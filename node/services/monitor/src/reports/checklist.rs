@@ -9,6 +9,7 @@ use node_cluster::backups::BackupState;
 use node_config::checks::{self, Check, NETWORK_RESTRICTIONS_IGNORED};
 use node_config::{Config, failed_checks};
 use node_env::spawn::OffloadError;
+use node_env::{ColdCollect as _, ColdSort as _};
 
 use crate::LOGGER;
 use crate::context::MonitorContext;
@@ -146,7 +147,7 @@ fn finding(check: &Check) -> Finding {
 
 /// Returns a finding that lists the names, unless there are none.
 fn naming(check: &Check, mut names: Vec<String>) -> Option<Finding> {
-    names.sort();
+    names.cold_sort();
     if let more @ 1.. = names.len().saturating_sub(NAMES_MAX) {
         names.truncate(NAMES_MAX);
         names.push(format!("and {more} more"));
@@ -208,5 +209,6 @@ fn settings(config: &Config, version: &str) -> BTreeMap<String, String> {
         )
     });
     let all = shared.chain(derived);
-    all.map(|(name, value)| (name.to_owned(), value)).collect()
+    all.map(|(name, value)| (name.to_owned(), value))
+        .cold_collect()
 }

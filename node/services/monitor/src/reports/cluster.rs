@@ -8,7 +8,7 @@ use cql_types::HostId;
 use futures_util::future::join_all;
 use node_api::reports::{LACKS_REPORT, Report, Selection};
 use node_api::{Endpoint, Liveness, Membership};
-use node_env::Deadline;
+use node_env::{ColdSort as _, Deadline};
 use node_rpc::{CallError, Peer, Peers, verb};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
@@ -58,7 +58,7 @@ pub(super) async fn gather(
     request: (Report, &Selection),
     local: impl Future<Output = Value>,
 ) -> Vec<NodeReport> {
-    endpoints.sort_by(|one, other| {
+    endpoints.cold_sort_by(|one, other| {
         (&one.data_center, one.address).cmp(&(&other.data_center, other.address))
     });
     let (own, deadline) = (

@@ -12,6 +12,7 @@ use cql_schema::Table;
 use cql_syntax::normalized;
 use cql_types::{HostId, TableId, timeuuid_micros};
 use node_cluster::{ClusterState, TopologyRequest, history_key};
+use node_env::ColdFromIter as _;
 use node_snapshot::RestoreMarker;
 use system_tables::system::group0_history;
 
@@ -245,7 +246,8 @@ fn topology_changes(before: &ClusterState, state: &ClusterState, now: i64) -> Ve
 async fn watch_restores(node: &MonitorContext, add: impl Fn(Vec<Event>)) {
     let (mut states, clock) = (node.published.subscribe(), &node.env.clock);
     let mut schema = states.load().schema.clone();
-    let mut restoring = BTreeMap::from_iter(schema.tables().filter_map(|table| restore_of(table)));
+    let mut restoring =
+        BTreeMap::cold_from_iter(schema.tables().filter_map(|table| restore_of(table)));
     loop {
         let state = Arc::clone(states.changed().await);
         let earlier = std::mem::replace(&mut schema, state.schema.clone());

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::HostId;
 use node_api::reports::Selection;
+use node_env::ColdSort as _;
 use serde::{Deserialize, Serialize};
 
 /// Each kind has a bound of its own, so that a flapping node or a large migration does not push out a removal.
@@ -105,7 +106,7 @@ impl Events {
 
     pub(super) fn list(&self, selection: &Selection) -> EventList {
         let mut events = Vec::from_iter(self.0.values().flat_map(BTreeMap::values).cloned());
-        events.sort_by_key(|event| event.time);
+        events.cold_sort_by_key(|event| event.time);
         let (mut started, mut down) = (BTreeSet::new(), BTreeSet::new());
         events.retain_mut(|event| {
             let is_start = matches!(event.kind, Kind::Start | Kind::Restart);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use node_api::reports::{ROWS_MAX, Selection};
+use node_env::ColdSort as _;
 use node_topology::{LoadNote, load_notes};
 use serde::Serialize;
 
@@ -145,7 +146,7 @@ pub(super) fn all(
             && u64::from(query.tombstones) > threshold
             && state.schema.table_by_id(query.table).is_some()
     });
-    reads.sort_by_key(|query| query.tombstones);
+    reads.cold_sort_by_key(|query| query.tombstones);
     let reads = reads.iter().rev().map(|query| {
         (
             table_name(&state, query.table),

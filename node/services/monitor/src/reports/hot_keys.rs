@@ -11,6 +11,7 @@ use cql_types::{PartitionKey, to_literal, to_text};
 use node_api::AdminError;
 use node_api::reports::{Selection, TopPartitions};
 use node_cluster::ClusterState;
+use node_env::ColdSort as _;
 use node_query::stats::{HotKey, KeyWatch};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -65,7 +66,7 @@ impl HotKeys {
     pub(super) fn sample_lock_waits(&self, node: &MonitorContext, elapsed: Duration) {
         let mut waits = node.strong.transactions().take_lock_waits();
         // The first sample of a partition gives its key, which a transaction that reads nothing does not name.
-        waits.sort_by_key(|(wait, _)| wait.key.is_empty());
+        waits.cold_sort_by_key(|(wait, _)| wait.key.is_empty());
         let requests = waits.iter().map(|(_, count)| count).sum();
         let keys = waits.into_iter().map(|(wait, count)| HotKey {
             table: wait.table,
@@ -107,7 +108,7 @@ impl HotKeys {
                 )
             })
         }));
-        all.sort_by(|(one, ..), (other, ..)| other.total_cmp(one));
+        all.cold_sort_by(|(one, ..), (other, ..)| other.total_cmp(one));
         let mut seen = BTreeSet::new();
         all.retain(|(_, _, key)| {
             system_tables::catalog::find(key.table).is_none()
@@ -202,7 +203,7 @@ fn merged(keys: impl Iterator<Item = HotKey>) -> Vec<HotKey> {
             .or_insert(key);
     }
     let mut keys = Vec::from_iter(sums.into_values());
-    keys.sort_by_key(|key| Reverse(key.count - key.error));
+    keys.cold_sort_by_key(|key| Reverse(key.count - key.error));
     keys
 }
 

@@ -11,7 +11,7 @@ use cql_types::HostId;
 use futures_util::stream::{self, StreamExt as _};
 use node_api::reports::{Report, Selection};
 use node_cluster::ClusterState;
-use node_env::Deadline;
+use node_env::{ColdSort as _, Deadline};
 use node_rpc::{Peer, Peers, verb};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -108,7 +108,7 @@ impl PeerHistory<'_> {
         let relays = self.node.group0.reports().relays.load();
         let keeps_all = |host: &HostId| relays.is_empty() || relays.contains(host);
         live.retain(|host| keeps_all(&own) || keeps_all(host));
-        live.sort_by_key(|host| (*host < own, *host));
+        live.cold_sort_by_key(|host| (*host < own, *host));
         let (mut eldest, mut is_one_behind) = (None, false);
         let asked = live
             .iter()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
-use node_env::{Deadline, LatencyHistogram, offload};
+use node_env::{ColdCollect as _, Deadline, LatencyHistogram, offload};
 use node_query::stats::{ClassStats, ErrorClass, RequestClass};
 
 use super::requests::by_class;
@@ -145,7 +145,7 @@ impl Sampler {
             .filter(|host| !state.topology.is_excluded(**host));
         self.down_since = awaited
             .map(|host| (*host, self.down_since.get(host).copied().unwrap_or(now)))
-            .collect();
+            .cold_collect();
         let earliest = self.down_since.values().min().copied().unwrap_or(now);
         let window = node.coordinator.load().hints.window;
         named([

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use node_cluster::ClusterState;
+use node_env::ColdSort as _;
 use node_query::stats::{Description, ErrorClass, Failure, StatementStats};
 use serde::Serialize;
 
@@ -68,7 +69,7 @@ pub(super) fn scattered(state: &ClusterState, recent: &Activity) -> Vec<Scattere
     let mut all = Vec::from_iter(failures(recent).filter(|(_, failure, executions)| {
         failure.count < ERRORS_MIN && failure.count == *executions
     }));
-    all.sort_by_key(|(_, failure, _)| Reverse(failure.time));
+    all.cold_sort_by_key(|(_, failure, _)| Reverse(failure.time));
     all.truncate(SCATTERED_MAX);
     Vec::from_iter(all.into_iter().map(|(statement, failure, _)| {
         let (mut hasher, (keyspace, table)) = (DefaultHasher::new(), names(state, statement));
@@ -89,7 +90,7 @@ pub(super) fn failing(state: &ClusterState, recent: &Activity) -> impl Iterator<
         failure.count >= ERRORS_MIN
             && *executions <= failure.count.saturating_mul(EXECUTIONS_PER_ERROR_MAX)
     }));
-    all.sort_by_key(|(_, failure, _)| Reverse(failure.count));
+    all.cold_sort_by_key(|(_, failure, _)| Reverse(failure.count));
     all.into_iter().map(|(statement, failure, executions)| {
         let text = format!(
             "keeps failing: {} of {executions} recent requests got an error of the kind {}",
@@ -115,7 +116,7 @@ pub(super) fn full_scans(state: &ClusterState, recent: &Activity) -> impl Iterat
         is_costly && !statement.is_system && table_of(state, statement).is_some()
     };
     let mut all = Vec::from_iter(recent.statements.values().filter(is_notable));
-    all.sort_by_key(|stats| Reverse(stats.rows_scanned));
+    all.cold_sort_by_key(|stats| Reverse(stats.rows_scanned));
     all.into_iter().map(|stats| {
         let text = format!(
             "is a full scan: it has recently scanned {} rows and kept {}",

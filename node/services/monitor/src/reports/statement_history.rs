@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use cql_types::TableId;
+use node_env::ColdSort as _;
 use node_query::stats::{Description, ErrorClass, Failure, StatementStats};
 
 use crate::context::MonitorContext;
@@ -89,7 +90,7 @@ impl Activity {
 fn keep_highest<K: Ord, V, R: Ord>(map: &mut BTreeMap<K, V>, count: usize, rank: impl Fn(&V) -> R) {
     if map.len() > count {
         let mut entries = Vec::from_iter(std::mem::take(map));
-        entries.sort_by_key(|(_, value)| Reverse(rank(value)));
+        entries.cold_sort_by_key(|(_, value)| Reverse(rank(value)));
         map.extend(entries.into_iter().take(count));
     }
 }

@@ -7,7 +7,7 @@ use cql_schema::Table;
 use cql_types::WriteTime;
 use node_api::reports::{ROWS_MAX, Selection};
 use node_cluster::ClusterState;
-use node_env::LatencyHistogram;
+use node_env::{ColdCollect as _, ColdSort as _, LatencyHistogram};
 use node_query::stats::{Description, ErrorClass, SlowQuery, StatementStats};
 use serde_json::{Value, json};
 
@@ -59,7 +59,7 @@ pub(super) fn costliest(
         let text = text(&statement.text, statement.begins_batch);
         (is_listed && is_selected(selection, table, &[&text])).then_some((stats, table, text))
     }));
-    all.sort_by_key(|(stats, ..)| Reverse(stats.total_micros));
+    all.cold_sort_by_key(|(stats, ..)| Reverse(stats.total_micros));
     let (system, user): (Vec<_>, Vec<_>) = all
         .into_iter()
         .partition(|(stats, ..)| selection.separates_system && stats.description.is_system);
@@ -134,9 +134,9 @@ pub(super) fn errors(node: &MonitorContext, activity: &Activity, selection: &Sel
         let counts = activity.error_counts.iter();
         kinds = counts
             .map(|(kind, count)| (kind.as_str(), *count))
-            .collect();
+            .cold_collect();
     }
-    all.sort_by_key(|(failure, ..)| Reverse((failure.count > 1, failure.time)));
+    all.cold_sort_by_key(|(failure, ..)| Reverse((failure.count > 1, failure.time)));
     let listed = all.iter().take(selection.limit.min(ROWS_MAX));
     let rows = listed.map(|(failure, table, text, client)| {
         json!({
@@ -162,7 +162,7 @@ pub(super) fn slow_queries(node: &MonitorContext) -> Vec<SlowQuery> {
             .iter()
             .flat_map(|shard| shard.slow_queries()),
     );
-    all.sort_by_key(|query| Reverse(query.time));
+    all.cold_sort_by_key(|query| Reverse(query.time));
     all.truncate(LISTED_MAX);
     all
 }

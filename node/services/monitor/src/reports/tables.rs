@@ -10,7 +10,7 @@ use cql_types::TableId;
 use node_api::Series;
 use node_api::reports::{LatencySummary, ROWS_MAX, Selection, TableList, TableOrder, TableReport};
 use node_cluster::ClusterState;
-use node_env::metrics;
+use node_env::{ColdSort as _, metrics};
 use node_query::Clients;
 use node_query::stats::TableRequests;
 use node_repair::{RepairStatus, full_repair_age_s};
@@ -116,7 +116,7 @@ async fn select<T>(
     }
     let mut tables = Vec::from_iter(user_tables(&state, selection));
     if selection.sort != TableOrder::Name {
-        tables.sort_by_cached_key(|table| {
+        tables.cold_sort_by_key(|table| {
             Reverse((counts.get(&table.id), size_of(table.id).map(Size::bytes)))
         });
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cql_types::{HostId, length_u32};
 use node_api::reports::Selection;
 use node_cluster::{ClusterState, Tablet, TabletReplica};
+use node_env::ColdFromIter as _;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -56,7 +57,7 @@ pub(super) fn map<'s>(
         .iter()
         .filter_map(|node| serde_json::from_str(node.report.as_ref()?.get()).ok())
         .collect();
-    let mut counts = BTreeMap::from_iter(
+    let mut counts = BTreeMap::cold_from_iter(
         state
             .topology
             .present()

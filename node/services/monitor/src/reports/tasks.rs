@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use node_api::{AdminApi, TaskModule, TaskState};
+use node_env::ColdSort as _;
 use serde_json::{Value, json};
 
 const PER_MODULE_MAX: usize = 50;
@@ -11,7 +12,7 @@ pub(super) async fn report(admin: &dyn AdminApi) -> Value {
     let tasks = TaskModule::ALL.into_iter().flat_map(|module| {
         let mut tasks = admin.tasks(module);
         tasks.retain(|task| !task.is_expired);
-        tasks.sort_by_key(|task| Reverse((task.state == TaskState::Running, task.started)));
+        tasks.cold_sort_by_key(|task| Reverse((task.state == TaskState::Running, task.started)));
         tasks.into_iter().take(PER_MODULE_MAX).map(move |task| {
             let (state, error) = match task.state {
                 TaskState::Running => ("running", None),
