@@ -22,6 +22,7 @@ pub fn to_bytes(value: &impl Serialize) -> Vec<u8> {
 }
 
 /// The value that the bytes are. Fields that it does not have are skipped.
+/// Each crate that calls this compiles the decoder again, so a type that several crates read has its own `from_bytes`.
 ///
 /// # Errors
 /// [`BadBody`]: not CBOR, nested too deeply, or a field is missing.

@@ -17,8 +17,8 @@ pub fn bodies(bytes: &Bytes) {
     drop((
         Message::decode(bytes),
         Command::decode(bytes),
-        node_rpc::body::from_bytes::<MemberReport>(bytes),
-        node_rpc::body::from_bytes::<RecoveryStep>(bytes),
+        MemberReport::from_bytes(bytes),
+        RecoveryStep::from_bytes(bytes),
         node_rpc::body::from_bytes::<LoadLimits>(bytes),
         node_rpc::body::from_bytes::<LoadReport>(bytes),
         String::from_utf8_lossy(bytes).parse::<Regrouping>(),

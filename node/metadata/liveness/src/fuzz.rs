@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use cql_types::{HostId, Uuid};
 use node_cluster::Topology;
-use node_rpc::body;
 
 use crate::heartbeat::Heartbeat;
 use crate::monitor::HeartbeatMonitor;
@@ -14,14 +13,14 @@ use crate::relay::{Relay, RelayResponse, RelayUpdate};
 pub fn bodies(bytes: &[u8]) {
     let (peer, now) = (HostId(Uuid::from_u128(1)), Duration::from_secs(1));
     let (mut monitor, topology) = (HeartbeatMonitor::default(), Topology::default());
-    if let Ok(heartbeat) = body::from_bytes::<Heartbeat>(bytes) {
+    if let Ok(heartbeat) = Heartbeat::from_bytes(bytes) {
         monitor.record(peer, heartbeat, now);
     }
-    if let Ok(update) = body::from_bytes::<RelayUpdate>(bytes) {
+    if let Ok(update) = RelayUpdate::from_bytes(bytes) {
         monitor.record_update(peer, update.clone(), now);
         monitor.record_update(peer, update, now);
     }
-    if let Ok(response) = body::from_bytes::<RelayResponse>(bytes) {
+    if let Ok(response) = RelayResponse::from_bytes(bytes) {
         let (mut relay, own) = (Relay::new(1), (&topology, HostId::default(), Uuid::nil()));
         relay.end_round(own, (now, now), [(peer, response)].into(), |_| Some(0));
         let update = relay.update_for(peer, Heartbeat::default(), now);
@@ -33,6 +32,7 @@ pub fn bodies(bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use node_env::{Rng as _, SeededRng};
+    use node_rpc::body;
 
     use super::*;
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cql_types::Uuid;
 use node_rpc::Generation;
+use node_rpc::body::{self, BadBody};
 use serde::{Deserialize, Serialize};
 
 /// The time between two heartbeats.
@@ -52,6 +53,12 @@ pub struct Heartbeat {
     pub needs_no_reply: bool,
 }
 
+impl Heartbeat {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BadBody> {
+        body::from_bytes(bytes)
+    }
+}
+
 /// What a node that is up cannot do for its replicas. Only the health check reads it, so older versions may ignore it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -91,8 +98,6 @@ impl StoppedGroups {
 
 #[cfg(test)]
 mod tests {
-    use node_rpc::body;
-
     use super::*;
 
     #[test]

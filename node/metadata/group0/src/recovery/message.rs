@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use node_rpc::body::{self, BadBody};
 use serde::{Deserialize, Serialize};
 
 use super::markers::{Id, MarkerWrite, Markers, Regrouping, UpgradeState};
@@ -35,6 +36,12 @@ pub struct MemberReport {
     pub seeks_group: bool,
 }
 
+impl MemberReport {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BadBody> {
+        body::from_bytes(bytes)
+    }
+}
+
 /// What a node does to itself, without a quorum. Each is answered with a [`MemberReport`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecoveryStep {
@@ -54,4 +61,10 @@ pub enum RecoveryStep {
     /// Truncates `system.discovery`.
     #[serde(skip)]
     ForgetDiscovery,
+}
+
+impl RecoveryStep {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BadBody> {
+        body::from_bytes(bytes)
+    }
 }

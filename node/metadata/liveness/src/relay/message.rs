@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node_rpc::body::{self, BadBody};
 use serde::{Deserialize, Serialize};
 
 use crate::heartbeat::Heartbeat;
@@ -61,7 +62,17 @@ pub struct RelayResponse {
     pub(crate) misses: Vec<u128>,
 }
 
+impl RelayResponse {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BadBody> {
+        body::from_bytes(bytes)
+    }
+}
+
 impl RelayUpdate {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BadBody> {
+        body::from_bytes(bytes)
+    }
+
     /// How long ago half of the members had no newer schema than the relay, if they had none.
     #[must_use]
     pub fn majority_age(&self) -> Option<Duration> {

@@ -45,7 +45,7 @@ impl MemberSlot {
                 report(Ok(RecoveryStep::Report))
             })
             .with(&verb::GROUP0_RECOVERY, move |request| {
-                respond(body::from_bytes(&request.body))
+                respond(RecoveryStep::from_bytes(&request.body))
             })
     }
 }
@@ -113,7 +113,7 @@ impl Member {
             .peers
             .call(peer, verb, &request, Deadline::after(timeout))
             .await;
-        body::from_bytes(&response.map_err(|error| failed(error.to_string()))?)
+        MemberReport::from_bytes(&response.map_err(|error| failed(error.to_string()))?)
             .map_err(|bad| failed(bad.to_string()))
     }
 

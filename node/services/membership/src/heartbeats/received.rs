@@ -42,7 +42,7 @@ pub struct Heartbeats {
 impl Heartbeats {
     /// Takes the body of a heartbeat. The error is the text for its sender.
     pub fn record(&self, host: HostId, bytes: &[u8], now: Duration) -> Result<(), String> {
-        let heartbeat: Heartbeat = body::from_bytes(bytes).map_err(|bad| bad.to_string())?;
+        let heartbeat = Heartbeat::from_bytes(bytes).map_err(|bad| bad.to_string())?;
         self.renew_lease(host, &heartbeat, now);
         self.change(|monitor| monitor.record(host, heartbeat, now));
         Ok(())
@@ -55,7 +55,7 @@ impl Heartbeats {
         bytes: &[u8],
         now: Duration,
     ) -> Result<Bytes, String> {
-        let update: RelayUpdate = body::from_bytes(bytes).map_err(|bad| bad.to_string())?;
+        let update = RelayUpdate::from_bytes(bytes).map_err(|bad| bad.to_string())?;
         self.renew_lease(relay, &update.heartbeat, now);
         if let Some(age) = update.majority_age() {
             self.schemas.note_majority(relay, now.saturating_sub(age));

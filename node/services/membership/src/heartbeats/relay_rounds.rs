@@ -76,7 +76,7 @@ impl HeartbeatTasks {
     ) -> Option<(HostId, RelayResponse)> {
         let peer = self.address_book.peer(host)?;
         let call = self.peers.call(peer, &verb::RELAY, update, end);
-        let response: RelayResponse = body::from_bytes(&end.run(call).await.ok()?.ok()?).ok()?;
+        let response = RelayResponse::from_bytes(&end.run(call).await.ok()?.ok()?).ok()?;
         if let Some(heartbeat) = response.heartbeat.clone() {
             let now = self.clock.monotonic();
             self.heartbeats.renew_lease(host, &heartbeat, now);
