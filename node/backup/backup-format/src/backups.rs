@@ -7,7 +7,6 @@ use futures_util::TryStreamExt as _;
 use node_repository::{Error, Fault, OBJECT_BYTES_MAX, Repository};
 use node_snapshot::{FormatError, Id, decode_document, encode_document};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use crate::backup_id::BackupId;
 use crate::manifest::{NodeManifest, Part, PartRef, Root, SavedNode, SavedSchema};
@@ -68,13 +67,14 @@ impl Backups {
         retry(|| self.repository.delete(name)).await
     }
 
-    /// Reads a document that must exist.
-    pub async fn read<T: DeserializeOwned>(
+    /// Reads a document that must exist. Each crate that awaits this compiles `decode` again if that is generic.
+    pub async fn read<T>(
         &self,
         name: &str,
         bytes_max: usize,
+        decode: fn(&[u8]) -> Result<T, FormatError>,
     ) -> Result<T, Error> {
-        decode_document(&self.get(name, bytes_max).await?).map_err(|error| {
+        decode(&self.get(name, bytes_max).await?).map_err(|error| {
             let fault = match error {
                 FormatError::Newer(_) => Fault::Unusable,
                 FormatError::Damaged(_) => Fault::Damaged,
@@ -104,7 +104,7 @@ impl Backups {
     /// The root manifest of a complete backup; otherwise the error is [`Fault::Missing`].
     pub async fn root(&self, id: BackupId) -> Result<Root, Error> {
         let name = names::root(id);
-        let root: Root = self.read(&name, ROOT_BYTES_MAX).await?;
+        let root = self.read(&name, ROOT_BYTES_MAX, Root::decode).await?;
         if root.id != id {
             let why = "it is damaged: it is the manifest of another backup";
             return Err(self.repository.error(Fault::Damaged, &name, why));
@@ -125,13 +125,16 @@ impl Backups {
 
     /// The schema, roles and permissions of a backup.
     pub async fn schema(&self, id: BackupId) -> Result<SavedSchema, Error> {
-        self.read(&names::schema(id), OBJECT_BYTES_MAX).await
+        // The crates that await this decode a catalog anyway, so a plain function would add a copy.
+        self.read(&names::schema(id), OBJECT_BYTES_MAX, decode_document)
+            .await
     }
 
     /// The manifest of a node in the backup `id`.
     pub async fn node(&self, id: BackupId, node: &SavedNode) -> Result<NodeManifest, Error> {
         let name = names::node_manifest(node.host, id, node.uploaded.manifest);
-        self.read(&name, node.uploaded.manifest_bytes).await
+        self.read(&name, node.uploaded.manifest_bytes, NodeManifest::decode)
+            .await
     }
 
     /// Writes the manifest of a node under a random number, and returns its length.
@@ -146,7 +149,8 @@ impl Backups {
 
     /// A part of the manifest of a node.
     pub async fn part(&self, host: Id, part: &PartRef) -> Result<Part, Error> {
-        self.read(&names::part(host, part), part.bytes).await
+        self.read(&names::part(host, part), part.bytes, Part::decode)
+            .await
     }
 
     /// Writes a part whose objects are stored, and returns `name` with its length.

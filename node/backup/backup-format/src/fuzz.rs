@@ -11,15 +11,16 @@ use crate::{names, restore};
 /// # Panics
 /// A name that is accepted is not written as it was read.
 pub fn fuzz_manifests(bytes: &[u8]) {
-    if let Ok(root) = serde_json::from_slice::<Root>(bytes) {
+    let text = String::from_utf8_lossy(bytes);
+    if let Ok(root) = serde_json::from_str::<Root>(&text) {
         let _ = (root.bytes(), names::root(root.id));
     }
-    if let Ok(part) = serde_json::from_slice::<Part>(bytes) {
+    if let Ok(part) = serde_json::from_str::<Part>(&text) {
         for extent in part.extents() {
             let _ = (extent.end(), BackupId::of_object(extent.object).to_string());
         }
     }
-    let manifest = serde_json::from_slice::<NodeManifest>(bytes).unwrap_or_default();
+    let manifest = serde_json::from_str::<NodeManifest>(&text).unwrap_or_default();
     for part in manifest.parts {
         let name = names::part(Id(1), &part);
         assert_eq!(
@@ -27,9 +28,8 @@ pub fn fuzz_manifests(bytes: &[u8]) {
             Some(part)
         );
     }
-    let text = String::from_utf8_lossy(bytes);
-    drop(restore::decode::<restore::Request>(&text));
-    drop(restore::decode::<Vec<restore::Status>>(&text));
+    drop(restore::Request::decode(&text));
+    drop(restore::Status::decode_all(&text));
     drop(restore::parse_time(&text).map(restore::time_text));
     let _ = names::parse_part(Id(1), &format!("{}/{text}", names::manifests(Id(1))), 0);
     let _ = names::parse_follows(&format!("{}/{text}", names::CLUSTER));

@@ -1,6 +1,6 @@
 //! The documents of a backup. Field names are file format.
 
-use node_snapshot::{Catalog, Id};
+use node_snapshot::{Catalog, FormatError, Id, decode_document};
 use serde::{Deserialize, Serialize};
 
 use crate::backup_id::BackupId;
@@ -42,6 +42,10 @@ pub struct Root {
 }
 
 impl Root {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
+        decode_document(bytes)
+    }
+
     /// The bytes of its data, with those that it shares with earlier backups.
     #[must_use]
     pub fn bytes(&self) -> u64 {
@@ -126,6 +130,10 @@ pub struct NodeManifest {
 }
 
 impl NodeManifest {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
+        decode_document(bytes)
+    }
+
     /// The parts that may have ranges of a table.
     pub fn parts_of(&self, table: Id) -> impl Iterator<Item = &PartRef> {
         let parts = self.parts.iter();
@@ -166,6 +174,10 @@ pub struct Part {
 }
 
 impl Part {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
+        decode_document(bytes)
+    }
+
     /// The extents of all its ranges.
     pub fn extents(&self) -> impl Iterator<Item = &Extent> {
         self.ranges.iter().flat_map(Range::extents)

@@ -21,6 +21,12 @@ pub struct Request {
     pub action: Action,
 }
 
+impl Request {
+    pub fn decode(text: &str) -> Result<Self, StepError> {
+        decode(text)
+    }
+}
+
 /// What a node does with a location.
 #[derive(Serialize, Deserialize)]
 pub enum Action {
@@ -150,6 +156,12 @@ pub struct Status {
     pub result: Option<Result<Done, Failure>>,
 }
 
+impl Status {
+    pub fn decode_all(text: &str) -> Result<Vec<Self>, StepError> {
+        decode(text)
+    }
+}
+
 /// The result of a task.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Done {
@@ -193,7 +205,7 @@ pub fn encode(value: &impl Serialize) -> String {
     text
 }
 
-/// Reads what [`encode`] wrote.
+/// Reads what [`encode`] wrote. Each crate that calls this compiles the decoder again, so large types have their own.
 ///
 /// # Errors
 /// It is invalid, or of another release.

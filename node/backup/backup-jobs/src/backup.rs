@@ -14,7 +14,7 @@ use node_env::ColdFromIter as _;
 use node_repository::{Fault, OBJECT_BYTES_MAX};
 use node_snapshot::{
     CUT_ATTEMPTS, Catalog, CutScope, CutStep, Description, Id, Manifest, Member, Names, Step,
-    has_replicas,
+    decode_document, has_replicas,
 };
 use serde::de::DeserializeOwned;
 use system_tables::Timestamp;
@@ -113,7 +113,10 @@ async fn read_draft(leader: &Leader<'_>, id: BackupId) -> Result<Draft, Stop> {
     let name = draft_names(leader, id).await?.into_iter().max();
     let name = name
         .ok_or_else(|| Stop::Failed(format!("the location has lost the draft of backup {id}")))?;
-    Ok(leader.backups.read(&name, OBJECT_BYTES_MAX).await?)
+    Ok(leader
+        .backups
+        .read(&name, OBJECT_BYTES_MAX, decode_document)
+        .await?)
 }
 
 async fn clean_up(leader: &Leader<'_>, id: BackupId) -> Result<(), node_repository::Error> {

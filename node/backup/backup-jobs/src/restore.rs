@@ -11,9 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
-use node_backup_format::restore::{
-    Action, Done, Failure, Order, Request, Status, Task, decode, encode,
-};
+use node_backup_format::restore::{Action, Done, Failure, Order, Request, Status, Task, encode};
 use node_backup_format::{Backups, unpin};
 use node_env::Deadline;
 use node_repository::{Access, Fault, Location};
@@ -144,7 +142,7 @@ impl Restores {
             location,
             is_unencrypted,
             action,
-        } = decode(text)?;
+        } = Request::decode(text)?;
         let open = async || {
             let opened = self.node.open_at(&location, Access::Write).await;
             opened.map_err(step_error)

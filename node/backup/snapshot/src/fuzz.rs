@@ -24,11 +24,12 @@ pub fn backup(bytes: &[u8]) {
     let shared = Bytes::copy_from_slice(bytes);
     drop(Message::<LimitedRequest>::decode(shared.clone()));
     drop(decode_document::<Manifest>(bytes));
-    drop(serde_json::from_slice::<LimitedRequest>(bytes));
-    drop(serde_json::from_slice::<Journal>(bytes));
+    let text = String::from_utf8_lossy(bytes);
+    drop(serde_json::from_str::<LimitedRequest>(&text));
+    drop(serde_json::from_str::<Journal>(&text));
     drop(decode_document::<Journal>(bytes));
-    drop(serde_json::from_slice::<Listings>(bytes));
-    let _ = RestoreMarker::split(&String::from_utf8_lossy(bytes));
+    drop(serde_json::from_str::<Listings>(&text));
+    let _ = RestoreMarker::split(&text);
     let columns = ColumnMap {
         numbers: [(0, 2), (1, 0)].into(),
         void: vec![(1, 5)],

@@ -66,6 +66,14 @@ pub struct Request {
     pub step: Step,
 }
 
+impl Request {
+    /// Unlike [`Message::encode`], this is not compiled again in each crate that calls it.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        Message::encode(self, &[])
+    }
+}
+
 /// A [`Request`] with limits. Either decodes as the other, so a release without them ignores them.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct LimitedRequest {
@@ -76,6 +84,14 @@ pub struct LimitedRequest {
     /// What the step does not wait for.
     #[serde(default)]
     pub limits: Limits,
+}
+
+impl LimitedRequest {
+    /// As [`Request::encode`].
+    #[must_use]
+    pub fn encode(&self, chunks: &[Chunk]) -> Bytes {
+        Message::encode(self, chunks)
+    }
 }
 
 /// What a step does not wait for.

@@ -60,7 +60,7 @@ impl AllNodes {
     }
 
     async fn route<T: DeserializeOwned>(&self, request: Request) -> Result<T, AdminError> {
-        let response = step(self.steps.clone(), Message::encode(&request, &[])).await?;
+        let response = step(self.steps.clone(), request.encode()).await?;
         let response = Message::<Result<T, StepError>>::decode(response);
         response.map_err(admin_error)?.value.map_err(admin_error)
     }

@@ -51,7 +51,7 @@ async fn ask(
             ..Limits::default()
         },
     };
-    let response = step(steps.clone(), Message::encode(&request, &[])).await?;
+    let response = step(steps.clone(), request.encode(&[])).await?;
     let response = Message::<Result<Vec<Result<bool, StepError>>, StepError>>::decode(response);
     let (mut is_foreign, mut errors) = (false, Vec::new());
     for result in response.map_err(admin_error)?.value.map_err(admin_error)? {

@@ -85,14 +85,12 @@ pub(crate) fn is_passing(error: &StepError) -> bool {
 }
 
 fn encode(hosts: Vec<Id>, step: Step, limits: Limits, chunks: &[Chunk]) -> Bytes {
-    Message::encode(
-        &LimitedRequest {
-            hosts,
-            step,
-            limits,
-        },
-        chunks,
-    )
+    LimitedRequest {
+        hosts,
+        step,
+        limits,
+    }
+    .encode(chunks)
 }
 
 impl<'c> Cluster<'c> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use node_backup_format::restore::{
-    Action, Done, Failure, Found, Order, Request, Status, Table, Task, decode, encode,
+    Action, Done, Failure, Found, Order, Request, Status, Table, Task, encode,
 };
 use node_env::Deadline;
 use node_repository::Location;
@@ -171,7 +171,7 @@ impl<'d> Dispatch<'d> {
             .on_each_within::<String>(Duration::ZERO, members, step);
         let absent = || StepError::Permanent(format!("node {} is left out", member.address));
         let response = sending.await?.pop().ok_or_else(absent);
-        Ok(response.and_then(|(_, text)| decode(&text?)))
+        Ok(response.and_then(|(_, text)| Status::decode_all(&text?)))
     }
 
     /// Keeps one node busy until all tasks have ended, or that node is of no more use.

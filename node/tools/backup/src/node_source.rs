@@ -44,7 +44,7 @@ pub(crate) async fn ask_for_plan(
     let (step, mut has_waited) = (restore_step(location, Action::Work(order)), false);
     loop {
         let response: String = cluster.step(step.clone()).await?;
-        let status = decode::<Vec<Status>>(&response)?.pop();
+        let status = Status::decode_all(&response)?.pop();
         match status.ok_or("the node has no plan")?.result {
             Some(Ok(Done::Planned(plan))) => return Ok(*plan),
             Some(Err(Failure::Final(why))) => return Err(why),
