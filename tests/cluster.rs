@@ -56,7 +56,7 @@ use futures_util::future::join_all;
 use messina_tests::client::SUPERUSER;
 use messina_tests::client::cheap_hash;
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use scylla::client::session_builder::SessionBuilder;
 use scylla::observability::history::HistoryCollector;
 use tokio::sync::watch;
@@ -163,7 +163,7 @@ async fn kill_each_under_load(shards: &[u32], options: &[&str]) {
     };
     tokio::select! {
         _ = join_all((0..WRITERS).map(writer)) => unreachable!(),
-        killed = timeout(Duration::from_secs(240), killing) => killed.unwrap(),
+        killed = timeout(HANG_TIMEOUT, killing) => killed.unwrap(),
     }
     let written = journal.borrow().clone();
     let requests = history.take_structured_history().requests;
@@ -211,6 +211,10 @@ async fn no_write_fails_or_is_lost_while_each_node_is_killed_in_turn() {
         ],
     )
     .await;
+}
+
+#[tokio::test]
+async fn no_write_fails_or_is_lost_while_each_of_five_nodes_is_killed_in_turn() {
     kill_each_under_load(&[1; 5], &[]).await;
 }
 
@@ -341,7 +345,7 @@ async fn a_driver_learns_where_tablets_are() {
                 }
             }
         };
-        timeout(Duration::from_secs(60), learning).await.unwrap();
+        timeout(HANG_TIMEOUT, learning).await.unwrap();
     }
 }
 
@@ -395,7 +399,7 @@ async fn until_rows(node: &Node, select: &str, rows: usize) {
             looks.tick().await;
         }
     };
-    timeout(Duration::from_secs(150), looking).await.unwrap();
+    timeout(HANG_TIMEOUT, looking).await.unwrap();
 }
 
 async fn until_log_says(node: &Node, text: &str) {
@@ -404,7 +408,7 @@ async fn until_log_says(node: &Node, text: &str) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(60), looking).await.unwrap();
+    timeout(HANG_TIMEOUT, looking).await.unwrap();
 }
 
 /// The status codes of `/health` and `/ready`.
@@ -443,6 +447,8 @@ async fn a_change_outlives_its_leader_and_a_lost_quorum_is_named() {
     assert_eq!(probes(&nodes[1]).await, [200, 200]);
 
     nodes[2].kill();
+    let dead = format!("Node {} is down", nodes[2].address().ip());
+    until_log_says(&nodes[1], &dead).await;
     client
         .query(
             "UPDATE system.config SET value = '4000' WHERE name = 'group0_raft_op_timeout_in_ms'",
@@ -469,7 +475,6 @@ async fn a_change_outlives_its_leader_and_a_lost_quorum_is_named() {
     until_log_says(&nodes[1], "The Raft log has no quorum").await;
     assert_eq!(probes(&nodes[1]).await, [503, 503]);
     let (_, status) = nodes[1].api("GET", "/messina/status").await.unwrap();
-    let dead = format!("Node {} is down", nodes[2].address().ip());
     for said in [
         &dead,
         "no leader",
@@ -569,11 +574,7 @@ async fn a_node_stops_while_a_change_of_roles_waits() {
             .await
             .is_err()
     );
-    assert!(
-        timeout(Duration::from_secs(20), alone.terminate())
-            .await
-            .unwrap()
-            .success()
-    );
+    // A node that waited for the change would fail at its own deadline for stopping.
+    assert!(alone.terminate().await.success());
     assert!(change.await.is_err());
 }

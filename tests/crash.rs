@@ -43,7 +43,10 @@ const SHARDS: [u32; 4] = [1, 3, 3, 1];
 const WRITERS: i32 = 4;
 
 /// Small segments and little memory, so that segments end and memtables are flushed under the writers.
-const ARGUMENTS: [&str; 6] = [
+/// A slow disk must not make a write time out, which would end its writer.
+const ARGUMENTS: [&str; 8] = [
+    "--write-request-timeout-in-ms=20000",
+    "--counter-write-request-timeout-in-ms=20000",
     "--commitlog-segment-size-in-mb",
     "1",
     "--batch-size-fail-threshold-in-kb",

@@ -38,6 +38,9 @@ use script::{Script, Step};
 /// Shards of the node that answers: more than one, so that statements cross shards.
 const SHARDS: u32 = 2;
 
+/// A slow disk must not turn a response into a timeout.
+const WRITE_TIMEOUT: &str = "--write-request-timeout-in-ms=20000";
+
 /// Which answers must be equal in every letter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Strictness {
@@ -285,7 +288,7 @@ async fn check(
 }
 
 async fn start(shards: u32) -> Node {
-    Node::start(program(), shards, &["--backend", "sstable"]).await
+    Node::start(program(), shards, &["--backend", "sstable", WRITE_TIMEOUT]).await
 }
 
 /// Asks a new node for everything once more, in another manner.
@@ -327,7 +330,7 @@ async fn rows_are_the_same_when_they_are_flushed() {
 async fn other_engines_give_the_same_rows_and_warn_of_options(
     #[values("lsm", "fjall", "memory")] engine: &str,
 ) {
-    let node = Node::start(program(), SHARDS, &["--backend", engine]).await;
+    let node = Node::start(program(), SHARDS, &["--backend", engine, WRITE_TIMEOUT]).await;
     run_again(&node, Strictness::OtherEngine, SendMode::Flushed(&node)).await;
     let mut client = node.connect().await;
     let keyspace =

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cql_protocol::Consistency::{One, Quorum};
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
 use tokio::time::{sleep, timeout};
 
@@ -21,7 +22,7 @@ async fn until_says(node: &Node, line: &str, text: &str) -> String {
             said = run(node, line).await.unwrap_or_else(|error| error);
         }
     };
-    let in_time = timeout(Duration::from_secs(90), asking).await;
+    let in_time = timeout(HANG_TIMEOUT, asking).await;
     assert!(in_time.is_ok(), "`{line}` never says {text}: {said}");
     said
 }

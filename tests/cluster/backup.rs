@@ -33,8 +33,10 @@ use std::path::{Path, PathBuf};
 
 use cql_protocol::{Consistency, OutgoingParameters};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
+use node_env::Deadline;
 
+use crate::cluster::storage::until;
 use crate::cluster::{OPTIONS, post, request};
 
 const POINTS: &str = "/v2/error_injection/injection";
@@ -91,21 +93,14 @@ async fn refused(node: &Node, line: &str, why: &str) {
 
 async fn until_hit(node: &Node, point: &str, times: usize) {
     let path = format!("{POINTS}/{point}/enters");
-    while node
-        .api("GET", &path)
-        .await
-        .unwrap()
-        .1
-        .parse::<usize>()
-        .unwrap()
-        < times
-    {
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+    let hits = async || node.api("GET", &path).await.unwrap().1.parse::<usize>();
+    until(async || hits().await.unwrap() >= times).await;
 }
 
 async fn until_built(node: &Node, view: &str) {
+    let deadline = Deadline::after(HANG_TIMEOUT);
     while let Err(why) = node.nodetool(&["viewbuildstatus", view]).await {
+        assert!(!deadline.has_passed(), "{why}");
         assert!(why.contains("has not finished building"), "{why}");
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use cql_types::Consistency::{All, One, Quorum};
 use futures_util::future::{join, join_all};
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::{cluster, post, request, texts};
 
@@ -139,9 +140,10 @@ async fn a_log_is_loaded_again_and_shows_its_size() {
             {
                 break line.to_owned();
             }
+            sleep(Duration::from_millis(50)).await;
         }
     };
-    let line = timeout(Duration::from_secs(60), measured).await.unwrap();
+    let line = timeout(HANG_TIMEOUT, measured).await.unwrap();
     assert!(
         line.contains("table=\"t\"") && !line.ends_with(" 0"),
         "{line}"

@@ -8,7 +8,7 @@ use cql_protocol::Consistency::{All, One, Quorum};
 use cql_protocol::{Event, EventType, TopologyChange};
 use futures_util::future::join_all;
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
@@ -157,10 +157,7 @@ async fn three_nodes_grow_to_five_and_shrink_to_three() {
     journal.during(shrinking).await;
     assert_spread_over(&nodes).await;
     let cleanup = nodes[0].nodetool(&["cleanup", "--global"]);
-    timeout(Duration::from_secs(50), cleanup)
-        .await
-        .unwrap()
-        .unwrap();
+    timeout(HANG_TIMEOUT, cleanup).await.unwrap().unwrap();
     for node in &nodes {
         journal.check_copy(node).await;
     }
@@ -172,7 +169,7 @@ async fn three_nodes_grow_to_five_and_shrink_to_three() {
     let went = [&leaving, &dead].map(|node| (TopologyChange::RemovedNode, node.address()));
     let mut expected = [came, went].concat();
     while !expected.is_empty() {
-        let event = timeout(Duration::from_secs(30), listener.event()).await;
+        let event = timeout(HANG_TIMEOUT, listener.event()).await;
         let event = event.unwrap_or_else(|_| panic!("no events {expected:?}"));
         if let Event::Topology { change, node } = event.unwrap() {
             expected.retain(|one| *one != (change, node));

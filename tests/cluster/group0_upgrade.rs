@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cql_protocol::Consistency;
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
 use tokio::time::{sleep, timeout};
 
@@ -36,7 +37,7 @@ async fn until_log_repeats(node: &Node, text: &str) {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(60), looking).await.unwrap();
+    timeout(HANG_TIMEOUT, looking).await.unwrap();
 }
 
 #[tokio::test]

@@ -3,18 +3,20 @@
 use std::time::Duration;
 
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
+use node_env::Deadline;
 
 use crate::cluster::OPTIONS;
 
 /// The first line of the log that has these words, unless the node stops waiting before.
 async fn line_with(node: &Node, words: &str) -> String {
+    let deadline = Deadline::after(HANG_TIMEOUT);
     loop {
         let log = node.log();
         if let Some(line) = log.lines().find(|line| line.contains(words)) {
             return line.to_owned();
         }
-        assert!(!log.contains("ERROR"), "{log}");
+        assert!(!log.contains("ERROR") && !deadline.has_passed(), "{log}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

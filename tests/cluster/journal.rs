@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cql_protocol::Consistency;
 use futures_util::future::join_all;
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
 use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
@@ -89,7 +90,7 @@ impl Journal {
             self.step(client).await;
         };
         let change = async {
-            let result = timeout(Duration::from_secs(180), change).await;
+            let result = timeout(HANG_TIMEOUT, change).await;
             is_over.set(true);
             result.unwrap()
         };
@@ -141,7 +142,7 @@ impl Journal {
                 sleep(PAUSE).await;
             }
         };
-        if timeout(Duration::from_secs(30), agreeing).await.is_err() {
+        if timeout(HANG_TIMEOUT, agreeing).await.is_err() {
             self.check(node, Consistency::One).await;
         }
     }

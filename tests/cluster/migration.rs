@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use cql_protocol::Consistency::{One, Quorum};
 use futures_util::future::join_all;
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
+use node_env::Deadline;
 use tokio::time::sleep;
 
 use crate::cluster::journal::Journal;
@@ -49,7 +51,9 @@ async fn hits(node: &Node, point: &str) -> usize {
 }
 
 async fn until_hit(node: &Node, point: &str, before: usize) {
+    let deadline = Deadline::after(HANG_TIMEOUT);
     while hits(node, point).await <= before {
+        assert!(!deadline.has_passed(), "{point} is never hit");
         sleep(PAUSE).await;
     }
 }

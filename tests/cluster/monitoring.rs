@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use cql_protocol::{Consistency, OutgoingParameters};
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
+use node_env::Deadline;
 use scylla::client::session_builder::SessionBuilder;
 use scylla::frame::Compression;
 use scylla::statement::batch::Batch;
@@ -23,14 +25,15 @@ pub(crate) async fn eventually<T: std::fmt::Display>(
     fetch: impl AsyncFn() -> T,
     holds: impl Fn(&T) -> bool,
 ) -> T {
-    for _ in 0..600 {
+    let deadline = Deadline::after(HANG_TIMEOUT);
+    loop {
         let found = fetch().await;
         if holds(&found) {
             return found;
         }
+        assert!(!deadline.has_passed(), "{found}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    panic!("{}", fetch().await);
 }
 
 pub(crate) async fn until(node: &Node, path: &str, holds: impl Fn(&Value) -> bool) -> Value {

@@ -7,7 +7,7 @@ use cql_protocol::{Consistency, ErrorCode};
 use messina_tests::client::cheap_hash;
 use messina_tests::client::{Connection, SUPERUSER};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::{cluster, keys, texts, until_log_says, until_rows};
@@ -209,7 +209,7 @@ async fn cql_and_restarts_recover_a_cluster() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(60), noticing).await.unwrap();
+    timeout(HANG_TIMEOUT, noticing).await.unwrap();
     for id in &ids[..2] {
         nodes[2]
             .nodetool(&["removenode", "--force", id])

@@ -2,7 +2,7 @@
 
 use messina_tests::client::{SUPERUSER, cheap_hash};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -100,7 +100,7 @@ async fn options_need_a_known_host_name_and_some_a_login() {
         289 << 20
     );
     let response = tokio::time::timeout(
-        std::time::Duration::from_secs(60),
+        HANG_TIMEOUT,
         status(&node, "POST /messina/backup", &headers),
     );
     assert_eq!(response.await.unwrap(), "413");

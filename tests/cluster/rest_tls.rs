@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use tokio::time::{sleep, timeout};
 
 /// `ca.pem` has signed `plain.pem`, which names 127.0.0.1 and has the key `p256.key`.
@@ -39,7 +39,7 @@ async fn until_ready(node: &Node, flags: &[&str]) {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    if timeout(Duration::from_secs(60), ready).await.is_err() {
+    if timeout(HANG_TIMEOUT, ready).await.is_err() {
         node.nodetool(&arguments).await.unwrap();
     }
 }
@@ -115,7 +115,7 @@ async fn an_optional_port_serves_both_and_a_plain_port_refuses_tls() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(60), counted).await.unwrap();
+    timeout(HANG_TIMEOUT, counted).await.unwrap();
 }
 
 #[tokio::test]

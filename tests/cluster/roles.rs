@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 
 use crate::cluster::recovery::{ENTER, assert_invalid, execute, restart};
 use crate::cluster::{OPTIONS, cluster, texts, until_all_are_up, until_rows};
@@ -183,9 +183,7 @@ async fn the_upgrade_fails_in_time_without_a_quorum_and_ends_with_all_nodes() {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
-    tokio::time::timeout(Duration::from_mins(2), begin)
-        .await
-        .unwrap();
+    tokio::time::timeout(HANG_TIMEOUT, begin).await.unwrap();
     for node in &nodes {
         node.until_api_says(UPGRADE, "\"done\"").await;
         let levels = node

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
+use rstest::rstest;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::OPTIONS;
@@ -79,79 +80,79 @@ pub(crate) async fn until(mut is_so: impl AsyncFnMut() -> bool) {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(Duration::from_secs(120), waiting).await.unwrap();
+    timeout(HANG_TIMEOUT, waiting).await.unwrap();
 }
 
 async fn until_logged(node: &Node, texts: &[&str]) {
     until(async || texts.iter().all(|text| node.log().contains(text))).await;
 }
 
+#[rstest]
 #[tokio::test]
-async fn large_data_is_recorded_with_keys_and_logged_without() {
-    for backend in ["sstable", "lsm", "fjall", "memory"] {
-        let mut node = start(backend).await;
-        set_option(
-            &node,
-            "compaction_collection_elements_count_warning_threshold",
-            "3",
-        )
-        .await;
-        insert(&node, 1, 0, 1_100_000).await;
-        for c in 0..6 {
-            insert(&node, 2, c, 1).await;
-        }
-        execute(
-            &node,
-            "UPDATE k.t SET s = s + {1, 2, 3, 4} WHERE p = 'SECRET' AND n = 3 AND c = 'x'",
-        )
-        .await;
-        flush(&node).await;
-        until(async || select(&node, PARTITIONS).await == ["SECRET:1 1", "SECRET:2 6"]).await;
-        until(async || select(&node, CELLS).await == ["SECRET:1 SECRET0 v 0", "SECRET:3 x s 4"])
-            .await;
-        for kind in ["partition", "rows", "cell", "collection"] {
-            assert_eq!(
-                metric(
-                    &node,
-                    &format!("scylla_database_large_{kind}_exceeding_threshold")
-                )
-                .await,
-                1,
-                "{kind}"
-            );
-        }
-        until_logged(
-            &node,
-            &[
-                "Writing large partition k/t:  (",
-                "Writing large row k/t:  (",
-                "Writing large cell k/t: v (1100000 bytes) to space-",
-                "Writing large collection k/t: s (",
-            ],
-        )
-        .await;
-        assert!(!node.log().contains("SECRET"));
-        if backend != "memory" {
-            assert!(node.terminate().await.success());
-            node.start_again(1).await;
-        }
-        let delete = "DELETE FROM system.large_rows WHERE keyspace_name = 'k' AND table_name = 't'";
-        node.connect().await.query(delete).await.unwrap_err();
-        assert_eq!(select(&node, ROWS).await, ["SECRET:1 SECRET0"]);
-        execute(&node, "ALTER TABLE k.t DROP v").await;
-        until(async || select(&node, PARTITIONS).await == ["SECRET:2 6"]).await;
-        execute(
-            &node,
-            if backend == "lsm" {
-                "TRUNCATE k.t"
-            } else {
-                "DROP TABLE k.t"
-            },
-        )
-        .await;
-        for table in [PARTITIONS, ROWS, CELLS] {
-            until(async || select(&node, table).await.is_empty()).await;
-        }
+async fn large_data_is_recorded_with_keys_and_logged_without(
+    #[values("sstable", "lsm", "fjall", "memory")] backend: &str,
+) {
+    let mut node = start(backend).await;
+    set_option(
+        &node,
+        "compaction_collection_elements_count_warning_threshold",
+        "3",
+    )
+    .await;
+    insert(&node, 1, 0, 1_100_000).await;
+    for c in 0..6 {
+        insert(&node, 2, c, 1).await;
+    }
+    execute(
+        &node,
+        "UPDATE k.t SET s = s + {1, 2, 3, 4} WHERE p = 'SECRET' AND n = 3 AND c = 'x'",
+    )
+    .await;
+    flush(&node).await;
+    until(async || select(&node, PARTITIONS).await == ["SECRET:1 1", "SECRET:2 6"]).await;
+    until(async || select(&node, CELLS).await == ["SECRET:1 SECRET0 v 0", "SECRET:3 x s 4"]).await;
+    for kind in ["partition", "rows", "cell", "collection"] {
+        assert_eq!(
+            metric(
+                &node,
+                &format!("scylla_database_large_{kind}_exceeding_threshold")
+            )
+            .await,
+            1,
+            "{kind}"
+        );
+    }
+    until_logged(
+        &node,
+        &[
+            "Writing large partition k/t:  (",
+            "Writing large row k/t:  (",
+            "Writing large cell k/t: v (1100000 bytes) to space-",
+            "Writing large collection k/t: s (",
+        ],
+    )
+    .await;
+    assert!(!node.log().contains("SECRET"));
+    if backend != "memory" {
+        assert!(node.terminate().await.success());
+        node.start_again(1).await;
+    }
+    let delete = "DELETE FROM system.large_rows WHERE keyspace_name = 'k' AND table_name = 't'";
+    node.connect().await.query(delete).await.unwrap_err();
+    assert_eq!(select(&node, ROWS).await, ["SECRET:1 SECRET0"]);
+    execute(&node, "ALTER TABLE k.t DROP v").await;
+    until(async || select(&node, PARTITIONS).await == ["SECRET:2 6"]).await;
+    execute(
+        &node,
+        if backend == "lsm" {
+            "TRUNCATE k.t"
+        } else {
+            "DROP TABLE k.t"
+        },
+    )
+    .await;
+    for table in [PARTITIONS, ROWS, CELLS] {
+        until(async || select(&node, table).await.is_empty()).await;
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cql_protocol::Consistency::{One, Quorum};
 use futures_util::future::join_all;
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use rustix::process::Signal;
 use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
@@ -194,7 +194,7 @@ async fn a_driver_finds_the_leaders_and_health_names_a_lost_majority() {
             }
         }
     };
-    let steered = tokio::time::timeout(Duration::from_secs(60), steering).await;
+    let steered = tokio::time::timeout(HANG_TIMEOUT, steering).await;
     assert!(steered.is_ok(), "writes still reach followers");
 
     until_metric(&nodes[0], "messina_strong_groups_awake", |awake| awake == 0).await;

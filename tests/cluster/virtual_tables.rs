@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::client::{Connection, one};
 use serde_json::{Value, json};
 use system_tables::{HomeKind, catalog};
@@ -60,7 +61,7 @@ async fn every_declared_table_is_served_from_the_first_connection_of_each_start(
                 }
             }
         };
-        let client = &mut tokio::time::timeout(Duration::from_mins(4), connecting)
+        let client = &mut tokio::time::timeout(HANG_TIMEOUT, connecting)
             .await
             .unwrap();
         let listed = select(

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use tokio::time::{sleep, timeout};
 
 const OLD: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
@@ -58,7 +58,7 @@ async fn until_status_has(node: &Node, wanted: &str) {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    let result = timeout(Duration::from_secs(120), has_it).await;
+    let result = timeout(HANG_TIMEOUT, has_it).await;
     assert!(
         result.is_ok(),
         "the status lacks {wanted:?}\n{}",

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use rustix::process::Signal;
 
 /// What the process ends with when a promise cannot be kept.
@@ -126,6 +126,6 @@ async fn a_node_whose_directory_is_gone_still_stops() {
     create_table(&mut node.connect().await).await;
     // It fails when the engine makes a file meanwhile.
     while std::fs::remove_dir_all(node.workdir()).is_err() {}
-    let stopped = tokio::time::timeout(Duration::from_secs(40), node.terminate()).await;
+    let stopped = tokio::time::timeout(HANG_TIMEOUT, node.terminate()).await;
     assert!(stopped.is_ok());
 }

@@ -7,11 +7,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use messina_tests::client::{ClientError, Connection};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 8;
 const VALUES: usize = 5;
 
@@ -77,7 +76,7 @@ async fn indexes_and_views_survive_kill_9() {
             join_all((0..CLIENTS).map(|client| write(address, client, &done))),
             async {
                 drop(
-                    timeout(TIMEOUT, progress.wait_for(|done| *done >= STEP))
+                    timeout(HANG_TIMEOUT, progress.wait_for(|done| *done >= STEP))
                         .await
                         .unwrap()
                         .unwrap(),
@@ -116,7 +115,7 @@ async fn indexes_and_views_survive_kill_9() {
                 }
             };
             assert!(
-                timeout(TIMEOUT, agreeing).await.is_ok(),
+                timeout(HANG_TIMEOUT, agreeing).await.is_ok(),
                 "{column} differs from a scan in round {round}"
             );
         }

@@ -1,12 +1,11 @@
 //! `kill -9` under conditional writes and counter updates: no acknowledged one is lost, and none is applied twice.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use futures_util::future::join_all;
 use messina_tests::client::{ClientError, Connection};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use rstest::rstest;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -96,10 +95,7 @@ async fn updates_survive_kill_9(#[case] kind: Kind, #[case] sync: &str) {
         let clients =
             (0..CLIENTS).map(|client| count(kind, address, client, numbers[client], &done));
         let (acknowledged, ()) = tokio::join!(join_all(clients), async {
-            let enough = timeout(
-                Duration::from_secs(60),
-                progress.wait_for(|done| *done >= STEP),
-            );
+            let enough = timeout(HANG_TIMEOUT, progress.wait_for(|done| *done >= STEP));
             drop(enough.await.unwrap().unwrap());
             node.kill();
         });

@@ -21,6 +21,7 @@ const CONTROL: &str = "control7mark";
 pub(crate) async fn verbose_node() -> Node {
     let options = [
         HASH,
+        crate::golden::WRITE_TIMEOUT,
         "--log-level=trace",
         "--audit=log,table",
         "--audit-categories=AUTH,DCL,DDL,DML,QUERY,ADMIN,PREPARE,OTHER,ERROR",

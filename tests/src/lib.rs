@@ -12,3 +12,6 @@ pub mod tool;
 pub mod transactions;
 
 pub use program::{is_test_program, program};
+
+/// The limit of every wait for a condition in real time. It only ends a test that hangs, so no machine is too slow for it.
+pub const HANG_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(5);

@@ -6,6 +6,8 @@ use std::time::Duration;
 use tempfile::NamedTempFile;
 use tokio::time::{sleep, timeout};
 
+use crate::HANG_TIMEOUT;
+
 /// Dropping it kills the process, as `kill -9` does.
 pub struct RunningTool {
     process: Child,
@@ -25,7 +27,7 @@ impl RunningTool {
     /// Waits until it has written a text.
     ///
     /// # Panics
-    /// It does not within a minute.
+    /// It does not within [`HANG_TIMEOUT`].
     ///
     /// # Cancel safety
     /// Yes.
@@ -36,7 +38,7 @@ impl RunningTool {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        let found = timeout(Duration::from_secs(60), looking).await;
+        let found = timeout(HANG_TIMEOUT, looking).await;
         assert!(found.is_ok(), "no `{text}` in: {}", said());
     }
 }

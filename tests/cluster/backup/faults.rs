@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_protocol::Consistency::{All, One};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
 use tokio::time::timeout;
 
 use super::{POINTS, count, cql, inject, location, messina, refused, single, until_hit, with_rows};
@@ -36,7 +36,7 @@ pub(super) async fn with_kills(nodes: &mut [Node], line: &str, victims: &[(usize
         }
     };
     let both = async { tokio::join!(async { messina(&contact, line).await.unwrap() }, killing) };
-    timeout(Duration::from_secs(240), both).await.unwrap();
+    timeout(HANG_TIMEOUT, both).await.unwrap();
 }
 
 #[tokio::test]
@@ -127,7 +127,7 @@ async fn with_a_kill_at_each_step(node: &mut Node, line: &str) {
             kills += 1;
         }
     };
-    timeout(Duration::from_secs(240), killing).await.unwrap();
+    timeout(HANG_TIMEOUT, killing).await.unwrap();
     assert!(kills >= 5, "{line}: {kills}");
     node.forget_option(OPTION);
     restart(node, &[]).await;

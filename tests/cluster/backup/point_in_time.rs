@@ -14,6 +14,7 @@ use super::keys::key_file;
 use super::{
     POINTS, assert_duplicate, count, cql, files, inject, messina, refused, single, with_rows,
 };
+use crate::cluster::storage::until;
 use crate::cluster::{OPTIONS, post};
 
 pub(super) const ALLOWED: &str = "--backup-allowed-locations";
@@ -32,13 +33,8 @@ pub(super) fn folder() -> (TempDir, String) {
 pub(super) async fn back_up(node: &Node, location: &str, archives: bool) {
     let path = format!("/messina/backup/schedule?location={location}&archive_writes={archives}");
     post(node, &path).await;
-    loop {
-        let (_, body) = node.api("GET", "/messina/backup/schedule").await.unwrap();
-        if body.contains("snapshot_time") {
-            return;
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
+    let schedule = async || node.api("GET", "/messina/backup/schedule").await.unwrap().1;
+    until(async || schedule().await.contains("snapshot_time")).await;
 }
 
 /// A value of `--at` that is after all writes so far, and before all later ones.

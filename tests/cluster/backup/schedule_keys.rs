@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::Write as _;
 use std::time::Duration;
 
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
 use tokio::time::{sleep, timeout};
 
@@ -42,7 +43,7 @@ async fn save_marker(node: &Node, location: &str, objects: impl Fn() -> Objects)
             sleep(Duration::from_millis(200)).await;
         }
     };
-    timeout(Duration::from_secs(300), waiting).await.unwrap();
+    timeout(HANG_TIMEOUT, waiting).await.unwrap();
     let mut showing = objects();
     showing.retain(|(_, bytes)| String::from_utf8_lossy(bytes).contains(MARKER));
     let shows = |folder: &str| showing.iter().any(|(name, _)| name.contains(folder));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
@@ -24,7 +25,7 @@ pub(super) async fn until_task(
             tasks = serde_json::from_str(&node.api("GET", &path).await.unwrap().1).unwrap();
         }
     };
-    let found = timeout(Duration::from_secs(120), looking).await;
+    let found = timeout(HANG_TIMEOUT, looking).await;
     assert!(found.is_ok(), "{tasks:?}");
     tasks.pop().unwrap()
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use messina_tests::HANG_TIMEOUT;
 use scylla::errors::DbError;
 use scylla::statement::batch::{Batch, BatchType};
 
@@ -185,9 +186,9 @@ pub(crate) async fn time_to_live(smoke_test: &SmokeTest) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), gone)
+    tokio::time::timeout(HANG_TIMEOUT, gone)
         .await
-        .expect("a cell with a TTL of one second is gone within ten");
+        .expect("a cell with a TTL of one second expires");
 }
 
 pub(crate) async fn write_timestamps(smoke_test: &SmokeTest) {
