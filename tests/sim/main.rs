@@ -178,11 +178,3 @@ fn the_same_seed_gives_the_same_result() {
     let trace = |seed| run_scenario_or_panic(ScenarioConfig::new(seed)).trace;
     assert_ne!(trace(3), trace(4));
 }
-
-#[test]
-fn a_batch_right_behind_a_truncation_is_finished() {
-    run_scenario_or_panic(ScenarioConfig {
-        engine: Some(backend_memory::EngineKind::Memory),
-        ..ScenarioConfig::new(599)
-    });
-}

@@ -97,6 +97,30 @@ fn a_replay_leaves_out_what_was_dropped_or_truncated() {
     });
 }
 
+/// The truncation comes from a clock that is ahead, so the entry of the batch looks older.
+#[test]
+fn a_batch_right_behind_a_truncation_is_finished() {
+    run(1, async {
+        let (_network, members) = cluster(1, &["CREATE TABLE k.t (p int PRIMARY KEY)"]).await;
+        let (first, batch) = (&members[0], batch(0, &["k.t"]));
+        first.inject("batch_logged", Action::Fail);
+        for member in &members[1..] {
+            member.machine.sim.clock.jump_wall_micros(500_000);
+            member.node.shared.env.clock.follow_wall();
+        }
+        members[1].request(One, "TRUNCATE k.t").await.unwrap();
+        first.request(Quorum, &batch).await.unwrap_err();
+        let state = first.node.shared.published.load();
+        let truncation = state.truncation(state.schema.table("k", "t").unwrap().id);
+        assert!(first.node.shared.env.clock.newest_time() < truncation);
+        assert_eq!(first.keys("k.t").await.len(), 0);
+        sleep(REPLAYED).await;
+        for member in &members {
+            assert_eq!(member.keys("k.t").await.len(), ROWS);
+        }
+    });
+}
+
 /// The id of a table says nothing of when it was made, if a client has given it.
 #[test]
 fn a_dropped_table_with_an_id_from_the_future_holds_up_no_batch() {

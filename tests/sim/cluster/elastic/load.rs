@@ -122,6 +122,42 @@ fn a_hot_tablet_is_not_sent_home_to_a_shard_without_room() {
     });
 }
 
+/// Otherwise a split could lower the size enough for a merge, which would raise it again.
+#[test]
+fn the_size_of_a_table_with_few_partitions_does_not_depend_on_its_tablets() {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 3, TABLE).await;
+        set_options(&mut cluster, |options| options.balances_by_load = false);
+        let member = cluster.node(1);
+        let table = member.state().schema.table("k", "t").unwrap().id;
+        // A node measures its tables again only after a flush that has written something.
+        let size = async |written: &str| {
+            member.run(All, written).await;
+            for shard in &member.node.shared.requests {
+                shard.flush().await.unwrap();
+            }
+            sleep(3 * SECOND).await;
+            let load = member.node.shared.group0.reports().load.load();
+            load.table_bytes.get(&table).copied().unwrap_or(0)
+        };
+        member
+            .run(One, "CREATE TABLE k.other (p int PRIMARY KEY)")
+            .await;
+        for key in 0..3 {
+            member.insert(All, "k.t", key).await.unwrap();
+        }
+        let before = size("INSERT INTO k.other (p) VALUES (1)").await;
+
+        let split = "ALTER TABLE k.t WITH tablets = {'min_tablet_count': 32}";
+        member.run(One, split).await;
+        until("tablets split", || tablets(&member.state()).len() >= 32).await;
+        cluster.stop_balancer().await;
+        until("tablets rest", || !member.state().tablets.has_transitions()).await;
+        let after = size("INSERT INTO k.other (p) VALUES (2)").await;
+        assert!(before.abs_diff(after) < before / 4, "{before}, {after}");
+    });
+}
+
 #[rstest]
 fn a_huge_partition_gets_a_tablet_of_its_own(
     #[values(EngineKind::Memory, EngineKind::Sstable)] engine: EngineKind,

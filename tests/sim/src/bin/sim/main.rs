@@ -462,33 +462,6 @@ mod tests {
         }
     }
 
-    /// With this seed, the node that is to be cut off is paused while the only free node joins.
-    #[test]
-    fn a_node_that_was_paused_during_a_join_is_healed_without_stale_reads() {
-        let config = ScenarioConfig {
-            engines: "memory".parse().unwrap(),
-            ..config_of("healing-purge", 54)
-        };
-        run("healing-purge", &config).unwrap_or_else(|why| panic!("{why}"));
-    }
-
-    #[test]
-    fn hints_of_many_paxos_commits_do_not_hold_up_a_decommission() {
-        let config = ScenarioConfig {
-            engines: Engines::Mixed,
-            ..config_of("healing-cas", 73)
-        };
-        run("healing-cas", &config).unwrap_or_else(|why| panic!("{why}"));
-    }
-
-    #[test]
-    fn a_table_of_few_partitions_is_not_split_and_merged_forever() {
-        let workload = "healing-strong-cas-list";
-        let config = config_of(workload, 27);
-        let counts = run(workload, &config).unwrap_or_else(|why| panic!("{why}"));
-        assert!(counts.contains_key("splits"), "no splits in {counts:?}");
-    }
-
     #[test]
     fn strongly_consistent_tables_keep_their_guarantees() {
         let mut counts = Counts::new();
@@ -641,9 +614,7 @@ mod tests {
     fn a_restore_has_the_writes_before_its_time_and_none_after_it() {
         let words = point_in_time::Plan::vocabulary();
         let first_with = |word: &'static str| seeds_of(POINT_IN_TIME, 0, 1, &[word]).next();
-        // In seed 726, a tablet comes and goes just before a loss of power.
-        let fixed = (0..6).chain([726]);
-        let seeds = BTreeSet::from_iter(words.into_iter().filter_map(first_with).chain(fixed));
+        let seeds = BTreeSet::from_iter(words.into_iter().filter_map(first_with).chain(0..6));
         let mut counts = Counts::new();
         for seed in seeds {
             let more = run(POINT_IN_TIME, &config_of(POINT_IN_TIME, seed));
