@@ -33,9 +33,6 @@ use writers::{
     BatchWriter, RegisterReader, RegisterWriter, RowWriter, SchemaChanger, create_tables,
 };
 
-/// Rounds unless the environment says otherwise.
-const ROUNDS: u64 = 6;
-
 /// Shards of the rounds in turn.
 const SHARDS: [u32; 4] = [1, 3, 3, 1];
 
@@ -147,7 +144,7 @@ async fn what_was_acknowledged_survives_kill_9_on_fjall() {
 }
 
 async fn survives_kill_9(backend: &str) {
-    let rounds = from_environment("MESSINA_CRASH_ROUNDS", ROUNDS);
+    let rounds = from_environment("MESSINA_CRASH_ROUNDS", test_seeds::by_length(3, 6));
     let seed = from_environment("MESSINA_CRASH_SEED", 1);
     let mut rng = Rng::new(seed);
     let program = program();

@@ -12,11 +12,11 @@ use messina_tests::program;
 use rstest::rstest;
 use serde_json::Value;
 
+use crate::oracle::Schema;
 use crate::oracle::replicator::{Replicator, Row, rows};
 use crate::oracle::server::{Server, Step};
 use crate::oracle::table::{Table, Workload, names};
 use crate::oracle::values::commas;
-use crate::oracle::{Schema, parse_seeds};
 
 const PROGRAMS: usize = 2;
 /// Later writes hide a difference, so the tables are compared after so many.
@@ -33,7 +33,7 @@ const FULL_IMAGES: &str = "'preimage': 'full', 'postimage': true";
 #[tokio::test]
 async fn the_log_rebuilds_its_table(#[case] workload: Workload, #[case] is_strong: bool) {
     let node = Node::start(program(), 2, &["--commitlog-sync", "periodic"]).await;
-    let seeds = std::env::var("MESSINA_CDC_SEEDS").map_or(0..4, |text| parse_seeds(&text).1);
+    let seeds = test_seeds::asked("MESSINA_CDC_SEEDS").unwrap_or(0..test_seeds::by_length(1, 4));
     for seed in seeds {
         check(
             node.address(),

@@ -11,33 +11,32 @@ use std::path::Path;
 use cql_protocol::ErrorCode;
 use messina_tests::client::one;
 use node_env::files::Crash;
+use test_seeds::by_length;
 
 use crate::machine::{Client, Machine, Node, run};
 use crate::scenario::ScenarioConfig;
 use crate::world::Coverage;
-use crate::{run_scenario_or_panic, seeds};
+use crate::{cover, run_scenario_or_panic};
 
 #[test]
 fn nothing_is_lost_silently_when_logs_are_corrupted() {
-    const SEEDS: u64 = 25;
-    let (mut coverage, seeds) = (Coverage::default(), seeds(SEEDS));
-    for seed in seeds.clone() {
+    let mut coverage = Coverage::default();
+    let is_covered = cover(25, |seed| {
         let config = ScenarioConfig {
             corrupts_logs: true,
             ..ScenarioConfig::new(seed)
         };
         coverage += run_scenario_or_panic(config).coverage;
-    }
-    println!("{coverage:?}");
-    if seeds.end - seeds.start >= SEEDS {
         let least = coverage
             .corruptions_reported
             .min(coverage.corruptions_tolerated);
-        assert!(
-            least > 10,
-            "the scenarios exercised too little: {coverage:?}"
-        );
-    }
+        least > by_length(1, 10)
+    });
+    println!("{coverage:?}");
+    assert!(
+        is_covered,
+        "the scenarios exercised too little: {coverage:?}"
+    );
 }
 
 /// Partitions of the table that is damaged.
@@ -136,7 +135,7 @@ async fn run_with_corruption(seed: u64) -> Option<bool> {
 fn a_damaged_value_costs_one_partition_and_stops_nobody() {
     // Most values are those of system tables, so each new one of them changes what a seed hits.
     let (mut seed, mut reported) = (0, 0);
-    while seed < 36 || reported <= 10 {
+    while seed < by_length(0, 36) || reported <= by_length(1, 10) {
         assert!(seed < 72, "{reported} of {seed}");
         reported += u32::from(run(seed, run_with_corruption(seed)) == Some(true));
         seed += 1;

@@ -317,7 +317,7 @@ fn random_reads_give_the_same_pages_without_fast_paths(
     #[case] seeds: std::ops::Range<u64>,
 ) {
     let (mut direct, mut rows) = (0, 0);
-    for seed in seeds {
+    let is_covered = test_seeds::cover((1..).zip(seeds), |(runs, seed)| {
         let (fast, taken) = responses(engine, seed, FastPaths::ENABLED);
         let (general, none) = responses(engine, seed, FastPaths::DISABLED);
         assert_eq!((fast.len(), none), (general.len(), 0));
@@ -326,11 +326,9 @@ fn random_reads_give_the_same_pages_without_fast_paths(
             rows += fast.1.iter().map(|page| page.cells().len()).sum::<usize>();
         }
         direct += taken;
-    }
-    assert!(
-        direct > 20 && rows > 20,
-        "{direct} direct reads, {rows} rows"
-    );
+        runs >= 2 && direct > 20 && rows > 20
+    });
+    assert!(is_covered, "{direct} direct reads, {rows} rows");
 }
 
 /// A node with one partition of so many rows.

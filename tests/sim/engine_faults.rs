@@ -4,9 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use messina_sim::fault_injection::EngineFault::{FailAfter, FailBefore, PanicAfter, PanicBefore};
 use messina_sim::fault_injection::{EngineFault, FaultPlan};
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
+use rstest::rstest;
+use test_seeds::by_length;
 
 use crate::machine::{Client, Machine, Node, run};
 
@@ -121,50 +124,49 @@ async fn run_scenario(fault: EngineFault, first: u64, count: u64) -> bool {
     was_injected
 }
 
-#[test]
-fn an_engine_that_panics_or_fails_at_any_call_loses_nothing() {
-    for fault in EngineFault::ALL {
-        for count in [1, u64::MAX] {
-            let every = crate::number("MESSINA_SIM_EVERY").unwrap_or(CALL_STRIDE);
-            let places = (0..).map(|place| place * every);
-            let places = places.take_while(|first| run(*first, run_scenario(fault, *first, count)));
-            let places = places.count();
-            println!("{fault:?}, {count} times: {places} places");
-            assert!(places > 5, "{fault:?}: the engine is hardly ever called");
-        }
-    }
+#[rstest]
+fn an_engine_that_panics_or_fails_at_any_call_loses_nothing(
+    #[values(PanicBefore, PanicAfter, FailBefore, FailAfter)] fault: EngineFault,
+    #[values(1, u64::MAX)] count: u64,
+) {
+    let every = crate::number("MESSINA_SIM_EVERY").unwrap_or(CALL_STRIDE);
+    let places = (0..).map(|place| place * every);
+    let places = places.take_while(|first| run(*first, run_scenario(fault, *first, count)));
+    let places = places.count();
+    println!("{places} places");
+    assert!(places > 5, "the engine is hardly ever called");
 }
 
-#[test]
-fn a_start_on_a_failing_engine_fails_or_works_and_loses_nothing() {
-    for fault in EngineFault::ALL {
-        for first in 0..20 {
-            run(first, async {
-                let mut machine = Machine::new(first);
-                let fault_plan = Arc::new(FaultPlan::default());
-                machine.fault_plan = Some(Arc::clone(&fault_plan));
-                let node = begin(&mut machine).await;
-                let acknowledged = work(&node).await;
-                assert_eq!(acknowledged.len(), usize::try_from(ROWS).unwrap() - 1);
-                machine.crash(Some(node), Crash::Process, first).await;
-                fault_plan.inject(fault, first, 1);
-                let node = match tokio::time::timeout(TIMEOUT, machine.boot(1)).await {
-                    Ok(booted) => booted.ok(),
-                    Err(_) => panic!("{fault:?} at call {first}: the start hangs"),
-                };
-                machine.crash(node, Crash::Process, first).await;
-                fault_plan.clear();
-                let node = machine.boot(1).await.unwrap();
-                assert!(rows(&node).await.is_superset(&acknowledged));
-                machine.crash(Some(node), Crash::Process, first).await;
-            });
-        }
+#[rstest]
+fn a_start_on_a_failing_engine_fails_or_works_and_loses_nothing(
+    #[values(PanicBefore, PanicAfter, FailBefore, FailAfter)] fault: EngineFault,
+) {
+    for first in (0..20).step_by(by_length(3, 1)) {
+        run(first, async {
+            let mut machine = Machine::new(first);
+            let fault_plan = Arc::new(FaultPlan::default());
+            machine.fault_plan = Some(Arc::clone(&fault_plan));
+            let node = begin(&mut machine).await;
+            let acknowledged = work(&node).await;
+            assert_eq!(acknowledged.len(), usize::try_from(ROWS).unwrap() - 1);
+            machine.crash(Some(node), Crash::Process, first).await;
+            fault_plan.inject(fault, first, 1);
+            let node = match tokio::time::timeout(TIMEOUT, machine.boot(1)).await {
+                Ok(booted) => booted.ok(),
+                Err(_) => panic!("{fault:?} at call {first}: the start hangs"),
+            };
+            machine.crash(node, Crash::Process, first).await;
+            fault_plan.clear();
+            let node = machine.boot(1).await.unwrap();
+            assert!(rows(&node).await.is_superset(&acknowledged));
+            machine.crash(Some(node), Crash::Process, first).await;
+        });
     }
 }
 
 #[test]
 fn an_engine_that_is_slow_at_every_call_loses_nothing() {
-    for seed in 0..5 {
+    for seed in 0..by_length(1, 5) {
         run(seed, async {
             let slow = Duration::from_millis(1)..Duration::from_millis(300);
             let mut machine = Machine::with_delays(

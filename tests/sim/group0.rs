@@ -79,7 +79,7 @@ fn a_truncation_that_a_full_disk_refused_takes_nothing_later() {
 
 #[test]
 fn a_truncation_whose_sync_failed_ends_the_node() {
-    for seed in 0..6 {
+    for seed in crate::seeds(6) {
         run(seed, async {
             let (mut machine, node, mut client) = machine_with_table(seed).await;
             insert(&mut client, 0..30).await;

@@ -10,21 +10,21 @@ use node_env::InjectedBugs;
 use crate::scenario::{ScenarioConfig, run_scenario};
 use crate::world::Workload;
 
-/// Scenarios that may be run until one goes wrong; one in ten or twenty does.
-const SCENARIOS: u64 = 200;
-
 /// Some scenario goes wrong with the config that `breaks` makes, and not otherwise.
-fn some_scenario_fails(config: ScenarioConfig, breaks: impl Fn(ScenarioConfig) -> ScenarioConfig) {
+fn some_scenario_fails(
+    name: &str,
+    config: ScenarioConfig,
+    breaks: impl Fn(ScenarioConfig) -> ScenarioConfig,
+) {
     // The rules of operands have a workload of their own in the `sim` program.
     let config = ScenarioConfig {
         engine: Some(EngineKind::Memory),
         ..config
     };
     let broken = |seed| breaks(ScenarioConfig { seed, ..config });
-    let wrong = (0..SCENARIOS).find_map(|seed| Some((seed, run_scenario(broken(seed)).err()?)));
-    let Some((seed, why)) = wrong else {
-        panic!("{:?} does no harm", broken(0));
-    };
+    let (seed, why) = test_seeds::search(&format!("scenarios {name}"), |seed| {
+        run_scenario(broken(seed)).err()
+    });
     let kept = run_scenario(ScenarioConfig { seed, ..config });
     assert!(kept.is_ok(), "seed {seed} goes wrong anyway");
     println!("with {:?}: {why}", broken(seed));
@@ -38,7 +38,7 @@ fn with_two_merges_at_once_a_scenario_fails() {
         workload: Workload::FlushesDuringGc,
         ..ScenarioConfig::new(0)
     };
-    some_scenario_fails(config, |config| ScenarioConfig {
+    some_scenario_fails("ConcurrentFlushes", config, |config| ScenarioConfig {
         bugs: InjectedBugs::only(node_storage::bugs::ConcurrentFlushes),
         ..config
     });
@@ -50,7 +50,7 @@ fn without_the_purge_watermark_a_scenario_fails() {
         workload: Workload::LateWrites,
         ..ScenarioConfig::new(0)
     };
-    some_scenario_fails(config, |config| ScenarioConfig {
+    some_scenario_fails("IgnorePurgeWatermark", config, |config| ScenarioConfig {
         bugs: InjectedBugs::only(node_storage::bugs::IgnorePurgeWatermark),
         ..config
     });
@@ -59,16 +59,22 @@ fn without_the_purge_watermark_a_scenario_fails() {
 /// A tablet comes to another shard, which answers before it can read what the first one has not flushed.
 #[test]
 fn without_waiting_for_the_shard_before_a_scenario_fails() {
-    some_scenario_fails(ScenarioConfig::new(0), |config| ScenarioConfig {
-        bugs: InjectedBugs::only(node_replica::bugs::SkipMigrationWait),
-        ..config
+    some_scenario_fails("SkipMigrationWait", ScenarioConfig::new(0), |config| {
+        ScenarioConfig {
+            bugs: InjectedBugs::only(node_replica::bugs::SkipMigrationWait),
+            ..config
+        }
     });
 }
 
 #[test]
 fn without_the_clock_jump_timeout_a_scenario_fails() {
-    some_scenario_fails(ScenarioConfig::new(0), |config| ScenarioConfig {
-        clock_jump_timeout: Duration::ZERO,
-        ..config
-    });
+    some_scenario_fails(
+        "without clock_jump_timeout",
+        ScenarioConfig::new(0),
+        |config| ScenarioConfig {
+            clock_jump_timeout: Duration::ZERO,
+            ..config
+        },
+    );
 }

@@ -63,35 +63,51 @@ mod workload;
 mod world;
 mod writes;
 
+use std::ops::Range;
+
+use test_seeds::by_length;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 use scenario::{ScenarioConfig, run_scenario};
 use world::Coverage;
 
-/// Seeds that are run when nothing else is asked for.
+/// Seeds of the crash scenarios in a long test.
 const SEEDS: u64 = 50;
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
-/// The seeds to run: so many, or what is asked for: the one `MESSINA_SIM_SEED`, or `MESSINA_SIM_SEEDS`, as in `3000` or
-/// `1000..2000`.
-fn seeds(count: u64) -> std::ops::Range<u64> {
+/// The one `MESSINA_SIM_SEED`, or `MESSINA_SIM_SEEDS`, as in `3000` or `1000..2000`.
+fn asked_seeds() -> Option<Range<u64>> {
     if let Some(seed) = number("MESSINA_SIM_SEED") {
         let levels = std::env::var("RUST_LOG").unwrap_or_else(|_| "error".to_owned());
         let _by_another_test = tracing_subscriber::registry()
             .with(levels.parse::<Targets>().unwrap())
             .with(tracing_subscriber::fmt::layer().without_time())
             .try_init();
-        return seed..seed + 1;
+        return Some(seed..seed + 1);
     }
-    let Ok(seeds) = std::env::var("MESSINA_SIM_SEEDS") else {
-        return 0..count;
+    test_seeds::asked("MESSINA_SIM_SEEDS")
+}
+
+/// The seeds that are asked for, or so many in a long test, or the first.
+fn seeds(count: u64) -> Range<u64> {
+    asked_seeds().unwrap_or_else(|| 0..by_length(1, count))
+}
+
+/// As [`test_seeds::cover`], for the seeds that are asked for or the first `count`. Fewer than that need not exercise enough.
+#[must_use]
+fn cover(count: u64, mut run: impl FnMut(u64) -> bool) -> bool {
+    let Some(asked) = asked_seeds() else {
+        return test_seeds::cover(0..count, run);
     };
-    let (first, end) = seeds.split_once("..").unwrap_or(("0", &seeds));
-    first.parse().unwrap()..end.parse().unwrap()
+    let mut is_covered = false;
+    for seed in asked.clone() {
+        is_covered = run(seed);
+    }
+    is_covered || asked.end - asked.start < count
 }
 
 fn run_scenario_or_panic(config: ScenarioConfig) -> scenario::ScenarioResult {
@@ -115,19 +131,14 @@ fn run_scenario_or_panic(config: ScenarioConfig) -> scenario::ScenarioResult {
 
 #[test]
 fn nothing_is_lost_in_crash_scenarios() {
-    let seeds = seeds(SEEDS);
     let (mut responses, mut coverage) = (0, Coverage::default());
-    for seed in seeds.clone() {
+    let is_covered = cover(SEEDS, |seed| {
         let scenario_result = run_scenario_or_panic(ScenarioConfig {
             fast_paths: messina_sim::fast_paths::of_seed(seed),
             ..ScenarioConfig::new(seed)
         });
         responses += scenario_result.responses;
         coverage += scenario_result.coverage;
-    }
-    let seeds = seeds.end - seeds.start;
-    println!("{seeds} seeds, {responses} responses, {coverage:?}");
-    if seeds >= SEEDS {
         let Coverage {
             changes_made,
             changes_not_made,
@@ -145,8 +156,6 @@ fn nothing_is_lost_in_crash_scenarios() {
             moves,
             ..
         } = coverage;
-        // Seldom: a node that has decided a change hardly ever dies before it has answered.
-        assert!(changes_made > 0);
         let least = [
             changes_not_made,
             writes_made,
@@ -162,19 +171,23 @@ fn nothing_is_lost_in_crash_scenarios() {
             moves / 10,
             rows / 100,
         ];
-        assert!(
-            least.into_iter().min() >= Some(5),
-            "the scenarios exercised too little: {coverage:?}"
-        );
-    }
+        // Seldom: a node that has decided a change hardly ever dies before it has answered.
+        changes_made >= by_length(0, 1) && least.into_iter().min() >= Some(by_length(1, 5))
+    });
+    println!("{responses} responses, {coverage:?}");
+    assert!(
+        is_covered,
+        "the scenarios exercised too little: {coverage:?}"
+    );
 }
 
 #[test]
 fn the_same_seed_gives_the_same_result() {
-    for seed in [3, 4] {
+    let [first, second] = [3, 4].map(|seed| {
         let config = ScenarioConfig::new(seed);
-        assert_eq!(run_scenario_or_panic(config), run_scenario_or_panic(config));
-    }
-    let trace = |seed| run_scenario_or_panic(ScenarioConfig::new(seed)).trace;
-    assert_ne!(trace(3), trace(4));
+        let result = run_scenario_or_panic(config);
+        assert_eq!(result, run_scenario_or_panic(config));
+        result.trace
+    });
+    assert_ne!(first, second);
 }

@@ -10,6 +10,7 @@ use cql_protocol::ErrorCode;
 use messina_tests::client::one;
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::{Rng, SeededRng, TaskGroup};
+use rstest::rstest;
 
 use crate::actor::{Actor, Faults, Stop};
 use crate::machine::{Machine, Node, run};
@@ -307,30 +308,22 @@ fn change_with_fault(kind: Kind, seed: u64, troubles: &[TransientFault]) {
     });
 }
 
-const KINDS: [Kind; 7] = [
-    Kind::CreateTable,
-    Kind::AddColumn,
-    Kind::DropColumn,
-    Kind::Truncate,
-    Kind::DropTable,
-    Kind::Type,
-    Kind::Keyspace,
-];
-
-#[test]
-fn a_change_whose_sync_fails_is_made_or_not_and_the_node_ends() {
-    let troubles: Vec<TransientFault> = (0..4).map(TransientFault::Sync).collect();
-    for (kind, seed) in KINDS.into_iter().zip(10..) {
-        change_with_fault(kind, seed, &troubles);
-    }
-}
-
-#[test]
-fn a_change_that_a_full_disk_refuses_is_never_made() {
-    let troubles: Vec<TransientFault> = (0..6).map(TransientFault::Full).collect();
-    for (kind, seed) in KINDS.into_iter().zip(20..) {
-        change_with_fault(kind, seed, &troubles);
-    }
+#[rstest]
+#[case::create_table(Kind::CreateTable, 0)]
+#[case::add_column(Kind::AddColumn, 1)]
+#[case::drop_column(Kind::DropColumn, 2)]
+#[case::truncate(Kind::Truncate, 3)]
+#[case::drop_table(Kind::DropTable, 4)]
+#[case::user_type(Kind::Type, 5)]
+#[case::keyspace(Kind::Keyspace, 6)]
+fn a_change_whose_sync_fails_ends_the_node_and_one_that_a_full_disk_refuses_is_never_made(
+    #[case] kind: Kind,
+    #[case] seed: u64,
+) {
+    let failed_syncs = Vec::from_iter((0..4).map(TransientFault::Sync));
+    change_with_fault(kind, 10 + seed, &failed_syncs);
+    let full_disks = Vec::from_iter((0..6).map(TransientFault::Full));
+    change_with_fault(kind, 20 + seed, &full_disks);
 }
 
 /// The wall clock of the machine is set back by an hour while the node is down, again and again.
@@ -395,7 +388,7 @@ fn rejections(responses: &[Result<(), ErrorCode>], code: ErrorCode) -> usize {
 
 #[test]
 fn changes_of_many_connections_are_one_after_another() {
-    for seed in 0..6 {
+    for seed in crate::seeds(6) {
         run(seed, async {
             let mut machine = Machine::new(seed);
             let world: Rc<RefCell<World>> = Rc::default();

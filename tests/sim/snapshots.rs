@@ -56,9 +56,8 @@ fn is_kept(seed: u64, syncs: bool) -> bool {
 
 #[test]
 fn an_automatic_snapshot_survives_a_power_loss_and_frees_its_space_in_time() {
-    assert!((0..4).all(|seed| is_kept(seed, true)));
-    assert!(
-        !(0..20).all(|seed| is_kept(seed, false)),
-        "the sync can be left out"
-    );
+    assert!(crate::seeds(4).all(|seed| is_kept(seed, true)));
+    test_seeds::search("snapshots without their sync", |seed| {
+        (!is_kept(seed, false)).then_some(())
+    });
 }

@@ -16,20 +16,14 @@ use node_storage::{
 use crate::run_scenario_or_panic;
 use crate::scenario::{ScenarioConfig, run_scenario};
 
-/// Scenarios that may be run until one goes wrong.
-const SCENARIOS: u64 = 60;
-
 fn fails_without(point: SyncPoint) {
-    let wrong = (0..SCENARIOS).find_map(|seed| {
+    let (seed, why) = test_seeds::search(&format!("scenarios without {point}"), |seed| {
         let config = ScenarioConfig {
             ignored: Some(point),
             ..ScenarioConfig::new(seed)
         };
-        Some((seed, run_scenario(config).err()?))
+        run_scenario(config).err()
     });
-    let Some((seed, why)) = wrong else {
-        panic!("{point} can be left out without harm");
-    };
     assert!(
         run_scenario(ScenarioConfig::new(seed)).is_ok(),
         "seed {seed} goes wrong anyway"
@@ -73,8 +67,10 @@ fn every_sync_of_a_node_is_known() {
         SyncPoint("storage.statistics"),
     ];
     let known: BTreeSet<&str> = known.iter().map(|point| point.0).collect();
-    let used: BTreeSet<&str> = (0..4)
-        .flat_map(|seed| run_scenario_or_panic(ScenarioConfig::new(seed)).syncs)
-        .collect();
-    assert_eq!(used, known);
+    let mut used = BTreeSet::new();
+    let is_same = test_seeds::cover(0..4, |seed| {
+        used.extend(run_scenario_or_panic(ScenarioConfig::new(seed)).syncs);
+        used == known
+    });
+    assert!(is_same, "{used:?} are used, and {known:?} known");
 }

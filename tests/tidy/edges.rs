@@ -23,6 +23,7 @@ const FOR_TESTS: &[&str] = &[
     "backend-trials",
     "list-append",
     "node-rpc",
+    "test-seeds",
 ];
 
 /// The manifest that `cargo hakari` writes.

@@ -91,8 +91,10 @@ async fn run_scenario(seed: u64) -> usize {
 
 #[test]
 fn nodes_reach_each_other_again() {
-    let failed: usize = crate::seeds(4)
-        .map(|seed| run(seed, run_scenario(seed)))
-        .sum();
-    assert!(failed > 0, "nothing ever went wrong");
+    let mut failed = 0;
+    let has_failed = crate::cover(4, |seed| {
+        failed += run(seed, run_scenario(seed));
+        failed > 0
+    });
+    assert!(has_failed, "nothing ever went wrong");
 }

@@ -89,7 +89,7 @@ fn a_node_that_was_away_hides_nothing() {
 
 #[test]
 fn a_node_that_is_back_is_reached_at_once() {
-    for seed in 0..3 {
+    for seed in crate::seeds(3) {
         run(seed, async {
             let (_network, mut members) =
                 cluster(seed, &["CREATE TABLE k.t (p int PRIMARY KEY)"]).await;

@@ -20,6 +20,7 @@ use node_env::{Deadline, Rng as _, SeededRng, SimMachine};
 use node_repository::{Access, Location, SimFaults, SimStores};
 use node_rpc::simulation::SimNetwork;
 use node_snapshot::{Chunk, Id};
+use test_seeds::by_length;
 use tokio::time::sleep;
 
 use super::{Member, NODES, cluster_with};
@@ -220,7 +221,7 @@ impl Cluster {
 
 #[test]
 fn a_second_backup_reads_and_uploads_only_the_new_pieces() {
-    for seed in 1..=2 {
+    for seed in 1..=by_length(1, 2) {
         run(seed, async move {
             let cluster = Cluster::start(seed).await;
             let first = cluster.first_backup(schedule()).await;
@@ -249,7 +250,8 @@ fn a_second_backup_reads_and_uploads_only_the_new_pieces() {
 
 #[test]
 fn a_backup_goes_on_after_its_leader_or_another_node_has_crashed() {
-    for seed in 1..=4 {
+    // The leader crashes in the seeds above 2.
+    for seed in (1..=4).step_by(by_length(2, 1)) {
         run(seed, async move {
             let mut cluster = Cluster::start(seed).await;
             cluster.slow_down();
@@ -384,7 +386,7 @@ fn a_backup_uploads_again_what_is_missing_or_a_verification_found_damaged() {
 
 #[test]
 fn prunes_leave_the_kept_backups_whole_also_beside_a_backup() {
-    for seed in 1..=3 {
+    for seed in 1..=by_length(1, 3) {
         run(seed, async move {
             let cluster = Cluster::start(seed).await;
             let first = cluster.first_backup(schedule()).await;

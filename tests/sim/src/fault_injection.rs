@@ -25,16 +25,6 @@ pub enum EngineFault {
     FailAfter,
 }
 
-impl EngineFault {
-    /// All of them.
-    pub const ALL: [Self; 4] = [
-        Self::PanicBefore,
-        Self::PanicAfter,
-        Self::FailBefore,
-        Self::FailAfter,
-    ];
-}
-
 /// The fault plan that the engines of a machine share. A new one injects nothing.
 #[derive(Debug, Default)]
 pub struct FaultPlan {

@@ -264,9 +264,8 @@ impl World {
 
 #[test]
 fn each_decided_value_has_read_all_before_it_and_its_proposer_is_told_the_truth() {
-    let seeds = std::env::var("MESSINA_PAXOS_SEEDS").map_or(20, |seeds| seeds.parse().unwrap());
     let (mut applied, mut lost, mut recovered) = (0, 0, 0);
-    for seed in 0..seeds {
+    let is_covered = test_seeds::cover_or_asked("MESSINA_PAXOS_SEEDS", 0..20, |seed| {
         run(async {
             let world = Rc::new(World {
                 acceptors: RefCell::new(
@@ -309,9 +308,10 @@ fn each_decided_value_has_read_all_before_it_and_its_proposer_is_told_the_truth(
             }
             recovered += world.recovered.get();
         });
-    }
+        applied > 0 && lost > 0 && recovered > 0
+    });
     assert!(
-        applied > 0 && lost > 0 && recovered > 0,
+        is_covered,
         "{applied} applied, {lost} lost, {recovered} recovered"
     );
 }

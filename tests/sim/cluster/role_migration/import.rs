@@ -101,7 +101,7 @@ fn all_problems_are_reported_before_anything_changes() {
 /// Statements are the model: what they make of random grants, the import makes of their dump.
 #[test]
 fn a_dump_gives_the_roles_that_it_was_made_of() {
-    for seed in 0..4 {
+    for seed in crate::seeds(4) {
         run(seed, async {
             let (source, target, mut rng) =
                 (new_node().await, new_node().await, SeededRng::new(seed));

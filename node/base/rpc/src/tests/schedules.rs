@@ -12,9 +12,6 @@ use crate::error::{CallError, RemoteError};
 use crate::server::{RequestId, ServerEvent, ServerState};
 use crate::verb::{ECHO, SHARD_ECHO};
 
-/// How many schedules the usual run plays; `MESSINA_RPC_SCHEDULES` asks for more.
-const SCHEDULES: u64 = 2_000;
-
 /// A window for a few calls, so that it is often full.
 const WINDOW: usize = 4_000;
 
@@ -224,9 +221,8 @@ impl Schedule {
 
 #[test]
 fn each_call_is_answered_once_and_in_time() {
-    let asked = std::env::var("MESSINA_RPC_SCHEDULES");
-    let schedules = asked.map_or(SCHEDULES, |count| count.parse().unwrap());
-    for seed in 0..schedules {
+    let asked = test_seeds::asked("MESSINA_RPC_SCHEDULES");
+    for seed in asked.unwrap_or(0..test_seeds::by_length(200, 2_000)) {
         let mut schedule = Schedule::new(seed);
         for _ in 0..schedule.rng.index(400) {
             schedule.step();

@@ -1,16 +1,15 @@
 //! Three and more members under loss, delay, reordering, partitions, crashes and changes of members, from seeds.
 
 use node_env::Rng;
+use test_seeds::by_length;
 
 use super::cluster::World;
 use super::*;
 
-/// How many seeds: the given number, or what `MESSINA_RAFT_SEEDS` says.
-pub(super) fn seeds(usual: u64) -> u64 {
-    let asked = std::env::var("MESSINA_RAFT_SEEDS")
-        .ok()
-        .and_then(|text| text.parse().ok());
-    asked.unwrap_or(usual)
+/// The seeds that `MESSINA_RAFT_SEEDS` asks for, or the first `count`; see [`test_seeds::cover`].
+#[must_use]
+pub(super) fn cover(count: u64, run: impl FnMut(u64) -> bool) -> bool {
+    test_seeds::cover_or_asked("MESSINA_RAFT_SEEDS", 0..count, run)
 }
 
 /// Steps with faults for one seed.
@@ -66,16 +65,14 @@ fn survive(seed: u64) -> World {
 #[test]
 fn three_members_survive() {
     let (mut acknowledged, mut reads) = (0, 0);
-    for seed in 0..seeds(200) {
+    let is_covered = cover(200, |seed| {
         let world = survive(seed);
         acknowledged += world.acknowledged();
         reads += world.reads_done;
-    }
-    // The fire must not be so hot that nothing is tested.
-    assert!(
-        acknowledged > 2_000 && reads > 600,
-        "{acknowledged} {reads}"
-    );
+        // The fire must not be so hot that nothing is tested.
+        acknowledged > by_length(200, 2_000) && reads > by_length(60, 600)
+    });
+    assert!(is_covered, "{acknowledged} {reads}");
 }
 
 #[test]
@@ -88,8 +85,8 @@ fn a_seed_is_a_history() {
 #[test]
 fn changing_members_survive() {
     let mut done = 0;
-    for seed in 1_000..1_000 + seeds(120) {
-        let mut world = World::new(seed, &[1, 2, 3]);
+    let is_covered = cover(120, |seed| {
+        let mut world = World::new(1_000 + seed, &[1, 2, 3]);
         (world.refused_snapshots, world.fetch_time) = (4, 60);
         for id in 4..=5 {
             world.add(id, GroupState::joining());
@@ -118,6 +115,7 @@ fn changing_members_survive() {
         }
         world.must_settle();
         done += world.changes_done;
-    }
-    assert!(done > 100, "{done}");
+        done > by_length(10, 100)
+    });
+    assert!(is_covered, "{done}");
 }

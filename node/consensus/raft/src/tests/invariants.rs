@@ -7,7 +7,7 @@ use node_env::{Rng as _, SeededRng};
 use raft::eraftpb::{Entry, Message, MessageType};
 use rstest::rstest;
 
-use super::faults::seeds;
+use super::faults::cover;
 use super::*;
 use crate::invariants::Watermarks;
 use crate::log::Log;
@@ -144,7 +144,7 @@ fn arbitrary_message(rng: &mut SeededRng, status: &GroupStatus, last_term: u64) 
 #[test]
 fn no_message_reaches_an_assertion() {
     let (mut committed, mut installed) = (0, 0);
-    for seed in 0..seeds(200) {
+    let is_covered = cover(200, |seed| {
         let rng = &mut SeededRng::new(seed);
         let mut driver = Driver::new(Settings::default(), SeededRng::new(seed));
         driver
@@ -190,11 +190,9 @@ fn no_message_reaches_an_assertion() {
                 driver.compact(GROUP, status.applied);
             }
         }
-    }
-    assert!(
-        committed > 100 && installed > 100,
-        "{committed} entries, {installed} snapshots"
-    );
+        committed > 100 && installed > 100
+    });
+    assert!(is_covered, "{committed} entries, {installed} snapshots");
 }
 
 #[rstest]

@@ -21,38 +21,31 @@ use crate::world::World;
 
 const CLIENTS: u64 = 6;
 
-/// Returns how often each kind of event has happened.
-fn simulate(seeds: std::ops::Range<u64>, has_faults: bool) -> BTreeMap<&'static str, u64> {
-    let mut counts = BTreeMap::new();
-    for seed in seeds {
-        run(async {
-            let world = World::start(seed, has_faults);
-            // A recovery may abort a transaction that is only slow.
-            if has_faults {
-                world.spawn(requests::recover_records(Rc::clone(&world)));
-            }
-            join_all((0..CLIENTS).map(|_| clients::run(&world))).await;
-            world.heal().await;
-            assert!(world.is_at_rest(), "seed {seed} leaves locks or records");
-            clients::read_all(&world).await;
-            let history = world.history.take();
-            if let Err(anomaly) = list_append::check(&history) {
-                panic!("seed {seed}: {anomaly:?}");
-            }
-            for (event, count) in world.counts.take() {
-                *counts.entry(event).or_default() += count;
-            }
-            world.stop();
-        });
-    }
-    counts
+/// Adds how often each kind of event has happened.
+fn simulate(seed: u64, has_faults: bool, counts: &mut BTreeMap<&'static str, u64>) {
+    run(async {
+        let world = World::start(seed, has_faults);
+        // A recovery may abort a transaction that is only slow.
+        if has_faults {
+            world.spawn(requests::recover_records(Rc::clone(&world)));
+        }
+        join_all((0..CLIENTS).map(|_| clients::run(&world))).await;
+        world.heal().await;
+        assert!(world.is_at_rest(), "seed {seed} leaves locks or records");
+        clients::read_all(&world).await;
+        let history = world.history.take();
+        if let Err(anomaly) = list_append::check(&history) {
+            panic!("seed {seed}: {anomaly:?}");
+        }
+        for (event, count) in world.counts.take() {
+            *counts.entry(event).or_default() += count;
+        }
+        world.stop();
+    });
 }
 
 #[test]
 fn histories_are_strictly_serializable_under_all_faults() {
-    let seeds = std::env::var("MESSINA_TRANSACTION_SEEDS");
-    let counts = simulate(0..seeds.map_or(150, |seeds| seeds.parse().unwrap()), true);
-    println!("{counts:?}");
     let events = [
         "committed",
         "read",
@@ -61,15 +54,23 @@ fn histories_are_strictly_serializable_under_all_faults() {
         "aborted",
         "unknown",
         "crashed",
+        "forgotten",
+        "split",
+        "merge",
     ];
-    for event in events.into_iter().chain(["forgotten", "split", "merge"]) {
-        assert!(counts.contains_key(event), "no {event} in {counts:?}");
-    }
+    let mut counts = BTreeMap::new();
+    let is_covered = test_seeds::cover_or_asked("MESSINA_TRANSACTION_SEEDS", 0..150, |seed| {
+        simulate(seed, true, &mut counts);
+        events.iter().all(|event| counts.contains_key(event))
+    });
+    println!("{counts:?}");
+    assert!(is_covered, "not all of {events:?} are in {counts:?}");
 }
 
 #[test]
 fn contention_alone_neither_aborts_nor_deadlocks() {
-    let counts = simulate(0..10, false);
+    let mut counts = BTreeMap::new();
+    (0..10).for_each(|seed| simulate(seed, false, &mut counts));
     let events = Vec::from_iter(counts.into_keys());
     assert_eq!(events, ["busy", "committed", "read", "written"]);
 }

@@ -14,11 +14,7 @@ use crate::request::ChangeKind;
 /// Steps of trouble for one seed.
 const STEPS: u64 = 1_200;
 
-/// How many seeds: the given number, or what `MESSINA_GROUP0_SEEDS` says.
-fn seeds(usual: u64) -> u64 {
-    let asked = std::env::var("MESSINA_GROUP0_SEEDS").ok();
-    asked.and_then(|text| text.parse().ok()).unwrap_or(usual)
-}
+const SEEDS_VARIABLE: &str = "MESSINA_GROUP0_SEEDS";
 
 /// What was asked for a table, by places in the list of fates.
 #[derive(Default)]
@@ -222,18 +218,20 @@ fn survive(mut run: FaultRun) -> FaultRun {
 
 #[test]
 fn nodes_agree_under_random_faults() {
-    let (mut done, count) = (0, seeds(12));
-    for seed in 0..count {
+    let (mut done, mut runs) = (0, 0);
+    let is_covered = test_seeds::cover_or_asked(SEEDS_VARIABLE, 0..12, |seed| {
         done += survive(FaultRun::new(seed, InjectedBugs::NONE)).count(&Fate::Done);
-    }
-    // The fire must not be so hot that nothing is tested.
-    assert!(done as u64 > 10 * count, "{done}");
+        runs += 1;
+        // The fire must not be so hot that nothing is tested.
+        done > 10 * runs
+    });
+    assert!(is_covered, "{done}");
 }
 
 /// Of two nodes one votes: it decides its own commands alone, and applies those of the other as any leader does.
 #[test]
 fn a_sole_voter_and_its_learner_change_the_schema_at_once() {
-    for seed in 0..seeds(6) {
+    for seed in test_seeds::asked(SEEDS_VARIABLE).unwrap_or(0..test_seeds::by_length(1, 6)) {
         let mut run = FaultRun::of(2, 4 + seed % 12, seed, InjectedBugs::NONE);
         for _ in 0..STEPS / 4 {
             if run.world.rng.one_in(4) {
@@ -373,9 +371,8 @@ fn lose_snapshot_response(seed: u64, bugs: InjectedBugs) {
 #[case(crate::bugs::AcceptStaleDataDirectory, restore)]
 #[case(crate::bugs::AwaitLostSnapshotResponse, lose_snapshot_response)]
 fn an_injected_bug_is_detected(#[case] bug: InjectedBug, #[case] scenario: fn(u64, InjectedBugs)) {
-    let found = (0..1_000).find(|seed| {
-        scenario(*seed, InjectedBugs::NONE);
-        catch_unwind(|| scenario(*seed, InjectedBugs::only(bug))).is_err()
+    test_seeds::search(&format!("group0 {bug:?}"), |seed| {
+        scenario(seed, InjectedBugs::NONE);
+        catch_unwind(|| scenario(seed, InjectedBugs::only(bug))).err()
     });
-    println!("{bug:?}: {} seeds", found.unwrap() + 1);
 }

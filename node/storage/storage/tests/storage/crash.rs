@@ -10,6 +10,7 @@ use cql_mutation::{Order, PageLimit};
 use node_env::simulation::run;
 use node_env::{InjectedBugs, Keyring, Rng, SeededRng, SyncPoint};
 use node_storage::{LogPosition, PART_BYTES, StorageError, SyncMode};
+use test_seeds::by_length;
 
 use crate::model::{Batch, Col, Write, partition};
 use crate::world::{Instance, World, write_batch};
@@ -373,7 +374,7 @@ impl Scenario {
 
 #[test]
 fn nothing_acknowledged_is_lost() {
-    for seed in 0..60 {
+    for seed in 0..by_length(4, 60) {
         if let Err(what) = run_scenario(ScenarioConfig::new(seed)) {
             panic!("seed {seed}: {what}");
         }
@@ -382,7 +383,7 @@ fn nothing_acknowledged_is_lost() {
 
 #[test]
 fn rows_of_any_size_are_there_in_every_page() {
-    for seed in 200..212 {
+    for seed in 200..by_length(202, 212) {
         if let Err(what) = run_scenario(ScenarioConfig {
             long_values: true,
             part_bytes: PART_BYTES,
@@ -395,7 +396,7 @@ fn rows_of_any_size_are_there_in_every_page() {
 
 #[test]
 fn tombstones_that_go_at_once_leave_nothing_behind() {
-    for seed in 100..130 {
+    for seed in 100..by_length(102, 130) {
         if let Err(what) = run_scenario(ScenarioConfig {
             gc_grace_s: 0,
             late_writes: false,

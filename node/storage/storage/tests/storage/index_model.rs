@@ -336,11 +336,13 @@ async fn check(seed: u64, bugs: InjectedBugs) -> Result<u64, String> {
 
 #[test]
 fn an_index_gives_the_rows_of_a_scan() {
-    let searches = (0..16).map(|seed| {
-        run(check(seed, InjectedBugs::NONE)).unwrap_or_else(|error| panic!("seed {seed}: {error}"))
+    let mut searches = 0;
+    let is_covered = test_seeds::cover(0..16, |seed| {
+        searches += run(check(seed, InjectedBugs::NONE))
+            .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        searches > test_seeds::by_length(100, 500)
     });
-    let searches: u64 = searches.sum();
-    assert!(searches > 500, "only {searches} searches");
+    assert!(is_covered, "only {searches} searches");
 }
 
 #[rstest]
@@ -353,7 +355,9 @@ fn a_broken_index_gives_other_rows(
     )]
     bug: InjectedBug,
 ) {
-    assert!((0..100).any(|seed| run(check(seed, InjectedBugs::only(bug))).is_err()));
+    test_seeds::search(&format!("index_model {bug:?}"), |seed| {
+        run(check(seed, InjectedBugs::only(bug))).err()
+    });
 }
 
 also_on_sstable!(an_index_gives_the_rows_of_a_scan,);

@@ -20,6 +20,7 @@ use node_env::simulation::run;
 use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
 use node_storage::WriteBatch;
 use rstest::rstest;
+use test_seeds::by_length;
 
 use self::history::{Cells, History, MARKER, Write};
 use crate::expiry::pass;
@@ -383,32 +384,31 @@ fn run_trial(seed: u64, bugs: InjectedBugs, coverage: &mut Coverage) -> Result<(
     outcome.unwrap_or_else(|_| Err(format!("seed {seed} is stuck")))
 }
 
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    0..std::env::var("PURGE_MODEL_SEEDS").map_or(default, |seeds| seeds.parse().unwrap())
-}
-
 #[test]
 fn nothing_comes_back_and_nothing_is_lost() {
     let mut coverage = Coverage::default();
-    for seed in seeds(8) {
+    let is_covered = test_seeds::cover_or_asked("PURGE_MODEL_SEEDS", 0..8, |seed| {
         let before = coverage;
         run_trial(seed, InjectedBugs::NONE, &mut coverage).unwrap();
         let has_read = coverage.rows_read_by_flushes > before.rows_read_by_flushes;
         assert_eq!(has_read, seed % 2 == 1, "seed {seed}");
-    }
-    let Coverage {
-        operands,
-        purged_rows,
-        expired_sstables,
-        splits,
-        restarts,
-        ..
-    } = coverage;
-    assert!(operands > 1_000 && purged_rows > 300, "{coverage:?}");
-    assert!(
-        expired_sstables > 0 && splits > 0 && restarts > 0,
-        "{coverage:?}"
-    );
+        let Coverage {
+            operands,
+            purged_rows,
+            expired_sstables,
+            splits,
+            restarts,
+            ..
+        } = coverage;
+        // Only the flushes of odd seeds read rows.
+        seed > 0
+            && operands > by_length(200, 1_000)
+            && purged_rows > by_length(60, 300)
+            && expired_sstables > 0
+            && splits > 0
+            && restarts > 0
+    });
+    assert!(is_covered, "{coverage:?}");
 }
 
 #[rstest]
@@ -418,9 +418,6 @@ fn nothing_comes_back_and_nothing_is_lost() {
 #[case::large_row(node_storage::bugs::OperandOnLargeRow)]
 fn the_model_finds(#[case] bug: InjectedBug) {
     let failure = |seed| run_trial(seed, InjectedBugs::only(bug), &mut Coverage::default()).err();
-    let found = seeds(24).find_map(failure);
-    assert!(
-        found.as_ref().is_some_and(|why| !why.ends_with("is stuck")),
-        "{found:?}"
-    );
+    let (_, why) = test_seeds::search(&format!("purge_model {bug:?}"), failure);
+    assert!(!why.ends_with("is stuck"), "{why}");
 }

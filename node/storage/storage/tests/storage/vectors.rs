@@ -428,22 +428,24 @@ async fn check(seed: u64, bugs: InjectedBugs) -> Result<(u64, usize), String> {
 
 #[test]
 fn a_search_gives_the_rows_that_a_scan_ranks_first() {
-    let runs = Vec::from_iter((0..8).map(|seed| {
-        run(check(seed, InjectedBugs::NONE)).unwrap_or_else(|error| panic!("seed {seed}: {error}"))
-    }));
-    assert!(
-        runs.iter()
-            .filter(|(codes, lists)| *codes > 1_000 && *lists > 1)
-            .count()
-            > 3,
-        "{runs:?}"
-    );
+    let mut runs = Vec::new();
+    let is_covered = test_seeds::cover(0..8, |seed| {
+        let found = run(check(seed, InjectedBugs::NONE));
+        runs.push(found.unwrap_or_else(|error| panic!("seed {seed}: {error}")));
+        let large = runs
+            .iter()
+            .filter(|(codes, lists)| *codes > 1_000 && *lists > 1);
+        large.count() > test_seeds::by_length(0, 3)
+    });
+    assert!(is_covered, "{runs:?}");
 }
 
 #[test]
 fn a_search_that_misses_sealed_memtables_gives_other_rows() {
     let bug = InjectedBugs::only(node_storage::bugs::SearchWithoutSealedMemtables);
-    assert!((0..40).any(|seed| run(check(seed, bug)).is_err()));
+    test_seeds::search("vectors SearchWithoutSealedMemtables", |seed| {
+        run(check(seed, bug)).err()
+    });
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn repair_restores_what_a_damaged_file_held() {
     let mut restored = 0;
     for seed in 0..64 {
         // Which seeds hit the table's rows changes with the layout of the files.
-        if seed >= 4 && restored > 0 {
+        if seed >= test_seeds::by_length(1, 4) && restored > 0 {
             break;
         }
         run(seed, async {

@@ -109,5 +109,7 @@ fn rows_live_until_their_time_and_then_expire(#[values(EVENTUAL, STRONG)] table:
 #[test]
 fn the_model_finds_a_deletion_at_the_current_time() {
     let bugs = InjectedBugs::only(node_expiry::bugs::ExpireAtCurrentTime);
-    assert!((0..10).any(|seed| run(seed, workload(bugs, EVENTUAL, seed)).is_err()));
+    test_seeds::search("row_ttl ExpireAtCurrentTime", |seed| {
+        run(seed, workload(bugs, EVENTUAL, seed)).err()
+    });
 }

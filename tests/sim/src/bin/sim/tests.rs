@@ -1,0 +1,340 @@
+//! Each workload keeps its guarantees, and its seeds exercise what they should.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use rstest::rstest;
+use test_seeds::{by_length, cover};
+
+use super::*;
+use crate::world::{HEALED, STATEMENTS};
+
+type Run = (&'static str, u64);
+
+/// Runs a seed, unless another test has done so: the test of a group of workloads adds up the runs of their own tests.
+fn counts_of(workload: &'static str, seed: u64) -> Counts {
+    static RUNS: Mutex<BTreeMap<Run, Arc<OnceLock<Counts>>>> = Mutex::new(BTreeMap::new());
+    let counts = Arc::clone(RUNS.lock().unwrap().entry((workload, seed)).or_default());
+    let play = || run(workload, &config_of(workload, seed)).unwrap_or_else(|why| panic!("{why}"));
+    counts.get_or_init(play).clone()
+}
+
+/// Runs the workload as its group does.
+fn assert_passes(workload: &'static str, group: impl IntoIterator<Item = Run>) {
+    let runs = group.into_iter().filter(|(name, _)| *name == workload);
+    let mut counts = Counts::new();
+    for (_, seed) in runs.take(by_length(1, usize::MAX)) {
+        add(&mut counts, counts_of(workload, seed));
+    }
+    assert!(counts.values().any(|count| *count > 0), "nothing happened");
+}
+
+/// `is_enough` gets the sums of the runs so far, and their number.
+fn assert_covers(runs: impl IntoIterator<Item = Run>, is_enough: impl Fn(&Counts, u64) -> bool) {
+    let mut counts = Counts::new();
+    let is_covered = cover((1..).zip(runs), |(number, (workload, seed))| {
+        add(&mut counts, counts_of(workload, seed));
+        is_enough(&counts, number)
+    });
+    assert!(is_covered, "the seeds exercised too little: {counts:?}");
+}
+
+fn first_seeds(workload: &'static str, count: u64) -> impl Iterator<Item = Run> {
+    (0..count).map(move |seed| (workload, seed))
+}
+
+fn count(counts: &Counts, what: &str) -> u64 {
+    counts.get(what).copied().unwrap_or(0)
+}
+
+fn has_all(counts: &Counts, events: &[&str]) -> bool {
+    events.iter().all(|what| counts.contains_key(what))
+}
+
+#[rstest]
+fn no_invariant_is_violated(
+    #[values("ddl", "register", "list", "batch", "hints", "truncate", "roles")]
+    workload: &'static str,
+) {
+    assert_covers(first_seeds(workload, 34), |counts, runs| {
+        count(counts, STATEMENTS) > 15 * runs
+    });
+}
+
+#[rstest]
+fn updates_keep_their_guarantees(
+    #[values("cas", "cas-list", "counter", "index", "view")] workload: &'static str,
+) {
+    assert_covers(first_seeds(workload, 12), |counts, runs| {
+        count(counts, STATEMENTS) > 100 * runs
+    });
+}
+
+#[test]
+fn health_tells_the_truth() {
+    assert_covers(first_seeds("health", 6), |counts, _| {
+        count(counts, health::CHECKS) > 10
+    });
+}
+
+fn churn_runs() -> impl Iterator<Item = Run> {
+    CHURN_WORKLOADS.into_iter().zip(0..)
+}
+
+#[rstest]
+fn a_workload_keeps_its_guarantees_while_nodes_come_and_go(
+    #[values(
+        "churn-register",
+        "churn-list",
+        "churn-batch",
+        "churn-hints",
+        "churn-truncate",
+        "churn-purge",
+        "churn-cas",
+        "churn-cas-list",
+        "churn-counter",
+        "churn-index",
+        "churn-view",
+        "churn-repair",
+        "churn-health"
+    )]
+    workload: &'static str,
+) {
+    assert_passes(workload, churn_runs());
+}
+
+#[test]
+fn churn_changes_nodes_factors_and_tablets() {
+    let events = [
+        "joins",
+        "decommissions",
+        "factor changes",
+        "replicas moved",
+        "splits",
+        STATEMENTS,
+    ];
+    assert_covers(churn_runs(), |counts, _| has_all(counts, &events));
+}
+
+const HEALING_RUNS: [Run; 3] = [
+    ("healing-hints", 1),
+    ("healing-counter", 2),
+    ("healing-strong-cas", 3),
+];
+
+#[rstest]
+fn a_workload_keeps_its_guarantees_while_nodes_are_healed(
+    #[values("healing-hints", "healing-counter", "healing-strong-cas")] workload: &'static str,
+) {
+    assert_passes(workload, HEALING_RUNS);
+}
+
+#[test]
+fn nodes_are_healed_and_return() {
+    let events = [HEALED, "returns after a rebuild", STATEMENTS];
+    assert_covers(HEALING_RUNS, |counts, _| has_all(counts, &events));
+}
+
+fn strong_runs() -> impl Iterator<Item = Run> {
+    STRONG_WORKLOADS.into_iter().zip(0..)
+}
+
+#[rstest]
+fn a_strongly_consistent_table_keeps_its_guarantees(
+    #[values(
+        "strong-cas",
+        "strong-cas-list",
+        "strong-counter",
+        "strong-batch",
+        "strong-truncate",
+        "churn-strong-cas",
+        "churn-strong-cas-list",
+        "churn-strong-counter",
+        "churn-strong-batch",
+        "churn-strong-truncate",
+        "strong-health"
+    )]
+    workload: &'static str,
+) {
+    assert_passes(workload, strong_runs());
+}
+
+#[test]
+fn strongly_consistent_tablets_move_split_and_crash() {
+    let events = [
+        "replicas moved",
+        "splits",
+        "tablets copied",
+        "crashes before applying members",
+        STATEMENTS,
+    ];
+    assert_covers(strong_runs(), |counts, _| has_all(counts, &events));
+}
+
+/// The first seed of each kind comes first, so that a short test can leave out the others.
+fn transaction_runs() -> impl Iterator<Item = Run> {
+    let kinds: [(_, _, &[&str]); 4] = [
+        (TRANSACTIONS, 12, &[]),
+        (CHURN_TRANSACTIONS, 2, &[]),
+        // A quarter of the restores only merge a table without transactions.
+        (OPERATIONS_TRANSACTIONS, 2, &["restore"]),
+        (OPERATIONS_TRANSACTIONS, 1, &["recovery"]),
+    ];
+    let mut runs = Vec::from_iter(kinds.into_iter().flat_map(|(workload, seeds, words)| {
+        let runs = seeds_of(workload, 0, seeds, words).map(move |seed| (workload, seed));
+        runs.enumerate()
+    }));
+    runs.sort_by_key(|(place, _)| *place);
+    runs.into_iter().map(|(_, run)| run)
+}
+
+#[rstest]
+fn a_history_of_transactions_is_strictly_serializable(
+    #[values(TRANSACTIONS, CHURN_TRANSACTIONS, OPERATIONS_TRANSACTIONS)] workload: &'static str,
+) {
+    assert_passes(workload, transaction_runs());
+}
+
+#[test]
+fn transactions_of_every_kind_commit_and_are_restored() {
+    let events = [
+        "audits",
+        "conditional batches",
+        "conditional transactions",
+        "restores of transactions",
+        "scans",
+        "unknown outcomes",
+        "writes of users",
+    ];
+    assert_covers(transaction_runs(), |counts, _| {
+        count(counts, messina_tests::transactions::COMMITS) > 100 && has_all(counts, &events)
+    });
+}
+
+fn feed_runs() -> impl Iterator<Item = Run> {
+    (0..4).flat_map(|seed| FEED_WORKLOADS.map(|workload| (workload, seed)))
+}
+
+#[rstest]
+fn a_feed_keeps_its_guarantees(
+    #[values("feed", "strong-feed", "churn-feed", "churn-strong-feed")] workload: &'static str,
+) {
+    assert_passes(workload, feed_runs());
+}
+
+#[test]
+fn feeds_meet_every_kind_of_write_and_of_tablet_change() {
+    let events = [
+        "conditional writes",
+        "failed pages",
+        "images compared",
+        "logged batches",
+        "merges",
+        "replicas moved",
+        "restarts of readers",
+        "splits",
+        "transactions",
+    ];
+    assert_covers(feed_runs(), |counts, _| has_all(counts, &events));
+}
+
+#[test]
+fn replicas_become_equal_and_no_deleted_row_returns() {
+    let events = ["requests after an incremental repair", "purges"];
+    assert_covers(first_seeds("repair", 4), |counts, _| {
+        has_all(counts, &events)
+    });
+}
+
+const RECOVERY_RUNS: [Run; 4] = [
+    ("recovery-survivors", 2),
+    ("recovery-register", 0),
+    ("recovery-cas", 0),
+    ("recovery-strong-cas", 0),
+];
+
+#[rstest]
+fn a_workload_goes_on_after_the_majority_is_lost(
+    #[values(
+        "recovery-survivors",
+        "recovery-register",
+        "recovery-cas",
+        "recovery-strong-cas"
+    )]
+    workload: &'static str,
+) {
+    assert_passes(workload, RECOVERY_RUNS);
+}
+
+#[test]
+fn majorities_are_lost_during_moves() {
+    assert_covers(RECOVERY_RUNS, |counts, _| {
+        counts.contains_key("majorities lost during moves")
+    });
+}
+
+#[rstest]
+#[case::nodes_join("join", 34)]
+#[case::voters_change("voters", 8)]
+fn group0_keeps_its_invariants_under_faults(#[case] workload: &str, #[case] seeds: u64) {
+    for seed in 0..by_length(1, seeds) {
+        run(workload, &ScenarioConfig::new(seed)).unwrap();
+    }
+}
+
+#[test]
+fn rows_equal_a_model_that_purges_nothing() {
+    let events = [
+        "compactions",
+        "crashes in the engine",
+        "index builds",
+        "moves",
+    ];
+    assert_covers(first_seeds(STORAGE, 8), |counts, _| {
+        events.iter().all(|what| count(counts, what) > 0)
+    });
+}
+
+fn first_seed_with(workload: &str, word: &str) -> Option<u64> {
+    seeds_of(workload, 0, 1, &[word]).next()
+}
+
+/// With the seeds that detect the bugs, which must pass without them, this runs every procedure.
+#[rstest]
+fn procedures_lose_only_what_they_may(#[values("restore", "undo", "full-disk")] word: &str) {
+    let counts = counts_of(OPERATIONS, first_seed_with(OPERATIONS, word).unwrap());
+    assert!(counts[STATEMENTS] > 50, "{counts:?}");
+}
+
+#[test]
+fn a_restore_has_the_writes_before_its_time_and_none_after_it() {
+    let words = point_in_time::Plan::vocabulary().into_iter();
+    let with_words = words.filter_map(|word| first_seed_with(POINT_IN_TIME, word));
+    let seeds = BTreeSet::from_iter(with_words.chain(0..6));
+    let runs = seeds.into_iter().map(|seed| (POINT_IN_TIME, seed));
+    assert_covers(runs, |counts, _| {
+        let restored = count(counts, point_in_time::RESTORED);
+        restored > 2 * count(counts, point_in_time::REFUSED)
+            && count(counts, point_in_time::DUE) > 20 * restored
+            && count(counts, point_in_time::EXCLUDED) > 20 * restored
+    });
+}
+
+#[rstest]
+#[case::procedure(OPERATIONS, first_seed_with(OPERATIONS, "restore").unwrap())]
+#[case::point_in_time(POINT_IN_TIME, 0)]
+fn a_seed_of_restores_replays(#[case] workload: &'static str, #[case] seed: u64) {
+    let again = run(workload, &config_of(workload, seed));
+    assert_eq!(again, Ok(counts_of(workload, seed)));
+}
+
+#[rstest]
+fn the_same_seed_gives_the_same_result(
+    #[values("register", STORAGE, TRANSACTIONS)] workload: &str,
+) {
+    let config = ScenarioConfig {
+        engines: Engines::Mixed,
+        ..ScenarioConfig::new(1)
+    };
+    assert_eq!(run(workload, &config), run(workload, &config));
+}
