@@ -117,7 +117,7 @@ slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*
   node/rest/api-types/src/{credentials,reports}.rs node/metadata/cluster/src/restore_marker.rs 'node/*/src/'{engine/compression,format,fuzz,message}'*'
 slow_check console tests/console node/rest node/server/packaging/{monitoring,python} \
   node/services/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
-slow_check s3 tests/s3 Cargo.lock node/tools/backup node/backup node/metadata/cluster/src/{hex_id,restore_marker}.rs \
+slow_check s3 tests/{s3,run_nodes.py} node/server/packaging/python Cargo.lock node/tools/backup node/backup node/metadata/cluster/src/{hex_id,restore_marker}.rs \
   tests/cluster/backup/random_times.rs node/tools/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
   cannot_run s3 'neither micromamba nor SeaweedFS is installed'

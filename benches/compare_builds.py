@@ -14,13 +14,14 @@ import socket
 import ssl
 import struct
 import tempfile
-import time
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness import machine, markdown
-from harness.process import BenchmarkError, Child, exit_with, progress, run, spawn
+from harness.process import BenchmarkError, Child, exit_with, progress, spawn_node
+from messina import Node
+from messina.node import start_all
 from versus import procfs
 from versus.cql import ERROR, HEADER, QUERY, QUORUM, STARTUP
 
@@ -38,7 +39,7 @@ class Case:
     name: str
     nodes: int = 1
     shards: int = 1
-    flags: Sequence[str] = ()
+    options: Mapping[str, object] = field(default_factory=dict)
     keyspace_options: str = ""
     has_tls: bool = False
     is_flushed: bool = False
@@ -48,10 +49,10 @@ CASES = [
     Case("plain"),
     # Half of the requests belong to the other shard.
     Case("two shards", shards=2),
-    Case("TLS", flags=["--client-encryption-options", TLS], has_tls=True),
+    Case("TLS", options={"client_encryption_options": TLS}, has_tls=True),
     Case("strongly consistent", nodes=3, keyspace_options=" AND consistency = 'global'"),
     # Little memory and a flush before the reads, so that the engine does its part.
-    Case("fjall", flags=["--backend=fjall", "--memory=128MB"], is_flushed=True),
+    Case("fjall", options={"backend": "fjall", "memory": "128MB"}, is_flushed=True),
 ]
 
 
@@ -97,17 +98,12 @@ def sized(value: bytes) -> bytes:
 
 @dataclass(frozen=True)
 class Cluster:
-    binary: Path
-    addresses: list[str]
-    nodes: list[Child]
+    first: Node
+    children: list[Child]
     connection: Connection
 
     def cpu_s(self) -> float:
-        return procfs.usage([node.process.pid for node in self.nodes]).cpu_s
-
-
-def nodetool(binary: Path, address: str, command: str) -> str:
-    return run("nodetool", [binary, "nodetool", "--host", address, command], Path(), TIMEOUT_S)
+        return procfs.usage([child.process.pid for child in self.children]).cpu_s
 
 
 @contextlib.contextmanager
@@ -115,20 +111,10 @@ def start(binary: Path, case: Case, first: int) -> Iterator[Cluster]:
     addresses = [f"127.0.47.{first + node}" for node in range(case.nodes)]
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="messina-bench-")))
-        nodes = []
-        for address in addresses:
-            command: list[str | Path] = [binary, f"--smp={case.shards}", *case.flags]
-            command += ["--commitlog-sync=periodic"]
-            command += [f"--{role}-address={address}" for role in ("listen", "rpc", "api")]
-            command += [f"--workdir={address}", f"--seeds={addresses[0]}", "--prometheus-port=0"]
-            nodes.append(stack.enter_context(spawn("messina", command, folder)))
-        deadline = time.monotonic() + TIMEOUT_S
-        while not all(is_ready(binary, address, case.nodes) for address in addresses):
-            for node in nodes:
-                node.check_alive()
-            if time.monotonic() > deadline:
-                raise nodes[0].error(f"was not ready within {TIMEOUT_S} s")
-            time.sleep(0.1)
+        options = {"smp": case.shards, "commitlog_sync": "periodic", "seeds": addresses[0], **case.options}
+        nodes = [Node(binary, folder, each, {"prometheus_port": 0}, options) for each in addresses]
+        children = [stack.enter_context(spawn_node("messina", node)) for node in nodes]
+        start_all(nodes, TIMEOUT_S)
         connection = Connection(addresses[0], case.has_tls)
         connection.query(
             "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', "
@@ -137,15 +123,7 @@ def start(binary: Path, case: Case, first: int) -> Iterator[Cluster]:
         connection.query(
             "CREATE TABLE k.t (key blob PRIMARY KEY, c0 blob, c1 blob, c2 blob, c3 blob, c4 blob)"
         )
-        yield Cluster(binary, addresses, nodes, connection)
-
-
-def is_ready(binary: Path, address: str, nodes: int) -> bool:
-    try:
-        nodetool(binary, address, "ready")
-        return nodetool(binary, address, "status").count("\nUN") == nodes
-    except BenchmarkError:
-        return False
+        yield Cluster(nodes[0], children, connection)
 
 
 def measure(clusters: Sequence[Cluster], text: str, requests: int, in_flight: int) -> list[float]:
@@ -176,7 +154,7 @@ def compare(case: Case, baseline: Path, binary: Path, requests: int, in_flight: 
         writes = measure(clusters, insert, requests, in_flight)
         if case.is_flushed:
             for cluster in clusters:
-                nodetool(cluster.binary, cluster.addresses[0], "flush")
+                cluster.first.nodetool("flush")
         reads = measure(clusters, "SELECT * FROM k.t WHERE key = ?", requests, in_flight)
     return [case.name, *(f"{new:.2f} / {old:.2f}: {new / old:.2f}" for old, new in (writes, reads))]
 

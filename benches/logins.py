@@ -8,7 +8,6 @@ those of the tests, on this machine; their CPU is not counted. The issuer needs 
 import argparse
 import contextlib
 import importlib
-import json
 import socket
 import statistics
 import struct
@@ -20,7 +19,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness import markdown
-from harness.process import BenchmarkError, exit_with, progress, spawn
+from harness.process import BenchmarkError, exit_with, progress, spawn_node
+from messina import Node
 from versus import procfs
 from versus.cql import ERROR, HEADER, QUERY, STARTUP, TIMEOUT_S
 
@@ -80,10 +80,8 @@ class Server:
 @contextlib.contextmanager
 def node(binary: Path, options: Mapping[str, object]) -> Iterator[Server]:
     with tempfile.TemporaryDirectory() as folder:
-        own = {"listen_address": HOST, "rpc_address": HOST, "api_port": 0, "prometheus_port": 0}
-        file = Path(folder) / "options.yaml"
-        file.write_text(json.dumps({**options, **own, "smp": 1, "memory": "256MB"}))
-        with spawn("messina", [binary.resolve(), "--options-file", file], Path(folder)) as child:
+        ports, own = {"api_port": 0, "prometheus_port": 0}, {**options, "smp": 1, "memory": "256MB"}
+        with spawn_node("messina", Node(binary.resolve(), Path(folder), HOST, ports, own)) as child:
             server, end = Server(HOST, PORT, child.process.pid), time.monotonic() + TIMEOUT_S
             while time.monotonic() < end:
                 child.check_alive()

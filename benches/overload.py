@@ -16,11 +16,13 @@ import socket
 import ssl
 import statistics
 import struct
-import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
+
+from harness.process import spawn_node
+from messina import Node
 
 ADDRESS = ("127.0.9.1", 9042)
 TESTDATA = Path(__file__).resolve().parent.parent / "node/base/rpc/testdata"
@@ -60,21 +62,21 @@ async def log_in(role):
 
 
 @contextlib.asynccontextmanager
-async def node(*options):
+async def node(shards):
     """One with a table, and the roles `low` and `high`; gives its folder in /proc."""
+    binary = Path(sys.argv[1]).resolve()
     tls = f"{{enabled: true, optional: true, certificate: {TESTDATA}/node.pem, keyfile: {TESTDATA}/node.key}}"
     with tempfile.TemporaryDirectory() as folder:
-        command = [sys.argv[1], "--workdir", folder, "--memory=256MB", "--log-level=error", *options]
-        command += ["--listen-address", ADDRESS[0], "--rpc-address", ADDRESS[0], "--commitlog-sync=periodic"]
-        command += ["--authenticator=PasswordAuthenticator", "--client-encryption-options", tls]
-        with subprocess.Popen(command) as process:
+        options = {"smp": shards, "memory": "256MB", "log_level": "error", "commitlog_sync": "periodic"}
+        options |= {"authenticator": "PasswordAuthenticator", "client_encryption_options": tls}
+        with spawn_node("messina", Node(binary, Path(folder), ADDRESS[0], {}, options)) as child:
             try:
-                while socket.socket().connect_ex(ADDRESS) and process.poll() is None:
+                while socket.socket().connect_ex(ADDRESS) and child.process.poll() is None:
                     await asyncio.sleep(0.01)
                 await fill()
-                yield Path(f"/proc/{process.pid}")
+                yield Path(f"/proc/{child.process.pid}")
             finally:
-                process.kill()
+                sys.stderr.write(child.output())
 
 
 async def fill():
@@ -126,7 +128,7 @@ async def beginnings():
     with contextlib.suppress(ssl.SSLWantReadError):
         ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), sent, server_hostname="node").do_handshake()
     whole = [sent.read(), HELLO + frame(AUTH_RESPONSE, counted(b"\0low\0wrong"))]
-    async with node("--smp=2") as process:
+    async with node(2) as process:
         for count in [0, 10_000, 100_000]:
             for number in range(count):
                 data = bytearray(whole[number % 2])
@@ -156,7 +158,7 @@ async def logins():
         os.nice(10)
         await asyncio.gather(*(work() for _ in range(parallel)))
 
-    async with node("--smp=1"):
+    async with node(1):
         reader, writer = await log_in("high")
         for parallel, work in [(0, crowd), (50, crowd), (8, changes)] * 3:
             process, times = multiprocessing.get_context("fork").Process(target=lambda: asyncio.run(others(parallel, work))), []
@@ -174,14 +176,14 @@ async def logins():
 
 async def shares():
     for shards, lows, highs, window in [(1, 1, 1, 256), (1, 16, 2, 64), (1, 32, 32, 1), (2, 4, 4, 128)]:
-        async with node(f"--smp={shards}"):
+        async with node(shards):
             low, high = await goodput([("low", lows, window), ("high", highs, window)])
             print(f"{shards} shards, {lows} and {highs} connections × {window}: {low} and {high} a second, 1:{high / max(low, 1):.1f}")
 
 
 async def overload():
     for connections, window in [(1, 16), (4, 64), (40, 64), (100, 256)]:
-        async with node("--smp=1") as process:
+        async with node(1) as process:
             [good] = await goodput([("high", connections, window)])
             print(f"{connections * window} under way: {good} a second, {megabytes(process, 'VmHWM')} MB at most")
 

@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn
 
+from messina import Node, NodeError
+
 Command = Sequence[str | Path]
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -89,6 +91,15 @@ def spawn(
                 process.wait(60)
 
 
+@contextlib.contextmanager
+def spawn_node(name: str, node: Node) -> Iterator[Child]:
+    """Starts a node without waiting for it, and kills it when the block ends."""
+    try:
+        yield Child(name, node.spawn(), node.log_file)
+    finally:
+        node.kill()
+
+
 def run(
     name: str, command: Command, cwd: Path, timeout_s: float, env: Mapping[str, str] | None = None
 ) -> str:
@@ -120,6 +131,6 @@ def exit_with(main: Callable[[], int]) -> NoReturn:
         signal.signal(each, unwind)
     try:
         sys.exit(main())
-    except (BenchmarkError, OSError) as error:
+    except (BenchmarkError, NodeError, OSError) as error:
         progress(f"error: {error}")
         sys.exit(2)

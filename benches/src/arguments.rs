@@ -86,11 +86,14 @@ impl Arguments {
     /// The server to start: `--program`, or `messina` beside this benchmark.
     ///
     /// # Errors
-    /// The path of this executable is unknown.
+    /// There is no such file.
     pub fn program(&self) -> BenchResult<PathBuf> {
-        match self.optional("program") {
-            Some(program) => Ok(program),
-            None => Ok(std::env::current_exe()?.with_file_name("messina")),
-        }
+        let program: PathBuf = match self.optional("program") {
+            Some(program) => program,
+            None => std::env::current_exe()?.with_file_name("messina"),
+        };
+        // A node runs in its own directory, where a relative path would mean another file.
+        let missing = |error| format!("{}: {error}; build it first", program.display());
+        Ok(program.canonicalize().map_err(missing)?)
     }
 }

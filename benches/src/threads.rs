@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use crate::BenchResult;
-use crate::process::Usage;
+use crate::usage::Usage;
 
 /// The threads that share a name.
 #[derive(Clone, Copy, Debug, Default)]

@@ -66,18 +66,16 @@ async fn a_node_names_its_commit_and_keeps_bare_versions_bare() {
     );
 }
 
-#[test]
-fn warnings_follow_the_version_and_spare_the_variable_of_the_build() {
+#[tokio::test]
+async fn warnings_follow_the_version_and_spare_the_variable_of_the_build() {
     // The node logs its first lines, and exits because its port is taken.
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
-    let folder = tempfile::tempdir().unwrap();
-    let output = Command::new(program())
-        .args(["--native-transport-port", &port])
-        .envs([("MESSINA_COMMIT", "abc1234"), ("MESSINA_API_PROT", "1")])
-        .current_dir(folder.path())
-        .output();
-    let log = String::from_utf8(output.unwrap().stderr).unwrap();
+    let mut node = Node::new(program(), &["--native-transport-port", &port]);
+    node.set_variable("MESSINA_COMMIT", "abc1234");
+    node.set_variable("MESSINA_API_PROT", "1");
+    assert!(!node.start_until_exit(1).await.success());
+    let log = node.log();
     let (first, rest) = log.split_once('\n').unwrap();
     assert!(first.contains(&format!("Messina {VERSION} (")), "{log}");
     assert!(rest.contains("MESSINA_API_PROT"), "{log}");

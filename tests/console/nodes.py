@@ -6,7 +6,6 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
-from unittest import mock
 from urllib.request import Request, urlopen
 
 import messina
@@ -22,12 +21,8 @@ OPTIONS = {
 }
 
 
-@contextmanager
 def start(nodes, program=None, **options):
-    with mock.patch("messina.cluster.installed_binary", return_value=program or Path(os.environ["NODE_BINARY"])):
-        cluster = messina.Cluster(nodes, OPTIONS | options, TIMEOUT)
-    with cluster:
-        yield cluster
+    return messina.Cluster(nodes, OPTIONS | options, TIMEOUT, binary=program or Path(os.environ["NODE_BINARY"]))
 
 
 class RetryUnavailable(RetryPolicy):

@@ -1,4 +1,4 @@
-//! A real node as a process of its own, for tests: start, kill, start again, look at its log.
+//! A real node as a process of its own, for tests and benchmarks: start, kill, start again, look at its log.
 //!
 //! ```text
 //!  Node::start(program, shards) ─► process on 127.0.0.1 and free ports, in a folder of its own
@@ -53,6 +53,8 @@ const OUR_ENVIRONMENT: [&str; 7] = [
 /// How often another port is tried when another process took the free one.
 const STARTS_MAX: usize = 4;
 
+const LOG: &str = "node.log";
+
 /// Bytes of the log that a failing test shows.
 const SHOWN_LOG: usize = 16 << 10;
 
@@ -62,10 +64,11 @@ pub struct Node {
     program: PathBuf,
     folder: TempDir,
     arguments: Vec<String>,
+    environment: Vec<(String, String)>,
     ip: Ipv4Addr,
     ports: Ports,
     process: Option<Child>,
-    /// Where standard output and error go.
+    /// Where standard error goes.
     log: PathBuf,
 }
 
@@ -109,7 +112,7 @@ enum Started {
 impl Node {
     /// Starts a node on an empty folder and waits until it answers.
     ///
-    /// `arguments` are added to those for folder, ports and shards.
+    /// `arguments` are added to those for folder, ports and shards, and replace the ones that they repeat.
     ///
     /// # Panics
     /// The node does not start; its log is in the message.
@@ -117,7 +120,7 @@ impl Node {
     /// # Cancel safety
     /// Cancelling kills the process.
     pub async fn start(program: impl AsRef<Path>, shards: u32, arguments: &[&str]) -> Self {
-        Self::start_logging_to("node.log", program, shards, arguments).await
+        Self::start_logging_to(LOG, program, shards, arguments).await
     }
 
     /// As [`Node::start`], with another file for the log; a relative path is one in the node's folder.
@@ -133,7 +136,8 @@ impl Node {
         shards: u32,
         arguments: &[&str],
     ) -> Self {
-        let mut node = Self::new(log.as_ref(), program.as_ref(), arguments);
+        let mut node = Self::new(program, arguments);
+        node.log = node.folder.path().join(log);
         node.start_again(shards).await;
         node
     }
@@ -150,7 +154,7 @@ impl Node {
         program: impl AsRef<Path>,
         shards: u32,
     ) -> Self {
-        let mut node = Self::new("node.log".as_ref(), program.as_ref(), &[]);
+        let mut node = Self::new(program, &[]);
         prepare(&node.workdir());
         node.start_again(shards).await;
         node
@@ -184,18 +188,27 @@ impl Node {
         shards: &[u32],
         arguments: &[&str],
     ) -> Vec<Self> {
-        let [a, b, ..] = RandomState::new()
-            .hash_one(std::process::id())
-            .to_le_bytes();
-        let ip = |number| Ipv4Addr::new(127, a | 1, b, number);
-        let (ports, mut nodes) = (Ports::free(), Vec::new());
+        let mut nodes: Vec<Self> = Vec::new();
         for (number, shards) in (1..).zip(shards) {
-            let mut node = Self::member(program.as_ref(), arguments, ports, ip(number), ip(1));
+            let mut node = match nodes.first() {
+                Some(seed) => seed.new_peer(number, arguments),
+                None => Self::new_seed(program.as_ref(), arguments),
+            };
             prepare(number, &node.workdir());
             node.start_again(*shards).await;
             nodes.push(node);
         }
         nodes
+    }
+
+    /// The first node of a cluster, not started yet, on a loopback address that no other cluster has.
+    #[must_use]
+    pub fn new_seed(program: &Path, arguments: &[&str]) -> Self {
+        let [a, b, ..] = RandomState::new()
+            .hash_one(std::process::id())
+            .to_le_bytes();
+        let ip = Ipv4Addr::new(127, a | 1, b, 1);
+        Self::member(program, arguments, Ports::free(), ip, ip)
     }
 
     /// A node for this one's cluster that is not started yet. This one is its seed, and `number` the last byte of its address.
@@ -213,7 +226,7 @@ impl Node {
         ip: Ipv4Addr,
         seed: Ipv4Addr,
     ) -> Self {
-        let mut node = Self::new("node.log".as_ref(), program, arguments);
+        let mut node = Self::new(program, arguments);
         (node.ip, node.ports) = (ip, ports);
         for (flag, ip) in [
             ("--listen-address", ip),
@@ -225,16 +238,22 @@ impl Node {
         node
     }
 
-    fn new(log: &Path, program: &Path, arguments: &[&str]) -> Self {
+    /// A single node that is not started yet.
+    ///
+    /// # Panics
+    /// Its folder cannot be created.
+    #[must_use]
+    pub fn new(program: impl AsRef<Path>, arguments: &[&str]) -> Self {
         let folder = tempfile::Builder::new()
             .prefix("messina-test-")
             .tempdir()
             .unwrap_or_else(|error| panic!("no folder for a node: {error}"));
         Self {
-            program: program.to_owned(),
-            log: folder.path().join(log),
+            program: program.as_ref().to_owned(),
+            log: folder.path().join(LOG),
             folder,
             arguments: arguments.iter().map(|each| (*each).to_owned()).collect(),
+            environment: Vec::new(),
             ip: Ipv4Addr::LOCALHOST,
             ports: Ports::free(),
             process: None,
@@ -249,9 +268,8 @@ impl Node {
     /// # Cancel safety
     /// Cancelling leaves the process running until the node is dropped.
     pub async fn start_again(&mut self, shards: u32) {
-        assert!(self.process.is_none(), "the node runs already");
         for _ in 0..STARTS_MAX {
-            self.spawn(shards);
+            self.spawn(Some(shards));
             match self.ready().await {
                 Started::Ready => return,
                 Started::PortTaken => self.ports = Ports::free(),
@@ -263,6 +281,11 @@ impl Node {
     /// Runs another program from the next start on.
     pub fn set_program(&mut self, program: impl AsRef<Path>) {
         program.as_ref().clone_into(&mut self.program);
+    }
+
+    /// Sets an environment variable from the next start on.
+    pub fn set_variable(&mut self, name: &str, value: &str) {
+        self.environment.push((name.to_owned(), value.to_owned()));
     }
 
     /// Leaves an option out from the next start on.
@@ -277,10 +300,9 @@ impl Node {
     /// # Panics
     /// It runs already.
     pub fn begin_start(&mut self, shards: u32, more: &[&str]) {
-        assert!(self.process.is_none(), "the node runs already");
         self.arguments
             .extend(more.iter().map(|each| (*each).to_owned()));
-        self.spawn(shards);
+        self.spawn(Some(shards));
     }
 
     /// Starts the node and kills it while it is starting.
@@ -291,8 +313,7 @@ impl Node {
     /// # Cancel safety
     /// Cancelling leaves the process running until the node is dropped.
     pub async fn start_and_kill(&mut self, shards: u32, after: Duration) {
-        assert!(self.process.is_none(), "the node runs already");
-        self.spawn(shards);
+        self.spawn(Some(shards));
         sleep(after).await;
         self.kill();
     }
@@ -305,8 +326,7 @@ impl Node {
     /// # Cancel safety
     /// Cancelling leaves the process running until the node is dropped.
     pub async fn start_until_exit(&mut self, shards: u32) -> ExitStatus {
-        assert!(self.process.is_none(), "the node runs already");
-        self.spawn(shards);
+        self.spawn(Some(shards));
         self.exit().await
     }
 
@@ -375,15 +395,21 @@ impl Node {
         self.exit().await
     }
 
+    /// The ID of the process.
+    ///
+    /// # Panics
+    /// It does not run.
+    #[must_use]
+    pub fn pid(&self) -> u32 {
+        self.process.as_ref().expect("the node runs").id()
+    }
+
     /// Sends a signal to the process.
     ///
     /// # Panics
     /// It does not run.
     pub fn signal(&self, signal: Signal) {
-        let Some(process) = &self.process else {
-            panic!("there is no process for a signal");
-        };
-        let pid = i32::try_from(process.id()).ok().and_then(Pid::from_raw);
+        let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw);
         if let Some(pid) = pid {
             kill_process(pid, signal).unwrap_or_else(|error| panic!("{signal:?}: {error}"));
         }
@@ -400,6 +426,19 @@ impl Node {
         timeout(TIMEOUT, self.ended())
             .await
             .unwrap_or_else(|_| panic!("it does not end\n{}", self.log_tail()))
+    }
+
+    /// The status of the process if it has ended by itself.
+    ///
+    /// # Panics
+    /// It was not started.
+    pub fn try_exit(&mut self) -> Option<ExitStatus> {
+        let process = self.process.as_mut().expect("the node was started");
+        let status = process
+            .try_wait()
+            .unwrap_or_else(|error| panic!("waiting for the node: {error}"))?;
+        self.process = None;
+        Some(status)
     }
 
     /// Waits until the REST interface answers a question in this way.
@@ -550,34 +589,43 @@ impl Node {
         )
     }
 
-    fn spawn(&mut self, shards: u32) {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(&self.log)
-            .and_then(|file| Ok((file.try_clone()?, file)));
-        let (out, err) = log.unwrap_or_else(|error| panic!("no log file: {error}"));
+    /// Starts the process, by default with the node's own number of shards, and does not wait for it.
+    ///
+    /// # Panics
+    /// It runs already, or the program cannot be run.
+    pub fn spawn(&mut self, shards: Option<u32>) {
+        assert!(self.process.is_none(), "the node runs already");
+        let log = File::options().create(true).append(true).open(&self.log);
+        let log = log.unwrap_or_else(|error| panic!("no log file: {error}"));
         let mut command = Command::new(&self.program);
         for ours in OUR_ENVIRONMENT {
             command.env_remove(ours);
         }
-        let process = command
-            .arg("--workdir")
-            .arg(self.workdir())
-            .args(["--smp", &shards.to_string()])
-            .args(["--native-transport-port", &self.ports.cql.to_string()])
-            .args([
+        let defaults = [
+            ("--workdir", self.workdir().display().to_string()),
+            ("--native-transport-port", self.ports.cql.to_string()),
+            (
                 "--native-shard-aware-transport-port",
-                &self.ports.shard_aware.to_string(),
-            ])
-            .args(["--api-port", &self.ports.api.to_string()])
-            .args(["--prometheus-port", &self.ports.prometheus.to_string()])
-            .args(["--storage-port", &self.ports.storage.to_string()])
+                self.ports.shard_aware.to_string(),
+            ),
+            ("--api-port", self.ports.api.to_string()),
+            ("--prometheus-port", self.ports.prometheus.to_string()),
+            ("--storage-port", self.ports.storage.to_string()),
+        ];
+        let smp = shards.map(|shards| ("--smp", shards.to_string()));
+        for (flag, value) in defaults.into_iter().chain(smp) {
+            // The node rejects a flag that is given twice.
+            if !self.arguments.iter().any(|word| word == flag) {
+                command.args([flag, &value]);
+            }
+        }
+        let process = command
+            .envs(self.environment.iter().cloned())
             .args(&self.arguments)
             .current_dir(self.folder.path())
             .stdin(Stdio::null())
-            .stdout(out)
-            .stderr(err)
+            .stdout(Stdio::null())
+            .stderr(log)
             .spawn()
             .unwrap_or_else(|error| panic!("{}: {error}", self.program.display()));
         self.process = Some(process);
@@ -617,16 +665,9 @@ impl Node {
 
     async fn ended(&mut self) -> ExitStatus {
         loop {
-            let Some(process) = &mut self.process else {
-                panic!("there is no process to wait for");
-            };
-            match process.try_wait() {
-                Ok(Some(status)) => {
-                    self.process = None;
-                    return status;
-                }
-                Ok(None) => sleep(PAUSE).await,
-                Err(error) => panic!("waiting for the node: {error}"),
+            match self.try_exit() {
+                Some(status) => return status,
+                None => sleep(PAUSE).await,
             }
         }
     }

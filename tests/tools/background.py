@@ -44,3 +44,13 @@ class Background:
     def kill(self):
         self.process.kill()
         self.process.wait()
+
+
+class BackgroundNode(Background):
+    """The process of a `messina.Node` that may never become ready."""
+
+    def __init__(self, node):
+        self._node, self.process = node, node.spawn()
+
+    def text(self):
+        return self._node.log()

@@ -4,11 +4,10 @@ import os
 import uuid
 from contextlib import contextmanager
 from pathlib import Path
-from unittest import mock
 
 import messina
 import pytest
-from background import TIMEOUT, Background
+from background import TIMEOUT, Background, BackgroundNode
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import WhiteListRoundRobinPolicy
 
@@ -36,8 +35,7 @@ def start(binary):
     """`with start(nodes, **options) as cluster` runs a cluster of the test's own, on free loopback ports."""
 
     def start(nodes=1, **options):
-        with mock.patch("messina.cluster.installed_binary", return_value=binary):
-            return messina.Cluster(nodes, OPTIONS | options, TIMEOUT)
+        return messina.Cluster(nodes, OPTIONS | options, TIMEOUT, binary=binary)
 
     return start
 
@@ -105,6 +103,23 @@ def spawn(binary, tmp_path):
     yield spawn
     for command in started:
         command.kill()
+
+
+@pytest.fixture
+def launch(binary, tmp_path):
+    """`launch(address, ports, options)` starts a node without waiting for it. It is killed when the test ends."""
+    started = []
+
+    def launch(address, ports, options):
+        # Each start has a log of its own, so that a test cannot find the lines of an earlier one.
+        directory = tmp_path / f"start-{len(started)}"
+        directory.mkdir()
+        started.append(BackgroundNode(messina.Node(binary, directory, address, ports, options)))
+        return started[-1]
+
+    yield launch
+    for node in started:
+        node.kill()
 
 
 @pytest.fixture

@@ -13,7 +13,6 @@ from cassandra import ConsistencyLevel
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.query import SimpleStatement
 from messina.loopback import find_free
-from messina.node import flag
 
 LOGINS = {"authenticator": "PasswordAuthenticator"}
 
@@ -21,25 +20,22 @@ LOGINS = {"authenticator": "PasswordAuthenticator"}
 class Site:
     """Addresses by number, at which nodes start from named directories."""
 
-    def __init__(self, spawn):
-        self.spawn = spawn
+    def __init__(self, spawn, launch, directory):
+        self.spawn, self.launch, self.directory = spawn, launch, directory
         self.addresses, self.ports = find_free(6)
 
     def start(self, workdir, at, seeds, **options):
         options = {
-            "workdir": workdir,
-            "listen_address": self.addresses[at],
-            "rpc_address": self.addresses[at],
+            "workdir": self.directory / workdir,
             "seeds": ",".join(self.addresses[seed] for seed in seeds),
             "wait_for_init": True,
             "smp": 1,
             "memory": "256MB",
             "commitlog_segment_size_in_mb": 4,
             **{f"{kind}_request_timeout_in_ms": TIMEOUT * 1000 for kind in ("read", "write", "range")},
-            **self.ports,
             **options,
         }
-        return self.spawn(*(flag(name, value) for name, value in options.items()))
+        return self.launch(self.addresses[at], self.ports, options)
 
     def tool(self, at, *arguments):
         return self.spawn(*arguments, "--host", self.addresses[at], "--port", str(self.ports["api_port"]))
@@ -72,8 +68,8 @@ class Site:
 
 
 @pytest.fixture
-def site(spawn):
-    return Site(spawn)
+def site(spawn, launch, tmp_path):
+    return Site(spawn, launch, tmp_path)
 
 
 def test_requests_at_all_nodes_create_one_cluster_and_none_beside_kept_data(site, tmp_path):
@@ -145,7 +141,8 @@ def test_tls_handshakes_between_nodes_have_the_priority_of_the_shards(site):
 def test_the_token_of_a_file_outlasts_the_first_password(site, connect, tmp_path, monkeypatch):
     for name, text in {"token": "ab" * 32, "wrong": "cd" * 32, "password": " open sesame"}.items():
         (tmp_path / name).write_text(text + "\n")
-    node = site.start("n", 0, [0], **LOGINS, api_token_file="token", auth_superuser_password_file="password")
+    files = {"api_token_file": tmp_path / "token", "auth_superuser_password_file": tmp_path / "password"}
+    node = site.start("n", 0, [0], **LOGINS, **files)
     assert "protected" in site.init(0, 1).end(1).text()
     monkeypatch.setenv("NODETOOL_TOKEN_FILE", "token")
     assert "invalid token" in site.init(0, 1, "--token-file", "wrong").end(1).text()
@@ -162,7 +159,7 @@ def test_the_token_of_a_file_outlasts_the_first_password(site, connect, tmp_path
 )
 def test_an_empty_secret_ends_the_start(site, tmp_path, option, expected):
     (tmp_path / "secret").write_text("\n")
-    assert expected in site.start("n", 0, [0], **LOGINS, **{option: "secret"}).end(1).text()
+    assert expected in site.start("n", 0, [0], **LOGINS, **{option: tmp_path / "secret"}).end(1).text()
 
 
 def test_nodes_swap_addresses_and_a_new_one_takes_that_of_a_dead_member(site, connect):

@@ -8,7 +8,6 @@ from background import TIMEOUT
 from cassandra import ConsistencyLevel
 from cassandra.query import SimpleStatement
 from messina.loopback import find_free
-from messina.node import flag
 
 KEYS = list(range(50))
 READY = "Startup complete"
@@ -17,8 +16,8 @@ READY = "Startup complete"
 class Pods:
     """Nodes named `N.db`. By default, each has the address and the volume of its number."""
 
-    def __init__(self, binary, spawn, connect, directory):
-        self.binary, self.spawn, self.connect, self.directory = binary, spawn, connect, directory
+    def __init__(self, binary, launch, connect, directory):
+        self.binary, self.launch, self.connect, self.directory = binary, launch, connect, directory
         self.addresses, self.ports = find_free(6)
         self.running = {}
 
@@ -27,20 +26,17 @@ class Pods:
         workdir = self.directory / str(volume or number)
         (workdir / "data/lost+found").mkdir(parents=True, exist_ok=True)
         usual = {
-            **self.ports,
             **{f"{kind}_request_timeout_in_ms": TIMEOUT * 1000 for kind in ("write", "range")},
             "smp": 1,
             "memory": "256MB",
             "num_tokens": 2,
             "commitlog_segment_size_in_mb": 4,
             "workdir": workdir,
-            "listen_address": address,
-            "rpc_address": address,
             "seeds": self.addresses[0],
             "node_name": f"{number}.db",
             "wait_for_init": number > 0,
         }
-        self.running[number] = self.spawn(*(flag(*option) for option in (usual | options).items()))
+        self.running[number] = self.launch(address, self.ports, usual | options)
         return self.running[number]
 
     def nodetool(self, *arguments, status=0):
@@ -79,8 +75,8 @@ class Pods:
 
 
 @pytest.fixture
-def pods(binary, spawn, connect, tmp_path):
-    return Pods(binary, spawn, connect, tmp_path)
+def pods(binary, launch, connect, tmp_path):
+    return Pods(binary, launch, connect, tmp_path)
 
 
 def test_two_empty_nodes_of_three_wait_for_a_recovery(pods):

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::Pipeline;
-use messina_benches::process::Node;
 use messina_benches::stats::{Samples, Table, ms, per_op};
 use messina_benches::stopwatch::{Stopwatch, sleep};
 
@@ -16,7 +16,9 @@ const CHANGES: u64 = 100;
 const OPTIONS: [&str; 4] = ["--smp", "1", "--memory", "2GB"];
 
 fn start(arguments: &Arguments, count: u8) -> BenchResult<Vec<Node>> {
-    let mut nodes = Node::spawn_cluster(count, &arguments.program()?, &OPTIONS)?;
+    let seed = Node::spawn(&arguments.program()?, &OPTIONS);
+    let mut nodes = Vec::from_iter((2..=count).map(|number| seed.spawn_peer(number, &OPTIONS)));
+    nodes.insert(0, seed);
     for node in &mut nodes {
         node.connect()?;
     }
@@ -117,7 +119,7 @@ fn main() -> BenchResult {
     }
 
     let watch = Stopwatch::start();
-    let mut fourth = nodes.first().ok_or("no nodes")?.spawn_peer(4, &OPTIONS)?;
+    let mut fourth = nodes.first().ok_or("no nodes")?.spawn_peer(4, &OPTIONS);
     fourth.connect()?;
     note(
         "a new node installs a snapshot and serves, ms",

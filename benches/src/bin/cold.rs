@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::{Next, Pipeline, execute};
-use messina_benches::process::Node;
 use messina_benches::rows::{KEYSPACE, Rng, WINDOW};
 use messina_benches::stats::{Samples, Table, mib, ms, per_op, rate};
 use messina_benches::stopwatch::Stopwatch;
@@ -81,7 +81,7 @@ impl Server {
         let mut options = vec!["--smp", "1", "--memory", memory.as_str()];
         options.extend(["--commitlog-sync", "batch"]);
         options.extend(flags.split_whitespace());
-        let mut node = Node::spawn_with_api(&arguments.program()?, &options)?;
+        let mut node = Node::spawn_with_api(&arguments.program()?, &options);
         let mut connection = node.connect()?;
         connection.query(KEYSPACE)?;
         connection.query(

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::{Next, execute};
-use messina_benches::process::Node;
 use messina_benches::rows::{KEYSPACE, Rng, WINDOW};
 use messina_benches::stats::{Table, mib};
 use messina_benches::stopwatch::{Stopwatch, sleep};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
-use messina_benches::process::Node;
+use messina_benches::node::Node;
 use messina_benches::rows::{Rows, micros_per_op, rows_in};
 use messina_benches::stats::{Table, mib, rate};
 use messina_benches::stopwatch::Stopwatch;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cql_types::Uuid;
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
-use messina_benches::process::Node;
+use messina_benches::node::Node;
 use messina_benches::rows::KEYSPACE;
 use messina_benches::stats::{Table, ms, per_op};
 
@@ -43,7 +43,7 @@ fn main() -> BenchResult {
 /// The milliseconds of a move between two shards, and of one between two nodes.
 fn measure(arguments: &Arguments, tablets: u32) -> BenchResult<[f64; 2]> {
     let trips = arguments.get("trips")?;
-    let mut first = Node::spawn_with_api(&arguments.program()?, &OPTIONS)?;
+    let mut first = Node::spawn_with_api(&arguments.program()?, &OPTIONS);
     let mut connection = first.connect()?;
     connection.query(KEYSPACE)?;
     connection.query(&format!(
@@ -60,7 +60,7 @@ fn measure(arguments: &Arguments, tablets: u32) -> BenchResult<[f64; 2]> {
 
     // Otherwise the second node would get half of the tablets, and the moved one would go home.
     first.rest("POST", "/storage_service/tablets/balancing?enabled=false")?;
-    let mut second = first.spawn_peer(2, &OPTIONS)?;
+    let mut second = first.spawn_peer(2, &OPTIONS);
     second.connect()?;
     first.usage().wait_until_idle()?;
     let other = host_ids(&first)?.into_iter().find(|host| *host != own);

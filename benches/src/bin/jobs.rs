@@ -10,8 +10,8 @@ use std::time::Duration;
 use cql_protocol::Consistency;
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::{Next, Pipeline, execute_at};
-use messina_benches::process::Node;
 use messina_benches::rows::{Rng, WINDOW};
 use messina_benches::stats::Table;
 use messina_benches::stopwatch::{Stopwatch, sleep};
@@ -90,7 +90,7 @@ impl Cluster {
 
     fn add_node(&mut self, options: &[&str]) -> BenchResult {
         let number = u8::try_from(self.nodes.len() + 1)?;
-        let mut node = self.first()?.spawn_peer_with_api(number, options)?;
+        let mut node = self.first()?.spawn_peer_with_api(number, options);
         node.connect()?;
         self.nodes.push(node);
         Ok(())
@@ -215,7 +215,7 @@ fn main() -> BenchResult {
         ["--auto-repair-enabled", "false"],
     ];
     let options = options.as_flattened();
-    let mut first = Node::spawn_with_api(&arguments.program()?, options)?;
+    let mut first = Node::spawn_with_api(&arguments.program()?, options);
     let mut connection = first.connect()?;
     let mut cluster = Cluster { nodes: vec![first] };
     for _ in 1..REPLICAS {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::{Next, Pipeline, execute};
-use messina_benches::process::Node;
 use messina_benches::rows::{Rng, Rows, WINDOW, rows_in};
 use messina_benches::stats::{MIB, Table, mib, per_op};
 use messina_benches::stopwatch::Stopwatch;
@@ -196,7 +196,7 @@ fn main() -> BenchResult {
         "--commitlog-sync",
         &sync,
     ];
-    let mut node = Node::spawn_with_api(&arguments.program()?, &options)?;
+    let mut node = Node::spawn_with_api(&arguments.program()?, &options);
     let mut connection = node.connect()?;
     let mut table = Table::new(&[
         "after",

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::Pipeline;
-use messina_benches::process::{Node, Usage};
 use messina_benches::rows::{Rng, Rows, micros_per_op, rows_in};
 use messina_benches::stats::{Table, mib, rate};
 use messina_benches::stopwatch::Stopwatch;
+use messina_benches::usage::Usage;
 
 fn parse_arguments() -> Arguments {
     Arguments::parse(

@@ -8,7 +8,7 @@
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
-use messina_benches::process::Node;
+use messina_benches::node::Node;
 use messina_benches::rows::{Rows, rows_in};
 use messina_benches::stats::{Table, mib, ms};
 use messina_benches::stopwatch::Stopwatch;
@@ -37,7 +37,7 @@ fn main() -> BenchResult {
     let runs: u32 = arguments.get("runs")?;
     let options = ["--memory", memory.as_str(), "--smp", &smp];
     let watch = Stopwatch::start();
-    let mut node = Node::spawn(&arguments.program()?, &options)?;
+    let mut node = Node::spawn(&arguments.program()?, &options);
     let mut connection = node.connect()?;
     let empty_start = watch.elapsed();
     let empty_cpu_time = node.usage().cpu_time()?;
@@ -62,9 +62,9 @@ fn main() -> BenchResult {
         "".to_owned(),
     ]);
     for run in 1..=runs {
-        node.kill()?;
+        node.kill();
         let watch = Stopwatch::start();
-        node.restart()?;
+        node.restart();
         drop(node.connect()?);
         let start = watch.elapsed();
         let cpu_time = node.usage().cpu_time()?.saturating_sub(empty_cpu_time);

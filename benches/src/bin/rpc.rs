@@ -13,9 +13,9 @@ use bytes::Bytes;
 use cql_types::{HostId, ShardId, Uuid};
 use messina_benches::BenchResult;
 use messina_benches::arguments::{Arguments, option};
-use messina_benches::process::Usage;
 use messina_benches::rows::micros_per_op;
 use messina_benches::stats::{Table, per_op};
+use messina_benches::usage::Usage;
 use node_env::{Deadline, Env, Published, TaskGroup};
 use node_rpc::verb::SHARD_ECHO;
 use node_rpc::{

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
-use messina_benches::process::Node;
+use messina_benches::node::Node;
 use messina_benches::rows::KEYSPACE;
 use messina_benches::stats::{Samples, Table, ms};
 use messina_benches::stopwatch::{Stopwatch, sleep};
@@ -18,7 +18,7 @@ fn main() -> BenchResult {
             option::<u32>("runs", "Scrapes to time, five a second").default_value("25"),
         ],
     );
-    let mut node = Node::spawn(&arguments.program()?, &["--memory", "2GB"])?;
+    let mut node = Node::spawn(&arguments.program()?, &["--memory", "2GB"]);
     let mut connection = node.connect()?;
     connection.query(KEYSPACE)?;
     for statement in [

@@ -12,11 +12,12 @@ use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::Pipeline;
-use messina_benches::process::{Node, ThreadClock};
 use messina_benches::rows::Rows;
 use messina_benches::stats::{Samples, Table, ms};
 use messina_benches::stopwatch::{Stopwatch, sleep};
+use messina_benches::usage::ThreadClock;
 
 /// Between two probes.
 const PROBE_INTERVAL: Duration = Duration::from_millis(1);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
-use messina_benches::process::Node;
+use messina_benches::node::Node;
 use messina_benches::rows::KEYSPACE;
 use messina_benches::stats::{Samples, Table, mib, ms};
 use messina_benches::stopwatch::{Stopwatch, sleep};
@@ -33,7 +33,7 @@ fn main() -> BenchResult {
     let mut resident = Vec::new();
     for run in 1..=runs {
         let watch = Stopwatch::start();
-        let mut node = Node::spawn(&program, &options)?;
+        let mut node = Node::spawn(&program, &options);
         let mut connection = node.connect()?;
         connection.query("SELECT key, host_id FROM system.local")?;
         row.add(watch.elapsed());

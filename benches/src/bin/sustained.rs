@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use messina_benches::BenchResult;
 use messina_benches::arguments::{self, Arguments, option};
+use messina_benches::node::Node;
 use messina_benches::pipeline::{Next, Pipeline, execute};
-use messina_benches::process::Node;
 use messina_benches::rows::{KEYSPACE, Rng, WINDOW, micros_per_op, rows_in};
 use messina_benches::stats::{Table, mib, rate};
 use messina_benches::stopwatch::{Stopwatch, sleep};
@@ -82,10 +82,10 @@ fn main() -> BenchResult {
             node.metric("messina_engine_runs")?.to_string(),
         ]);
     }
-    node.kill()?;
+    node.kill();
     table.print();
     let watch = Stopwatch::start();
-    node.restart()?;
+    node.restart();
     let mut connection = node.connect()?;
     let restart = watch.elapsed();
     sleep(Duration::from_secs((SHORT_TTL_S + 1).into()));

@@ -8,7 +8,6 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from unittest import mock
 
 import messina
 from issuer import Issuer
@@ -43,9 +42,7 @@ def main(binary, *drivers):
     with tempfile.TemporaryDirectory() as folder, Slapd(folder) as slapd, Issuer(Path(folder)) as issuer:
         slapd.add_user("ann", "sésame", "readers")
         options = slapd.options() | {"oidc_issuers": issuer.options(group_roles={"writers": "writer"})}
-        with mock.patch("messina.cluster.installed_binary", return_value=Path(binary)):
-            cluster = messina.Cluster(1, options, TIMEOUT)
-        with cluster:
+        with messina.Cluster(1, options, TIMEOUT, binary=Path(binary)) as cluster:
             node = cluster.nodes[0]
             shell = [binary, "cql", node.address, str(node.port), "-u", "cassandra", "-p", "cassandra"]
             subprocess.run([*shell, "-e", "CREATE ROLE reader; CREATE ROLE writer"], check=True, timeout=TIMEOUT)

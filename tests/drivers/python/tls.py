@@ -1,6 +1,6 @@
 """What a node does with TLS and with too many connections, seen from bare sockets.
 
-    tls.py BINARY PORT SHARD_AWARE_PORT API_PORT METRICS_PORT STORAGE_PORT
+    tls.py BINARY
 
 Runs in the folder of `make_certificates` in ../run. Each test has a node of its own, whose log must show no private key.
 """
@@ -12,15 +12,18 @@ import shutil
 import socket
 import ssl
 import struct
-import subprocess
 import sys
 import time
 import unittest
 from pathlib import Path
 
-BINARY, *PORTS = sys.argv[1:]
-PORT_NAMES = ["native_transport", "native_shard_aware_transport", "api", "prometheus", "storage"]
+import messina
+from messina.loopback import free_ports
+
+BINARY = Path(sys.argv[1])
 HOST = "127.0.0.1"
+PORTS = free_ports([HOST])
+CQL_PORT, SHARD_AWARE_PORT = PORTS["native_transport_port"], PORTS["native_shard_aware_transport_port"]
 SECONDS = 30
 TLS = {"enabled": True, "certificate": "node.pem", "keyfile": "node.key", "truststore": "ca.pem"}
 ERROR, STARTUP, READY, QUERY = 0, 1, 2, 7
@@ -64,14 +67,11 @@ def name_of_node(client):
 
 class Node(unittest.TestCase):
     def spawn(self, encryption, **options):
-        name = self.id().split(".")[-1]
-        options.update({f"{port}_port": int(number) for port, number in zip(PORT_NAMES, PORTS)})
-        options.update(workdir=name, smp=2, log_level="trace", listen_address=HOST, rpc_address=HOST, seeds=HOST)
-        options.update(client_encryption_options=json.dumps(encryption))
-        self.log = Path(f"{name}.log")
-        with self.log.open("w") as log:
-            flags = [f"--{option.replace('_', '-')}={value}" for option, value in options.items()]
-            self.node = subprocess.Popen([BINARY, *flags], stdout=log, stderr=log)
+        directory = Path(self.id().split(".")[-1])
+        directory.mkdir()
+        options.update(smp=2, log_level="trace", seeds=HOST, client_encryption_options=encryption)
+        node = messina.Node(BINARY, directory, HOST, PORTS, options)
+        self.node, self.log = node.spawn(), node.log_file
         self.addCleanup(self.node.kill)
         self.status = 0
 
@@ -102,7 +102,7 @@ class Node(unittest.TestCase):
     def logs(self, text):
         self.eventually(lambda: self.assertTrue(text in self.log.read_text(), f"{self.log} lacks: {text}"))
 
-    def open(self, context=None, source=HOST, port=PORTS[0]):
+    def open(self, context=None, source=HOST, port=CQL_PORT):
         client = socket.create_connection((HOST, port), SECONDS, (source, 0))
         if context:
             client = context.wrap_socket(client, server_hostname=HOST)
@@ -122,7 +122,7 @@ class Node(unittest.TestCase):
 
     def test_a_plain_client_is_told_to_use_tls(self):
         self.start(TLS)
-        for port in PORTS[:2]:
+        for port in CQL_PORT, SHARD_AWARE_PORT:
             self.assertRaisesRegex(Refused, "000a .*takes only TLS", self.connect, port=port)
             self.connect(tls(), port=port)
         self.logs("takes only TLS")
@@ -196,7 +196,7 @@ class Node(unittest.TestCase):
         limit = "native_transport_max_concurrent_connections"
         self.start(TLS | {"optional": True}, **{limit: 3, f"{limit}_per_ip": 2})
         first = self.connect(tls())
-        self.connect(port=PORTS[1])
+        self.connect(port=SHARD_AWARE_PORT)
         self.assertRaisesRegex(Refused, f"1001 .*{limit}_per_ip", self.connect)
         self.alerts("handshake failure", tls())
         self.connect(source="127.0.0.2")

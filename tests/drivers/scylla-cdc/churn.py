@@ -1,6 +1,6 @@
 """Checks that `scylla-cdc` reads every change while a node joins, one leaves and one is killed.
 
-    churn.py BINARY CONSUMER DIRECTORY CQL_PORT API_PORT STORAGE_PORT
+    churn.py BINARY CONSUMER DIRECTORY
 """
 
 import contextlib
@@ -15,12 +15,15 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import messina
 from cassandra import ConsistencyLevel, OperationTimedOut, RequestExecutionException
 from cassandra.cluster import Cluster, NoHostAvailable, Session
 from cassandra.connection import ConnectionException
 from cassandra.policies import FallthroughRetryPolicy
 from cassandra.protocol import ErrorMessage
 from cassandra.query import SimpleStatement
+from messina.loopback import free_ports
+from messina.node import start_all
 
 # The library discovers streams in `system` if a keyspace has `initial_tablets`, and else in `system_distributed`.
 KEYSPACES = {
@@ -46,15 +49,18 @@ FAILURES = (ConnectionException, ErrorMessage, NoHostAvailable, OperationTimedOu
 SAFETY_S = 8
 KEYS_PER_STEP = 20
 TIMEOUT_S = 120
+ADDRESSES = [f"127.0.0.{number}" for number in range(1, 5)]
 
 Rows = dict[tuple[str, int], list[str]]
 
 
 class Processes(contextlib.ExitStack):
-    def __init__(self, binary: str, directory: Path, ports: list[str]) -> None:
+    def __init__(self, binary: str, directory: Path) -> None:
         super().__init__()
         self.binary, self.directory = binary, directory
-        self.cql_port, self.api_port, self.storage_port = ports
+        self.ports = free_ports(ADDRESSES) | {"native_shard_aware_transport_port": 0, "prometheus_port": 0}
+        self.cql_port, self.api_port = self.ports["native_transport_port"], str(self.ports["api_port"])
+        self.nodes: list[messina.Node] = []
         # Those that must not end.
         self.running: dict[str, subprocess.Popen] = {}
 
@@ -82,27 +88,12 @@ class Processes(contextlib.ExitStack):
         return subprocess.run(arguments, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
 
     def join(self, number: int) -> None:
-        address = f"127.0.0.{number}"
-        flags = {
-            "workdir": self.directory / address,
-            "smp": 1 + number % 2,
-            "num-tokens": 4,
-            "listen-address": address,
-            "rpc-address": address,
-            "seeds": "127.0.0.1",
-            "native-transport-port": self.cql_port,
-            "native-shard-aware-transport-port": 0,
-            "api-port": self.api_port,
-            "prometheus-port": 0,
-            "storage-port": self.storage_port,
-        }
-        self.spawn(address, self.binary, *(f"--{name}={value}" for name, value in flags.items()))
-
-        def obstacle() -> str | None:
-            status = self.nodetool(address, "status").stdout
-            return None if status.count("\nUN") == number else f"{address} has not joined: {status}"
-
-        self.wait(obstacle)
+        options = {"smp": 1 + number % 2, "num_tokens": 4, "seeds": ADDRESSES[0]}
+        node = messina.Node(Path(self.binary), self.directory, ADDRESSES[number - 1], self.ports, options)
+        self.callback(node.kill)
+        self.running[node.address] = node.spawn()
+        self.nodes.append(node)
+        start_all(self.nodes, TIMEOUT_S)
 
     def decommission(self, address: str) -> None:
         process = self.running.pop(address)
@@ -169,13 +160,13 @@ def first_missing(expected: Rows, output: str) -> str | None:
 
 
 def main() -> None:
-    binary, consumer, directory, *ports = sys.argv[1:]
+    binary, consumer, directory = sys.argv[1:]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     Path(directory).mkdir()
-    with Processes(binary, Path(directory), ports) as processes:
+    with Processes(binary, Path(directory)) as processes:
         for number in (1, 2, 3):
             processes.join(number)
-        session = processes.enter_context(Cluster(["127.0.0.1"], int(processes.cql_port))).connect()
+        session = processes.enter_context(Cluster(["127.0.0.1"], processes.cql_port)).connect()
         session.default_timeout = TIMEOUT_S
         create_tables(session)
         processes.spawn("consumer", consumer, f"127.0.0.1:{processes.cql_port}", str(SAFETY_S), *KEYSPACES)

@@ -37,9 +37,9 @@ pub(crate) fn run(setup: &Setup) -> BenchResult {
         let files = server.node.metric("messina_engine_files")?;
         let mut starts = Samples::default();
         for _ in 0..STARTS {
-            server.node.kill()?;
+            server.node.kill();
             let watch = Stopwatch::start();
-            server.node.restart()?;
+            server.node.restart();
             server.node.connect()?.query("SELECT * FROM bench.t0")?;
             starts.add(watch.elapsed());
         }

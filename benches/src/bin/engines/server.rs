@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use messina_benches::BenchResult;
+use messina_benches::node::Node;
 use messina_benches::pipeline::Pipeline;
-use messina_benches::process::Node;
 use messina_benches::rows::KEYSPACE;
 use messina_benches::stopwatch::sleep;
 
@@ -26,7 +26,7 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) fn start(setup: &Setup, engine: &str, options: &[&str]) -> BenchResult<Self> {
         let common = ["--backend", engine, "--commitlog-sync", "periodic"];
-        let mut node = Node::spawn_with_api(&setup.program, &[&common, options].concat())?;
+        let mut node = Node::spawn_with_api(&setup.program, &[&common, options].concat());
         let mut connection = node.connect()?;
         connection.query(KEYSPACE)?;
         Ok(Self { node, connection })

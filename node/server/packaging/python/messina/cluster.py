@@ -2,18 +2,16 @@
 
 import shutil
 import tempfile
-import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Self
 
 from messina.loopback import PORT_OPTIONS, find_free
-from messina.node import Node, installed_binary
+from messina.node import Node, installed_binary, start_all
 
 DEFAULT_OPTIONS = {"smp": 1, "memory": "256MB"}
 ADDRESS_OPTIONS = ("listen_address", "rpc_address", "api_address", "prometheus_address", "seeds")
 DIRECTORY_OPTIONS = ("workdir", "data_file_directories", "commitlog_directory")
-POLL_INTERVAL = 0.02
 
 
 class Cluster:
@@ -21,29 +19,31 @@ class Cluster:
 
     `options` are those of `messina --help`, by their names in the options file.
     `timeout` bounds each wait for the nodes to become ready, in seconds.
+    `binary` is a program to run in place of this package's.
     """
 
-    def __init__(self, nodes: int = 1, options: Mapping[str, object] | None = None, timeout: float = 60.0) -> None:
+    def __init__(
+        self,
+        nodes: int = 1,
+        options: Mapping[str, object] | None = None,
+        timeout: float = 60.0,
+        *,
+        binary: Path | None = None,
+    ) -> None:
         given = {name.replace("-", "_"): value for name, value in (options or {}).items()}
         if reserved := sorted(given.keys() & {*PORT_OPTIONS, *ADDRESS_OPTIONS, *DIRECTORY_OPTIONS}):
             raise ValueError(f"the cluster chooses {', '.join(reserved)} itself; leave that out of the options")
         self.contact_points, ports = find_free(nodes)
         self.port = ports["native_transport_port"]
         self._timeout = timeout
-        binary = installed_binary()
+        binary = Path(binary).absolute() if binary else installed_binary()
         self._directory = Path(tempfile.mkdtemp(prefix="messina-"))
         merged = {**DEFAULT_OPTIONS, **given, "seeds": self.contact_points[0]}
         self.nodes = [Node(binary, self._directory, address, ports, merged) for address in self.contact_points]
 
     def start(self) -> None:
         """Starts the nodes that do not run, and waits until each serves clients and sees all others."""
-        for node in self.nodes:
-            node.spawn()
-        deadline = time.monotonic() + self._timeout
-        while waiting := [node for node in self.nodes if not node.is_ready(len(self.nodes))]:
-            if time.monotonic() > deadline:
-                raise waiting[0].error(f"was not ready within {self._timeout:g} s")
-            time.sleep(POLL_INTERVAL)
+        start_all(self.nodes, self._timeout)
 
     def remove(self) -> None:
         """Kills the nodes and deletes their data."""

@@ -3,7 +3,8 @@
 import json
 import os
 import subprocess
-from collections.abc import Mapping
+import time
+from collections.abc import Mapping, Sequence
 from importlib import metadata
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from pathlib import Path
 STOP_TIMEOUT = 30.0
 NODETOOL_TIMEOUT = 30.0
 LOG_TAIL_LINES = 20
+POLL_INTERVAL = 0.02
 
 
 class NodeError(RuntimeError):
@@ -51,30 +53,44 @@ def tls_flags(encryption: object) -> list[str]:
 
 
 class Node:
-    """A node at `address`, with CQL on `port`, REST on `api_port` and metrics on `prometheus_port`."""
+    """A node at `address`, with CQL on `port`, REST on `api_port` and metrics on `prometheus_port`.
+
+    Its log is in `directory`, and so is its data unless `options` has a `workdir`. Ports that `ports` lacks keep
+    the server's defaults. `wrapper` is a command, such as `taskset`, that replaces itself with the node.
+    """
 
     def __init__(
-        self, binary: Path, directory: Path, address: str, ports: Mapping[str, int], options: Mapping[str, object]
+        self,
+        binary: Path,
+        directory: Path,
+        address: str,
+        ports: Mapping[str, int],
+        options: Mapping[str, object],
+        *,
+        wrapper: Sequence[str] = (),
     ) -> None:
         self.address = address
-        self.port = ports["native_transport_port"]
-        self.api_port = ports["api_port"]
-        self.prometheus_port = ports["prometheus_port"]
-        self.workdir = directory / address
+        self.port = ports.get("native_transport_port", 9042)
+        self.api_port = ports.get("api_port", 10000)
+        self.prometheus_port = ports.get("prometheus_port", 9180)
+        self.workdir = Path(str(options.get("workdir", directory / address)))
+        self.log_file = directory / f"{address}.log"
         self._binary = binary
-        self._log = directory / f"{address}.log"
+        self._wrapper = wrapper
         self._options = {**options, **ports, "workdir": self.workdir, "listen_address": address, "rpc_address": address}
         self._tls_flags: list[str] = []
         self._process: subprocess.Popen[bytes] | None = None
 
-    def spawn(self) -> None:
-        """Starts the process unless it runs, without waiting for it."""
+    def spawn(self) -> subprocess.Popen[bytes]:
+        """Starts the process unless it runs, and returns it without waiting."""
         if self._process is None:
-            command = [str(self._binary), *(flag(name, value) for name, value in self._options.items())]
-            with self._log.open("ab") as log:
+            flags = (flag(name, value) for name, value in self._options.items())
+            command = [*self._wrapper, str(self._binary), *flags]
+            with self.log_file.open("ab") as log:
                 self._process = subprocess.Popen(
                     command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment()
                 )
+        return self._process
 
     def stop(self) -> None:
         """Shuts the node down cleanly. Its data stays."""
@@ -126,9 +142,20 @@ class Node:
 
     def log(self) -> str:
         """Everything that the node has logged."""
-        return self._log.read_text(errors="replace") if self._log.exists() else ""
+        return self.log_file.read_text(errors="replace") if self.log_file.exists() else ""
 
     def error(self, what: str) -> NodeError:
         """An error about this node, with the end of its log."""
         tail = "\n".join(self.log().splitlines()[-LOG_TAIL_LINES:])
         return NodeError(f"node {self.address} {what}; its log ends:\n{tail}")
+
+
+def start_all(nodes: Sequence[Node], timeout: float) -> None:
+    """Starts the nodes that do not run, and waits until each serves clients and sees all others."""
+    for node in nodes:
+        node.spawn()
+    deadline = time.monotonic() + timeout
+    while waiting := [node for node in nodes if not node.is_ready(len(nodes))]:
+        if time.monotonic() > deadline:
+            raise waiting[0].error(f"was not ready within {timeout:g} s")
+        time.sleep(POLL_INTERVAL)

@@ -39,6 +39,7 @@ fn snapshot(take: impl FnOnce() -> Arc<dyn Snapshot>) -> Arc<dyn Snapshot> {
         .unwrap_or_else(|panic| Arc::new(NoSnapshot(panic_text(&*panic))))
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Engine for PanicSafeEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         ShardScope::check_may_block("read a key");

@@ -82,6 +82,7 @@ impl CompressingEngine {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Engine for CompressingEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         match (self.engine.get(key)?, self.decompressor()) {
