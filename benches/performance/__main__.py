@@ -13,8 +13,8 @@ from harness.cargo import ROOT
 from harness.process import BenchmarkError, exit_with, progress, require, run
 from versus import install
 from versus.servers import Cassandra, Messina
-from versus.vectors import command as vectors
 from versus.vectors import data
+from versus.vectors import plan as vectors
 
 from performance import build, charts, goals, idle, page, readme, references, runner
 from performance.build import BASELINE, SERVER, Build
@@ -115,8 +115,8 @@ def prepare(measurements: Sequence[Measurement], built: Build, *, quick: bool) -
             install.cassandra()
             install.matplotlib()
         if each.name == "vectors":
-            _, rows = vectors.parse(each.words(quick=quick)[1:], sorted(os.sched_getaffinity(0)))
-            data.load(rows)
+            cpus = sorted(os.sched_getaffinity(0))
+            data.load(vectors.BENCHMARK.parse(each.words(quick=quick)[1:], cpus).rows)
 
 
 def pending(measurements: Sequence[Measurement], store: Store) -> list[Measurement]:

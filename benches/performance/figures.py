@@ -95,7 +95,7 @@ class Figures:
         return eventual["steady"] and self.is_steady_alone("strong", STRONG[workload])
 
     def space(self, *path: str | int, unit: float = 1) -> Pair:
-        """The figure at `path` in the `versus.speed.results.Results` of each server."""
+        """The figure at `path` in the `versus.speed.plan.Results` of each server."""
         found = [self.document("space")[server] for server in SERVERS]
         for key in path:
             found = [each[key] for each in found]
@@ -141,7 +141,7 @@ class Figures:
 
     @property
     def growth(self) -> Any:
-        """A `versus.scale_out.results.MessinaGrowth`."""
+        """A `versus.scale_out.grow.MessinaGrowth`."""
         return self.document("scale-out")["grow"]["messina"]
 
     @property

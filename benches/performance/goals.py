@@ -4,7 +4,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from versus.report import number
-from versus.scale_out.report import P99_RATIO_MAX, STREAM_CPU_RATIO_MAX
+from versus.scale_out.clients import P99_RATIO_MAX
+from versus.scale_out.grow import STREAM_CPU_RATIO_MAX
 
 from performance.figures import CPU, THROUGHPUT, Figures, ratio
 

@@ -1,43 +1,42 @@
 """Backup and restore beside streaming, and what clients see of a backup."""
 
-import argparse
-import functools
-import os
+import contextlib
 import resource
 import shutil
-import signal
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from harness import cargo, machine
-from harness.process import progress, require, run
+from harness import process
+from harness.process import progress
 
-from versus import backup_targets, cluster, install
-from versus import options as common
-from versus.latte import GRACE_S, Latte
-from versus.scale_out import data, timeline
+from versus import backup_targets, cluster
+from versus.backup_targets import MB_PER_S, BackupOptions, Targets
+from versus.figures import CPU_S, SECONDS, Figures, Goal
+from versus.latte import Latte
+from versus.runner import Benchmark, Run, Step
+from versus.scale_out import data
 from versus.scale_out.admin import Admin
-from versus.scale_out.clients import DRAIN_S, IN_FLIGHT_MAX, SAMPLING_MS, Changes
-from versus.scale_out.options import REPLICAS
+from versus.scale_out.clients import Changes, add_phases, under_load
+from versus.scale_out.data import REPLICAS
+from versus.scale_out.timeline import Span
 from versus.servers import Messina
-from versus.workloads import Script, Workload
+from versus.workloads import Script
 
-CASES = ("speed", "clients", *backup_targets.CASES)
-# Default, and with `--quick`.
-SIZES_MB = 1000, 30
 COMMAND_TIMEOUT_S = 3600
+P99_RATIO_MAX = 1.5
 
 DESCRIPTION = """\
 Three nodes with RF 3. speed: a backup to a directory, a restore, and the streaming to a fourth
 node, on --server-cpus and --client-cpu. clients: p99 at rest and during backups, whose command
-shares the CPUs of the servers. The other cases print their figures beside their targets. schedule:
-a full and an incremental backup by the nodes, and a restore. writes: one node with archiving, and
+shares the CPUs of the servers. schedule: a full and an incremental backup by the nodes, and a restore. writes: one node with archiving, and
 with encryption. reads: uncached reads of one node with encryption. loss: the writes that a restore
 lacks after all nodes were destroyed. memory: the peaks of encrypted nodes and of the commands, with
 --size and with a quarter of it. The nodes of reads and memory have 128 MiB.
 Sizes count the bytes of keys and values of all replicas."""
+
+GOALS = [Goal(name, MB_PER_S, 1, "streaming", at_least=True) for name in ("backup", "restore")]
 
 
 @dataclass(frozen=True)
@@ -56,7 +55,7 @@ class Bench:
         cpus = ",".join(map(str, nodes.shared_cpus or nodes.options.server_cpus))
         command = ["taskset", "--cpu-list", cpus, str(self.server.binary), verb, str(self.location)]
         command += [f"--host={nodes.options.address_of(0)}", f"--port={self.admin.port}"]
-        output = run(f"messina {verb}", command, nodes.directory, COMMAND_TIMEOUT_S)
+        output = process.run(f"messina {verb}", command, nodes.directory, COMMAND_TIMEOUT_S)
         progress(output.strip().splitlines()[-1])
 
     def timed(self, work: Callable[[], None]) -> tuple[float, float]:
@@ -71,102 +70,78 @@ class Bench:
         work()
         return time.monotonic() - started, cpu_s() - before
 
-    def speed(self) -> list[str]:
-        nodes, rows = self.admin.cluster, []
+    def speed(self, figures: Figures) -> None:
+        nodes = self.admin.cluster
 
         def add(name: str, times: tuple[float, float], replicas: float) -> None:
             megabytes = replicas * self.script.parameters["rows"] * data.SMALL_ROW_BYTES / data.MB
             seconds, cpu_s = times
-            figures = f"{megabytes:.0f} | {seconds:.2f} | {megabytes / seconds:.0f} | {cpu_s:.2f}"
-            rows.append(f"| {name} | {figures} |")
+            figures.add(name, {"MB of replicas": megabytes, SECONDS: seconds, MB_PER_S: megabytes / seconds, CPU_S: cpu_s})
 
         def grow() -> None:
             nodes.add(self.server, REPLICAS)
             self.admin.quiesce()
 
-        add("Backup; equal replicas", self.timed(lambda: self.messina("backup")), REPLICAS)
-        add("Backup; nothing changed", self.timed(lambda: self.messina("backup")), REPLICAS)
+        add("backup", self.timed(lambda: self.messina("backup")), REPLICAS)
+        add("backup, nothing changed", self.timed(lambda: self.messina("backup")), REPLICAS)
         nodes.query(0, f"DROP KEYSPACE {data.KEYSPACE}")
-        add("Restore", self.timed(lambda: self.messina("restore")), REPLICAS)
+        add("restore", self.timed(lambda: self.messina("restore")), REPLICAS)
         self.latte.check_rows(self.script, data.SAMPLE_READS, "ONE")
         times = self.timed(grow)
         share = self.admin.shares(data.SMALL_TABLE)[nodes.options.address_of(REPLICAS)]
-        add("Streaming, with the node's start", times, share)
-        return ["| | MB of replicas | s | MB/s | CPU s |", "|---|---|---|---|---|", *rows]
+        add("streaming", times, share)
+        figures.note("The replicas are equal, and `streaming` includes the start of the fourth node.")
 
-    def clients(self, load: int) -> list[str]:
-        latte, seconds = self.latte, self.latte.options.duration
-        rate = latte.run(Workload(self.script, "mixed"), seconds).ops_per_s * load / 100
-        report = self.admin.cluster.directory / "timeline.json"
-        flags = ["--quiet", "--functions=mixed", "--consistency=QUORUM", "--warmup=0"]
-        flags += [f"--rate={rate}", f"--concurrency={IN_FLIGHT_MAX}", "--duration=24h"]
-        flags += [f"--sampling={SAMPLING_MS}ms", f"--output={report}"]
-        flags += [f"--start-cycle={latte.next_cycle}"]
-        changes = Changes(self.server, self.admin, seconds)
-        with latte.spawn("run", self.script, flags) as client:
-            while "Running benchmark" not in client.output():
-                client.check_alive()
-                time.sleep(0.1)
-            for _ in range(2):
-                changes.rest("At rest")
-                with changes.phase("Backup"):
-                    self.messina("backup")
-                shutil.rmtree(self.location)
-            time.sleep(DRAIN_S)
-            client.process.send_signal(signal.SIGINT)
-            client.wait(GRACE_S)
-        rows = [f"| At {load} % of the peak | s | ops/s | p99 ms | Failed |", "|---" * 5 + "|"]
-        for phase in timeline.cut(report.read_text(), changes.spans):
-            p99 = "no sample" if phase.p99_ms is None else f"{phase.p99_ms:.1f}"
-            figures = f"{phase.duration_s:.1f} | {phase.ops_per_s:.0f} | {p99} | {phase.failed}"
-            rows.append(f"| {phase.name} | {figures} |")
-        return rows
+    def backups(self) -> list[Span]:
+        changes = Changes(self.server, self.admin, self.latte.options.duration)
+        for _ in range(2):
+            changes.rest("at rest")
+            with changes.phase("backup"):
+                self.messina("backup")
+            shutil.rmtree(self.location)
+        return changes.spans
 
 
-def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
-    parser = argparse.ArgumentParser(
-        prog="benches/versus/run backup", description=DESCRIPTION, allow_abbrev=False
-    )
-    option = functools.partial(common.add_option, parser, type=common.positive)
-    option("--only", "these cases (all)", type=str, choices=CASES, nargs="+")
-    quick = "little data and short runs, to try the set-up"
-    common.add_option(parser, "--quick", quick, action="store_true")
-    option("--size", f"the data ({SIZES_MB[0]}; {SIZES_MB[1]} with --quick)", metavar="MB")
-    option("--load", "rate of clients, in percent of the peak", default=50)
-    option("--memory", "MiB per node", default=1024)
-    option("--duration", "seconds of a measurement, at the peak, and at rest (10; 2 with --quick)")
-    option("--api-port", "port for administration", type=common.port, default=10100)
-    option("--metrics-port", "port for metrics", type=common.port, default=9280)
-    common.add_placement(parser, cpus)
-    given = vars(parser.parse_args(arguments))
-    only, size, load, port = (given.pop(name) for name in ("only", "size", "load", "api_port"))
-    metrics_port, size = given.pop("metrics_port"), size or SIZES_MB[given["quick"]]
-    defaults = common.parse(["--quick"] if given["quick"] else [], cpus)
-    given["duration"] = given["duration"] or defaults.duration
-    options = replace(defaults, workloads=[], nodes=REPLICAS, api_port=port, **given)
-    common.check_placement(parser, replace(options, nodes=REPLICAS + 1), cpus)
-    ports = ("--api-port", port), ("--metrics-port", metrics_port)
-    cluster.check_ports(replace(options, nodes=REPLICAS + 1), *ports)
-    require("taskset", "util-linux")
-    binary = cargo.executable(options.binary, "messina", "messina")
-    server = Messina(binary, {"api-port": port, "auto-snapshot": "false"})
-    latte, script = install.latte(), data.small_rows(size)
-    os.sched_setaffinity(0, [options.client_cpu])
+@contextlib.contextmanager
+def loaded(run: Run[BackupOptions], shared_cpus: Sequence[int] = ()) -> Iterator[Bench]:
+    options = run.options
+    with cluster.start(run.messina, options, shared_cpus) as nodes:
+        admin, latte = Admin(nodes, options.api_port), Latte(run.latte, nodes, options)
+        bench = Bench(run.messina, admin, latte, data.small_rows(options.size))
+        progress("Messina: loading")
+        latte.load(bench.script)
+        admin.flush()
+        admin.quiesce()
+        nodes.wait_until_idle()
+        yield bench
 
-    print(f"{server.version()}; {machine.hardware()}.", flush=True)
-    targets = backup_targets.Targets(server, latte, options, size, metrics_port)
-    for case in only or CASES:
-        if measure := backup_targets.CASES.get(case):
-            print("", *backup_targets.table(measure(targets)), sep="\n", flush=True)
-            continue
-        shared = sorted({*options.server_cpus, options.client_cpu}) if case == "speed" else []
-        with cluster.start(server, options, shared) as nodes:
-            bench = Bench(server, Admin(nodes, port), Latte(latte, nodes, options), script)
-            progress("Messina: loading")
-            bench.latte.load(script)
-            bench.admin.flush()
-            bench.admin.quiesce()
-            nodes.wait_until_idle()
-            table = bench.speed() if case == "speed" else bench.clients(load)
-        print("", *table, sep="\n", flush=True)
-    return 0
+
+def speed(run: Run[BackupOptions]) -> None:
+    with loaded(run, run.options.all_cpus) as bench:
+        bench.speed(run.figures)
+
+
+def clients(run: Run[BackupOptions]) -> None:
+    with loaded(run) as bench:
+        result = under_load(bench.latte, bench.script, run.options.load, bench.backups)
+    add_phases(run.figures, "clients", result, P99_RATIO_MAX)
+
+
+def target(measure: Callable[[Targets], None]) -> Step[BackupOptions]:
+    """The case that is named after a method of `Targets`."""
+    return Step([measure.__name__], lambda run: measure(Targets(run.messina, run.latte, run.options, run.figures)))
+
+
+BENCHMARK = Benchmark(
+    "backup",
+    DESCRIPTION,
+    BackupOptions,
+    [
+        Step(["speed"], speed),
+        Step(["clients"], clients),
+        *map(target, [Targets.schedule, Targets.writes, Targets.reads, Targets.loss, Targets.memory]),
+    ],
+    [*GOALS, *backup_targets.GOALS],
+    addresses=REPLICAS + 1,
+    messina_overrides={"auto-snapshot": "false"},
+)

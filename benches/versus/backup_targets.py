@@ -1,11 +1,11 @@
-"""The cost of scheduled backups, of the archive of writes and of encryption, beside their targets."""
+"""The cost of scheduled backups, of the archive of writes and of encryption, with their goals."""
 
 import contextlib
 import re
 import secrets
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -13,9 +13,10 @@ from harness.process import BenchmarkError, progress, spawn
 
 from versus import bench, cql, procfs
 from versus.bench import Bench
-from versus.options import Options
+from versus.figures import CPU_S, CPU_US, Figures, Goal
+from versus.options import Options, Steady, flag, port
 from versus.scale_out import data
-from versus.scale_out.options import REPLICAS
+from versus.scale_out.data import REPLICAS
 from versus.servers import Messina
 from versus.tables import Tables
 from versus.workloads import ROWS, WORKLOADS, Script, Workload, flushed_rows
@@ -33,18 +34,29 @@ LOSS_LOAD_S, QUICK_LOSS_LOAD_S = 58, 28
 LOSS_RATE = 2_000
 PROBES = f"{data.KEYSPACE}.probes"
 PROBE_PERIOD_S = 0.1
+WRITES = "rows-write", "series-append"
+MB_PER_S, LOST_S, LAG_S = "MB/s of replicas", "lost writes, s", "longest lag of an archive before, s"
+
+GOALS = [
+    *(Goal("incremental backup", f"MB {kind}", 0.03, "full backup") for kind in ("read", "uploaded")),
+    Goal("a full backup", CPU_S, 0.05, "loading the data"),
+    Goal("restore by the nodes", MB_PER_S, 1, "streaming of the same", at_least=True),
+    *(Goal(f"{name}, {variant}", CPU_US, 1.1, f"{name}, plain") for variant in ("archiving", "encryption") for name in WRITES),
+    # Writes that the node gives up cost it nothing, so a gap makes its figures too good.
+    Goal("the archive of those writes", "gaps", 0),
+    Goal("uncached, encryption", CPU_US, 1.1, "uncached, plain"),
+    Goal("all nodes destroyed", LOST_S, 60),
+    Goal("all nodes destroyed", LAG_S, 60),
+]
 
 
 @dataclass(frozen=True)
-class Figure:
-    name: str
-    value: str
-    target: str = ""
-
-
-def table(figures: Sequence[Figure]) -> list[str]:
-    rows = [f"| {each.name} | {each.value} | {each.target} |" for each in figures]
-    return ["| | Measured | Target |", "|---|---|---|", *rows]
+class BackupOptions(Steady, Options):
+    nodes: int = REPLICAS
+    size: int = flag(1000, "the data", quick=30, metavar="MB")
+    load: int = flag(50, "rate of clients, in percent of the peak")
+    duration: int = flag(10, "seconds of a measurement, at the peak, and at rest", quick=2)
+    metrics_port: int = flag(9280, "port for metrics", type=port, metavar="PORT")
 
 
 def sum_of(metrics: str, name: str) -> float:
@@ -75,12 +87,11 @@ class Ended:
 class Targets:
     server: Messina
     latte: Path
-    options: Options
-    megabytes: int
-    metrics_port: int
+    options: BackupOptions
+    figures: Figures
 
-    def schedule(self) -> list[Figure]:
-        script = data.small_rows(self.megabytes)
+    def schedule(self) -> None:
+        script = data.small_rows(self.options.size)
         rows = script.parameters["rows"]
         with _location() as location, self._start(location, self.options) as running:
             admin = running.admin
@@ -105,62 +116,38 @@ class Targets:
 
             streaming_s, _ = _timed(running, grow)
             share = admin.shares(data.SMALL_TABLE)[self.options.address_of(REPLICAS)]
-        figures = [
-            Figure(
-                f"Bytes {kind} after 1 % of new rows, of a full backup's {first / data.MB:.0f} MB",
-                f"{100 * (both[kind] - first) / first:.1f} %",
-                "3 %",
-            )
-            for kind, first in full.items()
-        ]
-        replica_mb = (rows + rows // 100) * data.SMALL_ROW_BYTES / data.MB
-        cpu = f"{backup_cpu_s / load_cpu_s:.3f} ({backup_cpu_s:.2f} s of {load_cpu_s:.1f} s)"
-        return [
-            *figures,
-            Figure("CPU of a full backup, relative to loading the data", cpu, "0.05"),
-            Figure(
-                "Restore by the nodes",
-                f"{REPLICAS * replica_mb / restore_s:.0f} MB/s of replicas",
-                f"{share * replica_mb / streaming_s:.0f} MB/s, as streaming",
-            ),
-        ]
+        add, replica_mb = self.figures.add, (rows + rows // 100) * data.SMALL_ROW_BYTES / data.MB
+        add("full backup", {f"MB {kind}": size / data.MB for kind, size in full.items()})
+        add("incremental backup", {f"MB {kind}": (both[kind] - size) / data.MB for kind, size in full.items()})
+        self.figures.note("The incremental backup follows 1 % of new rows.")
+        add("loading the data", {CPU_S: load_cpu_s})
+        add("a full backup", {CPU_S: backup_cpu_s})
+        add("restore by the nodes", {MB_PER_S: REPLICAS * replica_mb / restore_s})
+        add("streaming of the same", {MB_PER_S: share * replica_mb / streaming_s})
 
-    def writes(self) -> list[Figure]:
-        names, options = ("rows-write", "series-append"), replace(self.options, nodes=1)
-        cpu_us: dict[tuple[str, str], float] = {}
-        gaps = 0.0
+    def writes(self) -> None:
+        options = replace(self.options, nodes=1)
         for variant in "plain", "archiving", "encryption":
             with (
                 _location() as location,
                 self._start(location, options, is_encrypted=variant == "encryption") as running,
             ):
                 tables = Tables(running)
-                for name in names:
+                for name in WRITES:
                     tables.prepare(WORKLOADS[name])
-                    if variant == "archiving" and name == names[0]:
+                    if variant == "archiving" and name == WRITES[0]:
                         self._set_schedule(running, location, "--point-in-time")
                     sample = running.measure(f"{name}, {variant}", WORKLOADS[name]).sample
-                    cpu_us[variant, name] = sample.cpu_us_per_op
+                    self.figures.add(f"{name}, {variant}", {CPU_US: sample.cpu_us_per_op})
                 if variant == "archiving":
                     gaps = self._metric(running, "messina_archive_gaps_total")
-        figures = [
-            Figure(
-                f"CPU of a write with {variant}, in {name}",
-                _ratio(cpu_us[variant, name], cpu_us["plain", name]),
-                "at most 1.1",
-            )
-            for variant in ("archiving", "encryption")
-            for name in names
-        ]
-        # Writes that the node gives up cost it nothing, so a gap makes its figures too good.
-        return [*figures, Figure("Gaps in the archive of those writes", f"{gaps:.0f}", "0")]
+                    self.figures.add("the archive of those writes", {"gaps": round(gaps)})
 
-    def reads(self) -> list[Figure]:
+    def reads(self) -> None:
         options = replace(self.options, nodes=1, memory=SMALL_MEMORY_MIB)
-        script = flushed_rows(self.megabytes * data.MB // ROW_BYTES)
+        script = flushed_rows(self.options.size * data.MB // ROW_BYTES)
         workload = Workload(script, "read", rows_per_op=1, read_only=True)
         names = "messina_table_cache_misses_total", "messina_reads_total"
-        cpu_us, misses = {}, {}
         for variant in "plain", "encryption":
             with (
                 _location() as location,
@@ -170,15 +157,10 @@ class Targets:
                 before = [self._metric(running, name) for name in names]
                 sample = running.measure(f"uncached, {variant}", workload).sample
                 after = [self._metric(running, name) for name in names]
-            cpu_us[variant] = sample.cpu_us_per_op
-            misses[variant] = (after[0] - before[0]) / (after[1] - before[1])
-        cpu = _ratio(cpu_us["encryption"], cpu_us["plain"])
-        return [
-            Figure("CPU of an uncached read with encryption", cpu, "at most 1.1"),
-            Figure("Blocks that such a read takes from files", f"{misses['encryption']:.2f}"),
-        ]
+            misses = (after[0] - before[0]) / (after[1] - before[1])
+            self.figures.add(f"uncached, {variant}", {CPU_US: sample.cpu_us_per_op, "blocks from files": misses})
 
-    def loss(self) -> list[Figure]:
+    def loss(self) -> None:
         with _location() as location:
             with self._start(location, self.options) as running:
                 acknowledged, lag_s = self._write_until_destroyed(running, location)
@@ -191,24 +173,14 @@ class Targets:
                 )
         if count != newest + 1:
             raise BenchmarkError(f"only {count} of the rows 0 to {newest} were restored")
-        lost_s = acknowledged[-1] - acknowledged[newest]
-        target = "at most the last 60 s"
-        return [
-            Figure("Writes lost when all nodes are destroyed", f"the last {lost_s:.1f} s", target),
-            Figure("Longest lag of a node's archive before that", f"{lag_s:.0f} s", "60 s"),
-        ]
+        self.figures.add("all nodes destroyed", {LOST_S: acknowledged[-1] - acknowledged[newest], LAG_S: lag_s})
 
-    def memory(self) -> list[Figure]:
-        sizes = max(self.megabytes // SIZE_FACTOR, 1), self.megabytes
+    def memory(self) -> None:
+        sizes = max(self.options.size // SIZE_FACTOR, 1), self.options.size
         small, large = (self._peaks(size) for size in sizes)
-        return [
-            Figure(
-                f"Peak memory of {name}, with {sizes[0]} and {sizes[1]} MB",
-                f"{small[name] / MIB:.0f} and {large[name] / MIB:.0f} MiB",
-                "independent of the size",
-            )
-            for name in small
-        ]
+        for name in small:
+            self.figures.add(name, {"peak MiB, a quarter": small[name] / MIB, "peak MiB, all": large[name] / MIB})
+        self.figures.note(f"The peaks are with {sizes[0]} and {sizes[1]} MB, and should be independent of the size.")
 
     def _peaks(self, megabytes: int) -> dict[str, int]:
         options, peaks = replace(self.options, memory=SMALL_MEMORY_MIB), {}
@@ -219,7 +191,7 @@ class Targets:
 
             def command(name: str, *arguments: str | Path) -> None:
                 ended = self._messina(running, *name.split(), *arguments)
-                peaks[f"`messina {name}`"] = ended.peak_bytes
+                peaks[f"messina {name}"] = ended.peak_bytes
 
             @contextlib.contextmanager
             def nodes_during(name: str) -> Iterator[None]:
@@ -275,7 +247,7 @@ class Targets:
     ) -> contextlib.AbstractContextManager[Bench]:
         flags: Mapping[str, object] = {
             **self.server.overrides,
-            "prometheus-port": self.metrics_port,
+            "prometheus-port": self.options.metrics_port,
             "backup-allowed-locations": location,
             "encryption-key-file": _key_file(location) if is_encrypted else None,
         }
@@ -303,7 +275,7 @@ class Targets:
         return sum(sum_of(self._scrape(running, node), name) for node in running.nodes.nodes)
 
     def _scrape(self, running: Bench, node: int) -> str:
-        return replace(running.admin, port=self.metrics_port).text(node, "/metrics")
+        return replace(running.admin, port=self.options.metrics_port).text(node, "/metrics")
 
     def _messina(self, running: Bench, *words: str | Path) -> Ended:
         options = self.options
@@ -321,15 +293,6 @@ class Targets:
             output = child.output()
         progress(output.strip().rpartition("\n")[2])
         return Ended(output, peak_bytes)
-
-
-CASES: Mapping[str, Callable[[Targets], list[Figure]]] = {
-    "schedule": Targets.schedule,
-    "writes": Targets.writes,
-    "reads": Targets.reads,
-    "loss": Targets.loss,
-    "memory": Targets.memory,
-}
 
 
 @contextlib.contextmanager
@@ -358,7 +321,3 @@ def _timed(running: Bench, work: Callable[[], object]) -> tuple[float, float]:
     before, started = running.nodes.usage().cpu_s, time.monotonic()
     work()
     return time.monotonic() - started, running.nodes.usage().cpu_s - before
-
-
-def _ratio(cpu_us: float, plain_cpu_us: float) -> str:
-    return f"{cpu_us / plain_cpu_us:.2f} ({cpu_us:.2f} µs, and {plain_cpu_us:.2f} µs without)"

@@ -10,7 +10,7 @@ from typing import ClassVar
 
 from harness.process import Command, progress
 
-from versus import cluster, install, perf, procfs, shards, warmup
+from versus import cluster, perf, procfs, shards, warmup
 from versus.cluster import Cluster
 from versus.latte import Latte
 from versus.options import Options
@@ -53,9 +53,7 @@ class AdministeredCassandra:
 
 
 @contextlib.contextmanager
-def administered_cassandra() -> Iterator[AdministeredCassandra]:
-    cassandra = Cassandra(install.cassandra())
-    cassandra.version()  # Explains a wrong JDK better than javac does.
+def administered(cassandra: Cassandra) -> Iterator[AdministeredCassandra]:
     with tempfile.TemporaryDirectory(prefix="messina-versus-") as classes:
         compile_programs(cassandra, Path(classes))
         yield AdministeredCassandra(cassandra, Path(classes))
@@ -181,7 +179,6 @@ class Bench:
 def start(
     server: Server, latte: Path, options: Options, shared_cpus: Sequence[int] = ()
 ) -> Iterator[Bench]:
-    """Messina must have been given `options.api_port`."""
     is_jvm = isinstance(server, AdministeredCassandra)
     progress(f"{server.name}: starting")
     with cluster.empty(options, options.all_cpus if is_jvm else shared_cpus) as nodes:

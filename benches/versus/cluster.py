@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.process import BenchmarkError, Child, spawn
+from harness.process import BenchmarkError, Child, spawn, spawn_node
 
 from versus import cql, procfs
 from versus.options import Options
-from versus.servers import Server
+from versus.servers import Messina, Server
 
 WAIT_TIMEOUT_S = 600
 POLL_PERIOD_S = 0.1
@@ -36,8 +36,11 @@ class Cluster:
         directory = self.directory / address
         directory.mkdir()
         cpus = ",".join(map(str, self.shared_cpus or [self.options.cpu_of(node)]))
-        command = ["taskset", "--cpu-list", cpus, *server.configure(self.options, node, directory)]
-        child = spawn(f"{server.name} at {address}", command, directory)
+        name, taskset = f"{server.name} at {address}", ["taskset", "--cpu-list", cpus]
+        if isinstance(server, Messina):
+            child = spawn_node(name, server.node(self.options, node, self.directory, taskset))
+        else:
+            child = spawn(name, [*taskset, *server.configure(self.options, node, directory)], directory)
         self.nodes[node] = self.stack.enter_context(child)
 
     def add(self, server: Server, node: int) -> None:
@@ -136,14 +139,10 @@ def start(server: Server, options: Options, shared_cpus: Sequence[int] = ()) -> 
         yield cluster
 
 
-def check_ports(options: Options, *more: tuple[str, int]) -> None:
+def check_ports(options: Options) -> None:
     """Without this, the load could go to another server, and its figures into the report."""
     for address in options.addresses:
-        for flag, port in (
-            ("--cql-port", options.cql_port),
-            ("--storage-port", options.storage_port),
-            *more,
-        ):
+        for flag, port in options.ports().items():
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:

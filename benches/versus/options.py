@@ -1,67 +1,84 @@
-"""The command line."""
+"""The options that all benchmarks have, and the command line that their fields declare."""
+
+# `flag` returns a field, and no shared default.
+# ruff: noqa: RUF009
 
 import argparse
-import functools
 import os
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, fields
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
 from harness.cargo import ROOT
 
-from versus import warmup
-from versus.workloads import GROUPS, WORKLOADS, expand
 
-DESCRIPTION = f"""\
-Runs latte workloads against Messina and Apache Cassandra in turn, on the same CPU, and prints
-the figures of both and their ratios. Each workload is repeated until it is steady: {warmup.RULE}.
-The flushed- workloads share 2 million rows, and start when a flush and its compactions have ended.
-The ycsb- workloads are the core workloads of YCSB. headline stands for the six workloads with which
-the performance page begins, and ycsb for all of YCSB's.
-Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
-$XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed.
-For scans, disk space, data beyond the caches and tail latency, see `benches/versus/run speed --help`.
-For clusters that grow and shrink, see `benches/versus/run scale-out --help`; for indexes and views,
-`benches/versus/run indexes --help`; for backup and restore, `benches/versus/run backup --help`;
-for vector search, `benches/versus/run vectors --help`; for transactions, `benches/versus/run transactions --help`;
-for change data capture, `benches/versus/run cdc --help`;
-for constraints and functions, `benches/versus/run language --help`;
-for the failover and idle cost of strongly consistent tables, `benches/versus/run raft-groups --help`."""
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
+    return int(text)
 
-# Seconds: default, and with `--quick`.
-DURATIONS = {"window": (4, 1), "max_warmup": (80, 2), "duration": (10, 2)}
+
+def port(text: str) -> int:
+    if positive(text) > 65535:
+        raise argparse.ArgumentTypeError(f"{text} is not a port")
+    return int(text)
+
+
+def cpu_list(text: str) -> list[int]:
+    return [int(cpu) for cpu in text.split(",")]
+
+
+def flag(default: Any, text: str, *, quick: int | None = None, name: str = "", **settings: Any) -> Any:
+    """A field that is a flag: a switch if `default` is false, and else a positive integer.
+
+    `quick` is the default with `--quick`, and `settings` are those of argparse, such as another `type`.
+    """
+    if default is False:
+        settings = {"action": "store_true"}
+    else:
+        settings = {"type": positive, **settings}
+        if quick is not None and default is not None:
+            text += f" ({default}; {quick} with --quick)"
+        elif default:
+            text += f" ({default})"
+    metadata = {"name": name, "quick": quick, "settings": {"help": text, **settings}}
+    return field(default=default, metadata=metadata)
 
 
 @dataclass(frozen=True)
 class Options:
-    workloads: list[str]
-    nodes: int
-    sync: str
-    memory: int
-    in_flight: int
-    cas_timeout: int
-    window: int
-    max_warmup: int
-    duration: int
-    quick: bool
-    messina_only: bool
-    baseline: Path | None
-    baseline_workloads: list[str]
-    shards: int
-    unaware_driver: bool
-    profile: Path | None
-    call_graph: str | None
-    server_cpus: list[int]
-    client_cpu: int
-    address: IPv4Address
-    cql_port: int
-    storage_port: int
-    api_port: int
-    shard_aware_port: int
-    binary: Path | None
-    output: Path
+    """A subclass adds fields, and redeclares these to change a default or to make one a flag."""
+
+    cases: Sequence[str] = ()
+    nodes: int = 1
+    sync: str = "periodic"
+    in_flight: int = 256
+    # Cassandra applies it to uncontended writes too, and a cold JVM misses its default.
+    cas_timeout: int = 30_000
+    window: int = 4
+    max_warmup: int = 80
+    duration: int = 10
+    quick: bool = False
+    messina_only: bool = False
+    cassandra_only: bool = False
+    baseline: Path | None = None
+    shards: int = 1
+    unaware_driver: bool = False
+    profile: Path | None = None
+    call_graph: str | None = None
+    # A port of 0 is closed.
+    shard_aware_port: int = 0
+    memory: int = flag(1024, "MiB per node: --memory, or the JVM's heap", metavar="MIB")
+    server_cpus: Sequence[int] = flag((), "one CPU, or one per node: 0,1,2 (the first)", type=cpu_list)
+    client_cpu: int = flag(None, "the CPU of the client (the last)", type=int, metavar="CPU")
+    address: IPv4Address = flag(IPv4Address("127.0.0.1"), "of the first node; others follow", type=IPv4Address)
+    cql_port: int = flag(9142, "port for clients", type=port, metavar="PORT")
+    storage_port: int = flag(7100, "port between nodes", type=port, metavar="PORT")
+    api_port: int = flag(10100, "port for administration", type=port, metavar="PORT")
+    binary: Path | None = flag(None, "a built messina, in place of a build with the profile dist", type=Path)
+    output: Path = flag(Path(os.path.relpath(ROOT / "target/versus")), "directory for the report", type=Path)
 
     @property
     def addresses(self) -> list[str]:
@@ -81,138 +98,68 @@ class Options:
     def cpu_of(self, node: int) -> int:
         return self.server_cpus[node % len(self.server_cpus)]
 
+    def ports(self) -> dict[str, int]:
+        """The open ports, by flag."""
+        ports = {_flag_name(name): value for name, value in vars(self).items() if name.endswith("_port")}
+        return {name: value for name, value in ports.items() if value}
 
-def positive(text: str) -> int:
-    if not text.isdecimal() or int(text) == 0:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
-    return int(text)
+    def wants(self, *cases: str) -> bool:
+        """Whether one of these cases is chosen."""
+        return any(case in self.cases for case in cases)
 
+    def is_default(self, case: str) -> bool:
+        """Whether the case runs if the command line names none."""
+        return True
 
-def port(text: str) -> int:
-    if positive(text) > 65535:
-        raise argparse.ArgumentTypeError(f"{text} is not a port")
-    return int(text)
-
-
-def cpu_list(text: str) -> list[int]:
-    return [int(cpu) for cpu in text.split(",")]
-
-
-def parse(arguments: Sequence[str], available_cpus: Sequence[int]) -> Options:
-    parser = _parser(available_cpus)
-    given = vars(parser.parse_args(arguments))
-    for name, (default, quick) in DURATIONS.items():
-        given[name] = given[name] or (quick if given["quick"] else default)
-    if given["baseline_workloads"] and not given["baseline"]:
-        parser.error("--baseline-workloads needs --baseline")
-    workloads = given["workloads"] = expand(given["workloads"] or WORKLOADS)
-    given["baseline_workloads"] = expand(given["baseline_workloads"] or workloads)
-    options = Options(**given)
-
-    if unknown := [name for name in workloads if name not in WORKLOADS]:
-        names = ", ".join([*WORKLOADS, *GROUPS])
-        parser.error(f"unknown workload {unknown[0]!r}; choose from {names}")
-    if extra := [name for name in options.baseline_workloads if name not in workloads]:
-        parser.error(f"--baseline-workloads: {extra[0]!r} is not among the workloads of this run")
-    if options.baseline and not options.baseline.is_file():
-        parser.error(f"--baseline {options.baseline}: no such file")
-    if options.unaware_driver and options.shards == 1:
-        parser.error(
-            "no request crosses shards with one shard, so give --unaware-driver --shards 2"
-        )
-    if options.shard_aware_port in (options.cql_port, options.storage_port, options.api_port):
-        parser.error("--shard-aware-port must differ from the other ports")
-    if options.call_graph and not options.profile:
-        parser.error("--call-graph needs --profile")
-    if len(options.server_cpus) not in (1, options.nodes):
-        parser.error("--server-cpus takes one CPU, or one for each node")
-    check_placement(parser, options, available_cpus)
-    check_api_port(parser, options)
-    return options
+    def problems(self) -> Iterator[str]:
+        """What is wrong with the command line."""
+        owners: dict[int, str] = {}
+        for name, value in self.ports().items():
+            if (owner := owners.setdefault(value, name)) != name:
+                yield f"{owner} and {name} must differ"
+        if self.client_cpu in self.server_cpus:
+            yield "the client needs a CPU that no server uses"
+        if self.baseline and not self.baseline.is_file():
+            yield f"--baseline {self.baseline}: no such file"
+        if self.call_graph and not self.profile:
+            yield "--call-graph needs --profile"
 
 
-def check_placement(
-    parser: argparse.ArgumentParser, options: Options, available_cpus: Sequence[int]
-) -> None:
-    if not (options.address.is_loopback and (options.address + options.nodes).is_loopback):
-        parser.error(f"--address {options.address}: the nodes need loopback addresses")
-    if options.cql_port == options.storage_port:
-        parser.error("--cql-port and --storage-port must differ")
-    if not {*options.server_cpus, options.client_cpu} <= set(available_cpus):
-        parser.error(f"only these CPUs are available: {', '.join(map(str, available_cpus))}")
-    if options.client_cpu in options.server_cpus:
-        parser.error("the client needs a CPU that no server uses")
+# Mixins for subclasses of `Options`. If they inherited from it, its fields would hide those of the next mixin.
+@dataclass(frozen=True)
+class Compared:
+    messina_only: bool = flag(False, "leave Cassandra out")
 
 
-def check_api_port(parser: argparse.ArgumentParser, options: Options) -> None:
-    if options.api_port in (options.cql_port, options.storage_port):
-        parser.error("--api-port must differ from the other ports")
-
-
-def add_option(parser: argparse.ArgumentParser, name: str, text: str, **settings: Any) -> None:
-    default = " (%(default)s)" if "default" in settings else ""
-    parser.add_argument(name, help=text + default, **settings)
-
-
-def add_placement(parser: argparse.ArgumentParser, cpus: Sequence[int]) -> None:
-    """The options that say what runs where."""
-    option = functools.partial(add_option, parser)
-    option("--server-cpus", "one CPU, or one per node: 0,1,2", type=cpu_list, default=str(cpus[0]))
-    option("--client-cpu", "the CPU of latte", type=int, default=cpus[-1], metavar="CPU")
-    option("--address", "of the first node; others follow", type=IPv4Address, default="127.0.0.1")
-    option("--cql-port", "port for clients", type=port, default=9142, metavar="PORT")
-    option("--storage-port", "port between nodes", type=port, default=7100, metavar="PORT")
-    option("--binary", "a built messina, in place of a build with the profile dist", type=Path)
-
-
-def add_durations(parser: argparse.ArgumentParser) -> None:
-    """Without defaults, which `--quick` chooses from `DURATIONS`."""
-
-    def seconds(name: str, text: str) -> None:
-        default, quick = DURATIONS[name[2:].replace("-", "_")]
-        text = f"{text} ({default}; {quick} with --quick)"
-        add_option(parser, name, text, type=positive, metavar="SECONDS")
-
-    seconds(
-        "--window", "length of a warm-up window; Messina's is a quarter of it with small tables"
+@dataclass(frozen=True)
+class Profiled:
+    profile: Path | None = flag(
+        None, "run perf record on Messina in each case, and keep its files here", type=Path, metavar="DIR"
     )
-    seconds("--max-warmup", "longest warm-up of a workload")
-    seconds("--duration", "length of the measurement; Messina's reads take at most 6 s")
+    call_graph: str | None = flag(None, "how perf record walks stacks (not at all)", type=str, choices=["fp", "dwarf"])
 
 
-def add_api_port(parser: argparse.ArgumentParser) -> None:
-    text = "port for administration"
-    add_option(parser, "--api-port", text, type=port, default=10100, metavar="PORT")
+@dataclass(frozen=True)
+class Steady:
+    """The options of workloads that warm up until they are steady."""
+
+    quick: bool = flag(False, "little data and cold servers, to try the set-up")
+    window: int = flag(4, "seconds of a warm-up window; Messina's is a quarter of it with small tables", quick=1)
+    max_warmup: int = flag(80, "seconds of the longest warm-up of a workload", quick=2)
+    duration: int = flag(10, "seconds of a measurement; Messina's reads take at most 6", quick=2)
 
 
-def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
-        prog="benches/versus/run", description=DESCRIPTION, allow_abbrev=False
-    )
-    option = functools.partial(add_option, parser)
-    option("workloads", f"{', '.join([*WORKLOADS, *GROUPS])} (all)", nargs="*", metavar="WORKLOAD")
-    option("--quick", "little data and cold servers, to try the set-up", action="store_true")
-    option("--messina-only", "print its figures, and write no files", action="store_true")
-    option("--baseline", "another built messina to measure too", type=Path, metavar="BINARY")
-    baseline = "those of the workloads that --baseline runs (all)"
-    option("--baseline-workloads", baseline, nargs="+", metavar="WORKLOAD")
-    option("--shards", "of each Messina node, all on its one CPU", type=positive, default=1)
-    unaware = "hide shards and tablets from latte's driver, so that requests cross shards"
-    option("--unaware-driver", unaware, action="store_true")
-    profile = "run perf record on Messina during each measurement, and keep its files here"
-    option("--profile", profile, type=Path, metavar="DIR")
-    option("--call-graph", "how perf record walks stacks (not at all)", choices=["fp", "dwarf"])
-    option("--nodes", "3 means RF 3 and QUORUM", type=int, choices=[1, 3], default=1)
-    option("--sync", "commitlog_sync of both", choices=["periodic", "batch"], default="periodic")
-    option("--memory", "MiB per node: --memory, or the JVM's heap", type=positive, default=1024)
-    option("--in-flight", "concurrent requests", type=positive, default=256, metavar="COUNT")
-    # Cassandra applies it to uncontended writes too, and a cold JVM misses its default.
-    cas = "cas_contention_timeout of both; their own default is 1000"
-    option("--cas-timeout", cas, type=positive, default=30_000, metavar="MS")
-    add_durations(parser)
-    add_placement(parser, cpus)
-    add_api_port(parser)
-    option("--shard-aware-port", "of --shards", type=port, default=19142, metavar="PORT")
-    output = os.path.relpath(ROOT / "target/versus")
-    option("--output", "directory for report, JSON and plot", type=Path, default=output)
-    return parser
+def add_flags(parser: argparse.ArgumentParser, kind: type[Options]) -> None:
+    """The parser returns only the flags that are given."""
+    for each in fields(kind):
+        if each.metadata:
+            name = each.metadata["name"] or _flag_name(each.name)
+            parser.add_argument(name, dest=each.name, default=argparse.SUPPRESS, **each.metadata["settings"])
+
+
+def quick_defaults(kind: type[Options]) -> dict[str, int]:
+    return {each.name: each.metadata["quick"] for each in fields(kind) if each.metadata.get("quick")}
+
+
+def _flag_name(field_name: str) -> str:
+    return f"--{field_name.replace('_', '-')}"

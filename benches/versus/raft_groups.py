@@ -1,21 +1,19 @@
 """The Raft groups of strongly consistent tables: how soon writes resume, and what idle ones cost."""
 
-import argparse
 import contextlib
 import functools
-import os
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
+from dataclasses import dataclass
 
-from harness import cargo, machine
-from harness.process import BenchmarkError, require
+from harness.process import BenchmarkError
 
 from versus import cluster, cql
-from versus import options as common
-from versus.servers import Messina
+from versus.figures import FAILED, Goal
+from versus.options import Options, flag
+from versus.runner import Benchmark, Run, Step
 
 NODES = 3
 WRITERS = 16
@@ -27,6 +25,18 @@ DESCRIPTION = """\
 Three nodes with RF 3 on --server-cpus and --client-cpu, every write synced. kill, stop: the longest
 time without a successful write that any client of the other nodes sees when a node gets SIGKILL or
 SIGTERM. idle: the CPU and memory that each node takes for its idle groups."""
+
+PAUSE_S, CPU_PERCENT, GROUP_KB = "longest pause of writes, s", "% of a CPU", "resident KB for a group and its tablet"
+GOALS = [Goal("kill", PAUSE_S, 2), Goal("stop", FAILED, 0), Goal("idle", CPU_PERCENT, 1), Goal("idle", GROUP_KB, 10)]
+
+
+@dataclass(frozen=True)
+class GroupOptions(Options):
+    nodes: int = NODES
+    sync: str = "batch"
+    api_port: int = 0
+    groups: int = flag(10_000, "idle groups, at least")
+    duration: int = flag(20, "seconds over which idle CPU time is measured")
 
 
 def create_keyspace(nodes: cluster.Cluster, tablets: int) -> None:
@@ -48,7 +58,7 @@ def write_until(nodes: cluster.Cluster, done: threading.Event, key: int) -> tupl
     return max(longest, time.monotonic() - last), failures
 
 
-def outage(nodes: cluster.Cluster, end_node: Callable[[], None]) -> str:
+def outage(nodes: cluster.Cluster, end_node: Callable[[], None]) -> dict[str, float]:
     create_keyspace(nodes, 16)
     nodes.query(0, "CREATE TABLE k.t (p int PRIMARY KEY)")
     time.sleep(SETTLE_S)
@@ -60,18 +70,29 @@ def outage(nodes: cluster.Cluster, end_node: Callable[[], None]) -> str:
         end_node()
         time.sleep(SETTLE_S)
     pauses, failures = zip(*results, strict=True)
-    return f"writes paused for {max(pauses):.2f} s at most; {sum(failures)} failed"
+    return {PAUSE_S: max(pauses), FAILED: sum(failures)}
 
 
-def kill(nodes: cluster.Cluster) -> str:
-    return outage(nodes, lambda: nodes.kill(NODES - 1))
+def start(run: Run[GroupOptions]) -> contextlib.AbstractContextManager[cluster.Cluster]:
+    return cluster.start(run.messina, run.options, run.options.all_cpus)
 
 
-def stop(nodes: cluster.Cluster) -> str:
-    return outage(nodes, lambda: nodes.nodes.pop(NODES - 1).process.terminate())
+def kill(run: Run[GroupOptions]) -> None:
+    with start(run) as nodes:
+        run.figures.add("kill", outage(nodes, lambda: nodes.kill(NODES - 1)))
 
 
-def idle(nodes: cluster.Cluster, wanted: int) -> str:
+def stop(run: Run[GroupOptions]) -> None:
+    with start(run) as nodes:
+        run.figures.add("stop", outage(nodes, lambda: nodes.nodes.pop(NODES - 1).process.terminate()))
+
+
+def idle(run: Run[GroupOptions]) -> None:
+    with start(run) as nodes:
+        run.figures.add("idle", idle_cost(nodes, run.options.groups))
+
+
+def idle_cost(nodes: cluster.Cluster, wanted: int) -> dict[str, float]:
     def measure() -> tuple[float, float]:
         """The part of a CPU, and the resident bytes, of one node."""
         time.sleep(SETTLE_S)
@@ -90,34 +111,20 @@ def idle(nodes: cluster.Cluster, wanted: int) -> str:
         groups = cql.bigint(nodes.query(0, "SELECT count(*) FROM system.raft_groups_snapshots"))
         tables += 1
     cpu, resident = measure()
-    return (
-        f"{groups:,} groups on each node: {cpu:.2%} of a CPU ({empty_cpu:.2%} without them),"
-        f" {(resident - empty_bytes) / groups / 1000:.1f} KB resident for each, with its tablet"
-    )
+    return {
+        "groups on each node": groups,
+        CPU_PERCENT: 100 * cpu,
+        "% without them": 100 * empty_cpu,
+        GROUP_KB: (resident - empty_bytes) / groups / 1000,
+    }
 
 
-def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
-    parser = argparse.ArgumentParser(
-        prog="benches/versus/run raft-groups", description=DESCRIPTION, allow_abbrev=False
-    )
-    option = functools.partial(common.add_option, parser, type=common.positive)
-    option("--only", "one case", type=str, choices=["kill", "stop", "idle"])
-    option("--groups", "idle groups, at least", default=10_000)
-    option("--memory", "MiB per node", default=1024)
-    option("--duration", "seconds over which idle CPU time is measured", default=20)
-    common.add_placement(parser, cpus)
-    given = vars(parser.parse_args(arguments))
-    only, groups = given.pop("only"), given.pop("groups")
-    options = replace(common.parse([], cpus), workloads=[], nodes=NODES, sync="batch", **given)
-    common.check_placement(parser, options, cpus)
-    require("taskset", "util-linux")
-    binary = cargo.executable(options.binary, "messina", "messina")
-    server = Messina(binary, {"write-request-timeout-in-ms": None})
-    os.sched_setaffinity(0, [options.client_cpu])
-
-    print(f"{server.version()}; {machine.hardware()}.", flush=True)
-    cases: dict[str, Callable[[cluster.Cluster], str]] = {"kill": kill, "stop": stop, "idle": functools.partial(idle, wanted=groups)}
-    for name in [only] if only else cases:
-        with cluster.start(server, options, sorted({*options.server_cpus, options.client_cpu})) as nodes:
-            print(f"{name}: {cases[name](nodes)}", flush=True)
-    return 0
+BENCHMARK = Benchmark(
+    "raft-groups",
+    DESCRIPTION,
+    GroupOptions,
+    [Step(["kill"], kill), Step(["stop"], stop), Step(["idle"], idle)],
+    GOALS,
+    needs_latte=False,
+    messina_overrides={"write-request-timeout-in-ms": None},
+)

@@ -15,6 +15,7 @@ from versus.workloads import WORKLOADS
 CLIENT_UTILIZATION_MAX = 0.9
 BACKGROUND_UTILIZATION_MAX = 0.2
 ROWS_TOLERANCE = 0.05
+TRIAL = "A trial run (--quick): the servers are cold. Do not quote these figures."
 CROSSED = "crossed shards, at least"
 MORE_MEMORY = "raise --memory to read them all from the memtable"
 
@@ -64,7 +65,7 @@ class Report:
     def caveats(self) -> list[str]:
         options, notes = self.options, []
         if options.quick:
-            notes.append("A trial run (--quick): the servers are cold. Do not quote these figures.")
+            notes.append(TRIAL)
         if self.background_utilization > BACKGROUND_UTILIZATION_MAX:
             percent = self.background_utilization * 100
             notes.append(f"Other programs used {percent:.0f} % of the CPUs; repeat when idle.")

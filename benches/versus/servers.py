@@ -3,13 +3,15 @@
 import json
 import re
 import shutil
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import ClassVar, Protocol
+from typing import Any, ClassVar, Protocol
 
 from harness import machine
 from harness.process import BenchmarkError, Command, require, run
+from messina import Node
+from messina.loopback import PORT_OPTIONS
 
 from versus.install import CASSANDRA_VERSION
 from versus.options import Options
@@ -43,7 +45,9 @@ LOGBACK = """\
 """
 
 
-class Server(Protocol):
+class Jvm(Protocol):
+    """A node of Cassandra, in one of its configurations."""
+
     name: ClassVar[str]
 
     def version(self) -> str: ...
@@ -58,6 +62,8 @@ class Messina:
     binary: Path
     # Flags in place of the usual ones; `None` restores the default of the server.
     overrides: Mapping[str, object] = field(default_factory=dict)
+    # A command that replaces itself with the node.
+    wrapper: Sequence[str] = ()
 
     def version(self) -> str:
         output = run("messina --version", [self.binary, "--version"], Path.cwd(), 60)
@@ -66,13 +72,11 @@ class Messina:
             raise BenchmarkError(f"{self.binary} is not messina: --version printed {output[:80]!r}")
         return f"Messina {found[1]} ({machine.compiler(self.binary)})"
 
-    def configure(self, options: Options, node: int, directory: Path) -> Command:
+    def flags(self, options: Options) -> dict[str, Any]:
+        """By the names of the options."""
         flags = {
-            "workdir": directory,
             "smp": options.shards,
             "memory": f"{options.memory}MB",
-            "listen-address": options.address_of(node),
-            "rpc-address": options.address_of(node),
             "seeds": options.addresses[0],
             "native-transport-port": options.cql_port,
             "storage-port": options.storage_port,
@@ -81,7 +85,7 @@ class Messina:
             ),
             # A driver that is offered no extension does what one does that knows none.
             "enable-shard-aware-drivers": "false" if options.unaware_driver else None,
-            "api-port": 0,
+            "api-port": options.api_port,
             "prometheus-port": 0,
             "commitlog-sync": options.sync,
             "commitlog-sync-period-in-ms": SYNC_PERIOD_MS,
@@ -92,8 +96,16 @@ class Messina:
             "cas-contention-timeout-in-ms": options.cas_timeout,
             **self.overrides,
         }
-        given = [f"--{name}={value}" for name, value in flags.items() if value is not None]
-        return [self.binary, *given]
+        return {name.replace("-", "_"): value for name, value in flags.items() if value is not None}
+
+    def node(self, options: Options, node: int, directory: Path, wrapper: Sequence[str]) -> Node:
+        """Its data is in a folder of `directory` that is named by its address."""
+        flags = self.flags(options)
+        ports = {name: flags.pop(name) for name in PORT_OPTIONS}
+        return Node(self.binary, directory, options.address_of(node), ports, flags, wrapper=[*wrapper, *self.wrapper])
+
+
+Server = Messina | Jvm
 
 
 class Baseline(Messina):
@@ -110,6 +122,8 @@ class Cassandra:
     name: ClassVar[str] = "Cassandra"
     jars: Path
     release: str = CASSANDRA_VERSION
+    # Further entries of `cassandra.yaml`.
+    overrides: Mapping[str, object] = field(default_factory=dict)
 
     def version(self) -> str:
         require("java", "JDK 17")
@@ -150,8 +164,7 @@ class Cassandra:
         }
         return command + [f"-D{name}={value}" for name, value in properties.items()]
 
-    @staticmethod
-    def settings(options: Options, node: int) -> dict[str, object]:
+    def settings(self, options: Options, node: int) -> dict[str, object]:
         """`cassandra.yaml`; storage is left at its defaults."""
         settings: dict[str, object] = {
             "cluster_name": "versus",
@@ -184,4 +197,4 @@ class Cassandra:
         }
         if options.sync == "periodic":
             settings["commitlog_sync_period"] = f"{SYNC_PERIOD_MS}ms"
-        return settings
+        return {**settings, **self.overrides}

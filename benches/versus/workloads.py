@@ -5,7 +5,7 @@ The script needs `schema`, and takes the parameter `replication_factor`. Its `sc
 run before the first workload that uses it, and again after a flush unless it is `flushed`.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -116,8 +116,3 @@ GROUPS = {
     ),
     "ycsb": tuple(name for name, each in WORKLOADS.items() if each.script == YCSB),
 }
-
-
-def expand(names: Iterable[str]) -> list[str]:
-    """Replaces groups by their workloads, and keeps the first of each."""
-    return list(dict.fromkeys(each for name in names for each in GROUPS.get(name, (name,))))

@@ -3,19 +3,19 @@
 Those of `benches/versus` come from its own types and parsers, so a renamed field fails the tests.
 """
 
-import json
-from dataclasses import asdict, replace
+from contextlib import ExitStack
+from dataclasses import replace
 
 from performance import plan
-from versus import options
+from versus.__main__ import choose
 from versus.report import Report, single_table
 from versus.results import Comparison, Measurement, Sample
-from versus.scale_out import options as scale_out_options
-from versus.scale_out.clients import KILL
-from versus.scale_out.results import Clients, Grow, Growth, MessinaGrowth, Phase
-from versus.speed import options as speed_options
-from versus.speed.results import Results, Scan
-from versus.vectors import command as vectors_command
+from versus.runner import Run
+from versus.scale_out.clients import KILL, Clients
+from versus.scale_out.grow import Growth, MessinaGrowth
+from versus.scale_out.timeline import Phase
+from versus.speed.plan import Results
+from versus.speed.scan import Scan
 from versus.vectors import measure as vectors
 
 CPUS = [0, 1]
@@ -121,18 +121,29 @@ PROGRAMS = {
 }
 
 
+def run(name: str) -> Run:
+    benchmark, arguments = choose(WORDS[name])
+    return Run(benchmark, benchmark.parse(arguments, CPUS), ExitStack())
+
+
+def document(name: str, **details: object) -> str:
+    finished = run(name)
+    finished.details |= details
+    return finished.to_json()
+
+
 def measurement(cpu_us: float, *, steady: bool = True) -> Measurement:
     return Measurement(Sample(1e6 / cpu_us, 1, 2, cpu_us, 100, 1, 0, 0.5), steady, [])
 
 
 def comparison(name: str, messina_us: float, cassandra_us: float) -> str:
     """Cassandra is not steady in `rows-write`, and a fifth of its time is the JIT compiler's."""
-    parsed = options.parse(WORDS[name], CPUS)
+    parsed = run(name).options
     comparisons = []
-    for each in parsed.workloads:
+    for each in parsed.cases:
         cassandra = measurement(cassandra_us, steady=each != "rows-write")
         sample = replace(cassandra.sample, cpu_us_per_op=cassandra_us * 1.25, jit_share=0.2)
-        has_baseline = parsed.baseline and each in parsed.baseline_workloads
+        has_baseline = parsed.baseline and each in parsed.baseline_cases
         baseline = measurement(8) if has_baseline else None
         comparisons.append(
             Comparison(each, measurement(messina_us), replace(cassandra, sample=sample), baseline)
@@ -141,7 +152,7 @@ def comparison(name: str, messina_us: float, cassandra_us: float) -> str:
 
 
 def strong() -> str:
-    workloads = options.parse(WORDS["strong"], CPUS).workloads
+    workloads = run("strong").options.cases
     return single_table(
         {
             each: measurement(60 if each == "strong-write" else 20, steady=each != "strong-read")
@@ -152,7 +163,7 @@ def strong() -> str:
 
 def driver(name: str, cpu_us: float, crossed: float) -> str:
     result = replace(measurement(cpu_us), crossed_share=crossed)
-    return single_table(dict.fromkeys(options.parse(WORDS[name], CPUS).workloads, result))
+    return single_table(dict.fromkeys(run(name).options.cases, result))
 
 
 def space() -> str:
@@ -160,38 +171,25 @@ def space() -> str:
         scan = Scan(seconds, seconds / 2)
         scans = dict.fromkeys(["full scan", "count(*)"], scan)
         sizes = {"small rows": size, "time series": size // 10}
-        return asdict(
-            Results(scans, sizes, {"LZ4": (size, scan), "Zstandard": (zstandard_size, scan)})
-        )
+        return Results(scans, sizes, {"LZ4": (size, scan), "Zstandard": (zstandard_size, scan)})
 
-    parsed = speed_options.parse(WORDS["space"][1:], CPUS)
-    servers = {
-        "Messina": results(1, 50_000_000, 30_000_000),
-        "Cassandra": results(20, 100_000_000, 20_000_000),
-    }
-    return json.dumps({"options": asdict(parsed), **servers}, default=str)
+    return document("space", Messina=results(1, 50_000_000, 30_000_000), Cassandra=results(20, 100_000_000, 20_000_000))
 
 
 def searches() -> str:
-    _, rows = vectors_command.parse(WORDS["vectors"][1:], CPUS)
     points = [
         vectors.Point("default", 1, 0.97, 700, 1),
         vectors.Point("default", 0.0007, 1, 400, 1),
         vectors.Point("search_width 0.5", 1, 0.9, 500, 1),
     ]
-    return json.dumps({"rows": rows, "results": {"Messina": asdict(vectors.Results(100, points))}})
+    return document("vectors", rows=run("vectors").options.rows, results={"Messina": vectors.Results(100, points)})
 
 
 def scale_out() -> str:
     growth = MessinaGrowth(Growth(3, 5, 0, 1, 4, 0.75), 1000, 250, 250, 100)
     latencies = {"at rest": 4, "join": 6, "at rest, 4 nodes": 50, KILL: 900, "replace": None}
     phases = [Phase(name, 1, 1, p99, 7 * (name == KILL), []) for name, p99 in latencies.items()]
-    document = {
-        "options": asdict(scale_out_options.parse(WORDS["scale-out"][1:], CPUS)),
-        "grow": asdict(Grow(growth, None, None)),
-        "clients": asdict(Clients(1, 20, 0.5, phases)),
-    }
-    return json.dumps(document, default=str)
+    return document("scale-out", grow={"messina": growth}, clients=Clients(1, 20, 0.5, phases))
 
 
 OUTPUTS = {

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 from versus.bench import Bench
+from versus.comparison import BENCHMARK
 from versus.latte import Latte
-from versus.options import parse
 from versus.procfs import Usage
 from versus.servers import Messina
 from versus.workloads import WORKLOADS, YCSB
@@ -21,7 +21,7 @@ class Rig:
 
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.cpu_s, self.run_cpu_s, self.steps, self.first_cycles = 0, [], [], []
-        options = parse(["--window=4", "--max-warmup=4", "--duration=12"], [0, 1])
+        options = BENCHMARK.parse(["--window=4", "--max-warmup=4", "--duration=12"], [0, 1])
         nodes = SimpleNamespace(
             options=options,
             directory=directory,

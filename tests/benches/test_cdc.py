@@ -3,9 +3,9 @@
 import struct
 
 import pytest
-from versus.cdc.command import parse
 from versus.cdc.feed import NULL, parse_page
-from versus.cdc.report import Report, Sample
+from versus.cdc.plan import BENCHMARK
+from versus.figures import CPU_US, Figures
 
 INSERT = b"\0\0\0\x01\x02"
 
@@ -21,16 +21,17 @@ def test_a_bare_position_is_no_change() -> None:
 
 
 def test_streams_are_measured_on_one_node() -> None:
-    assert [options.nodes for options in parse([], [0, 1])[0]] == [1, 3]
-    assert [options.nodes for options in parse(["stream"], [0, 1])[0]] == [1]
+    assert BENCHMARK.parse([], [0, 1]).sizes == [1, 3]
+    assert BENCHMARK.parse(["stream"], [0, 1]).sizes == [1]
     with pytest.raises(SystemExit):
-        parse(["stream", "--nodes", "3"], [0, 1])
+        BENCHMARK.parse(["stream", "--nodes", "3"], [0, 1])
 
 
 def test_a_reader_is_charged_what_it_adds_to_the_writes() -> None:
-    cpu_us = {"strong-plain": 10, "strong-deltas": 20, "strong-followed": 25}
-    report = Report({name: Sample(1, cpu, 0) for name, cpu in cpu_us.items()})
-    assert [row[1:] for row in report.goals()] == [
-        ["2.0", "at most 1.4", "no"],
-        ["0.25", "at most 0.5", "yes"],
+    figures = Figures([*BENCHMARK.goals])
+    for name, cpu_us in {"strong-plain": 10, "strong-deltas": 20, "strong-followed": 25}.items():
+        figures.add(f"{name}, 3 nodes", {CPU_US: cpu_us})
+    assert [row[1:] for row in figures.verdicts()] == [
+        ["2.00", "at most 1.4", "no"],
+        ["1.25", "at most 1.5", "yes"],
     ]

@@ -2,9 +2,9 @@
 
 import struct
 
-from versus.transactions.bench import Sample
+from versus.figures import CASSANDRA, CPU_US, FAILED, RATE, Figures
 from versus.transactions.cases import bigint
-from versus.transactions.report import CASSANDRA, ONE, THREE, Report
+from versus.transactions.plan import BENCHMARK, TRANSFER
 from versus.transactions.routing import PAYLOAD_KEY, Leaders, token
 
 # As Cassandra's `token()` returns them.
@@ -33,14 +33,15 @@ def test_a_key_goes_to_the_leader_that_was_named_last() -> None:
 
 
 def test_only_measured_goals_get_a_verdict() -> None:
-    samples = {
-        (THREE, "strong-lwt-update"): Sample(10_000, 100, 1, 0),
-        (THREE, "transfer"): Sample(2_000, 500, 1, 0),
-        (ONE, "transfer"): Sample(6_000, 150, 1, 0),
-        (CASSANDRA, "transfer"): Sample(500, 2_000, 1, 7),
-    }
-    assert [row[1:] for row in Report(samples).goals()] == [
-        ["5.0", "at most 4", "no"],
-        ["12.0", "at least 10", "yes"],
-        ["0", "at most 0", "yes"],
+    figures = Figures([*BENCHMARK.goals])
+    figures.add("strong-lwt-update", {RATE: 10_000, CPU_US: 100, FAILED: 0})
+    figures.add("transfer", {RATE: 2_000, CPU_US: 500, FAILED: 1})
+    figures.add(TRANSFER, {RATE: 6_000, CPU_US: 150, FAILED: 0})
+    figures.add(TRANSFER, {RATE: 500, CPU_US: 2_000, FAILED: 7}, CASSANDRA)
+    assert [*figures.verdicts()] == [
+        ["CPU µs of `transfer` / `strong-lwt-update`", "5.00", "at most 4", "no"],
+        ["ops/s of `transfer, 1 node` / Cassandra", "12.0", "at least 10", "yes"],
+        ["failed of `strong-lwt-update`", "0", "at most 0", "yes"],
+        ["failed of `transfer`", "1", "at most 0", "no"],
+        ["failed of `transfer, 1 node`", "0", "at most 0", "yes"],
     ]

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from harness.process import BenchmarkError
 from versus import cluster, latte, procfs, shards, warmup
-from versus.options import Options, parse
+from versus.comparison import BENCHMARK
+from versus.options import Options
 from versus.procfs import Usage
 from versus.report import Report, cpu_table, number, times
 from versus.results import Comparison, Measurement, Sample
@@ -30,7 +31,7 @@ FASTER = replace(SAMPLE, ops_per_s=100_000, p50_ms=2, p99_ms=4, cpu_us_per_op=5,
 
 
 def options(line: str = "") -> Options:
-    return parse(line.split(), [0, 1, 2, 3])
+    return BENCHMARK.parse(line.split(), [0, 1, 2, 3])
 
 
 def report(line: str = "", messina: Sample = FASTER, *, steady: bool = True) -> Report:
@@ -158,7 +159,7 @@ def test_the_cpu_table_leaves_out_the_jit_and_what_the_baseline_did_not_run() ->
 
 
 def test_a_group_stands_for_its_workloads_in_their_order() -> None:
-    assert options("ycsb-c ycsb").workloads == [f"ycsb-{each}" for each in "cabfde"]
+    assert options("ycsb-c ycsb").cases == [f"ycsb-{each}" for each in "cabfde"]
 
 
 @pytest.mark.parametrize(
@@ -166,9 +167,9 @@ def test_a_group_stands_for_its_workloads_in_their_order() -> None:
     [("--shards 2", 19142, False), ("--shards 2 --unaware-driver", 0, True)],
 )
 def test_only_an_aware_driver_is_told_of_shards(line: str, port: int, is_hidden: bool) -> None:
-    command = Messina(Path("messina")).configure(options(line), 0, Path())
-    assert {"--smp=2", f"--native-shard-aware-transport-port={port}"} <= {*command}
-    assert ("--enable-shard-aware-drivers=false" in command) == is_hidden
+    flags = Messina(Path("messina")).flags(options(line))
+    assert (flags["smp"], flags["native_shard_aware_transport_port"]) == (2, port)
+    assert flags.get("enable_shard_aware_drivers") == ("false" if is_hidden else None)
 
 
 def test_requests_have_crossed_if_another_shard_executed_them() -> None:
@@ -215,14 +216,14 @@ def test_three_nodes_on_their_own_cpus_need_no_caveat() -> None:
 @pytest.mark.parametrize("sync", ["batch", "periodic"])
 def test_both_servers_get_the_same_durability(sync: str) -> None:
     given = options(f"--sync {sync}")
-    assert f"--commitlog-sync={sync}" in Messina(Path("messina")).configure(given, 0, Path())
-    assert Cassandra.settings(given, 0)["commitlog_sync"] == sync
+    assert Messina(Path("messina")).flags(given)["commitlog_sync"] == sync
+    assert Cassandra(Path()).settings(given, 0)["commitlog_sync"] == sync
 
 
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("rows", "unknown workload 'rows'"),
+        ("rows", "unknown case 'rows'"),
         ("--address 192.0.2.1", "loopback"),
         ("--client-cpu 0", "a CPU that no server uses"),
         ("--client-cpu 9", "only these CPUs"),

@@ -12,8 +12,8 @@ from harness.process import BenchmarkError, progress, run
 
 from versus import cql, perf
 from versus.cdc.feed import Feed
-from versus.cdc.report import Sample
 from versus.cluster import WAIT_TIMEOUT_S, Cluster
+from versus.figures import CPU_US, RATE
 from versus.transactions.cases import TABLES, bigint, columns
 from versus.transactions.client import Client, Connection, Statement, after, succeeded
 from versus.transactions.routing import token
@@ -30,6 +30,7 @@ STREAM_ROWS = 100
 STREAM_IN_FLIGHT = 16
 IDLE_TABLETS = 64
 LATENCY_PAUSE_S = 0.01
+FLUSH_US = "of that, the last flush"
 
 
 def with_tablets(count: int) -> str:
@@ -49,12 +50,12 @@ class Bench:
         for name, options in KEYSPACES.items():
             nodes.query(0, f"CREATE KEYSPACE {name} WITH replication = {{{factor}}} {options}")
 
-    def write(self, keyspace: str, case: str) -> Sample:
+    def write(self, keyspace: str, case: str) -> dict[str, float]:
         with self._table(f"{keyspace}.{case}", WRITES[case]) as table:
             statement, _ = self._warm_up(table)
             return self._sample(statement, self.options.in_flight)
 
-    def write_and_follow(self, keyspace: str) -> Sample:
+    def write_and_follow(self, keyspace: str) -> dict[str, float]:
         with self._table(f"{keyspace}.followed", DELTAS) as table:
             feed = Feed(self.nodes, table)
             with feed.following():
@@ -63,7 +64,7 @@ class Bench:
                 in_flight = self.options.in_flight
                 return self._sample(statement, in_flight, lambda n: feed.wait_for(earlier + n))
 
-    def read_stream(self, partitions: int) -> Sample:
+    def read_stream(self, partitions: int) -> dict[str, float]:
         """Equal tablets cut each stream into that many partitions."""
         options = with_tablets(STREAMS * partitions)
         with self._table(f"eventual.stream_{partitions}", options) as table:
@@ -78,7 +79,7 @@ class Bench:
             select = Statement(log, f"SELECT * {source}", lambda _: [])
             self.client.run_until(select, after(self.options.window), STREAM_IN_FLIGHT)
             sample = self._sample(select, STREAM_IN_FLIGHT)
-            return Sample(sample.ops_per_s, sample.cpu_us - sample.flush_us, 0)
+            return sample | {CPU_US: sample[CPU_US] - sample[FLUSH_US], FLUSH_US: 0}
 
     def idle_percent(self, keyspace: str) -> float:
         """The part of a core that a reader adds to all nodes together."""
@@ -143,7 +144,7 @@ class Bench:
 
     def _sample(
         self, statement: Statement, in_flight: int, finish: Callable[[int], None] = lambda _: None
-    ) -> Sample:
+    ) -> dict[str, float]:
         """Ends with a flush, because a short run would otherwise not pay for storing its log."""
         with self._profile(statement.table):
             began = self.nodes.usage().cpu_s
@@ -153,4 +154,4 @@ class Bench:
             self._flush()
             ended = self.nodes.usage().cpu_s
         cpu_us, flush_us = ((ended - since) / count * 1e6 for since in (began, served))
-        return Sample(count / result.seconds, cpu_us, flush_us)
+        return {RATE: count / result.seconds, CPU_US: cpu_us, FLUSH_US: flush_us}

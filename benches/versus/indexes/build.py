@@ -5,8 +5,8 @@ import time
 
 from harness.process import progress
 
+from versus.figures import CPU_S, FAILED, SECONDS
 from versus.indexes.bench import Bench
-from versus.indexes.results import Build
 from versus.indexes.schema import Definition, loaded_table
 from versus.latte import GRACE_S
 from versus.scale_out import timeline
@@ -15,9 +15,11 @@ from versus.scale_out.timeline import Span
 
 # Keeps the client's start out of the rest, and lets the samples at the ends of a span close.
 PAUSE_S = 2 * SAMPLING_MS / 1000
+CPU_S_WITHOUT_JIT, P99_RATIO = "CPU s without JIT", "p99 during / before"
 
 
-def measure(bench: Bench, name: str, definition: Definition) -> Build:
+def measure(bench: Bench, name: str, definition: Definition) -> dict[str, float | None]:
+    """CPU time runs until the result is flushed, and excludes what the client and polling cost at rest."""
     nodes, options = bench.nodes, bench.options
     report = nodes.directory / "timeline.json"
     flags = ["--quiet", "--functions=read", "--consistency=ONE", "--warmup=0", "--duration=24h"]
@@ -51,13 +53,14 @@ def measure(bench: Bench, name: str, definition: Definition) -> Build:
     rest, during = timeline.cut(report.read_text(), spans)
     # JIT compilation at rest says nothing about the time after it.
     client_cpu_s = before.cpu_s - at_rest.cpu_s - (before.jit_cpu_s - at_rest.jit_cpu_s)
-    result = Build(
-        duration_s=built - started,
-        cpu_s=after.cpu_s - before.cpu_s - client_cpu_s * rests,
-        jit_cpu_s=after.jit_cpu_s - before.jit_cpu_s,
-        p99_before_ms=rest.p99_ms,
-        p99_during_ms=during.p99_ms,
-        failed=rest.failed + during.failed,
-    )
-    progress(f"{bench.server.name}: {name}: {result.duration_s:.1f} s, CPU {result.cpu_s:.1f} s")
-    return result
+    cpu_s = after.cpu_s - before.cpu_s - client_cpu_s * rests
+    progress(f"{bench.server.name}: {name}: {built - started:.1f} s, CPU {cpu_s:.1f} s")
+    return {
+        SECONDS: built - started,
+        CPU_S: cpu_s,
+        CPU_S_WITHOUT_JIT: cpu_s - (after.jit_cpu_s - before.jit_cpu_s),
+        "p99 before, ms": rest.p99_ms,
+        "p99 during, ms": during.p99_ms,
+        P99_RATIO: during.p99_ms / rest.p99_ms if during.p99_ms and rest.p99_ms else None,
+        FAILED: rest.failed + during.failed,
+    }

@@ -77,10 +77,3 @@ CASES = {
 }
 # A build without constraints and functions has these too.
 EXISTING = ["point-read", "operator", "avg", "insert"]
-# For each part: a case, the one that it is compared with, and the highest ratio of their CPU times.
-PAIRS = {
-    "function": ("function", "operator", 1.3),
-    "average": ("user-average", "avg", 2),
-    "map": ("large-map", "small-map", 12),
-    "constraints": ("checked-insert", "insert", 1.05),
-}

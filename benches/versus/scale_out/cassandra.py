@@ -10,8 +10,7 @@ from typing import ClassVar
 from harness.process import Child, Command, require, run
 
 from versus.options import Options
-from versus.scale_out.data import KEYSPACE, SMALL_TABLE
-from versus.scale_out.options import REPLICAS, ScaleOutOptions
+from versus.scale_out.data import KEYSPACE, REPLICAS, SMALL_TABLE
 from versus.servers import LOGBACK, SKIP_GOSSIP_WAIT, Cassandra
 
 PREPARE_TIMEOUT_S = 30 * 60
@@ -33,12 +32,12 @@ def compile_programs(server: Cassandra, directory: Path) -> None:
     run("javac", javac, directory, PREPARE_TIMEOUT_S)
 
 
-def prepare(server: Cassandra, directory: Path, rows: int, options: ScaleOutOptions) -> None:
+def prepare(server: Cassandra, directory: Path, rows: int, options: Options) -> None:
     """Compiles the Java programs, and writes the rows once for all nodes and runs."""
     compile_programs(server, directory)
     (directory / "sstable").mkdir()
     command = ["taskset", "--cpu-list", ",".join(map(str, options.all_cpus))]
-    command += server.jvm(options.cluster, directory, server.settings(options.cluster, 0))
+    command += server.jvm(options, directory, server.settings(options, 0))
     command += ["-cp", f"{directory}:{server.jars}/*", "WriteRows", "sstable", str(rows)]
     run("WriteRows", command, directory, PREPARE_TIMEOUT_S)
 

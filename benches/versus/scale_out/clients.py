@@ -5,18 +5,19 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from harness.process import BenchmarkError, progress
 
 from versus import cluster
 from versus.cql import CqlError
+from versus.figures import FAILED, P99_MS, RATE, SECONDS, Figures, Goal
 from versus.latte import GRACE_S, Latte
+from versus.report import CLIENT_UTILIZATION_MAX, number
+from versus.runner import Run
 from versus.scale_out import data, timeline
 from versus.scale_out.admin import Admin
-from versus.scale_out.options import REPLICAS, ScaleOutOptions
-from versus.scale_out.results import Clients
-from versus.scale_out.timeline import Span
+from versus.scale_out.data import REPLICAS, ScaleOutOptions
+from versus.scale_out.timeline import Phase, Span
 from versus.servers import Messina
 from versus.workloads import Script, Workload
 
@@ -29,13 +30,24 @@ PAUSE_S = 2
 # Longer than the server's timeouts, as latte drops the requests in flight when it is stopped.
 DRAIN_S = 6
 DEFAULT_TIMEOUTS = dict.fromkeys(["read-request-timeout-in-ms", "write-request-timeout-in-ms"])
+P99_RATIO_MAX = 2
 
 
-def measure(messina: Messina, latte_binary: Path, options: ScaleOutOptions) -> Clients:
+@dataclass(frozen=True)
+class Clients:
+    peak_ops_per_s: float
+    load_percent: int
+    peak_client_utilization: float
+    # The first is at rest.
+    phases: list[Phase]
+
+
+def measure(run: Run[ScaleOutOptions]) -> None:
+    messina, options = run.messina, run.options
     server = replace(messina, overrides={**messina.overrides, **DEFAULT_TIMEOUTS})
-    script, seconds = data.small_rows(options.clients_size), options.cluster.duration
-    with cluster.start(server, options.cluster) as nodes:
-        admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, options.cluster)
+    script, seconds = data.small_rows(options.clients_size), options.duration
+    with cluster.start(server, options) as nodes:
+        admin, latte = Admin(nodes, options.api_port), Latte(run.latte, nodes, options)
         progress("Messina: loading")
         latte.load(script)
         admin.flush()
@@ -43,7 +55,22 @@ def measure(messina: Messina, latte_binary: Path, options: ScaleOutOptions) -> C
         result = under_load(latte, script, options.load, Changes(server, admin, seconds).run)
         for consistency in "ONE", "ALL":
             latte.check_rows(script, data.SAMPLE_READS, consistency)
-    return result
+    run.details["clients"] = result
+    add_phases(run.figures, "clients", result, P99_RATIO_MAX)
+
+
+def add_phases(figures: Figures, case: str, result: Clients, p99_ratio_max: float) -> None:
+    """Adds their goals too, because the phases are known only once they have run."""
+    names = [f"{case} {count}: {phase.name}" for count, phase in enumerate(result.phases, 1)]
+    for name, phase in zip(names, result.phases, strict=True):
+        figures.add(name, {SECONDS: phase.duration_s, RATE: phase.ops_per_s, P99_MS: phase.p99_ms, FAILED: phase.failed})
+        if phase.name != KILL and not phase.name.startswith(result.phases[0].name):
+            figures.goals += [Goal(name, P99_MS, p99_ratio_max, names[0]), Goal(name, FAILED, 0)]
+        if phase.errors:
+            figures.note(f"`{name}`: {phase.errors[0]}")
+    figures.note(f"The rate of `{case}` is {result.load_percent} % of the peak, {number(result.peak_ops_per_s)} ops/s.")
+    if result.peak_client_utilization > CLIENT_UTILIZATION_MAX:
+        figures.note(f"latte's CPU, not Messina, limited the peak of `{case}`.")
 
 
 def under_load(latte: Latte, script: Script, load: int, work: Callable[[], list[Span]]) -> Clients:

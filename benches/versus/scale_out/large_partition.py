@@ -2,24 +2,26 @@
 
 import time
 from dataclasses import replace
-from pathlib import Path
 
 from harness.process import BenchmarkError, progress
 
 from versus import cluster, cql, procfs
+from versus.figures import SECONDS, Goal
 from versus.latte import Latte
+from versus.runner import Run
 from versus.scale_out import data
 from versus.scale_out.admin import Admin
-from versus.scale_out.options import ScaleOutOptions
-from versus.scale_out.results import LargePartition
-from versus.servers import Messina
+from versus.scale_out.data import ScaleOutOptions
 
 MEMORY_MIB = 128
 SOURCE, RECEIVER = 0, 1
+PEAKS = "peak MB of the source while loading", "peak MB of the source", "peak MB of the receiver"
+GOALS = [Goal("large-partition", peak, 160) for peak in PEAKS]
 
 
-def measure(server: Messina, latte_binary: Path, options: ScaleOutOptions) -> LargePartition:
-    one_node = replace(options.cluster, nodes=1, memory=MEMORY_MIB)
+def measure(run: Run[ScaleOutOptions]) -> None:
+    server, latte_binary, options = run.messina, run.latte, run.options
+    one_node = replace(options, nodes=1, memory=MEMORY_MIB)
     script, table = data.large_partition(options.partition_size), data.LARGE_TABLE
     with cluster.start(server, one_node, options.all_cpus) as nodes:
         admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, one_node)
@@ -47,15 +49,12 @@ def measure(server: Messina, latte_binary: Path, options: ScaleOutOptions) -> La
         move_s = time.monotonic() - started
         admin.cleanup()
         nodes.wait_until_idle()
-        result = LargePartition(
-            move_s=move_s,
-            wire_bytes=admin.received_bytes(),
-            load_peak_bytes=load_peak_bytes,
-            source_peak_bytes=procfs.peak_resident_bytes(source),
-            receiver_peak_bytes=procfs.peak_resident_bytes(receiver),
-        )
+        peaks = load_peak_bytes, procfs.peak_resident_bytes(source), procfs.peak_resident_bytes(receiver)
+        figures = {SECONDS: move_s, "MB sent": admin.received_bytes() / data.MB}
+        figures |= {name: peak / data.MB for name, peak in zip(PEAKS, peaks, strict=True)}
         path = f"/storage_service/natural_endpoints/{data.KEYSPACE}?cf={table}&key=0"
         if (replicas := admin.get(SOURCE, path)) != [one_node.address_of(RECEIVER)]:
             raise BenchmarkError(f"the partition has not moved: its replicas are {replicas}")
         latte.check_rows(script, data.SAMPLE_READS, "ALL")
-    return result
+    run.figures.add("large-partition", figures)
+    run.figures.note(f"The partition has {options.partition_size:,} MB, and its nodes `--memory {MEMORY_MIB}MB`.")

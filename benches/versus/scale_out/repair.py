@@ -6,19 +6,18 @@ import time
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness import markdown
 from harness.process import BenchmarkError, progress
 
 from versus import cluster
+from versus.figures import CASSANDRA, CPU_S, MESSINA, SECONDS, Goal
 from versus.latte import GRACE_S, Latte
-from versus.report import number
+from versus.runner import Run
 from versus.scale_out import cassandra, data
 from versus.scale_out.admin import Admin
-from versus.scale_out.clients import Changes, under_load
-from versus.scale_out.options import REPLICAS, ScaleOutOptions
-from versus.scale_out.results import Clients
+from versus.scale_out.clients import Changes, add_phases, under_load
+from versus.scale_out.data import REPLICAS, ScaleOutOptions
 from versus.scale_out.timeline import Span
-from versus.servers import Cassandra, Messina
+from versus.servers import Cassandra
 
 REPAIR = (
     f"/storage_service/tablets/repair?ks={data.KEYSPACE}&table={data.SMALL_TABLE}"
@@ -26,6 +25,13 @@ REPAIR = (
 )
 # The fastest counts, so that the JVM is warm.
 ROUNDS = 3
+EQUAL, DIFFERENT, TRAFFIC = "repair, equal", "repair, 1 % different", "traffic, % of one replica"
+GOALS = [
+    *(Goal(EQUAL, metric, 0.2, over_server=CASSANDRA) for metric in (SECONDS, CPU_S)),
+    Goal(EQUAL, TRAFFIC, 1),
+    Goal(DIFFERENT, TRAFFIC, 5),
+]
+P99_RATIO_MAX = 1.5
 
 
 @dataclass(frozen=True)
@@ -38,19 +44,18 @@ class Repair:
     rows_written: int = 0
 
 
-def measure(
-    messina: Messina, rival: Cassandra | None, latte_binary: Path, options: ScaleOutOptions
-) -> list[Repair]:
+def measure(run: Run[ScaleOutOptions]) -> None:
+    messina, latte_binary, options = run.messina, run.latte, run.options
     script = data.small_rows(options.size)
     off = dict.fromkeys(["hinted-handoff-enabled", "auto-repair-enabled"], "false")
     server = replace(messina, overrides={**messina.overrides, **off})
-    with cluster.start(server, options.cluster, options.all_cpus) as nodes:
-        admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, options.cluster)
+    with cluster.start(server, options, options.all_cpus) as nodes:
+        admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, options)
         progress("Messina: loading")
         latte.load(script)
         admin.flush()
         admin.quiesce()
-        repairs = [_with_traffic(admin, _repair("Messina, equal", admin, ROUNDS))]
+        repairs = [_with_traffic(admin, _repair(EQUAL, admin, ROUNDS))]
         # The node misses the writes that it does not coordinate, and so it coordinates none.
         admin.delete(2, "/storage_service/native_transport")
         admin.post(2, "/v2/error_injection/injection/rpc_receive_write")
@@ -59,18 +64,27 @@ def measure(
         with latte.spawn("run", script, [*flags, f"--duration={changed}"]) as client:
             client.wait(GRACE_S)
         admin.flush()
-        repairs.append(_with_traffic(admin, _repair("Messina, 1 % different", admin, 1)))
+        repairs.append(_with_traffic(admin, _repair(DIFFERENT, admin, 1)))
     equal, different = (repair.rows_written for repair in repairs)
     if equal or not 0.9 * changed < different <= changed:
         raise BenchmarkError(f"repairs wrote {equal} and {different} rows, not 0 and {changed}")
-    return repairs + ([_measure_cassandra(rival, latte_binary, options)] if rival else [])
+
+    def add(repair: Repair, server: str) -> None:
+        percent = repair.wire_bytes and 100 * repair.wire_bytes / (options.size * data.MB / REPLICAS)
+        run.figures.add(repair.name, {SECONDS: repair.seconds, CPU_S: repair.cpu_s, TRAFFIC: percent}, server)
+
+    run.figures.note(f"Repairs are of {options.size:,} MB, and Cassandra's is not throttled.")
+    for repair in repairs:
+        add(repair, MESSINA)
+    if run.cassandra:
+        add(_measure_cassandra(run.cassandra, latte_binary, options), CASSANDRA)
 
 
 def _measure_cassandra(rival: Cassandra, latte_binary: Path, options: ScaleOutOptions) -> Repair:
     script = data.small_rows(options.size)
     with (
         tempfile.TemporaryDirectory(prefix="messina-versus-") as directory,
-        cluster.empty(options.cluster, options.all_cpus) as nodes,
+        cluster.empty(options, options.all_cpus) as nodes,
     ):
         progress("Cassandra: writing the SSTable")
         cassandra.prepare(rival, Path(directory), script.parameters["rows"], options)
@@ -78,11 +92,11 @@ def _measure_cassandra(rival: Cassandra, latte_binary: Path, options: ScaleOutOp
         for node in range(REPLICAS):
             nodes.launch(server, node)
         nodes.wait_for_peers()
-        admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, options.cluster)
+        admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, options)
         latte.create_schema(script)
         admin.post_to_all("/import")
         latte.check_rows(script, data.SAMPLE_READS, "ALL")
-        return _repair("Cassandra, equal, unthrottled", admin, ROUNDS)
+        return _repair(EQUAL, admin, ROUNDS)
 
 
 def _repair(name: str, admin: Admin, rounds: int) -> Repair:
@@ -102,30 +116,16 @@ def _with_traffic(admin: Admin, repair: Repair) -> Repair:
     return replace(repair, wire_bytes=wire_bytes, rows_written=rows)
 
 
-def table(repairs: list[Repair], options: ScaleOutOptions) -> str:
-    replica_bytes = options.size * data.MB / REPLICAS
-    header = [f"Repair of {options.size} MB", "s", "CPU s", "Traffic, % of one replica"]
-    rows = [
-        [
-            repair.name,
-            number(repair.seconds),
-            number(repair.cpu_s),
-            f"{100 * repair.wire_bytes / replica_bytes:.2f}" if repair.wire_bytes else "",
-        ]
-        for repair in repairs
-    ]
-    return markdown.table(header, rows)
-
-
-def measure_clients(server: Messina, latte_binary: Path, options: ScaleOutOptions) -> Clients:
+def measure_clients(run: Run[ScaleOutOptions]) -> None:
+    server, latte_binary, options = run.messina, run.latte, run.options
     script = data.small_rows(options.clients_size)
-    with cluster.start(server, options.cluster) as nodes:
-        admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, options.cluster)
+    with cluster.start(server, options) as nodes:
+        admin, latte = Admin(nodes, options.api_port), Latte(latte_binary, nodes, options)
         progress("Messina: loading")
         latte.load(script)
         admin.flush()
         nodes.wait_until_idle()
-        changes = Changes(server, admin, options.cluster.duration)
+        changes = Changes(server, admin, options.duration)
 
         def await_automatic(is_running: bool) -> None:
             def is_so(_node: int) -> bool:
@@ -135,7 +135,7 @@ def measure_clients(server: Messina, latte_binary: Path, options: ScaleOutOption
 
             nodes.wait_until(0, "begin or end an automatic repair", is_so)
 
-        def run() -> list[Span]:
+        def phases() -> list[Span]:
             changes.rest("at rest")
             admin.post_to_all("/v2/config/auto_repair_interval_in_seconds?value=1")
             await_automatic(is_running=True)
@@ -147,4 +147,4 @@ def measure_clients(server: Messina, latte_binary: Path, options: ScaleOutOption
             changes.rest("at rest again")
             return changes.spans
 
-        return under_load(latte, script, options.load, run)
+        add_phases(run.figures, "repair-clients", under_load(latte, script, options.load, phases), P99_RATIO_MAX)

@@ -13,11 +13,20 @@ from typing import Any
 
 from harness.process import BenchmarkError
 
-from versus.scale_out.results import Phase
-
 # Cookie, payload length, index offset, significant digits, lowest and highest value, ratio.
 HDR_HEADER = struct.Struct(">IIIIQQd")
 ERRORS_KEPT = 5
+
+
+@dataclass(frozen=True)
+class Phase:
+    name: str
+    duration_s: float
+    ops_per_s: float
+    # `None` if no request ended.
+    p99_ms: float | None
+    failed: int
+    errors: list[str]
 
 
 @dataclass(frozen=True)

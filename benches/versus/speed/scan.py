@@ -1,19 +1,25 @@
 """A full scan and `count(*)`, by one client that asks for one page at a time."""
 
 import time
+from dataclasses import dataclass
 
 from harness.process import BenchmarkError, progress
 
 from versus import cql
 from versus.bench import Bench
 from versus.scale_out.data import KEYSPACE
-from versus.speed.results import Scan
 from versus.workloads import Script
 
 # The default of the drivers.
 PAGE_ROWS = 5000
 # The fastest counts; the others warm up the JVM and the caches.
 ROUNDS = 3
+
+
+@dataclass(frozen=True)
+class Scan:
+    duration_s: float
+    cpu_s: float
 
 
 def measure(bench: Bench, script: Script) -> dict[str, Scan]:

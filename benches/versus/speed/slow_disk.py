@@ -8,19 +8,20 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import ClassVar
 
-from harness.process import BenchmarkError, Command, progress
+from harness.process import BenchmarkError, progress
 
 from versus.bench import Bench, start
-from versus.options import Options
+from versus.figures import P99_MS, RATE, Figures, Goal
+from versus.latte import Report
+from versus.options import Compared, Options, Steady, flag
 from versus.servers import Messina
 from versus.speed import device
 from versus.speed.device import Device
-from versus.speed.options import SpeedOptions
-from versus.speed.results import BesideHotRows, SlowDisk
 from versus.workloads import Script, Workload, flushed_rows
 
+# The key and the values of a row of `rows.rn`.
+ROW_BYTES = 10 + 5 * 34
 IN_FLIGHT = 64
 EVICTION_PERIOD_S = 0.05
 # The image is sparse. Compactions need room, and the server refuses writes on a full disk.
@@ -33,30 +34,38 @@ UNIFORM_NICENESS = 19
 ROWS_PER_EVENT_PARTITION = 4000
 # The name, the function of `events.rn`, and the rows that it returns.
 EVENT_READS = ("reversed slices", "reversed", 100), ("indexed reads", "indexed", 10)
+GOALS = [Goal(f"hot rows beside {name}", P99_MS, 2) for name in ("uniform reads", *(each[0] for each in EVENT_READS))]
 
 
 @dataclass(frozen=True)
-class MortalMessina:
-    """Ends with this process. Left behind by SIGKILL, it would keep the disk mounted."""
+class UncachedOptions(Steady, Compared, Options):
+    small_memory: int = flag(128, "Messina's in uncached and slow-disk", metavar="MIB")
+    uncached_size: int | None = flag(
+        None, "keys and values of uncached and slow-disk (ten times --small-memory; 4 with --quick)", quick=4, metavar="MIB"
+    )
+    disk_latency: int = flag(1000, "of a read in slow-disk", metavar="MICROSECONDS")
+    hot_rate: int = flag(500, "reads of hot rows per second in slow-disk", metavar="RATE")
 
-    name: ClassVar[str] = Messina.name
-    server: Messina
+    @property
+    def uncached_mib(self) -> int:
+        return self.uncached_size or 10 * self.small_memory
 
-    def version(self) -> str:
-        return self.server.version()
-
-    def configure(self, options: Options, node: int, directory: Path) -> Command:
-        return ["setpriv", "--pdeathsig=KILL", *self.server.configure(options, node, directory)]
+    @property
+    def uncached_rows(self) -> int:
+        return self.uncached_mib * 2**20 // ROW_BYTES
 
 
-def measure(server: Messina, latte: Path, options: SpeedOptions) -> SlowDisk:
-    size_bytes = (DISK_FACTOR * options.uncached_size + DISK_SPARE_MIB) * 2**20
+def measure(messina: Messina, latte: Path, options: UncachedOptions, figures: Figures) -> None:
+    figures.note(f"On the slow disk, Messina has {options.small_memory} MiB, and the data {options.uncached_mib:,} MiB.")
+    size_bytes = (DISK_FACTOR * options.uncached_mib + DISK_SPARE_MIB) * 2**20
     with device.mounted(size_bytes, options.disk_latency) as disk:
-        probe = _probe(disk)
-        flags = {**server.overrides, "data-file-directories": disk.mount_point / "data"}
-        mortal = MortalMessina(replace(server, overrides=flags))
-        with start(mortal, latte, options.cluster) as bench:
-            return _read(bench, disk, options, probe)
+        latency_ms, reads_per_s = _probe(disk)
+        figures.add("the disk alone", {"latency ms": latency_ms, f"reads/s of {device.PROBE_THREADS} threads": reads_per_s})
+        flags = {**messina.overrides, "data-file-directories": disk.mount_point / "data"}
+        # Left behind by SIGKILL, the node would keep the disk mounted.
+        server = replace(messina, overrides=flags, wrapper=["setpriv", "--pdeathsig=KILL"])
+        with start(server, latte, replace(options, memory=options.small_memory)) as bench:
+            _read(bench, disk, options, figures)
 
 
 def _probe(disk: Device) -> tuple[float, float]:
@@ -70,10 +79,11 @@ def _probe(disk: Device) -> tuple[float, float]:
     return latency_ms, reads_per_s
 
 
-def _read(
-    bench: Bench, disk: Device, options: SpeedOptions, probe: tuple[float, float]
-) -> SlowDisk:
-    script, latte, common = flushed_rows(options.uncached_rows), bench.latte, options.cluster
+def _read(bench: Bench, disk: Device, options: UncachedOptions, figures: Figures) -> None:
+    def add_hot_rows(when: str, report: Report) -> None:
+        figures.add(f"hot rows {when}", {"p50 ms": report.p50_ms, P99_MS: report.p99_ms})
+
+    script, latte = flushed_rows(options.uncached_rows), bench.latte
     uniform = Workload(script, "read", IN_FLIGHT, rows_per_op=1)
     hot = Workload(script, "hot", rows_per_op=1)
     partitions = max(1, options.uncached_rows // ROWS_PER_EVENT_PARTITION)
@@ -82,38 +92,36 @@ def _read(
     bench.load(events)
     bench.settle()
     # While the disk is fast, the caches fill sooner.
-    bench.log("slow-disk, warm-up", latte.run(uniform, common.window))
+    bench.log("slow-disk, warm-up", latte.run(uniform, options.window))
     latte.run_at(hot, options.hot_rate, 1)
     disk.toggle_latency()
     with _evicting(disk.mount_point):
-        at_rest = latte.run_at(hot, options.hot_rate, common.duration)
+        add_hot_rows("at rest", latte.run_at(hot, options.hot_rate, options.duration))
         progress(f"{bench.server.name}: slow-disk: {IN_FLIGHT} uniform reads in flight")
         with latte.in_background(uniform, UNIFORM_NICENESS) as stop:
             before, cpu_s, started = disk.reads(), bench.nodes.usage().cpu_s, time.monotonic()
-            beside = latte.run_at(hot, options.hot_rate, common.duration)
+            beside = latte.run_at(hot, options.hot_rate, options.duration)
             after, elapsed_s = disk.reads(), time.monotonic() - started
             cpu_s = bench.nodes.usage().cpu_s - cpu_s
             report = stop()
-        others = {}
+        add_hot_rows("beside uniform reads", beside)
         for name, function, rows in EVENT_READS:
             progress(f"{bench.server.name}: slow-disk: {IN_FLIGHT} {name} in flight")
             cold = Workload(events, function, IN_FLIGHT, rows_per_op=rows)
             with latte.in_background(cold, UNIFORM_NICENESS) as stop:
-                hot_rows = latte.run_at(hot, options.hot_rate, common.duration)
-                others[name] = BesideHotRows(cold=stop(), hot=hot_rows)
+                hot_rows = latte.run_at(hot, options.hot_rate, options.duration)
+                figures.add(f"{name}, {IN_FLIGHT} in flight", {RATE: stop().ops_per_s})
+            add_hot_rows(f"beside {name}", hot_rows)
     disk.delay_fs.check_alive()
     reads, wait_ms = after.count - before.count, after.wait_ms - before.wait_ms
-    return SlowDisk(
-        *probe,
-        hot_at_rest=at_rest,
-        hot=beside,
-        uniform=report,
-        disk_reads_per_op=reads / elapsed_s / report.ops_per_s,
-        disk_latency_ms=wait_ms / max(reads, 1),
-        disk_queue_depth=wait_ms / 1000 / elapsed_s,
-        server_utilization=cpu_s / elapsed_s,
-        others=others,
-    )
+    uniform_figures = {
+        RATE: report.ops_per_s,
+        "disk reads per read": reads / elapsed_s / report.ops_per_s,
+        "their mean latency, ms": wait_ms / max(reads, 1),
+        "mean queue depth": wait_ms / 1000 / elapsed_s,
+        "server CPU, % of a core": 100 * cpu_s / elapsed_s,
+    }
+    figures.add(f"uniform reads, {IN_FLIGHT} in flight", uniform_figures)
 
 
 @contextlib.contextmanager

@@ -3,13 +3,13 @@
 import statistics
 import time
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
 from pathlib import Path
 
 from harness.process import BenchmarkError, progress, spawn
 
 from versus import cql, perf
 from versus.cluster import WAIT_TIMEOUT_S, Cluster
+from versus.figures import CPU_US, FAILED, RATE
 from versus.transactions.cases import (
     LOADS,
     OPENING_BALANCE,
@@ -21,15 +21,7 @@ from versus.transactions.client import Client, Run, after
 
 # It is so low that a request waits for a backup or a lock, and not for the CPU.
 LIGHT_IN_FLIGHT = 32
-
-
-@dataclass(frozen=True)
-class Sample:
-    ops_per_s: float
-    # Of all nodes, without the JIT compiler.
-    cpu_us: float
-    median_ms: float
-    errors: int
+MEDIAN_MS = "median ms"
 
 
 class Bench:
@@ -61,7 +53,7 @@ class Bench:
         in_flight = case.in_flight or self.options.in_flight
         return self.client.run_until(case.statement, after(seconds), in_flight)
 
-    def measure(self, name: str) -> Sample:
+    def measure(self, name: str) -> dict[str, float]:
         options = self.options
         self.run(name, options.window)
         if not options.profile:
@@ -71,7 +63,7 @@ class Bench:
         with perf.record(pids, path, options.call_graph):
             return self._sample(name, lambda: self.run(name, options.duration))
 
-    def measure_last(self, name: str) -> Sample:
+    def measure_last(self, name: str) -> dict[str, float]:
         """Does not wait for the last responses, which can take minutes under contention."""
 
         def run() -> Run:
@@ -81,17 +73,17 @@ class Bench:
 
         return self._sample(name, run)
 
-    def _sample(self, name: str, work: Callable[[], Run]) -> Sample:
+    def _sample(self, name: str, work: Callable[[], Run]) -> dict[str, float]:
+        """The CPU time is that of all nodes, without the JIT compiler."""
         before, run, usage = self.nodes.usage(), work(), self.nodes.usage()
         if not (count := len(run.latencies_s)):
             why = run.errors[0] if run.errors else "raise --duration, or lower --in-flight"
             raise BenchmarkError(f"{name}: no request has succeeded: {why}")
-        cpu_s = usage.cpu_s_since(before)
+        rate, cpu_us = count / run.seconds, usage.cpu_s_since(before) / count * 1e6
         median_ms = statistics.median(run.latencies_s) * 1e3
-        sample = Sample(count / run.seconds, cpu_s / count * 1e6, median_ms, len(run.errors))
         errors = f"; {len(run.errors)} errors, such as: {run.errors[0]}" if run.errors else ""
-        progress(f"{name}: {sample.ops_per_s:,.0f} ops/s, {sample.cpu_us:,.1f} µs/op{errors}")
-        return sample
+        progress(f"{name}: {rate:,.0f} ops/s, {cpu_us:,.1f} µs/op{errors}")
+        return {RATE: rate, CPU_US: cpu_us, MEDIAN_MS: median_ms, FAILED: len(run.errors)}
 
     def check_sum(self) -> None:
         options, select = self.options, "SELECT sum(balance) FROM k.accounts"

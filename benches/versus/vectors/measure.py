@@ -28,6 +28,7 @@ class Point:
     recall: float
     cpu_us: float
     per_s: float
+    condition: str = ""
 
 
 @dataclass
@@ -37,7 +38,7 @@ class Results:
 
 
 @dataclass(frozen=True)
-class Run:
+class Searches:
     bench: Bench
     data: Data
     results: Results
@@ -126,6 +127,7 @@ class Run:
         before, started = nodes.usage().cpu_s, time.monotonic()
         count, recall = self.search(truth, limit, nodes.options.duration)
         cpu_us = (nodes.usage().cpu_s - before) * 1e6 / count
-        point = Point(setting, truth.share, recall, cpu_us, count / (time.monotonic() - started))
+        per_s = count / (time.monotonic() - started)
+        point = Point(setting, truth.share, recall, cpu_us, per_s, truth.condition)
         self.results.points.append(point)
         progress(f"{self.bench.server.name}: {point}")
