@@ -8,7 +8,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// The folder with the tables of each release whose generated code is frozen, and its shown name.
-const RELEASES: &[(&str, &str)] = &[("released/0.4", "system-tables/released/0.4")];
+const RELEASES: &[(&str, &str)] = &[
+    ("released/0.4", "system-tables/released/0.4"),
+    ("released/0.5", "system-tables/released/0.5"),
+];
 
 #[expect(
     clippy::print_stderr,
