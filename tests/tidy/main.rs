@@ -9,6 +9,7 @@
 
 mod bugs;
 mod builds;
+mod changelog;
 mod cycles;
 mod edges;
 mod layers;
@@ -77,6 +78,11 @@ fn every_outside_dependency_is_versioned_once() {
 #[test]
 fn the_top_level_is_fixed() {
     check(tree::foreign_top_level);
+}
+
+#[test]
+fn each_release_opens_with_a_few_highlights() {
+    check(changelog::missing_highlights);
 }
 
 #[test]
