@@ -170,10 +170,12 @@ impl AutoSnapshots {
 
 /// The ids of the tables whose spaces a frame changes.
 fn changed_tables(frame: &LocalFrame) -> BTreeSet<Uuid> {
-    let spaces = messina_spaces::TABLE.schema().id;
-    let changed = frame.mutations().iter().filter(|one| one.table == spaces);
+    let spaces = &messina_spaces::TABLE;
+    let changed = frame.mutations().iter();
     changed
-        .filter_map(|one| Uuid::from_slice(one.key.as_bytes()).ok())
+        .filter(|one| one.table == spaces.id())
+        .filter_map(|one| spaces.key_of::<messina_spaces::Key>(one).ok())
+        .map(|key| key.table_id)
         .collect()
 }
 

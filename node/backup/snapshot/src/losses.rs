@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cql_schema::{
     Index, Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_table_in,
 };
-use cql_types::{TableId, Uuid, timeuuid_micros};
+use cql_types::{TableId, timeuuid_micros};
 use node_cluster::{ClusterState, load, reload_schema};
 use node_env::{ColdFromIter as _, ColdSort as _, offload};
 use node_group0::is_partial_snapshot;
@@ -61,16 +61,15 @@ impl Recorder {
             return None;
         }
         let (tablets, schema) = (
-            system::tablets::TABLE.schema().id,
+            &system::tablets::TABLE,
             system_schema::tables::TABLE.declaration().keyspace,
         );
         let rows = frame.mutations().iter();
         let statics = rows
             .clone()
-            .filter(|one| one.table == tablets && one.update.static_row.is_some());
-        let mut truncated = BTreeSet::cold_from_iter(
-            statics.filter_map(|one| Uuid::from_slice(one.key.as_bytes()).ok().map(TableId)),
-        );
+            .filter(|one| one.table == tablets.id() && one.update.static_row.is_some());
+        let keys = statics.filter_map(|one| tablets.key_of::<system::tablets::Key>(one).ok());
+        let mut truncated = BTreeSet::cold_from_iter(keys.map(|key| TableId(key.table_id)));
         let mut tables = rows.clone().filter_map(|one| catalog::find(one.table));
         let system_cache = || Arc::new(frame.system_cache().clone());
         // Group 0 has loaded the same rows without an error.

@@ -129,7 +129,9 @@ impl Access {
                 && mutation.table != version.table(network_permissions::TABLE.id())
             {
                 // The other tables have the same key.
-                let role = String::from_utf8_lossy(mutation.key.as_bytes()).into_owned();
+                let Ok(roles::Key { role }) = roles::TABLE.key_of(mutation) else {
+                    continue;
+                };
                 let update = &mutation.update;
                 match resources.entry(role).or_insert(Some(Vec::new())) {
                     _ if mutation.table != version.table(role_permissions::TABLE.id()) => {}

@@ -88,14 +88,21 @@ impl Restrictions {
         ]
         .map(|id| version.table(id));
         for mutation in changed {
-            let role = || String::from_utf8_lossy(mutation.key.as_bytes()).into_owned();
-            if mutation.table == of_data_centers {
-                let row =
-                    network_permissions::read(tables, &network_permissions::Key { role: role() })?;
-                self.put(Clause::DataCenters, &role(), row.and_then(|row| row.dcs));
-            } else if mutation.table == of_cidrs {
-                let row = cidr_permissions::read(tables, &cidr_permissions::Key { role: role() })?;
-                self.put(Clause::Cidrs, &role(), row.and_then(|row| row.cidr_groups));
+            if mutation.table == of_data_centers
+                && let Ok(key) =
+                    network_permissions::TABLE.key_of::<network_permissions::Key>(mutation)
+            {
+                let row = network_permissions::read(tables, &key)?;
+                self.put(Clause::DataCenters, &key.role, row.and_then(|row| row.dcs));
+            } else if mutation.table == of_cidrs
+                && let Ok(key) = cidr_permissions::TABLE.key_of::<cidr_permissions::Key>(mutation)
+            {
+                let row = cidr_permissions::read(tables, &key)?;
+                self.put(
+                    Clause::Cidrs,
+                    &key.role,
+                    row.and_then(|row| row.cidr_groups),
+                );
             }
         }
         Ok(())

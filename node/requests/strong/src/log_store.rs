@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cql_mutation::{Partitions, ReadCommand};
-use cql_types::{PartitionKey, Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
+use cql_types::{Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
 use node_cluster::SystemTableCache;
 use node_raft::{GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot};
 use node_replica::{FetchError, LogPosition, ReadPage, Replica, SystemTablePager};
@@ -310,9 +310,10 @@ pub(crate) async fn read(replica: &Replica) -> Result<Found, LoadError> {
 
 /// One group that a shard has stored, or why it cannot be read.
 pub(crate) async fn read_one(replica: &Replica, id: GroupId) -> Result<Stored, String> {
-    let GroupRows { shard, group_id } = GroupRows::new(replica.shard(), id);
-    let components: [&[u8]; 2] = [&shard.to_be_bytes(), group_id.as_bytes()];
-    let key = PartitionKey::from_components(&components).map_err(|error| error.to_string())?;
+    let rows = GroupRows::new(replica.shard(), id);
+    // All four tables have the same partition key.
+    let key = groups::TABLE.key(key!(groups, rows));
+    let key = key.map_err(|error| error.to_string())?;
     let found = read_partitions(replica, &Partitions::Keys(vec![key])).await;
     let mut found = found.map_err(|error| error.to_string())?;
     match found.remove(&(replica.shard(), id)) {
