@@ -16,6 +16,8 @@ const BYPASSES: &[(&str, &str)] = &[
         "Table::builder(\"system",
         "declare the table in `system-tables/tables`",
     ),
+    ("catalog::find_by_name(\"", ACCESSORS),
+    (": ColumnNumber = ColumnNumber(", CELLS),
     ("schema().column(", CELLS),
     ("schema().column_by_number(", CELLS),
     (".column(\"", CELLS),
@@ -49,39 +51,47 @@ fn bypasses_in(file: &File) -> Vec<String> {
     findings
 }
 
-#[test]
-fn a_bypass_is_found_only_in_the_code_of_a_node() {
-    let places = |path: &str, text: &str| {
-        let (path, text) = (path.to_owned(), text.to_owned());
-        let findings = bypasses_in(&File { path, text });
-        Vec::from_iter(findings.iter().map(|finding| {
-            let line = finding.split(':').nth(1).unwrap();
-            line.parse::<usize>().unwrap()
-        }))
-    };
-    for bypass in [
-        "run(\"SELECT * FROM system.local\");",
-        "Table::builder(\"system\", \"paxos\")",
-        "Table::builder(\n    \"system_auth\",\n    \"roles\",\n)",
-        "TABLE.schema().column(name)",
-        "TABLE.schema()\n    .column(name)",
-        "table.column(\"data\")",
-        "columns.find(|column| &*column.name == \"data\")",
-        "match table.column_by_number(number).map(|column| &*column.name) {",
-    ] {
-        let text = format!("//! A file.\n\n{bypass}\n");
-        assert_eq!(places("node/a/src/b.rs", &text), [3], "{bypass}");
-        assert_eq!(places("node/a/src/tests.rs", &text), [], "{bypass}");
-        assert_eq!(places("cql/tools/a/src/b.rs", &text), [], "{bypass}");
-        let in_test = format!("#[cfg(test)]\nmod tests {{\n{bypass}\n}}\n");
-        assert_eq!(places("node/a/src/b.rs", &in_test), [], "{bypass}");
-    }
-    for allowed in [
-        "// TABLE.schema().column(name)",
-        "Table::builder(keyspace, name)",
-        "table.column(&one.name)",
-        "batchlog_v2::cell::DATA.get(row)",
-    ] {
-        assert_eq!(places("node/a/src/b.rs", allowed), [], "{allowed}");
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bypass_is_found_only_in_the_code_of_a_node() {
+        let places = |path: &str, text: &str| {
+            let (path, text) = (path.to_owned(), text.to_owned());
+            let findings = bypasses_in(&File { path, text });
+            Vec::from_iter(findings.iter().map(|finding| {
+                let line = finding.split(':').nth(1).unwrap();
+                line.parse::<usize>().unwrap()
+            }))
+        };
+        for bypass in [
+            "run(\"SELECT * FROM system.local\");",
+            "Table::builder(\"system\", \"paxos\")",
+            "Table::builder(\n    \"system_auth\",\n    \"roles\",\n)",
+            "catalog::find_by_name(\"system\", \"local\")",
+            "const PROMISED: ColumnNumber = ColumnNumber(0);",
+            "TABLE.schema().column(name)",
+            "TABLE.schema()\n    .column(name)",
+            "table.column(\"data\")",
+            "columns.find(|column| &*column.name == \"data\")",
+            "match table.column_by_number(number).map(|column| &*column.name) {",
+        ] {
+            let text = format!("//! A file.\n\n{bypass}\n");
+            assert_eq!(places("node/a/src/b.rs", &text), [3], "{bypass}");
+            assert_eq!(places("node/a/src/tests.rs", &text), [], "{bypass}");
+            assert_eq!(places("cql/tools/a/src/b.rs", &text), [], "{bypass}");
+            let in_test = format!("#[cfg(test)]\nmod tests {{\n{bypass}\n}}\n");
+            assert_eq!(places("node/a/src/b.rs", &in_test), [], "{bypass}");
+        }
+        for allowed in [
+            "// TABLE.schema().column(name)",
+            "Table::builder(keyspace, name)",
+            "table.column(&one.name)",
+            "const PROMISED: ColumnNumber = paxos::cell::PROMISED.number();",
+            "batchlog_v2::cell::DATA.get(row)",
+        ] {
+            assert_eq!(places("node/a/src/b.rs", allowed), [], "{allowed}");
+        }
     }
 }
