@@ -33,6 +33,9 @@ where
     ///
     /// # Errors
     /// The page cannot be read. The next call tries it again.
+    ///
+    /// # Cancel safety
+    /// Safe. The next call reads the same page.
     pub async fn next<T>(
         &mut self,
         decode: impl FnOnce(&SystemTableCache) -> T,
@@ -49,6 +52,9 @@ where
     ///
     /// # Errors
     /// A page cannot be read.
+    ///
+    /// # Cancel safety
+    /// `cache` keeps the pages that have been read.
     pub async fn load_all(mut self, cache: &mut SystemTableCache) -> Result<(), E> {
         while !self.is_done {
             self.load_page(cache).await?;
