@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::exempt_cycles;
 use crate::methods::Methods;
 use crate::tokens::{code_lines, is_name, tokens};
 use crate::tree::{File, Tree};
@@ -14,44 +15,6 @@ const CYCLE_MAX: usize = 2;
 
 /// A type whose methods fill more files has more than one job.
 const IMPL_FILES_MAX: usize = 5;
-
-/// The cycles between top-level modules that are older than their rule, by the folder of the crate.
-/// This list may only shrink: break a new cycle instead of adding it.
-const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
-    ("backends/lsm/src", "compaction space_amplification"),
-    ("backends/lsm/src", "file_growth strategy"),
-    ("backends/memory/src", "engine ingest"),
-    ("backends/sstable/src", "compaction salvage"),
-    ("benches/src/bin/requests", "cases node"),
-    (
-        "cql/mutation/src",
-        "clustering collection global_index header large merge mutation owned purge range read row update view",
-    ),
-    ("cql/schema/src", "change index options"),
-    ("cql/syntax/src", "error lexer"),
-    (
-        "cql/tools/transfer/src",
-        "export fuzz import inline options progress rate_file request table value",
-    ),
-    ("node/metadata/cluster/src", "system_cache system_keyspaces"),
-    ("node/metadata/cluster/src", "tablet transition"),
-    ("node/metadata/group0/src", "command error rows"),
-    ("node/metadata/group0/src", "event state_machine"),
-    (
-        "node/storage/index/src",
-        "catalog cursor memtable segment stored_term vector",
-    ),
-    ("node/consensus/raft/src", "codec entry members"),
-    ("node/requests/replica/src", "local_shards paging"),
-    ("node/base/rpc/src", "handshake membership"),
-    ("node/base/rpc/src", "outbound peers"),
-    ("node/backup/snapshot/src", "service snapshot_service"),
-    ("node/backup/snapshot/src", "snapshot_step step"),
-    ("node/metadata/topology/src", "balancer new_table removal"),
-    ("schema-dsl/compiler/src", "diagnostic source"),
-    ("system-tables/src", "fields value"),
-    ("tests/sim", "log_corruption scenario"),
-];
 
 /// Names from the root of a crate.
 type Path = Vec<String>;
@@ -99,7 +62,7 @@ pub(crate) fn cycles(tree: &Tree) -> Vec<String> {
 
 /// Cycles between the top-level modules of a crate. No file need be in a cycle for two folders to be.
 pub(crate) fn module_cycles(tree: &Tree) -> Vec<String> {
-    unknown_module_cycles(tree, KNOWN_MODULE_CYCLES)
+    unknown_module_cycles(tree, &exempt_cycles::current(tree))
 }
 
 /// A known cycle must match exactly, so that the list follows when it loses a module or ends.
@@ -132,7 +95,10 @@ fn unknown_module_cycles(tree: &Tree, known: &[(&str, &str)]) -> Vec<String> {
         }
     }
     findings.extend(unseen.iter().map(|(folder, names)| {
-        format!("{folder}: {names:?} is no longer a cycle; remove what has left it from KNOWN_MODULE_CYCLES")
+        format!(
+            "{folder}: {names:?} is no longer a cycle; remove what has left it from {}",
+            exempt_cycles::LIST
+        )
     }));
     findings
 }
@@ -424,6 +390,13 @@ mod tests {
         assert_eq!(unknown_module_cycles(&tree, &[]), [""; 0]);
         let findings = unknown_module_cycles(&tree, &[("node/x/src", "a b")]);
         assert!(findings[0].contains("no longer a cycle"), "{findings:?}");
+    }
+
+    #[test]
+    fn a_known_cycle_that_is_larger_than_needed_is_found() {
+        let tree = tree_with_folder("use crate::a::A;\n\nstruct Inner(A);\n");
+        let findings = unknown_module_cycles(&tree, &[("node/x/src", "a b c")]);
+        assert!(findings[1].contains("no longer a cycle"), "{findings:?}");
     }
 
     #[test]

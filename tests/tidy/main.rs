@@ -12,6 +12,7 @@ mod builds;
 mod changelog;
 mod cycles;
 mod edges;
+mod exempt_cycles;
 mod layers;
 mod log_messages;
 mod methods;
@@ -103,6 +104,11 @@ fn no_cycle_has_more_than_two_files() {
 #[test]
 fn top_level_modules_form_no_cycle() {
     check(cycles::module_cycles);
+}
+
+#[test]
+fn the_list_of_exempt_cycles_only_shrinks() {
+    check(exempt_cycles::added_exemptions);
 }
 
 #[test]

@@ -43,14 +43,12 @@ impl Tree {
     /// Reads every file that git tracks or would track.
     pub(crate) fn load() -> Self {
         let root = root();
-        let listed = Command::new("git")
-            .args(["ls-files", "--cached", "--others", "--exclude-standard"])
-            .current_dir(&root)
-            .output()
-            .unwrap();
-        assert!(listed.status.success(), "git ls-files failed");
-        let mut files: Vec<File> = String::from_utf8(listed.stdout)
-            .unwrap()
+        let listed = if is_clone() {
+            git(&["ls-files", "--cached", "--others", "--exclude-standard"])
+        } else {
+            files_of_archive()
+        };
+        let mut files: Vec<File> = listed
             .lines()
             .filter(|path| root.join(path).is_file())
             .map(|path| File {
@@ -84,6 +82,41 @@ pub(crate) fn root() -> PathBuf {
         .nth(2)
         .unwrap()
         .to_owned()
+}
+
+/// Whether the workspace is a clone, and not an unpacked source archive.
+pub(crate) fn is_clone() -> bool {
+    root().join(".git").exists()
+}
+
+/// The output of a git command in the workspace root.
+pub(crate) fn git(arguments: &[&str]) -> String {
+    let mut command = Command::new("git");
+    let output = command
+        .args(arguments)
+        .current_dir(root())
+        .output()
+        .unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "git {arguments:?}: {errors}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Git applies `.gitignore` only for a repository, so each test borrows an empty one.
+fn files_of_archive() -> String {
+    let (process, thread) = (std::process::id(), std::thread::current().id());
+    let folder = std::env::temp_dir().join(format!("messina-tidy-{process}-{thread:?}"));
+    let git_dir = format!("--git-dir={}", folder.display());
+    git(&[&git_dir, "init", "--bare"]);
+    let listed = git(&[
+        &git_dir,
+        "--work-tree=.",
+        "ls-files",
+        "--others",
+        "--exclude-standard",
+    ]);
+    std::fs::remove_dir_all(folder).unwrap();
+    listed
 }
 
 /// Entries of the top level that the layout does not know.
