@@ -203,19 +203,22 @@ fn read(file: &File, name: &str, path: &Path) -> Module {
         methods: Methods::of(file),
         ..Module::default()
     };
+    let is_own = |word: &str| matches!(word, "crate" | "super" | "self") || children.contains(word);
     let mut at = 0;
     while at + 1 < words.len() {
+        let is_import = at > 0 && words[at - 1] == "use";
+        let is_group = is_import && words[at] == "{";
         let begins = words[at + 1] == "::"
-            && (matches!(words[at], "crate" | "super" | "self") || children.contains(words[at]))
+            && is_own(words[at])
             && !(at > 0 && matches!(words[at - 1], "::" | "$"));
-        if !begins {
+        if !begins && !is_group {
             at += 1;
             continue;
         }
-        let is_import = at > 0 && words[at - 1] == "use";
         let is_public = at > 1 && matches!(words[at - 2], "pub" | ")");
         let mut found = Vec::new();
         at = expand(&words, at, &Path::new(), &mut found);
+        found.retain(|(names, _)| names.first().is_some_and(|name| is_own(name)));
         for (names, alias) in found {
             let names = from_root(path, &names);
             let uses = words.iter().filter(|word| **word == alias).count();
@@ -382,6 +385,15 @@ mod tests {
             unknown_module_cycles(&tree, &[("node/x/src", "a b")]),
             [""; 0]
         );
+    }
+
+    #[test]
+    fn a_group_of_re_exports_is_followed_and_is_no_need() {
+        let mut tree = tree_with_folder("use crate::A;\n\nstruct Inner(A);\n");
+        tree.files[0].text += "pub use {a::A, std::fmt};\n";
+        let modules = &crates(&tree)["node/x/src"];
+        assert!(modules[&Path::new()].named.is_empty());
+        assert_eq!(unknown_module_cycles(&tree, &[]).len(), 1);
     }
 
     #[test]
