@@ -71,38 +71,44 @@ pub(crate) fn unproven_bugs(tree: &Tree) -> Vec<String> {
     findings
 }
 
-#[test]
-fn a_bug_needs_a_use_a_test_and_a_name_of_its_own() {
-    let files = [
-        (
-            "node/a/src/bugs.rs",
-            "declare_bugs! {\n/// A comment.\nProven,\nProvenInline,\nUnused,\nUntested,\n}",
-        ),
-        (
-            "node/a/src/write.rs",
-            "injected_bug!(self.bugs(),\nProven) || injected_bug!(bugs, ProvenInline);\n\
-             injected_bug!(bugs, Untested); // injected_bug!(bugs, Unused)\n\
-             #[cfg(test)]\ncrate::bugs::ProvenInline; injected_bug!(bugs, Unused);",
-        ),
-        (
-            "node/b/src/bugs.rs",
-            "use a::bugs::Untested;\ndeclare_bugs! {\nProven,\n}",
-        ),
-        (
-            "tests/sim/main.rs",
-            "[a::bugs::Proven, a::bugs::Unused] // a::bugs::Untested",
-        ),
-    ];
-    let files = Vec::from(files.map(|(path, text)| File {
-        path: path.to_owned(),
-        text: text.to_owned(),
-    }));
-    assert_eq!(
-        unproven_bugs(&Tree { files }),
-        [
-            "node/a/src/bugs.rs: no `injected_bug!` asks for `Unused`; remove it",
-            "node/a/src/bugs.rs: no test names `bugs::Untested`; add one that detects the bug",
-            "node/b/src/bugs.rs: `Proven` is declared twice; rename it, or import it from the lower crate",
-        ]
-    );
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bug_needs_a_use_a_test_and_a_name_of_its_own() {
+        let files = [
+            (
+                "node/a/src/bugs.rs",
+                "declare_bugs! {\n/// A comment.\nProven,\nProvenInline,\nUnused,\nUntested,\n}",
+            ),
+            (
+                "node/a/src/write.rs",
+                "#[cfg(test)]\nmod helpers;\n\
+                 injected_bug!(self.bugs(),\nProven) || injected_bug!(bugs, ProvenInline);\n\
+                 injected_bug!(bugs, Untested); // injected_bug!(bugs, Unused)\n\
+                 #[cfg(test)]\nmod tests {\ncrate::bugs::ProvenInline; injected_bug!(bugs, Unused);\n}",
+            ),
+            (
+                "node/b/src/bugs.rs",
+                "use a::bugs::Untested;\ndeclare_bugs! {\nProven,\n}",
+            ),
+            (
+                "tests/sim/main.rs",
+                "[a::bugs::Proven, a::bugs::Unused] // a::bugs::Untested",
+            ),
+        ];
+        let files = Vec::from(files.map(|(path, text)| File {
+            path: path.to_owned(),
+            text: text.to_owned(),
+        }));
+        assert_eq!(
+            unproven_bugs(&Tree { files }),
+            [
+                "node/a/src/bugs.rs: no `injected_bug!` asks for `Unused`; remove it",
+                "node/a/src/bugs.rs: no test names `bugs::Untested`; add one that detects the bug",
+                "node/b/src/bugs.rs: `Proven` is declared twice; rename it, or import it from the lower crate",
+            ]
+        );
+    }
 }

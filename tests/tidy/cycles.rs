@@ -221,7 +221,14 @@ fn read(file: &File, name: &str, path: &Path) -> Module {
         found.retain(|(names, _)| names.first().is_some_and(|name| is_own(name)));
         for (names, alias) in found {
             let names = from_root(path, &names);
-            let uses = words.iter().filter(|word| **word == alias).count();
+            // In `mod load;` and `load::load`, only the last word is the function.
+            let is_use =
+                |words: &&[&str]| words[1] == alias && words[0] != "mod" && words[2] != "::";
+            let uses = if children.contains(alias.as_str()) {
+                words.windows(3).filter(is_use).count()
+            } else {
+                words.iter().filter(|word| **word == alias).count()
+            };
             if !is_public || uses > 1 {
                 module.named.push(names.clone());
             }

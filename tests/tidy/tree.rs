@@ -23,14 +23,23 @@ impl File {
 
     /// The lines before the first inline test module.
     pub(crate) fn source_lines(&self) -> impl Iterator<Item = (usize, &str)> {
-        self.text
-            .lines()
-            .enumerate()
-            .map(|(index, line)| (index + 1, line))
-            .take_while(|(_, line)| {
-                line.trim() != "#[cfg(test)]" && !line.starts_with("#[cfg(all(test,")
-            })
+        let lines = Vec::from_iter(self.text.lines());
+        // Other items for tests, such as `mod tests;` or a method, may stand above code that ships.
+        let begins_tests = |at: &usize| {
+            let mut item = lines[*at..].iter().skip_while(|line| is_attribute(line));
+            (lines[*at] == "#[cfg(test)]" || lines[*at].starts_with("#[cfg(all(test,"))
+                && item
+                    .next()
+                    .is_some_and(|line| line.contains("mod ") && line.ends_with('{'))
+        };
+        let end = (0..lines.len()).find(begins_tests).unwrap_or(lines.len());
+        (1..).zip(lines).take(end)
     }
+}
+
+/// Whether a line at the top level of a file belongs to an attribute, which may take several.
+fn is_attribute(line: &str) -> bool {
+    line.starts_with(['#', ' ', ')'])
 }
 
 /// The tracked and the new files of the workspace.
