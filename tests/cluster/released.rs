@@ -1,11 +1,13 @@
 //! Data directories that the releases left at `kill -9` open with every row.
 //!
 //! `released/write.py` made the archives from the statements beside it. What they must hold is what this build makes of the
-//! same statements on an empty directory. `features` checks what the archives have from 0.4 on.
+//! same statements on an empty directory. `features` and `backups` check what the archives have from 0.4 on.
 
+mod backups;
 #[cfg(target_os = "linux")]
 mod conversion;
 mod features;
+mod feeds;
 
 use std::path::Path;
 use std::process::Command;
@@ -15,6 +17,8 @@ use cql_protocol::{Consistency, OutgoingParameters};
 use messina_tests::node::Node;
 use messina_tests::program;
 use rstest::rstest;
+use serde_json::Value;
+use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::cluster::upgrade::until_features_are_enabled;
@@ -38,6 +42,23 @@ fn unpack(archive: &str, member: &str, target: &Path) {
         .arg(member)
         .status();
     assert!(unpacked.unwrap().success());
+}
+
+/// What `write.py` has recorded in a JSON file of an archive.
+fn recorded(archive: &str, name: &str) -> Value {
+    let (folder, file) = (tempfile::tempdir().unwrap(), format!("{name}.json"));
+    unpack(archive, &file, folder.path());
+    serde_json::from_slice(&std::fs::read(folder.path().join(file)).unwrap()).unwrap()
+}
+
+/// A folder with the master keys of an archive, and `flag` with their file if it is encrypted.
+fn key_option(archive: &str, flag: &str) -> (TempDir, Option<String>) {
+    let folder = tempfile::tempdir().unwrap();
+    let option = archive.ends_with("-encrypted").then(|| {
+        unpack(archive, "master.keys", folder.path());
+        format!("{flag}={}", folder.path().join("master.keys").display())
+    });
+    (folder, option)
 }
 
 async fn open(archive: &str, shards: &[u32], more: &[&str]) -> Vec<Node> {

@@ -1,7 +1,7 @@
-//! Every feature that a release has stored since 0.4 is read back, with both engines.
+//! Every feature that a release has stored since 0.4 is read back, with each engine.
 //!
-//! What the queries must return is what the release answered before it was killed. No archive has
-//! hints, which expire within 30 days; the rolling upgrade delivers those of the last release.
+//! What the queries must return is what the release answered before it was killed. The only hints
+//! are those of writes at ANY, since others expire; the rolling upgrade delivers one of those.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +11,18 @@ use messina_tests::node::Node;
 use messina_tests::program;
 use rstest::rstest;
 
-use super::{answer, check_rows_across_a_crash, open, unpack};
-use crate::cluster::{OPTIONS, request, texts};
+use super::feeds::check_feeds;
+use super::{answer, check_rows_across_a_crash, key_option, open, recorded, unpack};
+use crate::cluster::{OPTIONS, request, texts, until_rows};
 
-const LOGINS: [&str; 2] = [
+pub(super) const LOGINS: [&str; 2] = [
     "--authenticator=PasswordAuthenticator",
     "--authorizer=CassandraAuthorizer",
 ];
 
 /// The rows of the release for each query of `features/content.cql`.
-fn released_answers(archive: &str) -> BTreeMap<String, Vec<String>> {
-    let folder = tempfile::tempdir().unwrap();
-    unpack(archive, "answers.json", folder.path());
-    let bytes = std::fs::read(folder.path().join("answers.json")).unwrap();
-    let answers: BTreeMap<_, _> = serde_json::from_slice(&bytes).unwrap();
+pub(super) fn released_answers(archive: &str) -> BTreeMap<String, Vec<String>> {
+    let answers: BTreeMap<_, _> = serde_json::from_value(recorded(archive, "answers")).unwrap();
     assert!(!answers.is_empty());
     answers
 }
@@ -36,7 +34,7 @@ async fn check_answers(archive: &str, node: &Node) {
     }
 }
 
-async fn check_roles(node: &Node) {
+pub(super) async fn check_roles(node: &Node) {
     let client = Connection::open(node.address()).await.unwrap();
     let mut reader = client.log_in("reader", "only-reads").await.unwrap();
     let masked = reader.query("SELECT card FROM kept.users WHERE id = 1");
@@ -56,13 +54,13 @@ async fn check_roles(node: &Node) {
 }
 
 /// Runs `messina restore` with the node's token.
-async fn restore(node: &Node, arguments: &[&str]) {
+pub(super) async fn restore(node: &Node, arguments: &[&str]) {
     let token = node.workdir().join("data/rest.token");
     let arguments = [&["--token-file", token.to_str().unwrap()], arguments].concat();
     node.tool("restore", &arguments, &[]).await.unwrap();
 }
 
-async fn assert_rows(node: &Node, source: &str, rows: usize) {
+pub(super) async fn assert_rows(node: &Node, source: &str, rows: usize) {
     let select = format!("SELECT * FROM {source}");
     let found = request(node, Consistency::Quorum, &select).await;
     assert_eq!(found, Ok(rows), "{select}");
@@ -78,10 +76,51 @@ async fn check_snapshots(node: &Node) {
     assert_rows(node, "kept.monday", 1_200).await;
 }
 
+/// What 0.5 has added, and no answer shows.
+async fn check_additions_of_0_5(archive: &str, nodes: &[Node]) {
+    let last = nodes.last().unwrap();
+    check_feeds(archive, last).await;
+    // Only the records of a transaction have these rows: all were prepared, and none was resolved.
+    let prepared = answer(last, "SELECT JSON id FROM strong.prepared").await;
+    assert_eq!(prepared.len(), 4, "{prepared:?}");
+    for (write, cause) in [
+        (
+            "UPDATE kept.members SET email = 'new@example.com' WHERE id = 8",
+            "nique",
+        ),
+        (
+            "UPDATE kept.checked SET amount = -1 WHERE id = 8",
+            "amount >= 0",
+        ),
+    ] {
+        let refusal = request(last, Consistency::Quorum, write).await.unwrap_err();
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+    assert_rows(
+        last,
+        "system.messina_backup_schedule WHERE good_backup_id IS NOT NULL ALLOW FILTERING",
+        1,
+    )
+    .await;
+    let named = texts(last, "SELECT node_name FROM system.topology").await;
+    assert!(
+        named.contains(&vec![format!("n{}", nodes.len())]),
+        "{named:?}"
+    );
+    if nodes.len() > 1 {
+        // Only hints have the rows of the first node.
+        until_rows(last, "SELECT id FROM lone.hinted", 60).await;
+    }
+}
+
 #[rstest]
 #[case("0.4", "lsm", &[3])]
 #[case("0.4-fjall", "fjall", &[2])]
 #[case("0.4-three-nodes", "lsm", &[2, 2, 3])]
+#[case("0.5-encrypted", "sstable", &[3])]
+#[case("0.5-lsm", "lsm", &[1])]
+#[case("0.5-fjall", "fjall", &[2])]
+#[case("0.5-three-nodes", "sstable", &[2, 1, 3])]
 #[tokio::test]
 async fn a_released_directory_opens_with_every_feature(
     #[case] archive: &str,
@@ -89,19 +128,27 @@ async fn a_released_directory_opens_with_every_feature(
     #[case] shards: &[u32],
 ) {
     let threshold = "--compaction-rows-count-warning-threshold=1000";
-    let options = [&LOGINS[..], &["--backend", engine, threshold]].concat();
+    let (_keys, key) = key_option(archive, "--encryption-key-file");
+    let mut options = [&LOGINS[..], &["--backend", engine, threshold]].concat();
+    options.extend(key.as_deref());
     let mut nodes = open(archive, shards, &options).await;
     let last = nodes.last().unwrap();
     check_answers(archive, last).await;
     check_roles(last).await;
     assert_rows(last, "system.large_partitions", 2).await;
-    let metrics = last.metrics().await.unwrap();
-    let dictionary = "messina_compression_dictionaries 1";
-    assert!(metrics.lines().any(|line| line == dictionary), "{metrics}");
+    // That engine keeps dictionaries inside its files.
+    if engine != "sstable" {
+        let metrics = last.metrics().await.unwrap();
+        let dictionary = "messina_compression_dictionaries 1";
+        assert!(metrics.lines().any(|line| line == dictionary), "{metrics}");
+    }
     if nodes.len() > 1 {
         // Only Paxos state has this row: all nodes had accepted it, and none had its commit.
         let accepted = "SELECT owner FROM kept.locks WHERE id = 100";
         assert_eq!(request(last, Consistency::Serial, accepted).await, Ok(1));
+    }
+    if !archive.starts_with("0.4") {
+        check_additions_of_0_5(archive, &nodes).await;
     }
     check_snapshots(last).await;
 
@@ -117,35 +164,6 @@ async fn a_released_directory_opens_with_every_feature(
         // A node rebuilds a damaged index by itself, so only its log would tell.
         let log = node.log();
         assert!(!log.contains("ERROR") && !log.contains("damaged"), "{log}");
-    }
-}
-
-#[rstest]
-#[case("0.4")]
-#[tokio::test]
-async fn a_released_backup_is_restored(#[case] archive: &str) {
-    let folder = tempfile::tempdir().unwrap();
-    unpack(archive, "backup/", folder.path());
-    let node = Node::start(program(), 2, &[&OPTIONS[..], &LOGINS].concat()).await;
-    // A strongly consistent table would refuse its rows if the clock were before their day.
-    let location = folder.path().to_str().unwrap();
-    restore(&node, &[location, "--only", "shop,kept", "--roles"]).await;
-    check_roles(&node).await;
-    // The backup was made before the statements of `logged.cql`.
-    for (source, rows) in [
-        ("shop.kinds", 60),
-        (
-            "kept.visits WHERE page = 5 AND total = 5 ALLOW FILTERING",
-            1,
-        ),
-        ("kept.users WHERE email = 'u8@example.com'", 1),
-        ("kept.users WHERE age > 55", 4),
-        ("kept.users_by_age", 60),
-        ("kept.points ORDER BY v ANN OF [1, 1, 0] LIMIT 3", 3),
-        ("kept.documents", 1_200),
-        ("kept.large", 4),
-    ] {
-        assert_rows(&node, source, rows).await;
     }
 }
 

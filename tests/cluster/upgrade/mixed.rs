@@ -1,15 +1,15 @@
-//! What release 0.4 can do works through every node at each step of a rolling upgrade.
+//! What the old release can do works through every node at each step of a rolling upgrade.
 
 use cql_protocol::Consistency;
 use messina_tests::node::Node;
 use messina_tests::program;
 use serde_json::Value;
 
-use super::{OVERVIEW, start_old_cluster, until_features_are_enabled};
+use super::{OVERVIEW, start_old_cluster, supported_features, until_features_are_enabled};
 use crate::cluster::released::answer;
 use crate::cluster::{post, request, until_all_are_up, until_rows};
 
-/// A node with strongly consistent tablets cannot start again with fewer.
+/// In release 0.4, a node with strongly consistent tablets cannot start again with fewer.
 const SHARDS: u32 = 2;
 
 const REPLICATION: &str = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
@@ -32,13 +32,54 @@ const SCHEMA: [&str; 13] = [
     "INSERT INTO k.turns (p, turn) VALUES (1, 0) IF NOT EXISTS",
 ];
 
+const SCHEMA_SINCE_0_5: [&str; 5] = [
+    "CREATE TABLE strong.t (turn int PRIMARY KEY, a int CHECK a > 0) \
+     WITH cdc = {'enabled': true, 'postimage': true}",
+    "CREATE UNIQUE INDEX ON strong.t (a)",
+    "CREATE MATERIALIZED VIEW strong.by_a AS SELECT a, turn FROM strong.t \
+     WHERE a IS NOT NULL AND turn IS NOT NULL PRIMARY KEY (a, turn)",
+    "CREATE FUNCTION strong.same (a int) RETURNS NULL ON NULL INPUT RETURNS int \
+     LANGUAGE java AS 'return a;'",
+    "ALTER TABLE k.t WITH cdc = {'enabled': true, 'preimage': true}",
+];
+
 async fn run(node: &Node, statement: &str) {
     let done = request(node, Consistency::Quorum, statement).await;
     done.unwrap_or_else(|error| panic!("{statement}: {error}"));
 }
 
+async fn assert_turn(reader: &Node, select: &str, turn: usize) {
+    let rows = answer(reader, &select.replace("TURN", &turn.to_string())).await;
+    assert_eq!(rows, [format!("{{\"turn\": {turn}}}")], "{select}");
+}
+
+async fn take_turn_since_0_5(writer: &Node, reader: &Node, turn: usize) {
+    // A write is not repeated, so it must not meet an election.
+    for source in ["t WHERE turn", "t WHERE a", "by_a WHERE a"] {
+        let select = format!("SELECT JSON turn FROM strong.{source} = {turn}");
+        answer(writer, &select).await;
+    }
+    let transaction = format!(
+        "BEGIN TRANSACTION INSERT INTO strong.t (turn, a) VALUES ({turn}, {turn}); \
+         UPDATE strong.turns SET turn = {turn} WHERE p = 2; COMMIT TRANSACTION"
+    );
+    run(writer, &transaction).await;
+    for select in [
+        "SELECT JSON turn FROM strong.turns WHERE p = 2",
+        "SELECT JSON turn FROM strong.t WHERE a = TURN",
+        "SELECT JSON turn FROM strong.by_a WHERE a = TURN",
+        "SELECT JSON strong.same(a) AS turn FROM strong.t WHERE turn = TURN",
+        "SELECT JSON turn FROM k.t WHERE turn = TURN AND a IS NOT NULL ALLOW FILTERING",
+        "SELECT JSON turn FROM k.t_scylla_cdc_log WHERE turn = TURN ALLOW FILTERING",
+        "SELECT JSON turn FROM strong.t_scylla_cdc_log \
+         WHERE turn = TURN AND \"cdc$operation\" = 9 ALLOW FILTERING",
+    ] {
+        assert_turn(reader, select, turn).await;
+    }
+}
+
 /// Each node in turn writes with every feature, and the next one reads that.
-async fn take_turns(nodes: &[Node], turn: &mut usize) {
+async fn take_turns(nodes: &[Node], turn: &mut usize, is_since_0_5: bool) {
     for (number, writer) in nodes.iter().enumerate() {
         let last = *turn;
         *turn += 1;
@@ -63,9 +104,10 @@ async fn take_turns(nodes: &[Node], turn: &mut usize) {
             "k.t ORDER BY v ANN OF [TURN, 1] LIMIT 1",
             "k.by_b WHERE b = TURN",
         ] {
-            let select = format!("SELECT JSON turn FROM {source}");
-            let rows = answer(reader, &select.replace("TURN", &turn.to_string())).await;
-            assert_eq!(rows, [format!("{{\"turn\": {turn}}}")], "{select}");
+            assert_turn(reader, &format!("SELECT JSON turn FROM {source}"), *turn).await;
+        }
+        if is_since_0_5 {
+            take_turn_since_0_5(writer, reader, *turn).await;
         }
     }
 }
@@ -133,25 +175,28 @@ async fn back_up_and_restore(saving: &Node, restoring: &Node, turn: usize) {
 #[tokio::test]
 async fn every_feature_works_between_old_and_new_nodes() {
     let (mut nodes, mut turn) = (start_old_cluster(&[SHARDS; 3], &[]).await, 0);
-    for statement in SCHEMA {
+    let features = supported_features(&nodes[0], "local").await;
+    let is_since_0_5 = features.contains("transactions");
+    let later = SCHEMA_SINCE_0_5.into_iter().filter(|_| is_since_0_5);
+    for statement in SCHEMA.into_iter().chain(later) {
         run(&nodes[0], &statement.replace("REPLICATION", REPLICATION)).await;
     }
-    take_turns(&nodes, &mut turn).await;
+    take_turns(&nodes, &mut turn, is_since_0_5).await;
     post(&nodes[2], "/storage_service/keyspace_flush/k").await;
 
     upgrade(&mut nodes[2]).await;
     until_all_are_up(&nodes).await;
     assert_upgrade_is_visible(&nodes, &nodes[2]).await;
-    take_turns(&nodes, &mut turn).await;
+    take_turns(&nodes, &mut turn, is_since_0_5).await;
     back_up_and_restore(&nodes[0], &nodes[2], turn).await;
 
     upgrade_with_a_pending_hint(&mut nodes).await;
-    take_turns(&nodes, &mut turn).await;
+    take_turns(&nodes, &mut turn, is_since_0_5).await;
 
     upgrade(&mut nodes[0]).await;
     until_all_are_up(&nodes).await;
     until_features_are_enabled(&nodes).await;
-    take_turns(&nodes, &mut turn).await;
+    take_turns(&nodes, &mut turn, is_since_0_5).await;
     for node in &nodes {
         let rows = request(node, Consistency::All, "SELECT turn FROM k.by_b").await;
         assert_eq!(rows, Ok(turn));

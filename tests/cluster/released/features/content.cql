@@ -23,3 +23,19 @@ SELECT JSON * FROM kept.captured_scylla_cdc_log
 SELECT JSON kept.total(amount) FROM kept.checked
 SELECT JSON * FROM system_views.schema_comments WHERE object_type = 'COLUMN' AND keyspace_name = 'kept'
 SELECT JSON * FROM system_views.schema_security_labels WHERE object_type = 'TABLE' AND keyspace_name = 'kept'
+SELECT JSON * FROM system_views.schema_comments WHERE object_type = 'KEYSPACE' AND keyspace_name = 'kept'
+SELECT JSON * FROM system_views.schema_comments WHERE object_type = 'FIELD' AND keyspace_name = 'shop'
+SELECT JSON * FROM system.messina_constraints WHERE keyspace_name = 'kept' AND table_name = 'checked'
+SELECT JSON * FROM system.messina_ttl_columns WHERE keyspace_name = 'kept' AND table_name = 'checked'
+SELECT JSON * FROM system_schema.column_masks WHERE keyspace_name = 'kept'
+SELECT JSON * FROM kept.checked
+SELECT JSON * FROM kept.captured
+SELECT JSON * FROM strong.captured
+SELECT JSON * FROM strong.captured_scylla_cdc_log
+SELECT JSON leader_data_center FROM system_schema.scylla_keyspaces WHERE keyspace_name = 'strong'
+SELECT JSON c, p FROM kept.series
+SELECT JSON compaction, compression, bloom_filter_fp_chance FROM system_schema.tables WHERE keyspace_name = 'kept' AND table_name = 'series'
+SELECT JSON * FROM system.cidr_permissions
+SELECT JSON * FROM system.network_permissions WHERE role = 'reader'
+SELECT JSON * FROM system_auth.cidr_groups
+SELECT JSON * FROM strong.merged

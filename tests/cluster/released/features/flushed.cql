@@ -53,3 +53,26 @@ CREATE TABLE kept.checked (id int PRIMARY KEY, amount int NOT NULL CHECK amount 
 COMMENT ON COLUMN kept.checked.amount IS 'in cents'
 SECURITY LABEL ON TABLE kept.checked IS 'internal'
 INSERT INTO kept.checked (id, amount, expires) VALUES ($i, $i, '2200-01-01')
+COMMENT ON KEYSPACE kept IS 'what is kept'
+COMMENT ON FIELD shop.address.street IS 'without the number'
+ALTER TABLE kept.checked ADD bonus int MASKED WITH kept.plus(1000)
+UPDATE kept.checked SET bonus = 1 WHERE id = 1
+-- From 0.5 on: the log of a strongly consistent table, a preferred data center, and a table for a transaction that is cut short.
+CREATE TABLE strong.captured (id int PRIMARY KEY, balance int) WITH cdc = {'enabled': true, 'preimage': true, 'ttl': 0}
+INSERT INTO strong.captured (id, balance) VALUES ($i, 100)
+ALTER KEYSPACE strong WITH leader_data_center = 'datacenter1'
+CREATE TABLE strong.prepared (id int PRIMARY KEY)
+-- From 0.5 on: time windows, blocks without compression, and files without filters.
+CREATE TABLE kept.series (p int, c int, PRIMARY KEY (p, c)) WITH compaction = {'class': 'TimeWindowCompactionStrategy'} AND compression = {'enabled': false} AND bloom_filter_fp_chance = 1
+INSERT INTO kept.series (p, c) VALUES (1, $i) USING TIMESTAMP 1$i000000000000
+-- From 0.5 on: restrictions of roles; write.py has created the CIDR group.
+ALTER ROLE reader WITH ACCESS FROM CIDRS {'loopback'} AND ACCESS TO DATACENTERS {'datacenter1'}
+-- From 0.5 on: a row for each step of the archive of writes, and a table whose hints are delivered on any later day.
+CREATE TABLE kept.steps (step text PRIMARY KEY)
+INSERT INTO kept.steps (step) VALUES ('before the backup')
+CREATE KEYSPACE lone WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}
+CREATE TABLE lone.hinted (id int PRIMARY KEY) WITH tombstone_gc = {'mode': 'disabled'}
+-- From 0.5 on: Raft groups that a merge has founded.
+CREATE TABLE strong.merged (id int PRIMARY KEY) WITH tablets = {'min_tablet_count': 32}
+INSERT INTO strong.merged (id) VALUES ($i)
+ALTER TABLE strong.merged WITH tablets = {'min_tablet_count': 1}

@@ -14,3 +14,6 @@ INSERT INTO kept.emptied (id) VALUES (100)
 UPDATE kept.members SET email = 'new@example.com' WHERE id = 7
 BEGIN TRANSACTION UPDATE kept.members SET credit -= $i WHERE id = $i; UPDATE strong.payments SET amount += $i WHERE id = $i; COMMIT TRANSACTION
 UPDATE kept.captured SET tags += ['second'] WHERE id = 7
+BEGIN TRANSACTION UPDATE strong.captured SET balance -= 5 WHERE id = 7; UPDATE strong.captured SET balance += 5 WHERE id = 8; COMMIT TRANSACTION
+DELETE FROM kept.captured WHERE id = 8
+INSERT INTO kept.steps (step) VALUES ('after the backup')
