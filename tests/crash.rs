@@ -23,8 +23,11 @@ mod writers;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use messina_tests::client::Connection;
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::transactions::Rows;
+use messina_tests::{HANG_TIMEOUT, program};
+use node_env::Deadline;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -124,6 +127,11 @@ impl Clients {
     }
 }
 
+async fn registers(connection: &mut Connection) -> Option<Rows> {
+    let rows = connection.query("SELECT * FROM crash.registers").await;
+    Some(rows.ok()?.cells())
+}
+
 fn from_environment(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().unwrap())
 }
@@ -154,9 +162,19 @@ async fn survives_kill_9(backend: &str) {
     let mut crowd = Clients::new(seed);
     for round in 1..=rounds {
         let lifetime = Duration::from_millis(30 + rng.next_below(900));
-        let address = node.address();
+        let (address, mut observer) = (node.address(), node.connect().await);
+        let before = registers(&mut observer).await.unwrap();
         crowd
             .work(address, async {
+                // Otherwise a slow node would be killed before its first write, and lose nothing.
+                let deadline = Deadline::after(HANG_TIMEOUT);
+                while registers(&mut observer)
+                    .await
+                    .is_none_or(|now| now == before)
+                {
+                    assert!(!deadline.has_passed(), "nothing is written");
+                    sleep(Duration::from_millis(5)).await;
+                }
                 sleep(lifetime).await;
                 node.kill();
             })

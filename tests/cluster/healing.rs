@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use cql_protocol::Consistency::{All, Quorum};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
+use node_env::Deadline;
 use tokio::time::sleep;
 
 use crate::cluster::journal::Journal;
@@ -66,7 +67,13 @@ async fn replicas(node: &Node) -> Vec<BTreeSet<String>> {
 
 /// Waits until what a node says of self-healing passes a test. The command only reads.
 async fn until_status(node: &Node, holds: impl Fn(&str) -> bool) {
-    while !holds(&node.nodetool(&["selfhealing"]).await.unwrap()) {
+    let deadline = Deadline::after(HANG_TIMEOUT);
+    loop {
+        let status = node.nodetool(&["selfhealing"]).await.unwrap();
+        if holds(&status) {
+            return;
+        }
+        assert!(!deadline.has_passed(), "{status}");
         sleep(POLL).await;
     }
 }

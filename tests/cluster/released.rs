@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use cql_protocol::{Consistency, OutgoingParameters};
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
+use node_env::Deadline;
 use rstest::rstest;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -79,7 +80,7 @@ fn age(archive: &str) -> Duration {
 
 /// The rows of a `SELECT JSON` at QUORUM. It is repeated while it fails, as during an election.
 pub(crate) async fn answer(node: &Node, select: &str) -> Vec<String> {
-    let (mut client, mut attempts) = (node.connect().await, 0);
+    let (mut client, deadline) = (node.connect().await, Deadline::after(HANG_TIMEOUT));
     let parameters = OutgoingParameters::new(Consistency::Quorum);
     loop {
         match client.query_with(select, &parameters).await {
@@ -87,9 +88,8 @@ pub(crate) async fn answer(node: &Node, select: &str) -> Vec<String> {
                 let cells = rows.cells().into_iter().flatten().flatten();
                 return cells.map(|cell| String::from_utf8(cell).unwrap()).collect();
             }
-            Err(error) => assert!(attempts < 20, "{select}: {error}"),
+            Err(error) => assert!(!deadline.has_passed(), "{select}: {error}"),
         }
-        attempts += 1;
         sleep(Duration::from_millis(500)).await;
     }
 }

@@ -79,9 +79,7 @@ impl Load {
 
     async fn some_writes(&self) {
         let goal = self.acknowledged.borrow().len() + 100;
-        while self.acknowledged.borrow().len() < goal {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until(async || self.acknowledged.borrow().len() >= goal).await;
     }
 }
 

@@ -26,10 +26,8 @@ use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
+use crate::HANG_TIMEOUT;
 use crate::client::{Connection, SUPERUSER};
-
-/// How long a node may take until it answers, or until it has ended.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Between two questions.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -423,7 +421,7 @@ impl Node {
     /// # Cancel safety
     /// Cancelling leaves the process to the destructor.
     pub async fn exit(&mut self) -> ExitStatus {
-        timeout(TIMEOUT, self.ended())
+        timeout(HANG_TIMEOUT, self.ended())
             .await
             .unwrap_or_else(|_| panic!("it does not end\n{}", self.log_tail()))
     }
@@ -455,7 +453,7 @@ impl Node {
                 sleep(PAUSE).await;
             }
         };
-        timeout(TIMEOUT, says)
+        timeout(HANG_TIMEOUT, says)
             .await
             .unwrap_or_else(|_| panic!("{path} never says {expected}\n{}", self.log_tail()));
     }
@@ -652,7 +650,7 @@ impl Node {
         let ended = tokio::select! {
             () = responses => return Started::Ready,
             status = self.ended() => Some(status),
-            () = sleep(TIMEOUT) => None,
+            () = sleep(HANG_TIMEOUT) => None,
         };
         let log = self.log();
         let new = log.get(log_before..).unwrap_or_default().to_lowercase();

@@ -5,13 +5,11 @@ use std::process::Command;
 
 use messina_tests::client::SUPERUSER;
 use messina_tests::node::Node;
-use messina_tests::program;
+use messina_tests::{HANG_TIMEOUT, program};
+use node_env::Deadline;
 use serde_json::Value;
 
 use super::{answer, recorded, unpack};
-
-/// A response may be short although more follows.
-const POLLS_MAX: usize = 20;
 
 pub(super) async fn check_feeds(archive: &str, node: &Node) {
     let feeds: BTreeMap<String, Value> =
@@ -28,7 +26,9 @@ pub(super) async fn check_feeds(archive: &str, node: &Node) {
 /// The first changes after a position, as the texts of `SELECT JSON`.
 async fn changes_after(node: &Node, table: &str, position: &Value, count: usize) -> Vec<String> {
     let (mut position, mut changes) = (position.clone(), Vec::new());
-    for _ in 0..POLLS_MAX {
+    let deadline = Deadline::after(HANG_TIMEOUT);
+    // A response may be short although more follows.
+    while !deadline.has_passed() {
         let after = position.as_str().unwrap();
         let select = format!("SELECT JSON * FROM CHANGES({table}) WHERE position > {after}");
         for text in answer(node, &select).await {

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
+use messina_tests::HANG_TIMEOUT;
 use scylla::client::execution_profile::ExecutionProfile;
 use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
@@ -22,7 +22,7 @@ pub(crate) struct SmokeTest {
 
 pub(crate) async fn connect(address: SocketAddr) -> Session {
     let profile = ExecutionProfile::builder()
-        .request_timeout(Some(Duration::from_secs(60)))
+        .request_timeout(Some(HANG_TIMEOUT))
         .consistency(Consistency::LocalOne)
         .build();
     SessionBuilder::new()

@@ -600,8 +600,8 @@ fn nodes_answer_each_other_over_tcp() {
             ));
         }
         for (one, other) in [(&nodes[0], &nodes[1]), (&nodes[1], &nodes[0])] {
-            assert_eq!(one.call_echo(other, 10_000).await.unwrap(), "hey");
-            let deadline = Deadline::after(Duration::from_secs(10));
+            assert_eq!(one.call_echo(other, 300_000).await.unwrap(), "hey");
+            let deadline = Deadline::after(Duration::from_mins(5));
             let response = one
                 .peers
                 .call(other.peer(), &SHARD_ECHO, &[1], deadline)
