@@ -79,7 +79,8 @@ fn a_truncation_that_a_full_disk_refused_takes_nothing_later() {
 
 #[test]
 fn a_truncation_whose_sync_failed_ends_the_node() {
-    for seed in crate::seeds(6) {
+    // Even seeds kill the process, and odd ones cut the power.
+    for seed in 0..test_seeds::by_length(2, 6) {
         run(seed, async {
             let (mut machine, node, mut client) = machine_with_table(seed).await;
             insert(&mut client, 0..30).await;

@@ -50,7 +50,7 @@ fn record(name: &str, seed: u64) {
 /// `UPDATE_GOLDENFILES=1` records that seed under the name, which must be unique in the workspace.
 ///
 /// # Panics
-/// None of 10 seeds gives anything. A long test, a search that records and one that has no recorded seed try 1,000.
+/// No seed is recorded, or none of 10 gives anything. A long test and a search that records try 1,000.
 pub fn search<T>(name: &str, detect: impl FnMut(u64) -> Option<T>) -> (u64, T) {
     search_among(name, |first| first..u64::MAX, detect)
 }
@@ -65,7 +65,12 @@ pub fn search_among<T, S: Iterator<Item = u64>>(
     mut detect: impl FnMut(u64) -> Option<T>,
 ) -> (u64, T) {
     let (first, is_recording) = (recorded(name), is_set("UPDATE_GOLDENFILES"));
-    let is_replay = first.is_some() && !is_recording && !is_long();
+    assert!(
+        first.is_some() || is_recording,
+        "{name}: no seed is recorded. {}",
+        remedy()
+    );
+    let is_replay = !is_recording && !is_long();
     let count = if is_replay {
         REPLAYED_MAX
     } else {
@@ -75,17 +80,23 @@ pub fn search_among<T, S: Iterator<Item = u64>>(
     let mut seeds = candidates(first).take(count);
     let Some((seed, found)) = seeds.find_map(|seed| Some((seed, detect(seed)?))) else {
         assert!(is_replay, "{name}: not detected in {count} seeds");
-        // With a single test thread, a test runs on the main thread, which does not have its name.
-        let thread = std::thread::current();
-        let test = thread.name().filter(|name| *name != "main");
         panic!(
-            "{name}: not detected in {count} seeds from {first} on. To find and record a new seed, run\n  \
-             UPDATE_GOLDENFILES=1 cargo test --workspace -- --exact {}",
-            test.unwrap_or("NAME_OF_THIS_TEST")
+            "{name}: not detected in {count} seeds from {first} on. {}",
+            remedy()
         );
     };
     if is_recording {
         record(name, seed);
     }
     (seed, found)
+}
+
+fn remedy() -> String {
+    // With a single test thread, a test runs on the main thread, which does not have its name.
+    let thread = std::thread::current();
+    let test = thread.name().filter(|name| *name != "main");
+    format!(
+        "To find and record a new seed, run\n  UPDATE_GOLDENFILES=1 cargo test --workspace -- --exact {}",
+        test.unwrap_or("NAME_OF_THIS_TEST")
+    )
 }

@@ -39,21 +39,22 @@ const ALL: [SyncPoint; 8] = [
     SYNC_LOG_SEGMENT,
 ];
 
-/// `nothing_acknowledged_is_lost` tells the same scenarios with all syncs.
 #[rstest]
 #[case(SYNC_FORMAT)]
 #[case(SYNC_DIRECTORY)]
 #[case(SYNC_LOG_DIRECTORY)]
 #[case(SYNC_LOG_FRAMES)]
 fn without_this_sync_data_is_lost(#[case] point: SyncPoint) {
-    let lost = (0..60).find_map(|seed| {
+    let (seed, _) = test_seeds::search(&format!("storage without {point}"), |seed| {
         run_scenario(ScenarioConfig {
             ignored: Some(point),
             ..ScenarioConfig::new(seed)
         })
         .err()
     });
-    assert!(lost.is_some(), "{point} can be left out without harm");
+    if let Err(why) = run_scenario(ScenarioConfig::new(seed)) {
+        panic!("seed {seed} goes wrong anyway: {why}");
+    }
 }
 
 /// The logs are elsewhere, so that nobody else makes the name of the data directory durable; whether it is gone.
