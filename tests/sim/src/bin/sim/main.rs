@@ -5,7 +5,7 @@
 //!            then everything is healed, and the workload looks at what is left
 //! ```
 //!
-//! `cargo run -p messina-sim -- --help` says how to choose scenarios. `RUST_LOG=sim=info` prints faults, statements
+//! `cargo sim --help` says how to choose scenarios. `RUST_LOG=sim=info` prints faults, statements
 //! and answers, and `RUST_LOG=debug` what the nodes say, too.
 
 #![expect(
@@ -223,7 +223,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     let report = |why: String, flags: String| {
         let why = Vec::from_iter(why.lines().map(str::trim)).join(" ");
         format!(
-            "{workload} seed {seed}: {why}\n  cargo run -p messina-sim -- --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths}{bug} {flags}"
+            "{workload} seed {seed}: {why}\n  cargo sim --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths}{bug} {flags}"
         )
     };
     if let Some(plan) = plan_of(workload, *seed) {
