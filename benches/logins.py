@@ -21,11 +21,11 @@ from pathlib import Path
 from harness import markdown
 from harness.process import BenchmarkError, exit_with, progress, spawn_node
 from messina import Node
+from messina.loopback import find_free
 from versus import procfs
 from versus.cql import ERROR, HEADER, QUERY, STARTUP, TIMEOUT_S
 
 AUTH_RESPONSE = 0x0F
-HOST, PORT = "127.0.48.1", 9042
 SUPERUSER = ("cassandra", "cassandra")
 LOCAL = ("login_benchmark", "open sesame")
 LDAP = ("ann", "open sesame")
@@ -80,9 +80,11 @@ class Server:
 @contextlib.contextmanager
 def node(binary: Path, options: Mapping[str, object]) -> Iterator[Server]:
     with tempfile.TemporaryDirectory() as folder:
-        ports, own = {"api_port": 0, "prometheus_port": 0}, {**options, "smp": 1, "memory": "256MB"}
-        with spawn_node("messina", Node(binary.resolve(), Path(folder), HOST, ports, own)) as child:
-            server, end = Server(HOST, PORT, child.process.pid), time.monotonic() + TIMEOUT_S
+        [host], ports = find_free(1)
+        ports |= {"api_port": 0, "prometheus_port": 0}
+        own = Node(binary.resolve(), Path(folder), host, ports, {**options, "smp": 1, "memory": "256MB"})
+        with spawn_node("messina", own) as child:
+            server, end = Server(host, own.port, child.process.pid), time.monotonic() + TIMEOUT_S
             while time.monotonic() < end:
                 child.check_alive()
                 with contextlib.suppress(ConnectionRefusedError):

@@ -23,8 +23,10 @@ from pathlib import Path
 
 from harness.process import spawn_node
 from messina import Node
+from messina.loopback import find_free
 
-ADDRESS = ("127.0.9.1", 9042)
+[HOST], PORTS = find_free(1)
+ADDRESS = (HOST, PORTS["native_transport_port"])
 TESTDATA = Path(__file__).resolve().parent.parent / "node/base/rpc/testdata"
 ERROR, STARTUP, QUERY, AUTH_RESPONSE = 0, 1, 7, 15
 SECONDS = 5
@@ -69,7 +71,7 @@ async def node(shards):
     with tempfile.TemporaryDirectory() as folder:
         options = {"smp": shards, "memory": "256MB", "log_level": "error", "commitlog_sync": "periodic"}
         options |= {"authenticator": "PasswordAuthenticator", "client_encryption_options": tls}
-        with spawn_node("messina", Node(binary, Path(folder), ADDRESS[0], {}, options)) as child:
+        with spawn_node("messina", Node(binary, Path(folder), HOST, PORTS, options)) as child:
             try:
                 while socket.socket().connect_ex(ADDRESS) and child.process.poll() is None:
                     await asyncio.sleep(0.01)
