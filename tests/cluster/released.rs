@@ -80,7 +80,8 @@ fn age(archive: &str) -> Duration {
 
 /// The rows of a `SELECT JSON` at QUORUM. It is repeated while it fails, as during an election.
 pub(crate) async fn answer(node: &Node, select: &str) -> Vec<String> {
-    let (mut client, deadline) = (node.connect().await, Deadline::after(HANG_TIMEOUT));
+    let mut client = node.connect().await;
+    let deadline = Deadline::after(HANG_TIMEOUT);
     let parameters = OutgoingParameters::new(Consistency::Quorum);
     loop {
         match client.query_with(select, &parameters).await {

@@ -9,7 +9,8 @@ use super::features::{LOGINS, assert_rows, check_roles, released_answers, restor
 use super::{answer, key_option, recorded, unpack};
 use crate::cluster::{OPTIONS, texts};
 
-const ONE_REPLICA: &str = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 1}";
+/// A restore keeps `leader_data_center` only if the replication names that data center.
+const ONE_REPLICA: &str = "{'class': 'NetworkTopologyStrategy', 'datacenter1': 1}";
 
 /// A folder of an archive, and its path.
 fn location(archive: &str, name: &str) -> (TempDir, String) {

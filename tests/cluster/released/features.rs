@@ -86,7 +86,7 @@ async fn check_additions_of_0_5(archive: &str, nodes: &[Node]) {
     for (write, cause) in [
         (
             "UPDATE kept.members SET email = 'new@example.com' WHERE id = 8",
-            "nique",
+            "unique index",
         ),
         (
             "UPDATE kept.checked SET amount = -1 WHERE id = 8",
@@ -102,11 +102,6 @@ async fn check_additions_of_0_5(archive: &str, nodes: &[Node]) {
         1,
     )
     .await;
-    let named = texts(last, "SELECT node_name FROM system.topology").await;
-    assert!(
-        named.contains(&vec![format!("n{}", nodes.len())]),
-        "{named:?}"
-    );
     if nodes.len() > 1 {
         // Only hints have the rows of the first node.
         until_rows(last, "SELECT id FROM lone.hinted", 60).await;

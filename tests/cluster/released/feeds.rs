@@ -34,7 +34,7 @@ async fn changes_after(node: &Node, table: &str, position: &Value, count: usize)
         for text in answer(node, &select).await {
             let row: Value = serde_json::from_str(&text).unwrap();
             position = row["position"].clone();
-            if !row["\"cdc$operation\""].is_null() {
+            if !row["cdc$operation"].is_null() {
                 changes.push(text);
             }
         }

@@ -29,6 +29,8 @@ from messina.node import Node, start_all
 
 TIMEOUT_SECONDS = 300
 SUPERUSER = "cassandra"
+# The hash of that same word has the least cost, because the tests log in for each query.
+SUPERUSER_HASH = "$2a$04$f4ebwOTY9E1fqy1p8qs6oOwWCZUsDu7yPvhr6EPebxdrr9D6cgf9."
 
 # Longer than a key that is stored whole.
 LONG_TEXT = "0123456789" * 4_000
@@ -84,6 +86,7 @@ class Release:
             "seeds": "127.0.9.1",
             "authenticator": "PasswordAuthenticator",
             "authorizer": "CassandraAuthorizer",
+            "auth_superuser_salted_password": SUPERUSER_HASH,
             "write_request_timeout_in_ms": 20_000,
             "compaction_rows_count_warning_threshold": 1_000,
             "backup_allowed_locations": folder,
@@ -121,7 +124,9 @@ class Release:
 
     def run(self, name: str) -> None:
         for text in (*statements(name, len(self.nodes)), *statements(f"features/{name}", len(self.nodes))):
-            self.execute(text)
+            # A scheduled backup repeats a block for each tablet in it, and encrypted repetitions do not compress.
+            has_few_tablets = self.keys and text.startswith("CREATE KEYSPACE")
+            self.execute(f"{text} AND tablets = {{'initial': 2}}" if has_few_tablets else text)
 
     def changes(self, table: str, state: Path) -> str:
         """What `messina changes` prints after the position in `state`, which it advances."""
@@ -164,7 +169,7 @@ def save_feeds(release: Release, positions: dict[str, str]) -> None:
         printed = release.changes(table, state)
         state.unlink()
         rows = release.execute(f"SELECT JSON * FROM CHANGES({table}) WHERE position > {position}")
-        changes = [row for row in rows if json.loads(row)['"cdc$operation"'] is not None]
+        changes = [row for row in rows if json.loads(row)["cdc$operation"] is not None]
         if not printed or not changes:
             sys.exit(f"no changes of {table}")
         feeds[table] = {"position": position, "rows": changes, "printed": printed}

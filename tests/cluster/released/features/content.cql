@@ -36,6 +36,6 @@ SELECT JSON leader_data_center FROM system_schema.scylla_keyspaces WHERE keyspac
 SELECT JSON c, p FROM kept.series
 SELECT JSON compaction, compression, bloom_filter_fp_chance FROM system_schema.tables WHERE keyspace_name = 'kept' AND table_name = 'series'
 SELECT JSON * FROM system.cidr_permissions
-SELECT JSON * FROM system.network_permissions WHERE role = 'reader'
+SELECT JSON * FROM system.network_permissions
 SELECT JSON * FROM system_auth.cidr_groups
 SELECT JSON * FROM strong.merged

@@ -56,7 +56,7 @@ INSERT INTO kept.checked (id, amount, expires) VALUES ($i, $i, '2200-01-01')
 COMMENT ON KEYSPACE kept IS 'what is kept'
 COMMENT ON FIELD shop.address.street IS 'without the number'
 ALTER TABLE kept.checked ADD bonus int MASKED WITH kept.plus(1000)
-UPDATE kept.checked SET bonus = 1 WHERE id = 1
+UPDATE kept.checked SET amount = 1, bonus = 1 WHERE id = 1
 -- From 0.5 on: the log of a strongly consistent table, a preferred data center, and a table for a transaction that is cut short.
 CREATE TABLE strong.captured (id int PRIMARY KEY, balance int) WITH cdc = {'enabled': true, 'preimage': true, 'ttl': 0}
 INSERT INTO strong.captured (id, balance) VALUES ($i, 100)
