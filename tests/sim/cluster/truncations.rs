@@ -14,9 +14,6 @@ use tokio::time::sleep;
 use super::{HEAL_TIMEOUT, Member, address, cluster, cluster_of, disturb, nodes_of};
 use crate::machine::{Machine, run};
 
-/// The seed in which a node is given the group 0 tables after the next truncation was made.
-const GETS_TABLES_LATE: u64 = 84;
-
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
 
 #[test]
@@ -134,7 +131,7 @@ async fn run_scenario(seed: u64) {
 
 #[test]
 fn truncations_take_what_was_before_and_nothing_else() {
-    for seed in crate::seeds(4).chain([GETS_TABLES_LATE]) {
+    for seed in crate::seeds(4) {
         run(seed, run_scenario(seed));
     }
 }

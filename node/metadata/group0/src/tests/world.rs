@@ -59,6 +59,8 @@ pub(super) struct Node {
     /// Events that take their time.
     coming: Vec<(u64, Event)>,
     inbox: Vec<(HostId, Bytes)>,
+    /// The most bytes of messages that it has got in one event.
+    pub(super) received_max: usize,
     ticked: u64,
     spaces: u32,
     /// The change that it was asked for, by its place in the list of all.
@@ -166,6 +168,7 @@ impl World {
             keeping: None,
             coming: Vec::new(),
             inbox: Vec::new(),
+            received_max: 0,
             ticked: 0,
             spaces: 1_023,
             asked: None,
@@ -518,6 +521,8 @@ impl World {
             return Some(node.coming.remove(place).1);
         }
         if !node.inbox.is_empty() {
+            let sizes = node.inbox.iter().map(|(_, message)| message.len());
+            node.received_max = node.received_max.max(sizes.sum());
             return Some(Event::Received(std::mem::take(&mut node.inbox)));
         }
         // Clocks do not tick together.
