@@ -568,12 +568,16 @@ async fn a_node_stops_while_a_change_of_roles_waits() {
     let alone = &mut nodes[2];
     alone.start_again(1).await;
     let mut client = alone.connect().await;
+    let raise_timeout =
+        "UPDATE system.config SET value = '600000' WHERE name = 'group0_raft_op_timeout_in_ms'";
+    client.query(raise_timeout).await.unwrap();
+    let in_flight = async || storage::metric(alone, "messina_requests_serving").await;
+    storage::until(async || in_flight().await == 0).await;
     let mut change = pin!(client.query("CREATE SERVICE LEVEL waits"));
-    assert!(
-        timeout(Duration::from_millis(100), &mut change)
-            .await
-            .is_err()
-    );
+    tokio::select! {
+        response = &mut change => panic!("the change does not wait: {:?}", response.err()),
+        () = storage::until(async || in_flight().await == 1) => {}
+    }
     // A node that waited for the change would fail at its own deadline for stopping.
     assert!(alone.terminate().await.success());
     assert!(change.await.is_err());

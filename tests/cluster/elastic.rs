@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::time::Duration;
 
 use cql_protocol::Consistency::{All, One, Quorum};
 use cql_protocol::{Event, EventType, TopologyChange};
@@ -181,7 +180,7 @@ async fn three_nodes_grow_to_five_and_shrink_to_three() {
 async fn operations_without_a_quorum_fail_in_time_or_end_with_the_node() {
     let mut nodes = cluster(&[1; 3], &TOKENS).await;
     settle(&nodes).await;
-    let dead_id = host_id(&nodes[1]).await;
+    let (dead_id, other_id) = (host_id(&nodes[1]).await, host_id(&nodes[2]).await);
     let operations = [
         move_path("k", &nodes[1], &nodes[0]).await + "&force=true",
         "/storage_service/tablets/balancing?enabled=false".to_owned(),
@@ -209,10 +208,19 @@ async fn operations_without_a_quorum_fail_in_time_or_end_with_the_node() {
     assert!(refusal.unwrap_err().contains("there is no raft quorum"));
 
     request(alone, One, &set_timeout(600_000)).await.unwrap();
+    alone
+        .until_api_says("/failure_detector/count/endpoint/down", "2")
+        .await;
+    // A removal that gives up two dead replicas of three logs this just before it waits for group 0.
+    let warning = "data at risk";
+    assert!(!alone.log().contains(warning));
     {
-        let mut removal = pin!(alone.api("POST", &operations[5]));
-        let early = timeout(Duration::from_millis(300), &mut removal).await;
-        assert!(early.is_err(), "{early:?}");
+        let path = format!("{}&ignore_nodes={other_id}", operations[5]);
+        let mut removal = pin!(alone.api("POST", &path));
+        tokio::select! {
+            response = &mut removal => panic!("the removal does not wait: {response:?}"),
+            () = until_log_says(alone, warning) => {}
+        }
         alone.signal(Signal::TERM);
         assert!(!matches!(removal.await, Ok((200, _))));
     }
