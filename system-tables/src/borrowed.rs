@@ -38,7 +38,7 @@ impl<T> SimpleColumn<T> {
         self.number
     }
 
-    /// Its cell in a row of its table; none if the row has no value for it, or deletes it.
+    /// The column's cell in a row of its table; none if the row has no value for it, or deletes it.
     #[must_use]
     pub fn get(self, row: RowRef<'_>) -> Option<Cell<'_, T>> {
         if let ColumnRef::Simple(cell) = row.cell(self.number)?

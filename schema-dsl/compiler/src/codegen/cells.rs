@@ -35,7 +35,12 @@ pub(super) fn module(code: &TableCode<'_>, out: &mut Writer) {
         "TABLE".to_owned()
     };
     for (name, column) in constants {
-        let number = column.number.unwrap_or(0);
+        let Some(number) = column.number else {
+            unreachable!(
+                "column {} is outside the key, and has no number",
+                column.name
+            )
+        };
         let cql = model.cql_type(&column.ty);
         out.doc(&format!("The column `{} {cql}`.", column.name));
         out.line(&match column_form(column) {
