@@ -12,6 +12,8 @@ use crate::identity::Identity;
 use crate::truststore::Truststore;
 use crate::verifier::Verifier;
 
+const NO_CIPHER_SUITE: &str = "accepted_protocols and cipher_suites allow no cipher suite; supported are TLSv1.3, and TLSv1.2 with ECDHE and GCM or CHACHA20";
+
 /// What a node proves itself with, whom it trusts, and what it agrees to.
 #[derive(Clone, Copy)]
 pub struct Credentials<'c> {
@@ -38,6 +40,24 @@ pub(crate) fn names(suite: SupportedCipherSuite) -> (&'static str, String) {
         protocol,
         format!("{:?}", suite.suite()).replace("TLS13_", "TLS_"),
     )
+}
+
+/// Checks the fields of the same names in [`Credentials`], for a caller that has no certificate.
+///
+/// # Errors
+/// They allow no cipher suite.
+pub fn check_cipher_suites(protocols: &[String], cipher_suites: &[String]) -> Result<(), TlsError> {
+    let credentials = Credentials {
+        certificate: &[],
+        key: &[],
+        authorities: None,
+        protocols,
+        cipher_suites,
+    };
+    if credentials.provider().cipher_suites.is_empty() {
+        return Err(NO_CIPHER_SUITE.into());
+    }
+    Ok(())
 }
 
 impl Credentials<'_> {
@@ -78,8 +98,9 @@ impl Credentials<'_> {
                 .iter()
                 .map(SupportedCipherSuite::version),
         );
-        let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(&versions)
-            .map_err(|_| "accepted_protocols and cipher_suites allow no cipher suite; supported are TLSv1.3, and TLSv1.2 with ECDHE and GCM or CHACHA20")?;
+        let server = ServerConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&versions)
+            .map_err(|_| NO_CIPHER_SUITE)?;
         let server = match verifier {
             Some(verifier) => server.with_client_cert_verifier(verifier),
             None => server.with_no_client_auth(),

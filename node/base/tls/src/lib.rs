@@ -26,7 +26,7 @@ mod verifier;
 pub use client_failure::ClientFailure;
 pub use clients::{CertificateNames, ClientTls, TlsSession};
 pub use cql_client::{CqlClientTls, PemFile, SYSTEM_BUNDLES, Verification};
-pub use credentials::Credentials;
+pub use credentials::{Credentials, check_cipher_suites};
 pub use errors::{TlsError, explain_error};
 pub use handshake::{TLS_HANDSHAKE, TLS_HANDSHAKE_FAILURE};
 pub use https::HttpsTls;

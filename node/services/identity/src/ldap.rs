@@ -38,6 +38,11 @@ pub(crate) struct Ldap {
     sessions: Sessions,
 }
 
+/// Makes those checks of [`Ldap::from_options`] that read no file.
+pub(crate) fn check_options(options: &Options) -> Result<(), String> {
+    Settings::from_options(options)?.map_or(Ok(()), |settings| settings.check_bind())
+}
+
 impl Ldap {
     /// Returns `None` without `ldap_urls`. It contacts no server, because a node must start while the directory is down.
     pub(crate) fn from_options(options: &Options, env: &Env) -> Result<Option<Self>, String> {

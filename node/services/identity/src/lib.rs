@@ -11,7 +11,7 @@ mod trust;
 use std::sync::Arc;
 
 use node_auth::IdentityProvider;
-use node_config::{Authenticator, Config};
+use node_config::{Authenticator, Config, Options};
 use node_env::{Env, Metric};
 
 use crate::ldap::Ldap;
@@ -33,18 +33,34 @@ pub fn providers(config: &Config, env: &Env) -> Result<Vec<Arc<dyn IdentityProvi
     if let Some(ldap) = Ldap::from_options(&config.options, env)? {
         providers.push(Arc::new(ldap));
     }
-    let accepts_passwords = matches!(
-        config.options.authenticator,
-        Authenticator::Password | Authenticator::MutualTlsOrPassword
-    );
-    if let Some(provider) = providers.first().filter(|_| !accepts_passwords) {
-        return Err(format!(
-            "{} logins need an authenticator that accepts passwords; set authenticator to PasswordAuthenticator",
-            provider.name().to_uppercase()
-        ));
-    }
+    check_authenticator(&config.options)?;
     let start = |provider| ProviderThread::start(provider, env);
     Ok(providers.into_iter().map(start).collect())
+}
+
+/// Makes those checks of [`providers`] that read no file, and starts nothing.
+///
+/// # Errors
+/// An option is invalid.
+pub fn check_options(options: &Options) -> Result<(), String> {
+    oidc::check_options(options)?;
+    ldap::check_options(options)?;
+    check_authenticator(options)
+}
+
+fn check_authenticator(options: &Options) -> Result<(), String> {
+    let accepts_passwords = matches!(
+        options.authenticator,
+        Authenticator::Password | Authenticator::MutualTlsOrPassword
+    );
+    let has_oidc = !options.oidc_issuers.0.is_empty();
+    if accepts_passwords || !has_oidc && options.ldap_urls.0.is_empty() {
+        return Ok(());
+    }
+    let provider = if has_oidc { "OIDC" } else { "LDAP" };
+    Err(format!(
+        "{provider} logins need an authenticator that accepts passwords; set authenticator to PasswordAuthenticator"
+    ))
 }
 
 /// Returns the metrics of all providers for the reference. A node exports only those of its own providers.

@@ -25,7 +25,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join, join_all};
 use jsonwebtoken::get_current_timestamp;
 use node_auth::{ExternalRoles, ExternalUser, IdentityProvider, ProviderError};
-use node_config::{Config, OidcIssuer};
+use node_config::{Config, OidcIssuer, Options};
 use node_env::{Env, Metric};
 
 use error::{TokenError, quoted};
@@ -88,6 +88,16 @@ impl Issuer {
                 .close_invalid(get_current_timestamp(), keys.as_deref());
         }
     }
+}
+
+/// Makes those checks of [`Oidc::from_config`] that read no file.
+pub(crate) fn check_options(options: &Options) -> Result<(), String> {
+    let issuers = options.oidc_issuers.0.iter();
+    for issuer in issuers.filter(|issuer| issuer.jwks_file.is_none()) {
+        let name = &issuer.issuer;
+        source::configured_url(issuer).map_err(|why| format!("oidc_issuers: {name}: {why}"))?;
+    }
+    Ok(())
 }
 
 /// The issuers in `oidc_issuers`.

@@ -15,6 +15,9 @@ const GROUPS_MAX: usize = 256;
 /// The parser of filters is recursive.
 const FILTER_TERMS_MAX: usize = 64;
 
+const EMPTY_BIND: &str =
+    "ldap_bind_dn and its password must not be empty; unset both for anonymous searches";
+
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) url: String,
@@ -182,6 +185,15 @@ impl Settings {
         trust::load(self.truststore.as_deref()).map_err(|why| format!("ldap_truststore: {why}"))
     }
 
+    /// As [`Self::read_bind_credentials`], without reading a file.
+    pub(super) fn check_bind(&self) -> Result<(), String> {
+        match &self.bind {
+            Some((dn, BindPassword::File(_))) if dn.is_empty() => Err(EMPTY_BIND.to_owned()),
+            Some((_, BindPassword::File(_))) => Ok(()),
+            Some((_, BindPassword::Given(_))) | None => self.read_bind_credentials().map(drop),
+        }
+    }
+
     /// The DN and the password for searches, unless they are anonymous.
     pub(super) fn read_bind_credentials(&self) -> Result<Option<(&str, String)>, String> {
         let (dn, password) = match &self.bind {
@@ -196,7 +208,7 @@ impl Settings {
             }
         };
         if dn.is_empty() || password.is_empty() {
-            return Err("ldap_bind_dn and its password must not be empty; unset both for anonymous searches".to_owned());
+            return Err(EMPTY_BIND.to_owned());
         }
         Ok(Some((dn, password)))
     }

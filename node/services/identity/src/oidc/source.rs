@@ -44,6 +44,13 @@ fn https_url(text: &str) -> Result<Uri, String> {
     })
 }
 
+/// The URL of the keys, or else that of the discovery document.
+pub(super) fn configured_url(options: &OidcIssuer) -> Result<Uri, String> {
+    let base = options.issuer.trim_end_matches('/');
+    let discovery = format!("{base}/.well-known/openid-configuration");
+    https_url(options.jwks_uri.as_ref().unwrap_or(&discovery))
+}
+
 /// The URL of the keys in a discovery document.
 pub(super) fn discovered_url(json: &[u8], issuer: &str) -> Result<Uri, String> {
     let document: Value = serde_json::from_slice(json)
@@ -71,10 +78,8 @@ impl Local {
             HeaderValue::from_bytes(&[b"Bearer ", read(path)?.trim_ascii()].concat())
                 .map_err(|_| format!("{} must have a token on one line", path.display()))
         };
-        let base = options.issuer.trim_end_matches('/');
-        let discovery = format!("{base}/.well-known/openid-configuration");
         Ok(Self::Client(Client {
-            url: https_url(options.jwks_uri.as_ref().unwrap_or(&discovery))?,
+            url: configured_url(options)?,
             tls: crate::trust::load(options.truststore.as_deref())?,
             authorization: options
                 .bearer_token_file
