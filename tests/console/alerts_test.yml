@@ -52,6 +52,17 @@ tests:
           - { labels: '{alertname="MessinaSelfHealingBlocked", job="stuck"}', value: 1 }
           - { labels: '{alertname="MessinaRetainedRowsTooOld", job="late"}', value: 1 }
 
+  - name: a held upgrade alerts after a week
+    interval: 5m
+    input_series:
+      - { series: 'messina_upgrade_held{job="forgotten", instance="a"}', values: 1x2100 }
+      - { series: 'messina_upgrade_held{job="recent", instance="b"}', values: 0x1000 1x1100 }
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 7d1h
+        exp_samples:
+          - { labels: '{alertname="MessinaUpgradeHeld", job="forgotten"}', value: 1 }
+
   - name: backups alert when they are overdue or keep failing, and not for a retry
     interval: 1m
     input_series:

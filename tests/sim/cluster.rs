@@ -42,6 +42,7 @@ mod tablet_moves;
 mod traces;
 mod truncations;
 mod update_access;
+mod upgrade;
 mod view_check;
 
 use std::net::{IpAddr, Ipv4Addr};

@@ -286,6 +286,11 @@ impl Node {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
+    /// Leaves out a variable of [`Node::set_variable`] from the next start on.
+    pub fn forget_variable(&mut self, name: &str) {
+        self.environment.retain(|(other, _)| other != name);
+    }
+
     /// Leaves an option out from the next start on.
     pub fn forget_option(&mut self, flag: &str) {
         if let Some(place) = self.arguments.iter().position(|word| word == flag) {

@@ -41,6 +41,7 @@ use node_group0::{Group0Handle, Group0Task};
 use node_membership::balancer::load;
 use node_membership::directory_guard::DirectoryGuard;
 use node_membership::strong_replicas::{RaftLossFile, merges, suspended};
+use node_membership::upgrade::UpgradeService;
 use node_membership::{balancer, clocks, data_at_risk};
 use node_monitor::NodeVirtualTables;
 use node_query::Clients;
@@ -61,6 +62,7 @@ pub use node_membership::balancer::BalancerOptions;
 pub use node_membership::clocks::ClockFile;
 pub use node_membership::decommission::Handover;
 pub use node_membership::group0_recovery::RecoveryHandle;
+pub use node_membership::upgrade::UpgradeHandle;
 pub use node_monitor::Program;
 
 pub use crate::error::BootError;
@@ -157,6 +159,7 @@ pub(crate) async fn boot_with(
         control.discover(&env, &options, &mut opened).await?
     };
     let (liveness, peer_schemas) = (heartbeats.liveness.clone(), heartbeats.schemas.clone());
+    let upgrade = UpgradeService::new(&heartbeats);
     let has_stalled_shard = heartbeats.has_stalled_shard.clone();
     let group0_reports = heartbeats.group0_reports.clone();
     control.track_addresses(&env, &heartbeats, &tasks)?;
@@ -171,7 +174,7 @@ pub(crate) async fn boot_with(
         (options.group0, config.clone(), &options.startup),
         (senders.events, start_recovery),
     );
-    let raft = raft.await?;
+    let mut raft = raft.await?;
     crate::storage_limits::apply(&storage, &config.load());
     let archive = archive::start(
         &env,
@@ -183,6 +186,11 @@ pub(crate) async fn boot_with(
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
     let (replayed, report) = shards::replay(&storage, &snapshots, &raft).await?;
+    // Only now, so that a release that cannot read this node's data leaves the way back open.
+    let alone = raft.running.finalize_alone(options.group0.holds_upgrade);
+    alone.await.context("finalize the upgrade")?;
+    let (upgrade, finalizing) = upgrade.start(raft.handle.clone());
+    spawn_until_stopped(&tasks, "upgrade", finalizing)?;
     let lacks_writes = may_lack_writes(&options.storage, &report) || raft_loss.exists();
     let unsynced_file = open_unsynced_file(&env, &options.storage)?;
     let shared = NodeShared {
@@ -211,6 +219,7 @@ pub(crate) async fn boot_with(
         published: raft.published,
         group0: raft.handle,
         recovery,
+        upgrade,
         requests: senders.requests,
         endpoint,
         liveness,

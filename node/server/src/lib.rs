@@ -12,6 +12,7 @@ mod admin_thread;
 pub mod boot;
 pub mod bugs;
 mod certificates;
+mod check_options;
 mod completions;
 mod config_reload;
 mod convert;

@@ -56,6 +56,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             // A definition takes about four times the bytes of its rows.
             schema_max: length_usize(config.memory().0 / 8),
             consistent_cluster_management: options.consistent_cluster_management,
+            holds_upgrade: options.hold_upgrade,
             relaying: Default::default(),
         },
         coordinator: CoordinatorOptions {

@@ -25,7 +25,7 @@ use crate::log::{Log, log_level};
 use crate::open_files::{RaisedLimit, raise_limit};
 use crate::process_memory::SystemMemory;
 use crate::run::run;
-use crate::{completions, convert, local};
+use crate::{check_options, completions, convert, local};
 
 /// Arguments or configuration are wrong.
 const EXIT_USAGE: u8 = 2;
@@ -79,6 +79,7 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     let names: Vec<_> = engines.iter().map(|engine| engine.name()).collect();
     let config = match read_sources(&names) {
         Ok(Loaded::Run(config)) => config,
+        Ok(Loaded::Check(config)) => return print_check(check_options::run(*config, engines)),
         Ok(Loaded::Print(text)) => {
             print(&text);
             return ExitCode::SUCCESS;
@@ -169,6 +170,7 @@ fn run_local(engines: &[Box<dyn Factory>]) -> ExitCode {
         let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
         let config = match read_arguments(local::node_arguments(&matches), &names)? {
             Loaded::Run(config) => *config,
+            Loaded::Check(_) => return Err(check_options::MISPLACED.into()),
             Loaded::Print(text) => return Ok(text),
         };
         let engine = engines
@@ -194,6 +196,7 @@ fn run_convert(engines: &[Box<dyn Factory>]) -> ExitCode {
                 let env = Env::real(RealSpawnOptions::default())?;
                 convert::run(&matches, &config, &env, engines)
             }
+            Loaded::Check(_) => Err(check_options::MISPLACED.into()),
             Loaded::Print(text) => Ok(text),
         }
     };
@@ -209,6 +212,22 @@ fn print_outcome(outcome: Result<String, Box<dyn std::error::Error>>) -> ExitCod
         Err(error) => {
             print_error(&error.to_string());
             ExitCode::FAILURE
+        }
+    }
+}
+
+fn print_check(outcome: Result<Vec<String>, String>) -> ExitCode {
+    match outcome {
+        Ok(warnings) => {
+            for warning in warnings {
+                print_error(&format!("warning: {warning}"));
+            }
+            print(check_options::PASSED);
+            ExitCode::SUCCESS
+        }
+        Err(errors) => {
+            print_error(&errors);
+            ExitCode::from(EXIT_USAGE)
         }
     }
 }
@@ -248,6 +267,7 @@ fn read_arguments(
 fn reload_config(engines: &[&'static str]) -> Result<Config, ConfigError> {
     match read_sources(engines)? {
         Loaded::Run(config) => Ok(*config),
+        Loaded::Check(_) => unreachable!("arguments that started a node cannot ask for a check"),
         Loaded::Print(text) => {
             unreachable!("arguments that started a node cannot ask for help: {text}")
         }

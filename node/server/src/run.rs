@@ -27,6 +27,7 @@ use crate::admin::config::ConfigAdmin;
 use crate::admin_thread::start_admin_thread;
 use crate::boot::{AdminParts, Control, PROGRAM, Transport, boot_with, start_admin};
 use crate::certificates::watch_client_tls;
+use crate::check_options::startup_warnings;
 use crate::config_reload::{LiveOptions, ReadConfig, follow_log_level};
 use crate::error::{BootContext as _, BootError};
 use crate::hosts::resolve_hosts;
@@ -338,13 +339,8 @@ fn log_startup(config: &Config) {
              build without `--workspace`, which turns it on"
         );
     }
-    for warning in &config.warnings {
+    for warning in startup_warnings(config) {
         tracing::warn!("{warning}");
-    }
-    for check in node_config::failed_checks(config) {
-        if check.is_critical {
-            tracing::warn!("{check}");
-        }
     }
 }
 

@@ -139,6 +139,7 @@ fn options(seed: u64) -> NodeOptions {
                 ..LogRetention::default()
             },
             schema_max: usize::MAX,
+            holds_upgrade: false,
             consistent_cluster_management: true,
             relaying: RelayOptions::default(),
         },

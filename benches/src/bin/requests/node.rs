@@ -315,6 +315,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
             },
             schema_max: usize::MAX,
             consistent_cluster_management: true,
+            holds_upgrade: false,
             relaying: Default::default(),
             log_retention: LogRetention::default(),
         },

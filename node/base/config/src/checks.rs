@@ -135,6 +135,9 @@ checks! {
     BACKUP_SCHEDULE = "backup-schedule", WARNING,
         "the cluster has no backup schedule that is running",
         "set or resume one with `messina backup schedule`";
+    UPGRADE_HELD = "upgrade-held", WARNING,
+        "hold_upgrade keeps the upgrade from being finalized, so the features of the new release are not enabled",
+        "run `messina nodetool upgrade finalize` when you no longer need to go back to the previous release";
     CONFIGURATION = "configuration", WARNING,
         "the node has warned of its configuration",
         "correct the option that the warning names, and restart the node";

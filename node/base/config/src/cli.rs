@@ -11,6 +11,8 @@ use crate::unsupported;
 /// The flags of the command line.
 #[derive(Clone, Debug)]
 pub(crate) struct Flags {
+    /// Whether the options are to be checked, and no node is to start.
+    pub(crate) only_checks: bool,
     /// The options file.
     pub(crate) file: Option<String>,
     /// Values of options in the table, by name.
@@ -28,6 +30,7 @@ pub(crate) enum Parsed {
 }
 
 const FILE: &str = "options_file";
+const CHECK: &str = "check_options";
 
 /// The command line of a node, with every supported option as a flag.
 #[must_use]
@@ -37,17 +40,24 @@ pub fn command() -> Command {
         .visible_alias("config")
         .value_name("PATH")
         .help("Options file (YAML)");
+    let check = Arg::new(CHECK)
+        .long("check-options")
+        .action(ArgAction::SetTrue)
+        .help(
+            "Check the names and values of the options from flags, variables and the options file, and exit \
+             with 0 or 2. It changes nothing, so it can run beside a node",
+        );
     Command::new("messina")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Runs a node of Messina, a database compatible with Apache Cassandra and ScyllaDB drivers")
-        .override_usage("messina [OPTIONS]\n       messina cql [OPTIONS] [HOST] [PORT]\n       messina schema <COMMAND>\n       messina copy --from <HOST> [OPTIONS] [KEYSPACE]...\n       messina changes [OPTIONS] <KEYSPACE.TABLE>\n       messina nodetool [OPTIONS] <COMMAND>\n       messina backup [OPTIONS] <LOCATION>\n       messina restore [OPTIONS] <LOCATION>\n       messina local <COMMAND>\n       messina convert --to <ENGINE> [-- <OPTIONS>]\n       messina completions <SHELL>")
+        .override_usage("messina [OPTIONS]\n       messina --check-options [OPTIONS]\n       messina cql [OPTIONS] [HOST] [PORT]\n       messina schema <COMMAND>\n       messina copy --from <HOST> [OPTIONS] [KEYSPACE]...\n       messina changes [OPTIONS] <KEYSPACE.TABLE>\n       messina nodetool [OPTIONS] <COMMAND>\n       messina backup [OPTIONS] <LOCATION>\n       messina restore [OPTIONS] <LOCATION>\n       messina local <COMMAND>\n       messina convert --to <ENGINE> [-- <OPTIONS>]\n       messina completions <SHELL>")
         .after_help(
             "Precedence, highest first: flag, environment variable (MESSINA_API_PORT for --api-port), \
              CASSANDRA_* variable of Cassandra's Docker image, options file, default. No option is \
              required.\n\nRun `messina nodetool --help` for the commands that administer a running node and \
              its cluster.",
         )
-        .arg(file)
+        .args([file, check])
         .args(TABLE.iter().map(flag))
 }
 
@@ -144,6 +154,7 @@ pub(crate) fn parse(arguments: Vec<OsString>, version: &'static str) -> Result<P
             .map(move |value| (name, value.clone()))
     };
     Ok(Parsed::Flags(Flags {
+        only_checks: matches.get_flag(CHECK),
         file: matches.get_one::<String>(FILE).cloned(),
         values: TABLE.iter().filter_map(|spec| given(spec.name)).collect(),
         unsupported: unsupported::names().flat_map(all_given).collect(),

@@ -41,8 +41,10 @@ impl std::fmt::Debug for Sources<'_> {
 /// The outcome of loading.
 #[derive(Debug)]
 pub enum Loaded {
-    /// Start a node. Boxed: it is much larger than the other.
+    /// Start a node. Boxed: it is much larger than a text.
     Run(Box<Config>),
+    /// Start no node, and only finish checking these options: `--check-options`.
+    Check(Box<Config>),
     /// Print this and leave: help or version.
     Print(String),
 }
@@ -68,6 +70,7 @@ pub fn load_with_version(
         Parsed::Flags(flags) => flags,
         Parsed::Print(text) => return Ok(Loaded::Print(text)),
     };
+    let only_checks = flags.only_checks;
     let (mut merge, mut released) = (Merge::default(), Merge::default());
     // Compose makes an empty variable of an unset one, and a file of variables with CRLF line ends leaves its CR in each.
     let environment: Vec<(String, String)> = sources
@@ -124,6 +127,10 @@ pub fn load_with_version(
     }
     .apply(&mut merge);
     merge.check_engine(sources.engines);
-    let config = merge.finish(sources.machine)?.with_released(stored);
-    Ok(Loaded::Run(Box::new(config)))
+    let config = Box::new(merge.finish(sources.machine)?.with_released(stored));
+    Ok(if only_checks {
+        Loaded::Check(config)
+    } else {
+        Loaded::Run(config)
+    })
 }

@@ -232,6 +232,9 @@ options! {
         /// Allows changing this node's live options with `UPDATE system.config SET value = '...' WHERE name = '...'`.
         /// Requires a superuser; without authentication, any client can do it.
         enable_cql_config_updates: bool = true, Yes;
+        /// Keeps the cluster from finalizing an upgrade when its last node is upgraded, so that all nodes can go back to the previous release until `nodetool upgrade finalize`.
+        /// Set it with the variable `MESSINA_HOLD_UPGRADE`, because release 0.5 refuses it as a flag and in its options file. A new cluster begins finalized in any case.
+        hold_upgrade: bool = false, AtStart;
     }
     "Joining a cluster" {
         /// With `true`, a new node never creates a cluster by itself. It waits without a timeout until it can join the cluster of a seed, or until `nodetool init` creates one.

@@ -1,5 +1,6 @@
 //! What options mean, where they come from and which are refused.
 
+mod check;
 mod checklist;
 mod files;
 mod joining;
@@ -73,6 +74,7 @@ fn started(
 ) -> Result<Config, String> {
     match loaded_among(files, environment, flags).map_err(|error| error.to_string())? {
         Loaded::Run(config) => Ok(*config),
+        Loaded::Check(_) => panic!("nobody asked for a check"),
         Loaded::Print(text) => panic!("{text}"),
     }
 }
@@ -80,6 +82,7 @@ fn started(
 fn config(file: &str, environment: &[(&str, &str)], flags: &[&str]) -> Config {
     match loaded(file, environment, flags).unwrap() {
         Loaded::Run(config) => *config,
+        Loaded::Check(_) => panic!("nobody asked for a check"),
         Loaded::Print(text) => panic!("{text}"),
     }
 }

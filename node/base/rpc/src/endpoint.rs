@@ -1,6 +1,7 @@
 //! This node, as one end of all its connections.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -148,6 +149,12 @@ impl Endpoint {
     #[must_use]
     pub fn incarnation(&self) -> u64 {
         self.inner.hello.incarnation
+    }
+
+    /// The features in this node's hello.
+    #[must_use]
+    pub fn features(&self) -> &BTreeSet<String> {
+        &self.inner.hello.features
     }
 
     /// The hello for a peer, or for whoever is at an address.

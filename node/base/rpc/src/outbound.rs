@@ -6,6 +6,7 @@
 //! ```
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -53,6 +54,8 @@ pub(crate) struct OutboundConnection {
     accepted_count: Cell<u64>,
     /// One-way messages that wait for the connection.
     queued: RefCell<Vec<(&'static Verb, Vec<u8>)>>,
+    /// The features in the peer's last hello. Only control connections keep them, because the others are many.
+    pub(crate) peer_features: RefCell<BTreeSet<String>>,
     changed: Notify,
     /// Of the task that reads and writes.
     waker: AtomicWaker,
@@ -95,6 +98,7 @@ impl OutboundConnection {
             state: RefCell::new(State::Closed),
             accepted_count: Cell::new(0),
             queued: RefCell::default(),
+            peer_features: RefCell::default(),
             changed: Notify::new(),
             waker: AtomicWaker::new(),
             rng: RefCell::new(rng),
@@ -255,7 +259,9 @@ impl OutboundConnection {
             local.response_max(),
             self.endpoint.now(),
         );
-        if self.preamble.class != Class::Control {
+        if self.preamble.class == Class::Control {
+            self.peer_features.borrow_mut().clone_from(&peer.features);
+        } else {
             let node = Arc::clone(&self.endpoint.inner.outbound_bytes);
             client.memory = OutboundMemory::new(node, local.max_in_flight_bytes);
         }

@@ -1,6 +1,7 @@
 //! The other nodes, as one thread of this one talks to them.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::net::{IpAddr, SocketAddr};
@@ -15,7 +16,7 @@ use crate::endpoint::Endpoint;
 use crate::error::{CallError, SendError};
 use crate::handshake::Preamble;
 use crate::outbound::{OutboundConnection, ResponseCallback};
-use crate::verb::{Class, Verb};
+use crate::verb::{Class, ECHO, Verb};
 
 /// Another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,6 +106,23 @@ impl Peers {
             counters.calls_failed.add(1);
         }
         response
+    }
+
+    /// The features in the hello of the process that runs as this peer now, as an echo proves.
+    ///
+    /// # Errors
+    /// As [`Peers::call`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn current_features(
+        &self,
+        peer: Peer,
+        deadline: Deadline,
+    ) -> Result<BTreeSet<String>, CallError> {
+        self.call(peer, &ECHO, &[], deadline).await?;
+        let connection = self.connection(peer, ECHO.class);
+        Ok(connection.peer_features.borrow().clone())
     }
 
     /// Asks a peer for something without an allocation; the response goes to the callback, with the tag.

@@ -153,6 +153,43 @@ cluster_features! {
     VectorSearch = "vector_search",
     /// Nodes check their own tablets for a view check that another node coordinates.
     ViewCheckRounds = "view_check_rounds",
+
+    // Release 0.5 has the features above. Those below wait until the upgrade from it is finalized, so add new ones at the end.
+
+    /// The upgrade from release 0.5 is finalized, and each node raises the version of its directories.
+    DataFormat6 = "data_format_6",
+}
+
+/// The release that a node can go back to until the upgrade is finalized.
+pub const PREVIOUS_RELEASE: &str = "0.5";
+
+impl ClusterFeature {
+    /// The first feature that [`PREVIOUS_RELEASE`] lacks. To enable it is to finalize the upgrade.
+    pub const FINALIZED: Self = Self::DataFormat6;
+
+    /// Whether [`PREVIOUS_RELEASE`] lacks it.
+    #[must_use]
+    pub const fn is_new(self) -> bool {
+        self as usize >= Self::FINALIZED as usize
+    }
+
+    /// The part of a node's features, in the order of [`Self::NAMES`], that [`PREVIOUS_RELEASE`] has too.
+    #[must_use]
+    pub fn before_finalization<'a>(names: &'a [&'a str]) -> &'a [&'a str] {
+        let mut parts = names.split(|name| *name == Self::FINALIZED.name());
+        parts.next().unwrap_or_default()
+    }
+
+    /// The error of a statement that needs this feature before the cluster has enabled it.
+    #[must_use]
+    pub fn not_enabled(self) -> String {
+        let remedy = if self.is_new() {
+            "upgrade all nodes, and run `messina nodetool upgrade finalize`"
+        } else {
+            "upgrade all nodes first"
+        };
+        format!("the cluster has not enabled the feature {self}; {remedy}")
+    }
 }
 
 impl fmt::Display for ClusterFeature {
@@ -171,5 +208,19 @@ mod tests {
     fn no_two_features_have_the_same_name() {
         let distinct = BTreeSet::from_iter(ClusterFeature::NAMES);
         assert_eq!(distinct.len(), ClusterFeature::NAMES.len());
+    }
+
+    /// A new feature among the released ones would be enabled during a held upgrade, and end the way back.
+    #[test]
+    fn only_the_features_of_the_previous_release_precede_finalization() {
+        let released = ClusterFeature::before_finalization(ClusterFeature::NAMES);
+        assert_eq!((PREVIOUS_RELEASE, released.len()), ("0.5", 57));
+    }
+
+    #[test]
+    fn only_a_new_feature_asks_for_finalization() {
+        let command = "`messina nodetool upgrade finalize`";
+        assert!(ClusterFeature::FINALIZED.not_enabled().contains(command));
+        assert!(!ClusterFeature::Counters.not_enabled().contains(command));
     }
 }

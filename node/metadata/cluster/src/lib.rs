@@ -50,7 +50,7 @@ mod view_builds;
 
 pub use cdc_rows::{cdc_generation_rows, cdc_streams_timestamp};
 pub use drain::{Drain, VersionHold};
-pub use feature::ClusterFeature;
+pub use feature::{ClusterFeature, PREVIOUS_RELEASE};
 pub use healing::Healing;
 pub use hex_id::HexId;
 pub use identity::StoredIdentity;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cql_schema::SchemaChange;
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, InjectionPoint, Published};
-use node_local::{LocalFrame, LocalStore, LocalStoreError, SpaceAllocator};
+use node_local::{LocalFrame, LocalStore, LocalStoreError, SpaceAllocator, Storage};
 
 use crate::error::{FatalError, Rejection};
 use crate::event::Event;
@@ -21,6 +21,9 @@ const PERSIST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The delay after a frame has found no space.
 const PERSIST_RETRY: Duration = Duration::from_millis(500);
+
+/// The delay after the data format could not be raised.
+const FORMAT_RETRY: Duration = Duration::from_secs(10);
 
 /// The delay after a dead space could not be discarded.
 const DISCARD_RETRY: Duration = Duration::from_secs(10);
@@ -49,6 +52,7 @@ pub(crate) type PendingEvent = Pin<Box<dyn Future<Output = Event>>>;
 /// The resources used to carry out effects.
 pub(crate) struct EffectRunner {
     pub(crate) store: LocalStore,
+    pub(crate) storage: Storage,
     pub(crate) spaces: SpaceAllocator,
     pub(crate) retention: Box<dyn Retention>,
     pub(crate) env: Env,
@@ -107,6 +111,17 @@ impl EffectRunner {
             }
             Event::Discarded(dead)
         }))
+    }
+
+    /// Gives the directories the data format of this release, with as many retries as it takes.
+    pub(crate) fn raise_data_format(&self) -> Pin<Box<dyn Future<Output = ()>>> {
+        let storage = self.storage.clone();
+        Box::pin(async move {
+            while let Err(error) = storage.finalize().await {
+                tracing::warn!(%error, "failed to raise the data format, which the features of this release wait for; retrying");
+                tokio::time::sleep(FORMAT_RETRY).await;
+            }
+        })
     }
 
     /// Makes a frame durable. After an error the change may come back with the next start, so the node must stop.

@@ -1,5 +1,10 @@
 //! Cluster features: nothing new is written or asked for before all nodes support it, and a node that lacks an enabled
 //! feature stops. Pure.
+//!
+//! The features of this release take two steps. First [`ClusterFeature::FINALIZED`] is enabled, once every member has confirmed
+//! that it runs this release. Each node then raises its data format, and only afterwards lists the new features in its row of the
+//! topology. The leader enables them when all rows do. So a leader of the previous release, which goes by the rows alone, never
+//! ends the way back, and no node receives a new format that its directories do not admit to.
 
 use std::collections::BTreeSet;
 
@@ -105,6 +110,9 @@ pub(crate) fn require(feature: ClusterFeature, state: &ClusterState) -> Result<(
     if state.feature_enabled(feature) {
         return Ok(());
     }
+    if feature.is_new() && !state.feature_enabled(ClusterFeature::FINALIZED) {
+        return Err(SchemaError::invalid(feature.not_enabled()).into());
+    }
     let nodes = state.topology.present();
     let old = nodes.filter(|(_, node)| !node.supports(feature));
     let old: Vec<String> = old
@@ -158,7 +166,7 @@ mod tests {
 
     use super::*;
 
-    /// Whoever changes this list must gate the change by a feature: see "A change that other nodes see" in CONTRIBUTING.md.
+    /// Whoever changes this list must gate the change by a feature: see "Change what a node stores or sends" in CONTRIBUTING.md.
     #[test]
     fn replicated_tables_change_only_with_a_feature() {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts");

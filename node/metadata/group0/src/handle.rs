@@ -1,5 +1,6 @@
 //! How the rest of the node requests group 0 changes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -505,6 +506,26 @@ impl Group0Handle {
     /// As [`Group0Handle::change_schema`].
     pub async fn take_step(&self, step: TopologyStep) -> Result<(), Group0Error> {
         let (description, timeout) = (step.to_string(), self.timeouts.load().change);
+        self.request(ChangeKind::Step(step), &description, timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Finalizes the upgrade, unless there is a node that is not among those that have `confirmed` it. A command that is
+    /// not proposed within `timeout` is dropped, because the confirmations are old by then.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn finalize_upgrade(
+        &self,
+        confirmed: BTreeSet<HostId>,
+        timeout: Duration,
+    ) -> Result<(), Group0Error> {
+        let step = TopologyStep::FinalizeUpgrade(confirmed);
+        let description = step.to_string();
         self.request(ChangeKind::Step(step), &description, timeout)
             .await
             .map(drop)

@@ -13,6 +13,8 @@ pub struct Group0Options {
     pub schema_max: usize,
     /// If false, a cluster that this node founds starts before the upgrade onto group 0, and this node holds it there.
     pub consistent_cluster_management: bool,
+    /// Whether this node keeps the upgrade from the previous release from being finalized without an operator's command.
+    pub holds_upgrade: bool,
     /// When heartbeats and statuses go through relays.
     pub relaying: RelayOptions,
 }

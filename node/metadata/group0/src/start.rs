@@ -5,13 +5,12 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{LocalNode, SystemTableCache, load, topology_key};
 use node_env::{ColdCollect as _, Deadline, InjectedBugs, Rng, SeededRng, injected_bug};
-use node_local::{LocalFrame, LocalStore};
+use node_local::{LocalFrame, LocalStore, SpaceAllocator};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
 use node_topology::member_id;
 use system_tables::system;
@@ -107,7 +106,8 @@ async fn create_or_resume(
         Group0Handle::new(options.timeouts, Arc::clone(&deps.published), deps.reports);
     let runner = EffectRunner {
         store: deps.store,
-        spaces: deps.spaces,
+        spaces: SpaceAllocator::new(deps.storage.clone()),
+        storage: deps.storage,
         retention: deps.retention,
         env: deps.env,
         published: deps.published,
@@ -124,12 +124,7 @@ async fn create_or_resume(
 
     let mut task = Group0Task::new(group0, runner, deps.transport, requests, &handle, *versions);
     let timeout = options.timeouts.change;
-    let update = if options.consistent_cluster_management {
-        ChangeKind::UpdateNode(*versions)
-    } else {
-        ChangeKind::FoundAtVersion1(*versions)
-    };
-    let started = first_changes(&mut task, effects, update, timeout);
+    let started = first_changes(&mut task, effects, options);
     if is_first_node {
         // Any other node has data, and waits longer for its disk.
         Deadline::after(timeout)
@@ -146,8 +141,7 @@ async fn create_or_resume(
 async fn first_changes(
     task: &mut Group0Task,
     effects: Vec<Effect>,
-    update: ChangeKind,
-    timeout: Duration,
+    options: Group0Options,
 ) -> Result<(), StartError> {
     task.run_effects(effects).await;
     if let Some(cause) = task.stop_cause() {
@@ -158,6 +152,16 @@ async fn first_changes(
         return Ok(());
     }
     task.defer(StartupTask::BalanceShards);
+    if task.is_founder() {
+        // A new cluster has no release to go back to.
+        task.raise_own_format().await;
+    }
+    let (versions, timeout) = (task.announced_versions(), options.timeouts.change);
+    let update = if options.consistent_cluster_management {
+        ChangeKind::UpdateNode(versions)
+    } else {
+        ChangeKind::FoundAtVersion1(versions)
+    };
     let deadline = Deadline::after(timeout);
     let description = UPDATE_NODE.to_owned();
     task.change(update, description, deadline).await?;

@@ -16,7 +16,7 @@ use node_cluster::{
     SpaceAssignment, SystemTableCache,
 };
 use node_env::{Deadline, Env, InjectionPoint, Published, Reader, injected_bug};
-use node_local::{ConfiguredSpaces, LocalStore, SpaceAllocator};
+use node_local::{ConfiguredSpaces, LocalStore, Storage};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
 
@@ -111,8 +111,8 @@ pub struct Group0Deps {
     pub store: LocalStore,
     /// Their content, and what the program shows besides.
     pub system_cache: SystemTableCache,
-    /// Creates and discards spaces.
-    pub spaces: SpaceAllocator,
+    /// Has the spaces, and the data format that a finalized upgrade raises.
+    pub storage: Storage,
     /// Keeps some of them for snapshots.
     pub retention: Box<dyn Retention>,
     /// Clock, RNG, and the fail-stop for fatal errors.
@@ -164,6 +164,8 @@ pub struct Group0Task {
     space: Option<PendingEvent>,
     capacity: Option<PendingEvent>,
     discarding: Option<PendingEvent>,
+    /// It may wait behind other work for a thread, so it must not hold up Raft.
+    raising_format: Option<LocalBoxFuture<'static, ()>>,
     kept: KeptRanges,
     configured: ConfiguredSpaces,
     /// The dead ranges of the tables that have [retained ranges](RetainedRange).
@@ -222,6 +224,7 @@ impl Group0Task {
             space: None,
             capacity: None,
             discarding: None,
+            raising_format: None,
             discard_at: None,
             moving_until: None,
             ticker,
@@ -235,6 +238,66 @@ impl Group0Task {
     /// Defers a task until the node serves.
     pub(crate) fn defer(&mut self, startup_task: StartupTask) {
         self.startup_task = startup_task;
+    }
+
+    /// What this node says of itself in the topology. See [`crate::features`] for why the data format comes first.
+    pub(crate) fn announced_versions(&self) -> Versions {
+        if self.runner.storage.is_finalized() {
+            return self.versions;
+        }
+        Versions {
+            features: ClusterFeature::before_finalization(self.versions.features),
+            ..self.versions
+        }
+    }
+
+    /// Raises the data format of a node without peers, unless it acts as the previous release.
+    pub(crate) async fn raise_own_format(&self) {
+        let (storage, feature) = (&self.runner.storage, ClusterFeature::FINALIZED);
+        if self.versions.features.contains(&feature.name())
+            && !storage.is_finalized()
+            && let Err(error) = storage.finalize().await
+        {
+            // That only delays the new features, which is no reason not to serve.
+            tracing::warn!(%error, "failed to raise the data format at startup");
+        }
+    }
+
+    /// Finalizes the upgrade of a node that has no peer to ask, unless it `is_held`, so that its first client finds all features.
+    ///
+    /// # Errors
+    /// The node's disk fails.
+    ///
+    /// # Cancel safety
+    /// The upgrade may be finalized.
+    pub fn finalize_alone(&mut self, is_held: bool) -> LocalBoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            if self.has_peers() || self.is_suspended() {
+                return Ok(());
+            }
+            if !is_held {
+                self.raise_own_format().await;
+            }
+            let (state, versions) = (self.runner.published.load(), self.announced_versions());
+            let own = state.topology.nodes.get(&state.local.host_id);
+            if self.runner.storage.is_finalized()
+                && own.is_some_and(|own| !own.supports(ClusterFeature::FINALIZED))
+            {
+                let deadline = Deadline::after(self.timeouts.load().change);
+                self.change(
+                    ChangeKind::UpdateNode(versions),
+                    UPDATE_NODE.to_owned(),
+                    deadline,
+                )
+                .await?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Whether this node is about to create its cluster.
+    pub(crate) fn is_founder(&self) -> bool {
+        self.runner.published.load().topology.nodes.is_empty()
     }
 
     /// Whether this node takes part in its cluster.
@@ -435,6 +498,10 @@ impl Group0Task {
                 self.moving_until = None;
                 return true;
             }
+            () = wait_for(&mut self.raising_format) => {
+                self.update_node_at = Some(Deadline::after(Duration::ZERO));
+                return true;
+            }
             event = wait_for(&mut self.space) => event,
             event = wait_for(&mut self.capacity) => event,
             oldest = self.drain.wait_past(self.oldest_version), if self.group0.needs_ticks() => {
@@ -565,7 +632,7 @@ impl Group0Task {
         let deadline = Deadline::after(self.timeouts.load().change);
         let (kind, description, waiter) = match self.startup_task {
             StartupTask::UpdateNode => {
-                let kind = ChangeKind::UpdateNode(self.versions);
+                let kind = ChangeKind::UpdateNode(self.announced_versions());
                 (kind, UPDATE_NODE, Waiter::UpdateNode)
             }
             StartupTask::BalanceShards => {
@@ -678,6 +745,12 @@ impl Group0Task {
                     self.runner.retention.before_publish(&state, &tables);
                     self.configured.follow(&self.runner.spaces, &state, &tables);
                     self.release_retained(&state);
+                    if state.feature_enabled(ClusterFeature::FINALIZED)
+                        && !self.runner.storage.is_finalized()
+                    {
+                        self.raising_format
+                            .get_or_insert_with(|| self.runner.raise_data_format());
+                    }
                     // During an upgrade, the name can be recorded only long after the start.
                     if is_name_outdated(&state)
                         && state.feature_enabled(ClusterFeature::NodeNames)
@@ -806,7 +879,7 @@ impl Group0Task {
 }
 
 /// The event, once it has come.
-async fn wait_for(slot: &mut Option<PendingEvent>) -> Event {
+async fn wait_for<T>(slot: &mut Option<LocalBoxFuture<'static, T>>) -> T {
     let event = match slot {
         Some(event) => event.await,
         None => std::future::pending().await,

@@ -13,6 +13,8 @@ mod space_options;
 mod spaces;
 mod store;
 
-pub use node_storage::{LogError, SpaceRange, StorageError, WriteError as StorageWriteError};
+pub use node_storage::{
+    LogError, SpaceRange, Storage, StorageError, WriteError as StorageWriteError,
+};
 pub use spaces::{ConfiguredSpaces, SpaceAllocator};
 pub use store::{LocalFrame, LocalStore, LocalStoreError, LocalTable};

@@ -64,6 +64,8 @@ pub enum TopologyStep {
     CompleteJoin(HostId),
     /// All nodes support these features.
     EnableFeatures(BTreeSet<String>),
+    /// These nodes have just confirmed that they run this release. The step applies only if they are all nodes.
+    FinalizeUpgrade(BTreeSet<HostId>),
     /// All live nodes have drained the versions before this one, which completes these requests.
     Fence(i64, BTreeSet<Uuid>),
     /// The leaving node has no tablets any more.
@@ -95,6 +97,7 @@ impl fmt::Display for TopologyStep {
             }
             Self::CloseSession => f.write_str("close the topology session"),
             Self::EnableFeatures(features) => write!(f, "enable features {features:?}"),
+            Self::FinalizeUpgrade(_) => f.write_str("finalize the upgrade"),
             Self::Fence(version, requests) => {
                 write!(
                     f,

@@ -9,13 +9,11 @@ use node_cluster::{ClusterFeature, ClusterState};
 use crate::failure;
 
 pub(crate) fn check(kind: &PreparedKind, state: &ClusterState) -> Result<(), ErrorBody> {
-    let require = |is_used: bool, feature| {
+    let require = |is_used: bool, feature: ClusterFeature| {
         if !is_used || state.feature_enabled(feature) {
             return Ok(());
         }
-        let message =
-            format!("the cluster has not enabled the feature {feature}; upgrade all nodes first");
-        Err(failure::invalid(message).with_code(DiagnosticCode::Unsupported.as_str()))
+        Err(failure::invalid(feature.not_enabled()).with_code(DiagnosticCode::Unsupported.as_str()))
     };
     let read = |plan: &ReadPlan| {
         require(plan.has_null_tests(), ClusterFeature::NullFilters)?;

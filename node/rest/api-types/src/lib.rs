@@ -21,6 +21,7 @@ mod roles;
 mod snapshots;
 mod tasks;
 mod transactions;
+mod upgrade;
 mod views;
 
 pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict, TabletsLacking};
@@ -49,4 +50,5 @@ pub use snapshots::{
 };
 pub use tasks::{ChildTask, TaskStatus};
 pub use transactions::{ListedPartition, ListedTransaction};
+pub use upgrade::{Downgrade, NodeUpgrade, UpgradeStage, UpgradeStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

@@ -9,7 +9,7 @@ import { groups, ratio, sum } from "./merge.js";
 import { eventsPanel } from "./page-events.js";
 import { warningsPanel } from "./page-warnings.js";
 import { hotKeysPanel } from "./partitions.js";
-import { badge, figures, link, muted, nodeLink, prose } from "./widgets.js";
+import { badge, figures, link, muted, nodeLink, notice, prose } from "./widgets.js";
 
 /** @import {Grid} from "./grid.js" */
 /** @import {Problem} from "./health.js" */
@@ -84,6 +84,26 @@ function lastBackup(nodes) {
   return { "Last good backup": ages.length > 0 ? `${format.seconds(Math.min(...ages))} ago` : "None yet" };
 }
 
+/** A hold is deliberate, so it is not among the problems. @param {Cluster<Overview>} cluster */
+function heldUpgrade({ nodes, leader }) {
+  const upgrades = nodes.flatMap(({ report }) => report?.upgrade ?? []);
+  const holds = upgrades.filter((upgrade) => upgrade.is_held);
+  if (holds.length === 0) return null;
+  const release = holds[0].previous_release;
+  // A node that is cut off from the Raft leader may have missed the finalization.
+  const isOpen =
+    nodes.some((node) => node.host_id === leader && node.report) &&
+    upgrades.every((upgrade) => upgrade.can_go_back || upgrade.previous_release !== release);
+  const sentences = [
+    `The upgrade is held by ${format.plural(holds.length, "node")}.`,
+    isOpen
+      ? `Every node can go back to release ${release}.`
+      : `Run \`messina nodetool upgrade status\` to see whether nodes can go back to release ${release}.`,
+    "When all nodes are upgraded, `messina nodetool upgrade finalize` closes the way back and enables the new features.",
+  ];
+  return notice("busy", prose(sentences.join(" ")));
+}
+
 /** @param {Cluster<Overview>} cluster */
 function health(cluster) {
   const { tone, text } = verdict(cluster);
@@ -91,6 +111,7 @@ function health(cluster) {
   return [
     headline(tone, text, `${up} of ${format.plural(cluster.nodes.length, "node")} up`),
     figures({ ...totals(cluster.nodes), ...lastBackup(cluster.nodes) }),
+    heldUpgrade(cluster),
     problemList(problems(cluster)),
   ];
 }

@@ -49,6 +49,7 @@ mod system;
 mod tasks;
 mod topology;
 mod traces;
+mod upgrade;
 mod views;
 
 pub use docs::missing_features;

@@ -74,6 +74,14 @@ groups:
           summary: "A replication factor exceeds the nodes"
           description: "/health names the keyspace. Add nodes, or lower the factor."
 
+      - alert: MessinaUpgradeHeld
+        expr: max by (job) (messina_upgrade_held) > 0
+        for: 7d
+        labels: { severity: warning }
+        annotations:
+          summary: "An upgrade has been held for a week"
+          description: "Run `messina nodetool upgrade finalize`, or go back to the previous release."
+
       - alert: MessinaSelfHealingBlocked
         expr: max by (job) (messina_self_healing_blocked) > 0
         for: 5m

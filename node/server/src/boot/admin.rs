@@ -173,6 +173,7 @@ fn group0_admin(node: &NodeShared) -> Group0Admin {
         published: Arc::clone(&node.published),
         group0: node.group0.clone(),
         recovery: node.recovery.clone(),
+        upgrade: node.upgrade.clone(),
     }
 }
 

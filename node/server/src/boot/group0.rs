@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use cql_protocol::{Event, Events};
 use node_api::Startup;
-use node_cluster::{ClusterState, LocalNode};
+use node_cluster::{ClusterFeature, ClusterState, LocalNode};
 use node_config::Config;
 use node_env::{Env, InjectionPoint, Published};
 use node_group0::{
     Group0Deps, Group0Handle, Group0Options, Group0Task, PeerTransport, Reports, SchemaListener,
     Versions,
 };
-use node_local::SpaceAllocator;
 use node_membership::former_node::FormerNode;
 use node_rpc::Endpoint;
+use node_storage::Storage;
 use tokio::sync::mpsc;
 
 use super::backups::retention;
@@ -43,11 +43,11 @@ pub(super) async fn start(
         impl FnOnce(&Group0Handle) -> Result<(), BootError>,
     ),
 ) -> Result<StartedGroup0, BootError> {
-    let host = published.load().local.host_id;
+    let (host, storage) = (published.load().local.host_id, opened.storage);
     let parts = Group0Deps {
         store: opened.store,
         system_cache: opened.system_cache,
-        spaces: SpaceAllocator::new(opened.storage),
+        storage: storage.clone(),
         retention: retention(opened.snapshots, config),
         env: env.clone(),
         local: Arc::clone(&published.load().local),
@@ -76,12 +76,27 @@ pub(super) async fn start(
     }
     check_not_ended(env)?;
     check_name(&published.load())?;
+    follow_finalization(&storage, &published.load()).await?;
     Ok(StartedGroup0 {
         running,
         handle,
         published,
         is_joining,
     })
+}
+
+/// Raises the data format before the node serves, if its cluster is finalized. Group 0 retries after a failure, but a node that has
+/// just joined cannot wait for that: it lists the new features from the beginning, so its peers may send it new formats at once.
+async fn follow_finalization(storage: &Storage, state: &ClusterState) -> Result<(), BootError> {
+    if storage.is_finalized() || !state.feature_enabled(ClusterFeature::FINALIZED) {
+        return Ok(());
+    }
+    let raised = storage.finalize().await;
+    let own = state.topology.nodes.get(&state.local.host_id);
+    if own.is_some_and(|own| own.supports(ClusterFeature::FINALIZED)) {
+        raised.context("raise the data format")?;
+    }
+    Ok(())
 }
 
 /// Ends the start of a simulated node where a real process has exited.
@@ -100,12 +115,19 @@ pub(super) fn versions(env: &Env) -> Versions {
     let Some(activation) = env.injections.enter(SUPPRESS) else {
         return VERSIONS;
     };
-    let mut features = VERSIONS.features.to_vec();
-    features.retain(|feature| {
-        !activation
+    let suppressed = Vec::from_iter(
+        activation
             .get("value")
-            .is_some_and(|names| names.split(';').any(|name| name == *feature))
-    });
+            .into_iter()
+            .flat_map(|names| names.split(';')),
+    );
+    // The later features cannot do without that one.
+    let mut features = if suppressed.contains(&ClusterFeature::FINALIZED.name()) {
+        ClusterFeature::before_finalization(VERSIONS.features).to_vec()
+    } else {
+        VERSIONS.features.to_vec()
+    };
+    features.retain(|feature| !suppressed.contains(feature));
     // Once in the life of a process.
     Versions {
         features: features.leak(),

@@ -25,6 +25,7 @@ use node_membership::discovery::{DiscoveryClient, SeedResolver};
 use node_membership::group0_recovery::MemberSlot;
 use node_membership::heartbeats::{HeartbeatTasks, Heartbeats};
 use node_membership::init::wait_for_cluster;
+use node_membership::upgrade::HOLD;
 use node_rpc::{
     ConnectionOptions, Endpoint, Hello, IncomingConnection, Listener, Network, Peers, Reply,
     ServerThreads, echo, verb,
@@ -85,6 +86,7 @@ pub(super) fn endpoint(
         features: versions
             .features
             .iter()
+            .chain(options.group0.holds_upgrade.then_some(&HOLD))
             .map(ToString::to_string)
             .cold_collect(),
         claims: Default::default(),

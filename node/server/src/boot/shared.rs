@@ -18,6 +18,7 @@ use node_membership::balancer::BalancerOptions;
 use node_membership::clocks::ClockFile;
 use node_membership::decommission::Handover;
 use node_membership::group0_recovery::RecoveryHandle;
+use node_membership::upgrade::UpgradeHandle;
 use node_monitor::TableStorage;
 use node_monitor::index_recall::RecallQueue;
 use node_monitor::reports::MonitorQueue;
@@ -59,6 +60,8 @@ pub struct NodeShared {
     pub group0: Group0Handle,
     /// Recovers group 0 without a quorum.
     pub recovery: RecoveryHandle,
+    /// Finalizes the upgrade from the previous release.
+    pub upgrade: UpgradeHandle,
     /// Requests to the shards, by number.
     pub requests: Vec<ShardHandle>,
     /// This node, as others know it.

@@ -14,6 +14,7 @@
 //! | [`former_node`] | lets a new node start in the directories of one that has left |
 //! | [`operations`], [`data_at_risk`], [`node_states`] | `removenode`, `rebuild` and `cleanup`, and what operators are shown |
 //! | [`group0_recovery`], [`strong_replicas`] | restore a majority of group 0, or of a tablet's Raft group |
+//! | [`upgrade`] | finalizes the upgrade from the previous release |
 //! | [`admin`] | passes the requests of the REST API to the modules above |
 
 pub mod address_book;
@@ -37,6 +38,7 @@ pub mod operations;
 pub mod replica_status;
 pub mod strong_replicas;
 pub mod tablet_moves;
+pub mod upgrade;
 
 pub use errors::from_group0_error;
 

@@ -9,6 +9,7 @@
 //! | [`tasks`], [`compactions`] | list the long jobs |
 //! | [`index_recall`] | measures the recall of vector indexes |
 //! | `unencrypted` | finds what is still in the clear: [`EncryptionMonitor`] |
+//! | `upgrade` | tells whether this node holds an upgrade |
 //! | `virtual_tables` | generates the rows of virtual tables: [`NodeVirtualTables`] |
 //! | `warnings`, `redaction` | keep the latest warnings of the log: [`RecentWarnings`] |
 //!
@@ -30,6 +31,7 @@ pub mod reports;
 mod table_storage;
 pub mod tasks;
 mod unencrypted;
+mod upgrade;
 mod virtual_tables;
 mod warnings;
 

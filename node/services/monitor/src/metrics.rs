@@ -28,6 +28,7 @@ use node_storage::{DiskState, ShardStore};
 
 use crate::context::MonitorContext;
 use crate::health::{ClusterHealth, DataHealth};
+use crate::upgrade;
 
 pub(crate) use process::cpu_time;
 pub use process::resident_bytes;
@@ -232,6 +233,8 @@ fn node_metrics(node: &MonitorContext, uptime: Duration, free: Option<u64>) -> V
         Gauge "messina_hint_queues" = node.hint_backlog.queues(),
         /// Prepared statements in the cache.
         Gauge "messina_prepared_statements" = node.clients.statements.len(),
+        /// 1 while this node holds an upgrade that is not finalized; see the option `hold_upgrade`.
+        Gauge "messina_upgrade_held" = upgrade::is_held(node),
     }
 }
 

@@ -55,7 +55,7 @@ use parking_lot::Mutex;
 use crate::catalogs::Catalogs;
 use crate::commitlog::{LogPosition, SharedLog};
 use crate::disk::DiskSpace;
-use crate::disk::directories::FormatUpgrade;
+use crate::disk::directories::FormatVersion;
 use crate::error::StorageError;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::metrics::stats::NodeCounters;
@@ -116,7 +116,7 @@ pub(crate) struct FlushContext {
     pub(crate) catalogs: Catalogs,
     /// Of all spaces together.
     pub(crate) dictionaries_max: usize,
-    pub(crate) format: Arc<Mutex<FormatUpgrade>>,
+    pub(crate) format: Arc<FormatVersion>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) background: BackgroundBudget,

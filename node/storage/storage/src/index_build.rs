@@ -27,6 +27,7 @@ use self::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
 use self::parallel::{ParallelSlices, ParallelTask};
 use self::parts::BuildThreads;
 use self::slice::Slice;
+use crate::disk::directories::INDEXED_VERSION;
 use crate::error::StorageError;
 use crate::flush::range_locks::LockSet;
 use crate::flush::sink::Sink;
@@ -294,7 +295,7 @@ impl IndexBuilder {
             if !may_begin {
                 continue;
             }
-            context.format.lock().raise()?;
+            context.format.raise(INDEXED_VERSION)?;
             if !has_lost_rows(&lost, id.space) {
                 tasks.push((mark.is_built(), id, range));
             }

@@ -20,7 +20,7 @@ use crate::commitlog::{
     Capture, DirectoryId, LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator,
 };
 use crate::conversion::files::ConversionFiles;
-use crate::disk::directories::{self, Directories, FormatUpgrade};
+use crate::disk::directories::{self, Directories, FormatVersion};
 use crate::disk::{DiskSpace, watcher};
 use crate::engine::compression::engine::CompressingEngine;
 use crate::engine::panic_safe::{PanicSafeEngine, catch_panic};
@@ -95,6 +95,7 @@ pub(crate) struct Node {
     disk_watcher: Option<LoopHandle>,
     /// The identity of the directories.
     directory: DirectoryId,
+    pub(crate) format: Arc<FormatVersion>,
     /// Of the directories.
     locks: Mutex<Vec<Box<dyn FileLock>>>,
     /// This run of the process.
@@ -128,8 +129,9 @@ impl Node {
         factory: &dyn Factory,
     ) -> Result<Self, StorageError> {
         let mut rng = env.rng("directories");
-        let Directories { id, locks } =
+        let Directories { id, version, locks } =
             directories::claim(&*env.files, &options, factory, &mut rng)?;
+        let format = Arc::new(FormatVersion::new(&env.files, &options, version));
         ConversionFiles::new(&*env.files, &options).settle(factory.name())?;
         if !factory.capabilities().contains(&Capability::Persistent) {
             forget_logs(env, &options, factory.name())?;
@@ -188,7 +190,7 @@ impl Node {
             backlog: Arc::clone(&backlog),
             catalogs: catalogs.clone(),
             dictionaries_max: options.dictionaries_max(),
-            format: Arc::new(Mutex::new(FormatUpgrade::new(&env.files, &options))),
+            format: Arc::clone(&format),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
             background: env.background.clone(),
@@ -234,6 +236,7 @@ impl Node {
             disk,
             disk_watcher,
             directory: id,
+            format,
             locks: Mutex::new(locks),
             generation: logs.generation,
             old_logs: logs.old_logs,

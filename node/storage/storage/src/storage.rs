@@ -7,11 +7,12 @@ use backend::{CompactionGoal, Engine, Factory};
 use cql_mutation::Mutation;
 use cql_schema::Table;
 use cql_types::{ShardId, Space, TableId, Token, WriteTime};
-use node_env::spawn::LoopEnd;
+use node_env::spawn::{LoopEnd, offload};
 use node_env::{Deadline, Env, Metric, injected_bug, metrics};
 
 use crate::commitlog::{LogId, count_plain_segments};
 use crate::disk::DiskSpace;
+use crate::disk::directories::FINALIZED_VERSION;
 use crate::error::StorageError;
 use crate::index::catalog::IndexStatus;
 use crate::layout::long_keys::Reader;
@@ -62,6 +63,26 @@ impl Storage {
         Ok(Self {
             node: Arc::new(node),
         })
+    }
+
+    /// Whether the directories have the data format of this release. Until then, nothing may be stored that the previous
+    /// release cannot read.
+    #[must_use]
+    pub fn is_finalized(&self) -> bool {
+        self.node.format.is_at_least(FINALIZED_VERSION)
+    }
+
+    /// Gives the directories the data format of this release, durably. The previous release refuses them from then on.
+    ///
+    /// # Errors
+    /// The files'; asking again is right.
+    ///
+    /// # Cancel safety
+    /// Safe; it goes on.
+    pub async fn finalize(&self) -> Result<(), StorageError> {
+        let format = Arc::clone(&self.node.format);
+        let raise = move || format.raise(FINALIZED_VERSION);
+        offload(&self.node.env.spawn, "raise the data format", raise).await?
     }
 
     /// Replays the logs of the local store and opens it. Comes before everything else.

@@ -39,6 +39,7 @@ mod tls;
 mod top_partitions;
 mod transactions;
 mod unsupported;
+mod upgrade;
 mod views;
 
 use std::ffi::OsString;
@@ -82,6 +83,7 @@ pub fn command() -> Command {
         .subcommands([table_stats::command(), top_partitions::command()])
         .subcommand(report::command())
         .subcommand(checklist::command())
+        .subcommand(upgrade::command())
         .subcommand(transactions::command())
         .subcommands(histograms::commands())
         .subcommands(compaction::commands())
@@ -198,6 +200,7 @@ async fn dispatch(
         "toppartitions" => top_partitions::run(node, given).await,
         "transactions" => transactions::run(node).await,
         "checklist" => checklist::run(node, given).await,
+        "upgrade" => upgrade::run(node, given).await,
         "report" => report::run(node, given).await,
         "recover" if given.get_flag("all") => recover_all::run(node, given, console).await,
         "recover" => recover::run(node, given, console).await,

@@ -468,6 +468,27 @@ fn a_node_that_is_not_there_is_asked_again_soon() {
 }
 
 #[test]
+fn the_features_of_a_peer_are_those_of_its_running_process() {
+    run(async {
+        let network = SimNetwork::new(SeededRng::new(1));
+        let one = Node::simulated(&network, hello(1));
+        let soon = || Deadline::after(Duration::from_secs(1));
+        for has_feature in [true, false] {
+            let mut said = hello(2);
+            said.features.extend(has_feature.then(|| "new".to_owned()));
+            let other = Node::simulated(&network, said);
+            let peer = other.peer();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            let features = one.peers.current_features(peer, soon()).await.unwrap();
+            assert_eq!(features.contains("new"), has_feature);
+            drop(other);
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            one.peers.current_features(peer, soon()).await.unwrap_err();
+        }
+    });
+}
+
+#[test]
 fn those_who_do_not_belong_together_are_told() {
     run(async {
         let network = SimNetwork::new(SeededRng::new(1));

@@ -50,7 +50,7 @@ pub(crate) fn request_rows(
         rpc_address: Some(request.clients),
         rpc_port: Some(i32::from(request.native_port)),
         shard_count: request.shards,
-        supported_features: request.features.clone(),
+        supported_features: announced_features(state, request),
         tokens: BTreeSet::new(),
         tokens_string: request.initial_token.clone(),
         topology_request: Some(kind),
@@ -76,6 +76,17 @@ pub(crate) fn request_rows(
         rows.add(exclusion_rows(&state.topology, &dead, None, at));
     }
     Ok(rows)
+}
+
+/// Until the upgrade is finalized, a new node must not list features that would say that it has raised its data format.
+fn announced_features(state: &ClusterState, request: &JoinRequest) -> BTreeSet<String> {
+    let mut features = request.features.clone();
+    if !state.feature_enabled(ClusterFeature::FINALIZED) {
+        let released = ClusterFeature::before_finalization(ClusterFeature::NAMES);
+        let new = ClusterFeature::NAMES.iter().skip(released.len());
+        new.for_each(|name| drop(features.take(*name)));
+    }
+    features
 }
 
 /// Excludes a node that fell silent while it joined, if a new node has its name. The leader then aborts its join.
@@ -136,6 +147,7 @@ pub(crate) fn step_rows(
                 at,
             )
         }
+        TopologyStep::FinalizeUpgrade(confirmed) => finalization_rows(topology, confirmed, at),
         TopologyStep::Drained(host)
         | TopologyStep::FailDrain(host, _)
         | TopologyStep::Leave(host)
@@ -144,6 +156,22 @@ pub(crate) fn step_rows(
             completed_replication_rows(state, keyspace, at)
         }
     }
+}
+
+/// A node that is not normal could not announce its data format, and one that has just asked to join may run the previous release.
+fn finalization_rows(
+    topology: &Topology,
+    confirmed: &BTreeSet<HostId>,
+    at: WriteTime,
+) -> Change<Group0> {
+    let mut features = topology.features.clone();
+    let mut hosts = topology.present().map(|(host, _)| host);
+    if hosts.all(|host| confirmed.contains(&host) && topology.is_normal(host))
+        && features.insert(ClusterFeature::FINALIZED.name().to_owned())
+    {
+        return system::topology::set_enabled_features(&topology_key(), &features, at);
+    }
+    Change::new()
 }
 
 fn state_rows(

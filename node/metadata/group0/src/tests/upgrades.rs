@@ -1,10 +1,14 @@
 //! Nodes of different versions in one cluster.
 
+use std::sync::Arc;
+
 use cql_mutation::{ColumnRef, Mutation, RowBuilder};
 use cql_schema::{Change, ColumnNumber, SchemaErrorKind};
 use cql_types::{TableId, Uuid, WriteTime, timeuuid_from, timeuuid_micros};
 use node_cluster::{ClusterFeature, ClusterState, topology_key};
+use node_topology::TopologyStep;
 use rstest::rstest;
+use system_tables::types::NodeState;
 use system_tables::{Group0Rows, system};
 
 use super::scripts::{add_field, create_keyspace, create_table, create_type};
@@ -14,10 +18,12 @@ use crate::error::Group0Error;
 use crate::features::require;
 use crate::request::ChangeKind;
 use crate::rows::history;
+use crate::rows::join::step_rows;
 
 const OLD: &[&str] = &["one"];
 const NEW: &[&str] = &["added_fields", ClusterFeature::CommandFormat2.name(), "one"];
 const MIGRATING: &[&str] = &[ClusterFeature::TabletMigration.name(), "one"];
+const FINALIZING: &[&str] = &["one", ClusterFeature::FINALIZED.name(), "later"];
 
 /// Long enough for an election, and for a snapshot.
 pub(super) const SETTLE: u64 = 500;
@@ -185,6 +191,67 @@ fn a_node_that_is_downgraded_before_it_learns_of_a_feature_stops(
     assert!(world.ended[&3].contains("does not support"));
     restart(&mut world, 3, NEW);
     assert!(world.agree());
+}
+
+#[test]
+fn only_a_feature_of_this_release_asks_for_finalization() {
+    let world = cluster(&[OLD]);
+    let refusal = |feature| require(feature, state(&world, 1)).unwrap_err().to_string();
+    let [new, old] = [ClusterFeature::FINALIZED, ClusterFeature::AddedFields].map(refusal);
+    assert!(new.contains("`messina nodetool upgrade finalize`"), "{new}");
+    assert!(!old.contains("finalize"), "{old}");
+}
+
+fn finalization(confirmed: &[u64]) -> TopologyStep {
+    TopologyStep::FinalizeUpgrade(confirmed.iter().copied().map(host).collect())
+}
+
+#[test]
+fn finalization_needs_every_node_and_later_features_wait_for_every_row() {
+    let mut world = cluster(&[OLD; 3]);
+    // They do not describe themselves anew, so their rows keep the old features, as during a held upgrade.
+    for id in 1..=3 {
+        world.features.insert(id, FINALIZING);
+        world.crash(id, 1);
+        world.run(SETTLE);
+    }
+    let mut enables = |confirmed: &[u64]| {
+        let step = ChangeKind::Step(finalization(confirmed));
+        let asked = world.ask(1, step, 60).unwrap();
+        world.run(SETTLE);
+        assert_eq!(world.fates[asked], Fate::Done);
+        state(&world, 3).feature_enabled(ClusterFeature::FINALIZED)
+    };
+    assert!(!enables(&[1, 2]));
+    assert!(!enables(&[1, 2, 4]));
+    assert!(enables(&[1, 2, 3]));
+    assert!(step_rows(state(&world, 1), &finalization(&[1, 2, 3]), WriteTime(1)).is_empty());
+    for id in 1..=3 {
+        assert!(!state(&world, 1).topology.features.contains("later"));
+        world.introduce(id);
+        world.run(SETTLE);
+    }
+    assert!(state(&world, 1).topology.features.contains("later"));
+}
+
+#[test]
+fn a_node_that_joins_or_leaves_blocks_finalization_although_it_has_confirmed() {
+    let world = cluster(&[OLD; 2]);
+    let finalizes = |second: NodeState, confirmed: &[u64]| {
+        let mut state = state(&world, 1).clone();
+        let nodes = &mut Arc::make_mut(&mut state.topology).nodes;
+        nodes.get_mut(&host(2)).unwrap().state = second;
+        !step_rows(&state, &finalization(confirmed), WriteTime(1)).is_empty()
+    };
+    assert!(finalizes(NodeState::Normal, &[1, 2]));
+    assert!(finalizes(NodeState::Left, &[1]));
+    for second in [
+        NodeState::None,
+        NodeState::Bootstrapping,
+        NodeState::Decommissioning,
+    ] {
+        assert!(!finalizes(second, &[1, 2]), "{second:?}");
+    }
 }
 
 /// A command of a newer version, with one mutation that this one cannot understand.

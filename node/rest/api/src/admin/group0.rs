@@ -1,10 +1,10 @@
-//! The Raft log of group 0, and its recovery.
+//! The Raft log of group 0, its recovery, and the finalization of an upgrade.
 
 use std::time::Duration;
 
 use cql_types::HostId;
 use futures_util::future::BoxFuture;
-use node_api_types::RecoveryStatus;
+use node_api_types::{RecoveryStatus, UpgradeStatus};
 
 use super::error::AdminError;
 
@@ -34,6 +34,16 @@ pub trait Group0Api {
 
     /// Forms a new group 0 without the members that have these host ids or addresses.
     fn recover(&self, dead: Vec<String>) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Asks all nodes how far they are with the upgrade from the previous release.
+    fn upgrade_status(&self) -> BoxFuture<'static, Result<UpgradeStatus, AdminError>>;
+
+    /// Finalizes that upgrade, and waits until every node has raised its data format.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`] if a node has not confirmed it, and nothing has changed. After any other error the upgrade may be
+    /// finalized; asking again is right.
+    fn finalize_upgrade(&self) -> BoxFuture<'static, Result<UpgradeStatus, AdminError>>;
 }
 
 /// An operator's request to the Raft log.

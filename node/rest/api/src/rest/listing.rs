@@ -7,7 +7,7 @@ use super::{
     access, availability, backup_schedule, cidr_groups, config, console, docs, encryption, gossip,
     healing, health, hints, init, injection, maintenance, monitoring, openapi, raft, repair, ring,
     roles, snapshots, status_page, storage_service, swagger, system, tasks, topology, traces,
-    views,
+    upgrade, views,
 };
 use crate::error::ApiError;
 
@@ -64,6 +64,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         topology::ENDPOINTS,
         healing::ENDPOINTS,
         encryption::ENDPOINTS,
+        upgrade::ENDPOINTS,
         views::ENDPOINTS,
         repair::ENDPOINTS,
         tasks::ENDPOINTS,

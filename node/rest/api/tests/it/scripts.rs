@@ -2,6 +2,7 @@
 //!
 //! `> GET /path` or `> POST /path BODY` is a request. Its answer is status and body, then `~` lines with the work that the
 //! node was asked for. `> restart boots` and the like begin a new node with that behavior.
+//! `> upgrade possible held unreachable` and the like set [`FakeNode::upgrade`].
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -101,6 +102,10 @@ impl Runner for Session {
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
         if let Some(behavior) = command.name.strip_prefix("restart ") {
             self.restart(behavior);
+            return Ok(String::new());
+        }
+        if let Some(words) = command.name.strip_prefix("upgrade ") {
+            words.clone_into(&mut self.node.upgrade.lock().unwrap());
             return Ok(String::new());
         }
         if command.name.starts_with("nodetool") {

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use futures_util::future::BoxFuture;
-use node_api::{AdminError, Group0Api, RaftAdminOp, RecoveryStatus};
+use node_api::{AdminError, Group0Api, RaftAdminOp, RecoveryStatus, UpgradeStatus};
 use node_cluster::ClusterState;
 use node_env::Published;
 use node_group0::Group0Handle;
 
 use crate::errors::from_group0_error;
 use crate::group0_recovery::RecoveryHandle;
+use crate::upgrade::UpgradeHandle;
 
 /// The handles that requests to group 0 use.
 pub struct Group0Admin {
@@ -21,6 +22,7 @@ pub struct Group0Admin {
     pub group0: Group0Handle,
     /// The handle that recovers group 0 without a quorum.
     pub recovery: RecoveryHandle,
+    pub upgrade: UpgradeHandle,
 }
 
 impl Group0Api for Group0Admin {
@@ -74,5 +76,15 @@ impl Group0Api for Group0Admin {
     fn recover(&self, dead: Vec<String>) -> BoxFuture<'static, Result<(), AdminError>> {
         let recovery = self.recovery.clone();
         Box::pin(async move { recovery.recover(dead).await })
+    }
+
+    fn upgrade_status(&self) -> BoxFuture<'static, Result<UpgradeStatus, AdminError>> {
+        let upgrade = self.upgrade.clone();
+        Box::pin(async move { upgrade.status().await })
+    }
+
+    fn finalize_upgrade(&self) -> BoxFuture<'static, Result<UpgradeStatus, AdminError>> {
+        let upgrade = self.upgrade.clone();
+        Box::pin(async move { upgrade.finalize().await })
     }
 }

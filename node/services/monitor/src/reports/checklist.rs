@@ -11,8 +11,8 @@ use node_config::{Config, failed_checks};
 use node_env::spawn::OffloadError;
 use node_env::{ColdCollect as _, ColdSort as _};
 
-use crate::LOGGER;
 use crate::context::MonitorContext;
+use crate::{LOGGER, upgrade};
 
 /// With different values, the outcome depends on the node that a client reaches, or on the Raft leader.
 const SHARED_OPTIONS: &[&str] = &[
@@ -68,6 +68,7 @@ pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
         ),
         (checks::ONLY_SEED, has_peers && may_found),
         (checks::BACKUP_SCHEDULE, !has_backups),
+        (checks::UPGRADE_HELD, upgrade::is_held(node)),
     ];
     let mut failed = failed_checks(&config);
     failed.extend(

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cql_schema::Table;
 use cql_syntax::normalized;
 use cql_types::{HostId, TableId, timeuuid_micros};
-use node_cluster::{ClusterState, TopologyRequest, history_key};
+use node_cluster::{ClusterFeature, ClusterState, PREVIOUS_RELEASE, TopologyRequest, history_key};
 use node_env::ColdFromIter as _;
 use node_snapshot::RestoreMarker;
 use system_tables::system::group0_history;
@@ -230,9 +230,26 @@ fn topology_changes(before: &ClusterState, state: &ClusterState, now: i64) -> Ve
         let text = format!("Tablet balancing was switched {setting}");
         events.push(Event::new(now, Kind::Balancing, setting, text));
     }
-    let features = Vec::from_iter(new.features.difference(&old.features).map(String::as_str));
+    events.extend(feature_changes(&old.features, &new.features, now));
+    events
+}
+
+fn feature_changes(old: &BTreeSet<String>, new: &BTreeSet<String>, now: i64) -> Vec<Event> {
+    let mut events = Vec::new();
     // A new cluster enables all of them.
-    if !features.is_empty() && !old.features.is_empty() {
+    if old.is_empty() {
+        return events;
+    }
+    let enabled = new.difference(old).map(String::as_str);
+    let (finalization, features): (Vec<_>, Vec<_>) =
+        enabled.partition(|name| *name == ClusterFeature::FINALIZED.name());
+    if !finalization.is_empty() {
+        let text = format!(
+            "The upgrade from release {PREVIOUS_RELEASE} is finalized, so no node can go back to it"
+        );
+        events.push(Event::new(now, Kind::Upgrade, "finalized", text));
+    }
+    if !features.is_empty() {
         let text = format!(
             "All nodes are upgraded, which enables {}",
             features.join(", ")
@@ -321,5 +338,22 @@ mod tests {
             let kind = of_command(description.to_owned()).map(|(kind, _)| kind);
             assert_eq!(kind, expected, "{description}");
         }
+    }
+
+    #[test]
+    fn finalization_is_told_apart_from_other_features_and_from_a_new_cluster() {
+        let texts = |old: &[&str], new: &[&str]| {
+            let [old, new] = [old, new]
+                .map(|names| BTreeSet::from_iter(names.iter().copied().map(String::from)));
+            let events = feature_changes(&old, &new, 0).into_iter();
+            Vec::from_iter(events.map(|event| event.text))
+        };
+        let finalized = ClusterFeature::FINALIZED.name();
+        let closed = "The upgrade from release 0.5 is finalized, so no node can go back to it";
+        let enabled = "All nodes are upgraded, which enables b";
+        assert_eq!(texts(&["a"], &["a", finalized]), [closed]);
+        assert_eq!(texts(&["a"], &["a", "b", finalized]), [closed, enabled]);
+        assert_eq!(texts(&[finalized], &["b", finalized]), [enabled]);
+        assert_eq!(texts(&[], &["a", finalized]), [""; 0]);
     }
 }

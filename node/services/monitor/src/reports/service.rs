@@ -31,6 +31,7 @@ use super::{
 };
 use crate::context::MonitorContext;
 use crate::health::{HealthMonitor, StopCheck};
+use crate::upgrade;
 
 /// Requests of each queue that run at a time.
 const CONCURRENT_MAX: usize = 8;
@@ -321,6 +322,7 @@ impl Monitor {
             "hint_queues": gauge("messina_hint_queues"),
             "backup_scheduled": gauge("messina_backup_scheduled"),
             "backup_age_seconds": backup_age,
+            "upgrade": upgrade::overview(&self.node),
         })
     }
 }

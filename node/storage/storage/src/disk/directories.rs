@@ -12,15 +12,18 @@
 //! same, or acknowledged writes would be missing without a word.
 //!
 //! The first attached index or compression dictionary makes the version 4: an older program would flush rows without their
-//! postings, and misread compressed ones. Encryption makes it 5, with a line `keyring ID` before the engine.
+//! postings, and misread compressed ones. Encryption makes it 5, with a line `keyring ID` before the engine. A finalized
+//! upgrade, or a new cluster, makes it 6 with or without that line, so that release 0.5 refuses the directories.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use backend::Factory;
 use node_env::files::{Access, FileLock, read_all};
 use node_env::{FileError, FileErrorKind, Files, Rng, SyncPoint};
+use parking_lot::Mutex;
 
 use crate::commitlog::segment::{HEADER, SegmentHeader};
 use crate::commitlog::{DirectoryId, LogId};
@@ -53,17 +56,28 @@ const LSM: &str = "lsm";
 /// What the second format called the engine [`LSM`]. Since the third it is the name of another one.
 const LSM_WAS: &str = "fjall";
 
+/// The version of new directories. They may have to go back to the previous release, if they join a cluster that can.
+const INITIAL_VERSION: u8 = 3;
+
+/// The version from the first mark of an attached index, or the first compression dictionary, on.
+pub(crate) const INDEXED_VERSION: u8 = 4;
+
+const ENCRYPTED_VERSION: u8 = 5;
+
+/// The version that the previous release refuses. It allows every stored format of this one.
+pub(crate) const FINALIZED_VERSION: u8 = 6;
+
 /// The content of a format file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Format {
     /// That the directory is ours.
     First,
-    /// Also whose it is, which engine made it, and whether it may have attached indexes or compressed rows.
+    /// Also whose it is, which engine made it, and what it may contain. Each version includes the ones before it.
     Named {
         id: DirectoryId,
         engine: String,
-        is_version_4: bool,
-        /// The ID of the keyring of an encrypted directory, whose version includes version 4.
+        version: u8,
+        /// The ID of the keyring of an encrypted directory.
         keyring: Option<String>,
     },
 }
@@ -75,23 +89,14 @@ impl fmt::Display for Format {
             Self::Named {
                 id,
                 engine,
-                keyring: Some(keyring),
-                ..
-            } => write!(
-                f,
-                "messina data 5\nidentity {id}\nkeyring {keyring}\nengine {engine}\n"
-            ),
-            Self::Named {
-                id,
-                engine,
-                is_version_4,
-                keyring: None,
+                version,
+                keyring,
             } => {
-                let version = if *is_version_4 { 4 } else { 3 };
-                write!(
-                    f,
-                    "messina data {version}\nidentity {id}\nengine {engine}\n"
-                )
+                writeln!(f, "messina data {version}\nidentity {id}")?;
+                if let Some(keyring) = keyring {
+                    writeln!(f, "keyring {keyring}")?;
+                }
+                writeln!(f, "engine {engine}")
             }
         }
     }
@@ -105,23 +110,27 @@ impl Format {
         }
         let (version, rest) = text.strip_prefix("messina data ")?.split_once('\n')?;
         let (id, rest) = rest.strip_prefix("identity ")?.split_once('\n')?;
-        let (keyring, rest) = if version == "5" {
-            let (keyring, rest) = rest.strip_prefix("keyring ")?.split_once('\n')?;
-            (Some(keyring.to_owned()), rest)
-        } else {
-            (None, rest)
+        let (keyring, rest) = match rest.strip_prefix("keyring ") {
+            Some(rest) => {
+                let (keyring, rest) = rest.split_once('\n')?;
+                (Some(keyring.to_owned()), rest)
+            }
+            None => (None, rest),
         };
         let engine = rest.strip_prefix("engine ")?.strip_suffix('\n')?;
-        let engine = match (version, engine) {
-            ("2", LSM_WAS) => LSM,
-            ("2" | "3" | "4" | "5", engine) => engine,
+        let (version, engine) = match (version, &keyring) {
+            ("2", None) if engine == LSM_WAS => (INITIAL_VERSION, LSM),
+            ("2" | "3", None) => (INITIAL_VERSION, engine),
+            ("4", None) => (INDEXED_VERSION, engine),
+            ("5", Some(_)) => (ENCRYPTED_VERSION, engine),
+            ("6", _) => (6, engine),
             _ => return None,
         };
         let number = DirectoryId::parse(id)?;
         (number.to_string() == id && !engine.contains('\n')).then(|| Self::Named {
             id: number,
             engine: engine.to_owned(),
-            is_version_4: matches!(version, "4" | "5"),
+            version,
             keyring,
         })
     }
@@ -134,12 +143,18 @@ enum Owner {
     /// Ours, from before directories had an identity.
     Unnamed,
     /// Ours.
-    Named { id: DirectoryId, engine: String },
+    Named {
+        id: DirectoryId,
+        engine: String,
+        version: u8,
+    },
 }
 
 /// Directories in use by this process.
 pub(crate) struct Directories {
     pub(crate) id: DirectoryId,
+    /// The version in the data directory's format file.
+    pub(crate) version: u8,
     /// Let go of when dropped.
     pub(crate) locks: Vec<Box<dyn FileLock>>,
 }
@@ -164,7 +179,11 @@ pub(crate) fn claim(
     }
     // Another process may have made them its own until now.
     let id = match owner(files, directory, logs)? {
-        Owner::Named { id, engine } => {
+        Owner::Named {
+            id,
+            engine,
+            version,
+        } => {
             if engine != factory.name() {
                 return Err(StorageError::OtherEngine {
                     directory: directory.to_owned(),
@@ -174,7 +193,10 @@ pub(crate) fn claim(
             }
             // The process that wrote it may have been killed before its name was durable.
             files.sync_dir(directory, SYNC_FORMAT_NAME)?;
-            return Ok(Directories { id, locks });
+            if version < FINALIZED_VERSION {
+                undo_partial_finalization(files, directory, logs)?;
+            }
+            return Ok(Directories { id, version, locks });
         }
         Owner::Unnamed => {
             let has_engine = files.entry(&options.engine_directory())?.is_some();
@@ -192,11 +214,32 @@ pub(crate) fn claim(
     let format = Format::Named {
         id,
         engine: factory.name().to_owned(),
-        is_version_4: false,
+        version: INITIAL_VERSION,
         keyring: None,
     };
     write_formats(files, directory, logs, &format)?;
-    Ok(Directories { id, locks })
+    Ok(Directories {
+        id,
+        version: INITIAL_VERSION,
+        locks,
+    })
+}
+
+/// A crash may have left only the logs finalized. The way back then counts as open, so the previous release must accept them.
+fn undo_partial_finalization(
+    files: &dyn Files,
+    directory: &Path,
+    logs: &Path,
+) -> Result<(), StorageError> {
+    if let Some(Format::Named { version, .. }) = read_format(files, logs)?
+        && version >= FINALIZED_VERSION
+        && let Some(format) = read_format(files, directory)?
+        && let Err(error) = write_format(files, logs, &format)
+    {
+        // A node with a full disk must start.
+        tracing::warn!(%error, "failed to undo an interrupted finalization; the previous release refuses this node until a later start succeeds in that");
+    }
+    Ok(())
 }
 
 /// The engine that the data in a directory has, if it has any.
@@ -216,16 +259,10 @@ pub(crate) fn set_engine(
     options: &StorageOptions,
     name: &str,
 ) -> Result<(), StorageError> {
-    let mut format = read_format(files, &options.directory)?;
-    let Some(Format::Named { engine, .. }) = &mut format else {
-        return Err(StorageError::Format {
-            file: options.directory.join(FORMAT_FILE),
-            found: "nothing of its identity".to_owned(),
-        });
-    };
-    name.clone_into(engine);
-    let write = |format| write_formats(files, &options.directory, &options.log_directory, &format);
-    format.map_or(Ok(()), write)
+    let (directory, logs) = (&options.directory, &options.log_directory);
+    rewrite(files, directory, logs, |engine, _, _| {
+        name.clone_into(engine)
+    })
 }
 
 /// The ID of the keyring that the data in a directory needs, if it is encrypted.
@@ -247,75 +284,70 @@ pub(crate) fn set_keyring(
     options: &StorageOptions,
     keyring: String,
 ) -> Result<(), StorageError> {
-    let Some(Format::Named { id, engine, .. }) = read_format(files, &options.directory)? else {
+    let (directory, logs) = (&options.directory, &options.log_directory);
+    rewrite(files, directory, logs, |_, version, stored| {
+        *version = ENCRYPTED_VERSION.max(*version);
+        *stored = Some(keyring);
+    })
+}
+
+/// The version of claimed directories, which only rises.
+pub(crate) struct FormatVersion {
+    files: Arc<dyn Files>,
+    /// The directories of the data and of the logs. The lock is held while their format files are written.
+    directories: Mutex<(PathBuf, PathBuf)>,
+    durable: AtomicU8,
+}
+
+impl FormatVersion {
+    pub(crate) fn new(files: &Arc<dyn Files>, options: &StorageOptions, version: u8) -> Self {
+        Self {
+            files: Arc::clone(files),
+            directories: Mutex::new((options.directory.clone(), options.log_directory.clone())),
+            durable: AtomicU8::new(version),
+        }
+    }
+
+    pub(crate) fn is_at_least(&self, version: u8) -> bool {
+        self.durable.load(Ordering::Acquire) >= version
+    }
+
+    /// Must return before anything is stored that needs this version. Blocks.
+    pub(crate) fn raise(&self, wanted: u8) -> Result<(), StorageError> {
+        if self.is_at_least(wanted) {
+            return Ok(());
+        }
+        let (directory, logs) = &*self.directories.lock();
+        rewrite(&*self.files, directory, logs, |_, version, _| {
+            *version = wanted.max(*version);
+        })?;
+        self.durable.fetch_max(wanted, Ordering::Release);
+        Ok(())
+    }
+}
+
+/// Changes the engine, version or keyring in the format files of claimed directories.
+fn rewrite(
+    files: &dyn Files,
+    directory: &Path,
+    logs: &Path,
+    change: impl FnOnce(&mut String, &mut u8, &mut Option<String>),
+) -> Result<(), StorageError> {
+    let mut format = read_format(files, directory)?.unwrap_or(Format::First);
+    let Format::Named {
+        engine,
+        version,
+        keyring,
+        ..
+    } = &mut format
+    else {
         return Err(StorageError::Format {
-            file: options.directory.join(FORMAT_FILE),
+            file: directory.join(FORMAT_FILE),
             found: "nothing of its identity".to_owned(),
         });
     };
-    let format = Format::Named {
-        id,
-        engine,
-        is_version_4: true,
-        keyring: Some(keyring),
-    };
-    write_formats(files, &options.directory, &options.log_directory, &format)
-}
-
-/// Raises the version of claimed directories when they need it.
-pub(crate) struct FormatUpgrade {
-    files: Arc<dyn Files>,
-    /// Of the data and of the logs; `None` once they have the version.
-    directories: Option<(PathBuf, PathBuf)>,
-}
-
-impl FormatUpgrade {
-    pub(crate) fn new(files: &Arc<dyn Files>, options: &StorageOptions) -> Self {
-        Self {
-            files: Arc::clone(files),
-            directories: Some((options.directory.clone(), options.log_directory.clone())),
-        }
-    }
-
-    /// Comes before the first mark of an attached index, and the first dictionary. Blocks.
-    pub(crate) fn raise(&mut self) -> Result<(), StorageError> {
-        let Some((directory, logs)) = &self.directories else {
-            return Ok(());
-        };
-        let files = &*self.files;
-        match read_format(files, directory)? {
-            // An earlier try may have failed before the name was durable.
-            Some(Format::Named {
-                is_version_4: true, ..
-            }) => files.sync_dir(directory, SYNC_FORMAT_NAME)?,
-            Some(Format::Named {
-                id,
-                engine,
-                keyring,
-                ..
-            }) => {
-                write_formats(
-                    files,
-                    directory,
-                    logs,
-                    &Format::Named {
-                        id,
-                        engine,
-                        is_version_4: true,
-                        keyring,
-                    },
-                )?;
-            }
-            Some(Format::First) | None => {
-                return Err(StorageError::Format {
-                    file: directory.join(FORMAT_FILE),
-                    found: "nothing of its identity".to_owned(),
-                });
-            }
-        }
-        self.directories = None;
-        Ok(())
-    }
+    change(engine, version, keyring);
+    write_formats(files, directory, logs, &format)
 }
 
 fn write_formats(
@@ -338,11 +370,19 @@ fn owner(files: &dyn Files, directory: &Path, logs: &Path) -> Result<Owner, Stor
         logs: logs.to_owned(),
     };
     match (read_format(files, directory)?, read_format(files, logs)?) {
-        (Some(Format::Named { id, engine, .. }), Some(Format::Named { id: same, .. }))
-            if id == same =>
-        {
-            Ok(Owner::Named { id, engine })
-        }
+        (
+            Some(Format::Named {
+                id,
+                engine,
+                version,
+                ..
+            }),
+            Some(Format::Named { id: same, .. }),
+        ) if id == same => Ok(Owner::Named {
+            id,
+            engine,
+            version,
+        }),
         (Some(Format::Named { .. }), Some(_)) => Err(other_log()),
         (Some(_), None) => Err(StorageError::LogsMissing {
             directory: logs.to_owned(),
@@ -465,14 +505,37 @@ fn write_format(files: &dyn Files, directory: &Path, format: &Format) -> Result<
 
 #[cfg(test)]
 mod tests {
+    use backend_memory::MemoryFactory;
+    use node_env::{SeededRng, SimFiles};
+
     use super::*;
+
+    #[test]
+    fn a_conversion_keeps_the_version() {
+        for wanted in [INITIAL_VERSION, FINALIZED_VERSION] {
+            let files: Arc<dyn Files> = Arc::new(SimFiles::new());
+            let (options, mut rng) = (StorageOptions::new("/node", 1), SeededRng::new(1));
+            let claimed = claim(&*files, &options, &MemoryFactory::default(), &mut rng).unwrap();
+            let format = FormatVersion::new(&files, &options, claimed.version);
+            format.raise(wanted).unwrap();
+            set_engine(&*files, &options, "other").unwrap();
+            let expected = Format::Named {
+                id: claimed.id,
+                engine: "other".to_owned(),
+                version: wanted,
+                keyring: None,
+            };
+            let found = read_format(&*files, &options.directory).unwrap();
+            assert_eq!(found, Some(expected));
+        }
+    }
 
     #[test]
     fn formats_come_back_and_others_are_refused() {
         let named = |engine: &str| Format::Named {
             id: DirectoryId::parse("f1e").unwrap(),
             engine: engine.to_owned(),
-            is_version_4: false,
+            version: INITIAL_VERSION,
             keyring: None,
         };
         let text = named("lsm").to_string();
@@ -495,13 +558,21 @@ mod tests {
         let encrypted = text
             .replace("data 3", "data 5")
             .replace("engine", "keyring 0a\nengine");
-        assert_eq!(Format::parse(&encrypted).unwrap().to_string(), encrypted);
+        let finalized = [
+            text.replace("data 3", "data 6"),
+            encrypted.replace("data 5", "data 6"),
+        ];
+        for text in finalized.iter().chain([&encrypted]) {
+            assert_eq!(Format::parse(text).unwrap().to_string(), *text);
+        }
         assert_eq!(Format::parse("messina data 1\n"), Some(Format::First));
         for bad in [
             "",
             "messina data 2\n",
             "messina data 3\n",
             &text.replace("data 3", "data 5"),
+            &text.replace("data 3", "data 7"),
+            &encrypted.replace("data 5", "data 4"),
             &text.replace("f1e", "F1E"),
             &text.replace("lsm", "lsm\nmore"),
             &text[..text.len() - 1],

@@ -8,6 +8,7 @@ use cql_types::Space;
 
 use super::sink::Sink;
 use super::{FlushContext, FlushJob, Step};
+use crate::disk::directories::INDEXED_VERSION;
 use crate::engine::compression::codec::Dictionary;
 use crate::engine::compression::stored::{self, SPACE_DICTIONARIES_MAX};
 use crate::engine::compression::training::{SAMPLE_BYTES_MIN, Sample};
@@ -125,7 +126,7 @@ fn store(
     space: Space,
     dictionaries: Vec<Arc<Dictionary>>,
 ) -> Result<(), StorageError> {
-    context.format.lock().raise()?;
+    context.format.raise(INDEXED_VERSION)?;
     let (mut sink, (key, value)) = (Sink::new(context), stored::marker());
     sink.put(&key, &value)?;
     for prefix in dictionary_prefixes() {

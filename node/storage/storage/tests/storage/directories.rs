@@ -1,14 +1,18 @@
-//! Foreign directories, those of another version or engine, and of only half of a node.
+//! Foreign directories, those of another version or engine, and of only half of a node; and the version that finalization raises.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use backend::{Capability, Engine, Factory, GcHooks, OpenOptions};
-use backend_memory::{MemoryDisk, MemoryFactory};
-use node_env::files::{Access, Crash, read_all};
+use backend_memory::{EngineKind, MemoryDisk, MemoryFactory};
+use encryption::MasterKeys;
+use node_env::files::{Access, Crash, Fault, SyncFault, read_all};
 use node_env::simulation::run;
 use node_env::{FileErrorKind, Files, SimFiles, SyncPoint};
-use node_storage::{ReplayError, Storage, StorageError, StorageOptions};
+use node_storage::{
+    KeyringFile, ReplayError, SYNC_FORMAT_NAME, Storage, StorageError, StorageOptions,
+};
 
 use crate::model::{Batch, Write};
 use crate::world::{Instance, World, write_batch};
@@ -421,4 +425,108 @@ fn a_mutation_of_another_table_ends_the_replay() {
         let instance = world.boot(1).await.unwrap();
         assert_eq!(keys(&instance).await, [1]);
     });
+}
+
+/// The version that both format files name. They must not differ in anything.
+pub(crate) fn format_version(world: &World) -> String {
+    let [data, logs] = ["/node/FORMAT", "/node/log/FORMAT"].map(|path| {
+        let file = world.machine.files.open(Path::new(path), Access::Read);
+        String::from_utf8(read_all(&*file.unwrap(), 1_000).unwrap()).unwrap()
+    });
+    assert_eq!(data, logs);
+    data.lines().next().unwrap().to_owned()
+}
+
+#[test]
+fn finalization_counts_once_it_is_durable_and_may_be_repeated() {
+    run(async {
+        let mut world = World::new(1);
+        let instance = world.boot(1).await.unwrap();
+        assert!(!instance.storage.is_finalized());
+        // This is the last sync, so both files have the new version already.
+        let fault = Fault::Sync(Some(SYNC_FORMAT_NAME), SyncFault::Fail);
+        world.machine.files.inject(fault, 1);
+        instance.storage.finalize().await.unwrap_err();
+        assert!(!instance.storage.is_finalized());
+        for _ in 0..2 {
+            instance.storage.finalize().await.unwrap();
+            assert!(instance.storage.is_finalized());
+        }
+        world.cut_power(Some(instance));
+        assert!(world.boot(1).await.unwrap().storage.is_finalized());
+        assert_eq!(format_version(&world), "messina data 6");
+    });
+}
+
+/// The machine goes down at some step of a finalization, which the next start repeats. Returns whether the first one was done.
+async fn finalization_cut_at(step: u64, crash: Crash) -> bool {
+    let mut world = World::new(step);
+    let instance = world.boot(1).await.unwrap();
+    insert(&instance, 1).await;
+    // The commit log makes its spare segments meanwhile, and then takes none of the steps.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    world.machine.files.go_down_after(step);
+    let is_done = instance.storage.finalize().await.is_ok();
+    assert_eq!(instance.storage.is_finalized(), is_done, "step {step}");
+    drop(instance);
+    world.machine.crash(crash);
+    world.disk.crash(step);
+
+    let instance = world.boot(1).await.unwrap();
+    assert!(instance.storage.is_finalized() || !is_done, "step {step}");
+    // The previous release refuses the node if either file is finalized.
+    let is_refused = format_version(&world) == "messina data 6";
+    assert_eq!(instance.storage.is_finalized(), is_refused, "step {step}");
+    instance.storage.finalize().await.unwrap();
+    assert_eq!(keys(&instance).await, [1], "step {step}");
+    world.cut_power(Some(instance));
+    assert_eq!(format_version(&world), "messina data 6", "step {step}");
+    is_done
+}
+
+#[test]
+fn a_finalization_may_be_cut_at_any_step() {
+    let power_cuts = (0..4).map(|seed| Crash::Power { seed });
+    for crash in power_cuts.chain([Crash::Process]) {
+        let steps = (0..32).position(|step| run(finalization_cut_at(step, crash)));
+        assert!(steps >= Some(12), "{steps:?} steps with {crash:?}");
+    }
+}
+
+/// Opens the keyring as a start does, and creates it the first time.
+fn open_keyring(world: &mut World) {
+    let key = b"000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
+    let masters = MasterKeys::parse(key).unwrap();
+    let env = world.machine.boot();
+    let file = KeyringFile::open(&env, &world.options(1), &*world.factory(), &masters);
+    world.keyring = Some(Arc::clone(file.unwrap().keyring()));
+}
+
+#[test]
+fn finalization_and_encryption_keep_each_other_in_either_order() {
+    for is_encrypted_first in [true, false] {
+        run(async {
+            let mut world = World::on(EngineKind::Sstable, 1);
+            if is_encrypted_first {
+                open_keyring(&mut world);
+                assert_eq!(format_version(&world), "messina data 5");
+            }
+            let instance = world.boot(1).await.unwrap();
+            assert!(!instance.storage.is_finalized());
+            insert(&instance, 1).await;
+            instance.storage.finalize().await.unwrap();
+            world.cut_power(Some(instance));
+            let needs_key = |world: &mut World| {
+                KeyringFile::check_absent(&world.machine.boot(), Path::new("/node")).is_err()
+            };
+            assert_eq!(needs_key(&mut world), is_encrypted_first);
+
+            open_keyring(&mut world);
+            assert!(needs_key(&mut world));
+            let instance = world.boot(1).await.unwrap();
+            assert!(instance.storage.is_finalized());
+            assert_eq!(format_version(&world), "messina data 6");
+            assert_eq!(keys(&instance).await, [1]);
+        });
+    }
 }

@@ -15,6 +15,7 @@ use node_env::simulation::{keep_busy, run};
 use node_env::{InjectedBugs, Stopwatch};
 use node_storage::{LiveRows, SpaceRange, WriteBatch};
 
+use crate::directories::format_version;
 use crate::index_model::{alter, await_builds, postings};
 use crate::indexed_table::{
     clustering, comparison, int, key, number, plain_table, read_all, with_new_indexes,
@@ -489,6 +490,18 @@ fn the_first_index_raises_the_format() {
             versions(&world.boot(1).await.unwrap()),
             ["messina data 4"; 2]
         );
+    });
+}
+
+#[test]
+fn an_index_does_not_lower_a_finalized_format() {
+    run(async {
+        let (mut world, mut instance) = filled(1).await;
+        instance.storage.finalize().await.unwrap();
+        create_indexes(&mut world, &mut instance);
+        await_builds(&instance).await;
+        assert!(instance.storage.is_finalized());
+        assert_eq!(format_version(&world), "messina data 6");
     });
 }
 

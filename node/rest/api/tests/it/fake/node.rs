@@ -29,6 +29,8 @@ pub(crate) struct FakeNode {
     pub(super) sampling: Published<Sampling>,
     /// Work that it was asked for, in order.
     pub(crate) operations: Mutex<Vec<String>>,
+    /// `finalized` or a [`node_api::Downgrade`], and then the stage of each node; all as in JSON, separated by spaces.
+    pub(crate) upgrade: Mutex<String>,
 }
 
 impl FakeNode {
@@ -37,6 +39,7 @@ impl FakeNode {
         Arc::new(Self {
             behavior,
             operations,
+            upgrade: Mutex::new("possible held".to_owned()),
             sampling: Published::new(Sampling::default()),
         })
     }
