@@ -118,13 +118,13 @@ slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*
 slow_check console tests/console node/rest node/server/packaging/{monitoring,python} \
   node/services/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
 slow_check s3 tests/{s3,run_nodes.py} node/server/packaging/python Cargo.lock node/tools/backup node/backup node/metadata/cluster/src/{hex_id,restore_marker}.rs \
-  tests/cluster/backup/random_times.rs node/tools/nodetool/src/{client,http_client,remote}.rs
+  tests/cluster/{backup/random_times,timed_journal}.rs node/tools/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
   cannot_run s3 'neither micromamba nor SeaweedFS is installed'
   unset 'due[s3]'
 fi
 slow_check kubernetes tests/kubernetes node/server/packaging/{helm,monitoring,Dockerfile} node/{base/config,metadata/{group0,topology},services/membership,tools/nodetool}/src \
-  node/rest/api/src/probes.rs node/server/src/{boot,process.rs,readiness.rs,run.rs,signals.rs}
+  node/rest/api/src/probes.rs node/server/src/{boot,check_options.rs,process.rs,readiness.rs,run.rs,signals.rs}
 if [[ -v due[kubernetes] ]] && ! { has micromamba dpkg && unshare --mount --net true; }; then
   cannot_run kubernetes 'it needs micromamba, dpkg, and root with namespaces'
   unset 'due[kubernetes]'

@@ -7,20 +7,20 @@ mod content;
 mod deleted_replicas;
 mod faults;
 mod formats;
-mod keys;
+pub(crate) mod keys;
 mod latest;
 mod locations;
 mod markers;
 mod mock_s3;
 mod plans;
-mod point_in_time;
+pub(crate) mod point_in_time;
 mod random_times;
 mod replicas;
 mod resume;
 mod s3;
 mod s3_files;
 mod s3_setups;
-mod schedule;
+pub(crate) mod schedule;
 mod schedule_keys;
 mod scheduled_sources;
 mod snapshots;
@@ -50,7 +50,7 @@ async fn single(more: &[&str]) -> Node {
 }
 
 /// Runs a statement for each line, at ALL.
-async fn cql(node: &Node, script: &str) {
+pub(crate) async fn cql(node: &Node, script: &str) {
     let mut client = node.connect().await;
     for statement in script.trim().lines() {
         let result = client
@@ -119,7 +119,7 @@ fn location(node: &Node) -> String {
         .to_owned()
 }
 
-fn files(directory: impl AsRef<Path>) -> BTreeSet<PathBuf> {
+pub(crate) fn files(directory: impl AsRef<Path>) -> BTreeSet<PathBuf> {
     let paths = std::fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path());

@@ -30,7 +30,11 @@ const POINTS: &str = "/v2/error_injection/injection";
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// The nodes with a replica of partition 0 of table `t`, and those without.
-async fn placement(nodes: &[Node], asked: &Node, keyspace: &str) -> (Vec<usize>, Vec<usize>) {
+pub(crate) async fn placement(
+    nodes: &[Node],
+    asked: &Node,
+    keyspace: &str,
+) -> (Vec<usize>, Vec<usize>) {
     post(asked, "/raft/read_barrier").await;
     let path = format!("/storage_service/natural_endpoints/{keyspace}?cf=t&key=0");
     let (_, replicas) = asked.api("GET", &path).await.unwrap();

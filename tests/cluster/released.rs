@@ -96,7 +96,7 @@ pub(crate) async fn answer(node: &Node, select: &str) -> Vec<String> {
 }
 
 /// The statements of a file: one on each line, and 60 of a line with `$i`.
-fn statements(name: &str) -> Vec<String> {
+pub(crate) fn statements(name: &str) -> Vec<String> {
     let text = std::fs::read_to_string(format!("{FOLDER}/{name}.cql")).unwrap();
     let lines = text.lines().filter(|line| !line.starts_with("--"));
     let repeated = lines.flat_map(|line| {
@@ -106,7 +106,7 @@ fn statements(name: &str) -> Vec<String> {
     repeated.collect()
 }
 
-async fn content(node: &Node, level: Consistency) -> Vec<Rows> {
+pub(crate) async fn content(node: &Node, level: Consistency) -> Vec<Rows> {
     let mut client = node.connect().await;
     let mut content = Vec::new();
     for select in statements("content") {

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -145,6 +146,20 @@ impl Load {
 
     /// Runs the clients from before `events` until after them, and then checks everything.
     pub(crate) async fn check_during<T>(&self, events: impl Future<Output = T>) -> T {
+        self.check_clients(0..CLIENTS, STEP, Box::pin(events)).await
+    }
+
+    /// As [`Self::check_during`], with one client that rests, for nodes that have other load or no optimisation.
+    pub(crate) async fn check_lightly_during<T>(&self, events: impl Future<Output = T>) -> T {
+        self.check_clients(1..2, 1, Box::pin(events)).await
+    }
+
+    async fn check_clients<T>(
+        &self,
+        numbers: Range<usize>,
+        step: u64,
+        events: impl Future<Output = T>,
+    ) -> T {
         let is_over = Cell::new(false);
         let client = async |number| {
             let mut rng = SeededRng::from_system();
@@ -159,20 +174,20 @@ impl Load {
                 }
             }
         };
-        let events = Box::pin(async {
-            self.until_commits(STEP).await;
+        let events = async {
+            self.until_commits(step).await;
             let result = events.await;
-            self.until_commits(STEP).await;
+            self.until_commits(step).await;
             is_over.set(true);
             result
-        });
-        let (_, result) = tokio::join!(join_all((0..CLIENTS).map(client)), events);
+        };
+        let (_, result) = tokio::join!(join_all(numbers.map(client)), events);
         self.workload.finish(&self.driver).await;
         println!("{:?}", self.workload.counts());
         result
     }
 
-    async fn until_commits(&self, more: u64) {
+    pub(crate) async fn until_commits(&self, more: u64) {
         let commits = || self.workload.counts().get(COMMITS).copied().unwrap_or(0);
         let goal = commits() + more;
         until(async || commits() >= goal).await;

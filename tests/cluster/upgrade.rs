@@ -5,11 +5,13 @@
 //! they start with some cluster features suppressed, and in `mixed` with all that they have.
 
 mod cdc;
+mod downgrade;
 mod language;
 mod mixed;
 mod transactions;
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use cql_protocol::Consistency;
 use messina_tests::node::Node;
@@ -17,14 +19,19 @@ use messina_tests::program;
 
 use crate::cluster::elastic::{assert_spread_over, grow};
 use crate::cluster::journal::Journal;
+use crate::cluster::storage::until;
 use crate::cluster::{OPTIONS, post, request, texts, until_all_are_up, until_rows};
 
 const INJECTIONS: &str = "--error-injections-at-startup";
 const SUPPRESSED: [&str; 3] = ["indexes_and_views", "command_format_2", "tablet_migration"];
 const OVERVIEW: &str = "/messina/cluster/overview";
 
+fn released_program() -> Option<PathBuf> {
+    std::env::var_os("MESSINA_UPGRADE_FROM").map(PathBuf::from)
+}
+
 async fn start_old_cluster(shards: &[u32], more: &[&str]) -> Vec<Node> {
-    let program = std::env::var_os("MESSINA_UPGRADE_FROM").unwrap_or_else(|| program().into());
+    let program = released_program().unwrap_or_else(|| program().into());
     let nodes = Node::start_cluster(program, shards, &[&OPTIONS[..], more].concat()).await;
     until_all_are_up(&nodes).await;
     nodes
@@ -64,15 +71,15 @@ async fn supported_features(node: &Node, table: &str) -> BTreeSet<String> {
 }
 
 /// Writes every kind of replicated table that a schema has.
-async fn define(node: &Node, name: &str) {
+async fn define(node: &Node, keyspace: &str, name: &str) {
     for statement in [
-        "CREATE TYPE k.NAME (a int)",
-        "CREATE TABLE k.NAME (p int PRIMARY KEY, u set<frozen<NAME>>, old int)",
-        "ALTER TYPE k.NAME ADD b int",
-        "ALTER TABLE k.NAME DROP old",
-        "INSERT INTO k.NAME (p, u) VALUES (1, {{a: 1, b: 2}})",
+        "CREATE TYPE KS.NAME (a int)",
+        "CREATE TABLE KS.NAME (p int PRIMARY KEY, u set<frozen<NAME>>, old int)",
+        "ALTER TYPE KS.NAME ADD b int",
+        "ALTER TABLE KS.NAME DROP old",
+        "INSERT INTO KS.NAME (p, u) VALUES (1, {{a: 1, b: 2}})",
     ] {
-        let statement = statement.replace("NAME", name);
+        let statement = statement.replace("KS", keyspace).replace("NAME", name);
         request(node, Consistency::Quorum, &statement)
             .await
             .unwrap();
@@ -126,7 +133,7 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             assert!(nodes[upgraded].terminate().await.success());
             let others = Vec::from_iter((0..nodes.len()).filter(|other| *other != upgraded));
             tables.push(format!("without_{upgraded}"));
-            define(&nodes[others[0]], tables.last().unwrap()).await;
+            define(&nodes[others[0]], "k", tables.last().unwrap()).await;
             for other in others {
                 post(&nodes[other], "/raft/trigger_snapshot/0").await;
             }
@@ -137,7 +144,7 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             until_all_are_up(&nodes).await;
             post(&nodes[upgraded], "/raft/read_barrier").await;
             tables.push(format!("through_{upgraded}"));
-            define(&nodes[upgraded], tables.last().unwrap()).await;
+            define(&nodes[upgraded], "k", tables.last().unwrap()).await;
             if upgraded > 0 {
                 assert_waits_for(&nodes[0], &nodes[upgraded], tables.last().unwrap()).await;
             }
@@ -151,9 +158,10 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
     journal.during(upgrading).await;
     journal.check(&nodes[0], Consistency::All).await;
     let features = until_features_are_enabled(&nodes).await;
-    assert_eq!(supported_features(&nodes[0], "peers").await, features);
+    // A node lists the features of this release only after it has raised its data format.
+    until(async || supported_features(&nodes[0], "peers").await == features).await;
     tables.push("afterwards".to_owned());
-    define(&nodes[1], "afterwards").await;
+    define(&nodes[1], "k", "afterwards").await;
     request(&nodes[1], Consistency::One, &create_index("without_2"))
         .await
         .unwrap();

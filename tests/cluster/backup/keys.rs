@@ -9,7 +9,7 @@ use super::mock_s3::MockS3;
 use super::{count, files, location, messina, refused, with_rows};
 
 /// Returns the path of a file with these keys.
-pub(super) fn key_file(folder: &TempDir, numbers: &[u8]) -> String {
+pub(crate) fn key_file(folder: &TempDir, numbers: &[u8]) -> String {
     let name = String::from_iter(numbers.iter().map(u8::to_string));
     let path = folder.path().join(name);
     let mut file = File::create(&path).unwrap();

@@ -17,10 +17,10 @@ use super::{
 use crate::cluster::storage::until;
 use crate::cluster::{OPTIONS, post};
 
-pub(super) const ALLOWED: &str = "--backup-allowed-locations";
+pub(crate) const ALLOWED: &str = "--backup-allowed-locations";
 
 /// It lets a single node restore the keyspaces of a cluster.
-pub(super) const ONE_REPLICA: &str =
+pub(crate) const ONE_REPLICA: &str =
     "--replication {'class':'NetworkTopologyStrategy','replication_factor':1}";
 
 pub(super) fn folder() -> (TempDir, String) {
@@ -38,7 +38,7 @@ pub(super) async fn back_up(node: &Node, location: &str, archives: bool) {
 }
 
 /// A value of `--at` that is after all writes so far, and before all later ones.
-pub(super) async fn now() -> String {
+pub(crate) async fn now() -> String {
     let seconds = || SystemClock::new().wall_micros() / 1_000_000;
     let time = seconds() + 1;
     while seconds() <= time {

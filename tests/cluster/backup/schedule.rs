@@ -21,7 +21,7 @@ async fn start() -> (Node, TempDir, String) {
     (node, folder, location)
 }
 
-pub(super) async fn says(node: &Node, line: &str, expected: &str) -> String {
+pub(crate) async fn says(node: &Node, line: &str, expected: &str) -> String {
     let said = messina(node, line).await.expect(line);
     assert!(said.contains(expected), "{line}: {said}");
     said
