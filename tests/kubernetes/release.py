@@ -27,6 +27,15 @@ def background(function, *arguments, **keywords):
     return ThreadPoolExecutor(1).submit(function, *arguments, **keywords)
 
 
+def most_pods_down(history, pods=PODS):
+    down, most = set(), 0
+    for _, pod, event, *_ in map(str.split, history.splitlines()):
+        if pod in pods:
+            down = down - {pod} if event == "ready" else down | {pod}
+            most = max(most, len(down))
+    return most
+
+
 class Release:
     def __init__(self, namespace):
         self.namespace, self.folder, self.values = namespace, FOLDER / namespace, {}
@@ -43,9 +52,9 @@ class Release:
         self.until(running.done, 3 * TIMEOUT)
         return running.result()
 
-    def install(self, **values):
+    def install(self, chart=CHART, **values):
         self.values = values
-        self.helm("install", CHART, "--values=-", stdin=json.dumps(values))
+        self.helm("install", chart, "--values=-", stdin=json.dumps(values))
 
     def upgrade(self, *flags, fails=False, **changes):
         values = self.values | {"restart": {"minReadySeconds": 0}} | changes
@@ -72,6 +81,12 @@ class Release:
 
     def uids(self):
         return {name: pod["metadata"]["uid"] for name, pod in self.pods().items()}
+
+    def images(self):
+        return {pod["spec"]["containers"][0]["image"] for pod in self.pods().values()}
+
+    def revision(self):
+        return str(json.loads(run("helm", "status", "messina", "--namespace", self.namespace, "--output=json"))["version"])
 
     def addresses(self):
         return {name: pod["status"].get("podIP") for name, pod in self.pods().items()}

@@ -34,6 +34,13 @@ def arguments(workload):
     return pod(workload)["spec"]["containers"][0]["args"]
 
 
+def variables(workload):
+    listed = pod(workload)["spec"]["containers"][0]["env"]
+    by_name = {one["name"]: one.get("value", one.get("valueFrom")) for one in listed}
+    assert len(by_name) == len(listed)
+    return by_name
+
+
 def manual_values():
     values = {}
     for block in re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.DOTALL):
@@ -65,6 +72,57 @@ def test_scaling_changes_no_pod():
     after = render("racks: [{name: b, replicas: 100}, {name: rack1, replicas: 100}]")["StatefulSet/messina-rack1"]
     assert (before["spec"]["replicas"], after["spec"]["replicas"]) == (3, 100)
     assert pod(before) == pod(after)
+
+
+@pytest.mark.parametrize("values", ["{}", "holdUpgrade: false", "holdUpgrade: null"])
+def test_no_upgrade_is_held_by_default(values):
+    """The values of an earlier chart, which `--reuse-values` takes, lack the key."""
+    assert "MESSINA_HOLD_UPGRADE" not in json.dumps(render(values))
+
+
+def test_the_hold_is_a_variable_because_the_previous_release_refuses_the_flag():
+    free, held = render(), render("holdUpgrade: true")
+    for name in ["StatefulSet/messina-rack1", "Job/messina-resize"]:
+        assert variables(held[name]) == variables(free[name]) | {"MESSINA_HOLD_UPGRADE": "true"}
+        assert arguments(held[name]) == arguments(free[name])
+
+
+def test_the_check_gets_the_arguments_and_option_variables_of_a_node():
+    secret = {"secretKeyRef": {"name": "ldap", "key": "password"}}
+    extra = [
+        {"name": "HTTPS_PROXY", "value": "proxy"},
+        {"name": "NAMESPACE", "value": "other"},
+        {"name": "CPUS", "valueFrom": {"resourceFieldRef": {"containerName": "messina", "resource": "limits.cpu"}}},
+        {"name": "MESSINA_SMP", "value": "$(CPUS)"},
+        {"name": "MESSINA_API_HOST_NAMES", "value": "$(NAMESPACE)"},
+        {"name": "MESSINA_LDAP_BIND_PASSWORD", "valueFrom": secret},
+        {"name": "CASSANDRA_NUM_TOKENS", "value": "8"},
+    ]
+    rendered = render(json.dumps({"extraEnv": extra}))
+    node, job = rendered["StatefulSet/messina-rack1"], rendered["Job/messina-resize"]
+    assert arguments(job) == arguments(node)
+    expected = variables(node) | {"NAMESPACE": "shop", "CPUS": {"resourceFieldRef": {"resource": "limits.cpu"}}}
+    del expected["HTTPS_PROXY"]
+    assert {name: value for name, value in variables(job).items() if name in variables(node)} == expected
+    assert variables(node)["CPUS"] == extra[2]["valueFrom"]
+    assert variables(job)["NODE_MEMORY_LIMIT"] == "2Gi"
+    assert "MESSINA_SMP" not in variables(rendered["Job/messina-restart"])
+
+
+@pytest.mark.parametrize(
+    ("values", "is_mounted"),
+    [
+        ({}, False),
+        ({"options": {"options_file": "/own/messina.yaml"}}, True),
+        ({"extraEnv": [{"name": "MESSINA_CONFIG", "value": "/own/messina.yaml"}]}, True),
+    ],
+)
+def test_the_check_mounts_extra_volumes_only_for_an_options_file(values, is_mounted):
+    volume, mount = {"name": "own", "configMap": {"name": "own"}}, {"name": "own", "mountPath": "/own"}
+    rendered = render(json.dumps(values | {"extraVolumes": [volume], "extraVolumeMounts": [mount]}))
+    spec = pod(rendered["Job/messina-resize"])["spec"]
+    assert (volume in spec["volumes"]) == (mount in spec["containers"][0]["volumeMounts"]) == is_mounted
+    assert volume not in pod(rendered["Job/messina-restart"])["spec"]["volumes"]
 
 
 def test_budget_and_services_select_all_racks_and_no_job(production):
@@ -179,6 +237,9 @@ def test_options_keep_their_text_and_numbers():
         ("podLabels: {app.kubernetes.io/name: a}", "selects its pods"),
         ("resources: {limits: {cpu: null}}", "options.smp"),
         ("options: {wait_for_init: false}", "the chart controls"),
+        ("holdUpgrade: 'false'", "/holdUpgrade"),
+        ("options: {hold_upgrade: true}", "use holdUpgrade"),
+        ("extraEnv: [{name: MESSINA_HOLD_UPGRADE, value: 'true'}]", "use holdUpgrade"),
         ("options: {backend: memory}", "loses its data"),
         ("options: {authenticator: AllowAllAuthenticator}", "without authentication"),
         ("extraEnv: [{name: MESSINA_COMMITLOG_DIRECTORY, value: /tmp}]", "would be lost"),

@@ -3,7 +3,7 @@
 import pytest
 from application import Application
 from environment.image import MISSING_TAG
-from release import background
+from release import background, most_pods_down
 
 PODS = [f"messina-{rack}-0" for rack in "abc"]
 
@@ -14,15 +14,6 @@ def application(release):
     release.install(racks=racks, podAntiAffinity="required", restart={"minReadySeconds": 0})
     with Application(release) as application:
         yield application
-
-
-def most_pods_down(history):
-    down, most = set(), 0
-    for _, pod, event, *_ in map(str.split, history.splitlines()):
-        if pod in PODS:
-            down = down - {pod} if event == "ready" else down | {pod}
-            most = max(most, len(down))
-    return most
 
 
 def test_each_rack_is_in_its_zone(release, application):
@@ -40,8 +31,8 @@ def test_an_upgrade_waits_while_another_replica_is_down(release, application):
         assert not upgrade.done()
         assert all(release.uids()[pod] == uids[pod] for pod in PODS[::2])
     upgrade.result()
-    assert {pod["spec"]["containers"][0]["image"] for pod in release.pods().values()} == {"messina:next"}
-    assert most_pods_down(release.read("history").removeprefix(history)) == 1
+    assert release.images() == {"messina:next"}
+    assert most_pods_down(release.read("history").removeprefix(history), PODS) == 1
     assert release.host_ids(PODS) == ids
     assert not application.unavailable
     application.check()
@@ -76,6 +67,9 @@ def test_an_upgrade_that_cannot_work_stops_no_pod(release, application):
     uids = release.uids()
     assert "clusterName cannot change" in release.upgrade(clusterName="other", fails=True)
     assert "nothing was changed" in release.upgrade(options={"no_such_option": 1}, fails=True)
+    assert "smp = many" in release.upgrade(options={"smp": "many"}, fails=True)
+    variable = {"name": "MESSINA_START_WITHOUT_COMMITLOG", "value": "yesterday"}
+    assert "not a commit log name" in release.upgrade(extraEnv=[variable], fails=True)
     assert "pre-upgrade" in release.upgrade("--timeout=3s", image={"tag": MISSING_TAG}, fails=True)
     release.upgrade()
     assert release.uids() == uids

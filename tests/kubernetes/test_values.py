@@ -69,7 +69,10 @@ def test_only_the_secrets_let_a_client_in(release, application):
 
 def test_shards_and_memory_follow_the_limits(release, application):
     assert "shards=1 memory=256MB" in last_start(release)
-    release.upgrade(resources={"limits": {"cpu": 2, "memory": "2Gi"}})
+    # Such frames need more memory than the Job has that checks the options.
+    options = release.values["options"] | {"native_transport_max_frame_size": "128MB"}
+    release.upgrade(resources={"limits": {"cpu": 2, "memory": "2Gi"}}, options=options)
+    assert "are valid" in release.job_log("resize") and "warning: memory" not in release.job_log("resize")
     shards = min(2, len(os.sched_getaffinity(0)))
     assert f"shards={shards} memory=512MB" in last_start(release)
     application.check()

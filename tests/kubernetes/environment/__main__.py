@@ -8,7 +8,7 @@ from . import control_plane, image, kubelet, network
 
 os.umask(0o022)
 network.create_bridge()
-image.build(sys.argv[1])
+image.build(sys.argv[1], os.environ.get("MESSINA_UPGRADE_FROM"))
 control_plane.start()
 kubelet.start()
 os._exit(subprocess.call(sys.argv[2:]))

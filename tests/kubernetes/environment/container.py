@@ -45,7 +45,7 @@ class Container:
 
         write_cgroup(scratch / ".cgroup", spec["resources"].get("limits", {}))
         replace_file(scratch / ".message", b"", 0o666)
-        mounts = image.mounts() + image.bind(scratch / ".cgroup", "/sys/fs/cgroup")
+        mounts = image.mounts(spec["image"]) + image.bind(scratch / ".cgroup", "/sys/fs/cgroup")
         mounts += image.bind(scratch / ".message", spec["terminationMessagePath"], writable=True)
         mounts += [*image.bind(scratch / ".dns", "/.dns"), "--symlink", "/.dns/hosts", "/etc/hosts"]
         for mount in sorted(spec.get("volumeMounts", []), key=lambda mount: mount["mountPath"]):

@@ -6,12 +6,26 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from . import FOLDER, PACKAGING
+from . import FOLDER, PACKAGING, replace_file
 
 ROOT = FOLDER / "image"
 BASE_PACKAGES = "bash coreutils dash diffutils findutils grep gzip hostname libc-bin mawk openssl sed tar util-linux"
-# An image with this tag cannot be pulled. Every other image has the binary under test.
+# An image with this tag cannot be pulled.
 MISSING_TAG = "missing"
+# An image with this tag has the previous release. Every other image has the binary under test.
+PREVIOUS_TAG = "previous"
+FEATURES = (PACKAGING / "../../metadata/cluster/src/feature.rs").read_text()
+PREVIOUS_RELEASE = re.search(r'const PREVIOUS_RELEASE: &str = "(.*)"', FEATURES)[1]
+# It lacks the flag and the cluster features that release 0.5 lacks, but has the new routes and options.
+IMITATION = f"""#!/bin/bash
+set -euo pipefail
+case " $* " in
+  *" --check-options "*) echo "error: unexpected argument '--check-options' found" >&2 && exit 2 ;;
+  *" --version "*) current "$@" >/dev/null && echo "messina {PREVIOUS_RELEASE}.0 (imitated)" ;;
+  " --help ") current --help | grep --invert-match -e --check-options ;;
+  *) MESSINA_ERROR_INJECTIONS_AT_STARTUP='[{{name: suppress_features, value: data_format_6}}]' exec current "$@" ;;
+esac
+"""
 
 
 def instructions(name):
@@ -27,11 +41,18 @@ VARIABLES = {"PATH": "/usr/local/bin:/usr/bin:/bin", "HOME": WORKDIR} | dict(
 )
 
 
-def build(binary):
-    for folder in ("bin", "local"):
+def build(binary, previous):
+    """Without the binary of the previous release, the one under test imitates it."""
+    for folder in ("bin", "local", "previous"):
         (ROOT / folder).mkdir(parents=True)
     shutil.copy(binary, ROOT / "local/messina")
-    (ROOT / "local/cqlsh").symlink_to("messina")
+    if previous:
+        shutil.copy(previous, ROOT / "previous/messina")
+    else:
+        (ROOT / "previous/current").hardlink_to(ROOT / "local/messina")
+        replace_file(ROOT / "previous/messina", IMITATION.encode(), 0o755)
+    for folder in ("local", "previous"):
+        (ROOT / folder / "cqlsh").symlink_to("messina")
     added = re.search(r"--no-install-recommends ([^&]*)", instructions("RUN")[0])[1]
     files = subprocess.check_output(["dpkg", "--listfiles", *BASE_PACKAGES.split(), *added.split()], text=True)
     for name in {"sh", "awk", *re.findall(r"/bin/([^/\s]+)$", files, re.MULTILINE)}:
@@ -41,10 +62,11 @@ def build(binary):
     (ROOT / "passwd").write_text(f"messina:x:{USER}:{GROUP}::{WORKDIR}:/bin/sh\n")
 
 
-def mounts():
+def mounts(image):
     """Returns the arguments of bubblewrap that make the root file system."""
+    programs = ROOT / ("previous" if image.endswith(f":{PREVIOUS_TAG}") else "local")
     arguments = ["--proc", "/proc", "--dev", "/dev", "--perms", "1777", "--dir", "/tmp", "--dir", WORKDIR]
-    arguments += bind("/usr/bin", "/.base") + bind(ROOT / "bin", "/usr/bin") + bind(ROOT / "local", "/usr/local/bin")
+    arguments += bind("/usr/bin", "/.base") + bind(ROOT / "bin", "/usr/bin") + bind(programs, "/usr/local/bin")
     for path in ("/usr/lib", "/usr/lib64", "/etc/ssl/certs/ca-certificates.crt"):
         if Path(path).exists():
             arguments += bind(path, path)

@@ -29,6 +29,9 @@ initialize: true
 externalSeeds: []
 # This accepts fewer than three nodes, and the outage that each restart causes at a replication factor below 3.
 allowLowReplication: false
+# With true, the cluster does not finalize an upgrade to a new release of Messina, so that `helm rollback` can undo it.
+# `messina nodetool upgrade finalize` finalizes it in spite of this, and so does a later upgrade with false.
+holdUpgrade: false
 
 # A node runs one shard for each CPU of its limit, and sizes its caches by the memory limit. Requests default to the limits.
 resources:

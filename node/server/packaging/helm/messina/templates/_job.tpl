@@ -1,5 +1,6 @@
 {{/*
-It takes root, name (also of the script), hooks, wave (for Argo CD), args and env.
+It takes root, name (also of the script), hooks, wave (for Argo CD), args and env. With checksOptions, the Job also gets
+what a node reads its options from.
 The script is part of the Job, because a ConfigMap would still have its former content before an upgrade.
 */}}
 {{- define "messina.job" -}}
@@ -18,6 +19,7 @@ The script is part of the Job, because a ConfigMap would still have its former c
   "TIMEOUT_SECONDS" (int .Values.restart.timeoutSeconds)
   "SERVICE_ACCOUNT" "/etc/messina/service-account"
 -}}
+{{- $hasOptionsFile := and $job.checksOptions (include "messina.hasOptionsFile" .) -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -80,6 +82,12 @@ spec:
               value: {{ $value | quote }}
             {{- end }}
             {{- end }}
+            {{- if $job.checksOptions }}
+            {{- include "messina.nodeEnv" . | nindent 12 }}
+            {{- with include "messina.optionVariables" (list . (keys $env $job.env)) | trim }}
+            {{- nindent 12 . }}
+            {{- end }}
+            {{- end }}
           resources:
             {{- toYaml .Values.jobs.resources | nindent 12 }}
           volumeMounts:
@@ -87,6 +95,9 @@ spec:
             - {name: tls, mountPath: /etc/messina/tls, readOnly: true}
             - {name: api-token, mountPath: /etc/messina/api-token, readOnly: true}
             - {name: service-account, mountPath: /etc/messina/service-account, readOnly: true}
+            {{- with and $hasOptionsFile .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: tmp
           emptyDir: {}
@@ -104,6 +115,9 @@ spec:
             sources:
               - serviceAccountToken: {path: token}
               - configMap: {name: kube-root-ca.crt}
+        {{- with and $hasOptionsFile .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- end -}}
 {{- end -}}
 

@@ -70,3 +70,26 @@ backup_credentials_file: /etc/messina/backup/credentials
 {{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{/*
+It yields the entries of extraEnv that can be options, and those that an entry refers to. The others could disturb a Job's
+script. It takes the root context, and the names of the Job's own variables.
+*/}}
+{{- define "messina.optionVariables" -}}
+{{- $all := (first .).Values.extraEnv -}}
+{{- range $variable := deepCopy $all -}}
+{{- if and (or (regexMatch "^(MESSINA|CASSANDRA)_" .name) (contains (printf "$(%s)" .name) (toJson $all))) (not (has .name (last $))) }}
+{{- /* The Job has no container of that name. */}}
+{{- $_ := unset (dig "valueFrom" "resourceFieldRef" dict $variable) "containerName" }}
+- {{ toJson $variable }}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* It yields a text if the values name an options file, which is then likely to be on one of extraVolumes. */}}
+{{- define "messina.hasOptionsFile" -}}
+{{- if or .Values.options.options_file .Values.options.config -}}true{{- end -}}
+{{- range .Values.extraEnv -}}
+  {{- if has .name (list "MESSINA_OPTIONS_FILE" "MESSINA_CONFIG") -}}true{{- end -}}
+{{- end -}}
+{{- end -}}

@@ -34,6 +34,21 @@ securityContext:
     drop: [ALL]
 {{- end -}}
 
+{{/* The chart's options of a node need these variables. */}}
+{{- define "messina.nodeEnv" -}}
+- name: POD_NAME
+  valueFrom:
+    fieldRef: {fieldPath: metadata.name}
+- name: POD_IP
+  valueFrom:
+    fieldRef: {fieldPath: status.podIP}
+{{- /* Release 0.5 refuses this option as a flag, but only warns of the variable. */}}
+{{- if .Values.holdUpgrade }}
+- name: MESSINA_HOLD_UPGRADE
+  value: "true"
+{{- end }}
+{{- end -}}
+
 {{/* A certificate cannot name a pod's changing address, so nodetool verifies the CA alone. */}}
 {{- define "messina.nodetoolEnv" -}}
 - name: NODETOOL_SSL_CA

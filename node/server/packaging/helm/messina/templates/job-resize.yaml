@@ -1,2 +1,3 @@
 {{- $args := include "messina.args" (list . (first .Values.racks)) -}}
-{{ include "messina.job" (dict "root" . "name" "resize" "hooks" "pre-upgrade,pre-rollback" "wave" -1 "args" $args "env" dict) }}
+{{- $env := dict "NODE_MEMORY_LIMIT" (toJson .Values.resources.limits.memory | trimAll `"`) -}}
+{{ include "messina.job" (dict "root" . "name" "resize" "hooks" "pre-upgrade,pre-rollback" "wave" -1 "args" $args "env" $env "checksOptions" true) }}

@@ -60,12 +60,7 @@ spec:
           args:
             {{- include "messina.args" (list $ $rack) | trim | nindent 12 }}
           env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef: {fieldPath: metadata.name}
-            - name: POD_IP
-              valueFrom:
-                fieldRef: {fieldPath: status.podIP}
+            {{- include "messina.nodeEnv" $ | nindent 12 }}
             {{- include "messina.nodetoolEnv" $ | nindent 12 }}
             {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
