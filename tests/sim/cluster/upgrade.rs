@@ -218,6 +218,28 @@ fn a_node_that_went_back_blocks_finalization(#[case] back: usize, #[case] reason
 }
 
 #[test]
+fn confirmations_expire_while_the_node_waits_for_its_disk() {
+    run(1, async {
+        let (_network, members) = upgraded(&[Release::Holding; 2]).await;
+        // The second node gets the new table, and stalls on it, before the response to its read barrier.
+        members[0].inject("rpc_send_group0", Action::Delay(SECOND / 4));
+        members[1].inject("group0_persist_after", Action::Delay(8 * SECOND));
+        let (_, finalized) = tokio::join!(
+            members[0].request(All, "CREATE TABLE k.other (p int PRIMARY KEY)"),
+            async {
+                sleep(SECOND / 8).await;
+                members[1].node.shared.upgrade.finalize().await
+            },
+        );
+        let error = finalized.unwrap_err();
+        let is_late = matches!(&error, AdminError::Failed { why } if why.contains("commit log"));
+        assert!(is_late, "{error:?}");
+        members.iter().for_each(Member::end_injections);
+        assert_stays_unfinalized(&members).await;
+    });
+}
+
+#[test]
 fn a_node_whose_shards_do_not_respond_yet_confirms_nothing() {
     run(1, async {
         let (_network, mut members) = upgraded(&[Release::Current, Release::Previous]).await;

@@ -83,14 +83,14 @@ impl EffectRunner {
         let (store, env) = (self.store.clone(), self.env.clone());
         Box::pin(async move {
             let admitted = deadline.run(store.wait_for_capacity(bytes)).await;
-            Event::Rejected(
-                match (admitted, env.injections.pass(BEFORE_PERSIST).await) {
-                    (Ok(Ok(())), Ok(())) => return Event::CapacityAvailable,
-                    (Ok(Err(error)), _) => Rejection::LocalStore(error),
-                    (Err(_), _) => Rejection::CommitLogTimeout,
-                    (_, Err(injected)) => Rejection::Injected(injected),
-                },
-            )
+            // The timeout of a change counts ticks, and those stop while the task waits for its disk.
+            let in_time = admitted.ok().filter(|_| !deadline.has_passed());
+            Event::Rejected(match (in_time, env.injections.pass(BEFORE_PERSIST).await) {
+                (Some(Ok(())), Ok(())) => return Event::CapacityAvailable,
+                (Some(Err(error)), _) => Rejection::LocalStore(error),
+                (None, _) => Rejection::CommitLogTimeout,
+                (_, Err(injected)) => Rejection::Injected(injected),
+            })
         })
     }
 

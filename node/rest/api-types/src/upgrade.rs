@@ -20,7 +20,7 @@ pub struct UpgradeStatus {
 pub enum Downgrade {
     Possible,
     Impossible,
-    /// The node reaches no quorum of group 0, so the others may have finalized the upgrade without its knowledge.
+    /// A quorum of group 0, or a node that may have raised its data format, has not responded in time.
     Unknown,
 }
 

@@ -308,8 +308,12 @@ fn status_of(topology: &Topology, stages: &Stages, is_current: bool) -> UpgradeS
             *stage
         },
     });
+    // A leader of the previous release stores all features of a node that joins, and the node corrects its row only once it runs.
     let is_past = |(host, stage): (&HostId, &UpgradeStage)| {
-        has_raised(topology, *host) || *stage == UpgradeStage::LaterRelease
+        (confirms(*stage) && has_raised(topology, *host)) || *stage == UpgradeStage::LaterRelease
+    };
+    let may_be_past = |(host, stage): (&HostId, &UpgradeStage)| {
+        *stage == UpgradeStage::Unreachable && has_raised(topology, *host)
     };
     UpgradeStatus {
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -317,7 +321,7 @@ fn status_of(topology: &Topology, stages: &Stages, is_current: bool) -> UpgradeS
         is_finalized,
         downgrade: if is_finalized || stages.iter().any(is_past) {
             Downgrade::Impossible
-        } else if is_current {
+        } else if is_current && !stages.iter().any(may_be_past) {
             Downgrade::Possible
         } else {
             Downgrade::Unknown

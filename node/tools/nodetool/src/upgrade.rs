@@ -183,7 +183,7 @@ fn way_back(status: &UpgradeStatus) -> String {
             "The cluster cannot go back to release {release}, because a node has raised its data format."
         ),
         Downgrade::Unknown => format!(
-            "It is unknown whether the nodes can go back to release {release}, because this node reaches no Raft quorum."
+            "It is unknown whether the nodes can go back to release {release}, because this node could not confirm its state with the others in time."
         ),
     }
 }
@@ -225,8 +225,8 @@ fn before_finalization(status: &UpgradeStatus) -> Vec<String> {
     let (first, last) = match status.downgrade {
         Downgrade::Unknown => {
             return vec![
-                "The other nodes may have finalized the upgrade. Run `messina nodetool upgrade status` on one of them, \
-                 or here when a quorum is back."
+                "The other nodes may have finalized the upgrade. Start or remove any node that does not respond, \
+                 and repeat the command here or on another node."
                     .to_owned(),
             ];
         }

@@ -136,3 +136,14 @@ fn only_a_node_with_the_current_state_promises_a_way_back() {
     );
     assert_eq!(downgrade(&finalized, down, false), Downgrade::Impossible);
 }
+
+/// The node has joined under a leader of the previous release, or a recovery has lost the finalization that it had applied.
+#[test]
+fn a_row_alone_does_not_close_the_way_back() {
+    let topology = topology(&[], &[BEHIND, RAISED]);
+    let downgrade =
+        |second| status_of(&topology, &stages(&[UpgradeStage::Held, second]), true).downgrade;
+    assert_eq!(downgrade(UpgradeStage::EarlierRelease), Downgrade::Possible);
+    assert_eq!(downgrade(UpgradeStage::Unreachable), Downgrade::Unknown);
+    assert_eq!(downgrade(UpgradeStage::Held), Downgrade::Impossible);
+}

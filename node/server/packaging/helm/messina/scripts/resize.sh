@@ -36,6 +36,7 @@ upgrade_status() {
 # Fails if a node says that it cannot go back to the image's release. Takes the output of `messina --version`.
 check_downgrade() {
   local pod response verdict unsure=
+  : "${retry_until:=$((SECONDS + 10))}"
   for pod in $(pods_where '.running and .address'); do
     response=$(upgrade_status "$(pod_field "$pod" address)")
     # Release 0.5 lacks the route, and is no later than any image of this chart.
@@ -54,6 +55,12 @@ check_downgrade() {
       *) unsure+=" $pod" ;;
     esac
   done
+  # A network plugin can take a moment to admit this pod to the REST port.
+  if [[ $unsure ]] && ((SECONDS < retry_until)); then
+    sleep 2
+    check_downgrade "$1"
+    return
+  fi
   # This upgrade may be the one that repairs the cluster. The restart Job stops at the first pod that refuses its data.
   [[ -z $unsure ]] || echo "Whether the nodes' data suits $1 was not checked, because these pods could not tell:$unsure."
 }
