@@ -13,7 +13,7 @@ use node_cluster::ClusterFeature;
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Clock as _, Deadline, Files as _, SyncPoint};
-use node_rpc::simulation::SimNetwork;
+use node_rpc::simulation::{SimLink, SimNetwork};
 use node_storage::{SYNC_FORMAT, SYNC_FORMAT_NAME};
 use rstest::rstest;
 use tokio::time::sleep;
@@ -220,21 +220,26 @@ fn a_node_that_went_back_blocks_finalization(#[case] back: usize, #[case] reason
 #[test]
 fn confirmations_expire_while_the_node_waits_for_its_disk() {
     run(1, async {
-        let (_network, members) = upgraded(&[Release::Holding; 2]).await;
+        let (network, members) = upgraded(&[Release::Holding; 2]).await;
+        let host = |member: &Member| member.node.shared.published.load().local.host_id;
+        let confirmed = members.iter().map(host).collect();
         // The second node gets the new table, and stalls on it, before the response to its read barrier.
-        members[0].inject("rpc_send_group0", Action::Delay(SECOND / 4));
-        members[1].inject("group0_persist_after", Action::Delay(8 * SECOND));
+        let (is_cut, delay) = (false, SECOND / 2..SECOND * 51 / 100);
+        network.set_link(address(1), address(2), SimLink { is_cut, delay });
+        let (stall, once) = (Action::Delay(8 * SECOND), Times::Once { skip: 0 });
+        let shared = &members[1].node.shared;
+        let injections = &shared.env.injections;
+        let enabled = injections.enable("group0_keep_after", stall, once, Parameters::new());
+        enabled.unwrap();
         let (_, finalized) = tokio::join!(
             members[0].request(All, "CREATE TABLE k.other (p int PRIMARY KEY)"),
             async {
-                sleep(SECOND / 8).await;
-                members[1].node.shared.upgrade.finalize().await
+                sleep(SECOND / 4).await;
+                shared.group0.finalize_upgrade(confirmed, 5 * SECOND).await
             },
         );
-        let error = finalized.unwrap_err();
-        let is_late = matches!(&error, AdminError::Failed { why } if why.contains("commit log"));
-        assert!(is_late, "{error:?}");
-        members.iter().for_each(Member::end_injections);
+        let why = finalized.unwrap_err().to_string();
+        assert!(why.contains("local commit log"), "{why}");
         assert_stays_unfinalized(&members).await;
     });
 }
