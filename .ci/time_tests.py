@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 SLOWEST_TESTS = 20
+# As in tests/build.rs.
+BLACK_BOX_THREADS_MIN = 8
 PROGRAM = re.compile(r" +(?:Running (?:unittests )?(\S+) \(.*/(\w+)-\w+\)|(Doc-tests) (\w+))$")
 RESULT = re.compile(r"test (.+?)(?: - should panic)? \.\.\. (?:ok|FAILED|ignored)")
 # `--color always` wraps some words in these.
@@ -29,6 +31,8 @@ class Program:
     results: list[tuple[str, float]] = field(default_factory=list)
 
     def tests(self, threads: int) -> list[tuple[float, str]]:
+        if self.name.startswith("black_box "):
+            threads = max(len(os.sched_getaffinity(0)), BLACK_BOX_THREADS_MIN)
         ends = dict(self.results)
         starts = [self.start] * threads + [end for _, end in self.results]
         return [(ends[name] - start, f"{self.name}: {name}") for name, start in zip(sorted(ends), starts, strict=False)]

@@ -17,7 +17,7 @@ const TEST_FOLDER: &str = "debug";
 
 /// How the variables begin that cargo sets for a test. Build scripts such as that of `ring` watch
 /// them, so a build that inherited them would compile again what `cargo build` has compiled.
-const SET_FOR_TESTS: [&str; 3] = ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_EXE_"];
+const SET_FOR_TESTS: [&str; 4] = ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_EXE_", "OUT_DIR"];
 
 /// Returns the path in `NODE_BINARY`, or else builds the program once, with the test's profile.
 ///
