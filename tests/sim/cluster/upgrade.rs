@@ -223,7 +223,7 @@ fn confirmations_expire_while_the_node_waits_for_its_disk() {
         let (network, members) = upgraded(&[Release::Holding; 2]).await;
         let host = |member: &Member| member.node.shared.published.load().local.host_id;
         let confirmed = members.iter().map(host).collect();
-        // The second node gets the new table, and stalls on it, before the response to its read barrier.
+        // The second node gets the new column, and stalls on it, before the response to its read barrier.
         let (is_cut, delay) = (false, SECOND / 2..SECOND * 51 / 100);
         network.set_link(address(1), address(2), SimLink { is_cut, delay });
         let (stall, once) = (Action::Delay(8 * SECOND), Times::Once { skip: 0 });
@@ -232,7 +232,7 @@ fn confirmations_expire_while_the_node_waits_for_its_disk() {
         let enabled = injections.enable("group0_keep_after", stall, once, Parameters::new());
         enabled.unwrap();
         let (_, finalized) = tokio::join!(
-            members[0].request(All, "CREATE TABLE k.other (p int PRIMARY KEY)"),
+            members[0].request(All, "ALTER TABLE k.t ADD v int"),
             async {
                 sleep(SECOND / 4).await;
                 shared.group0.finalize_upgrade(confirmed, 5 * SECOND).await

@@ -96,6 +96,10 @@ impl Merge {
                 if *variable == current || variables.iter().all(|(other, _)| *other != current) {
                     self.set(spec, value, source);
                 }
+            } else if variable.contains("_HOLD") && variable.contains("UPG") {
+                // To ignore a misspelled hold would finalize an upgrade, which cannot be undone.
+                let hint = "unknown option; did you mean MESSINA_HOLD_UPGRADE?".to_owned();
+                self.problem(variable, value, source, hint);
             } else if !["OPTIONS_FILE", "CONFIG"]
                 .iter()
                 .any(|name| variable.ends_with(name))

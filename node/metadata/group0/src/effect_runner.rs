@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::SchemaChange;
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, PREVIOUS_RELEASE};
 use node_env::{Deadline, Env, InjectionPoint, Published};
 use node_local::{LocalFrame, LocalStore, LocalStoreError, SpaceAllocator, Storage};
 
@@ -48,6 +48,13 @@ pub type SchemaListener = Box<dyn Fn(&[SchemaChange])>;
 
 /// An event that an effect will cause.
 pub(crate) type PendingEvent = Pin<Box<dyn Future<Output = Event>>>;
+
+/// Tells the operator when the way back has closed.
+pub(crate) fn log_raised_format() {
+    tracing::info!(
+        "raised the data format; this node cannot go back to release {PREVIOUS_RELEASE}"
+    );
+}
 
 /// The resources used to carry out effects.
 pub(crate) struct EffectRunner {
@@ -121,6 +128,7 @@ impl EffectRunner {
                 tracing::warn!(%error, "failed to raise the data format, which the features of this release wait for; retrying");
                 tokio::time::sleep(FORMAT_RETRY).await;
             }
+            log_raised_format();
         })
     }
 

@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::effect_runner::{
-    AFTER_PERSIST, BEFORE_PERSIST, EffectRunner, PendingEvent, SchemaListener,
+    AFTER_PERSIST, BEFORE_PERSIST, EffectRunner, PendingEvent, SchemaListener, log_raised_format,
 };
 use crate::error::{FatalError, Group0Error, StartError, StopCause};
 use crate::event::{Effect, Event};
@@ -254,12 +254,14 @@ impl Group0Task {
     /// Raises the data format of a node without peers, unless it acts as the previous release.
     pub(crate) async fn raise_own_format(&self) {
         let (storage, feature) = (&self.runner.storage, ClusterFeature::FINALIZED);
-        if self.versions.features.contains(&feature.name())
-            && !storage.is_finalized()
-            && let Err(error) = storage.finalize().await
-        {
+        if !self.versions.features.contains(&feature.name()) || storage.is_finalized() {
+            return;
+        }
+        match storage.finalize().await {
+            Ok(()) if self.is_founder() => {}
+            Ok(()) => log_raised_format(),
             // That only delays the new features, which is no reason not to serve.
-            tracing::warn!(%error, "failed to raise the data format at startup");
+            Err(error) => tracing::warn!(%error, "failed to raise the data format at startup"),
         }
     }
 

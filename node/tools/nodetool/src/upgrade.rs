@@ -43,7 +43,7 @@ const STAGES: [(UpgradeStage, &str); 7] = [
 const OBSTACLES: [(UpgradeStage, &str); 3] = [
     (
         UpgradeStage::Unreachable,
-        "Start or remove the nodes that do not respond.",
+        "Start the nodes that do not respond, or remove those that are lost for good.",
     ),
     (
         UpgradeStage::JoiningOrLeaving,
@@ -225,7 +225,7 @@ fn before_finalization(status: &UpgradeStatus) -> Vec<String> {
     let (first, last) = match status.downgrade {
         Downgrade::Unknown => {
             return vec![
-                "The other nodes may have finalized the upgrade. Start or remove any node that does not respond, \
+                "The other nodes may have finalized the upgrade. Start any node that does not respond, \
                  and repeat the command here or on another node."
                     .to_owned(),
             ];

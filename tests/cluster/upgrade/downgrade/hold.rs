@@ -60,6 +60,8 @@ async fn a_node_without_a_hold_is_finalized_when_it_begins_to_serve() {
     cluster.assert_formats(true);
     assert_feature(&cluster.nodes[0], true).await;
     cluster.until_finalized().await;
+    let log = cluster.nodes[0].log();
+    assert_eq!(log.matches("this node cannot go back").count(), 1, "{log}");
     cluster.assert_previous_release_refuses().await;
 }
 

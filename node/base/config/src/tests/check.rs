@@ -27,6 +27,8 @@ fn a_check_has_the_options_and_warnings_of_a_start(#[case] flags: &[&str]) {
 #[case::name_in_the_file("no_such_option: 1", &[], &[])]
 #[case::value_in_the_file("smp: many", &[], &[])]
 #[case::variable("", &[("MESSINA_HOLD_UPGRADE", "perhaps")], &[])]
+#[case::misspelled_hold("", &[("MESSINA_HOLD_UPGRAD", "true")], &[])]
+#[case::hold_in_another_order("", &[("MESSINA_UPGRADE_HOLD", "true")], &[])]
 #[case::flag("", &[], &["--backend", "paper"])]
 #[case::contradiction("", &[], &["--api-port", "9042"])]
 #[case::missing_file("", &[], &["--options-file", "missing.yaml"])]
