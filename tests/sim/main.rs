@@ -72,10 +72,6 @@ use tracing_subscriber::prelude::*;
 use scenario::{ScenarioConfig, run_scenario};
 use world::Coverage;
 
-/// The allocator of the C library takes a tenth of the time of these tests.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Seeds of the crash scenarios in a long test.
 const SEEDS: u64 = 50;
 
