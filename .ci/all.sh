@@ -52,7 +52,8 @@ build_shipping_program() {
 # What the test features could hide. The other suites would overload an unoptimised node.
 shipping_program() {
   [[ -z $release ]] || "$shipping/schema-dsl" breaking --frozen --against "$release" system-tables/tables
-  NODE_BINARY=$shipping/messina cargo test --package messina-tests --test black-box -- golden:: cluster::version::
+  # These tests keep their nodes busy, so more of them at a time would only slow each request down.
+  NODE_BINARY=$shipping/messina cargo test --package messina-tests --test black-box -- --test-threads "$(nproc)" golden:: cluster::version::
 }
 
 # Fails on links that lead nowhere. With the examples, dependencies have the features that clippy has checked them with.

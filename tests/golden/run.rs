@@ -3,16 +3,19 @@
 use std::collections::BTreeMap;
 use std::mem::replace;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use cql_protocol::{
     BatchKind, Consistency, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters,
     OutgoingValues, OwnedColumn, OwnedPrepared, ResultBody, StatementSource,
 };
 use cql_types::Bound;
+use messina_tests::HANG_TIMEOUT;
 use messina_tests::client::{ClientError, Connection, QueryResponse, SUPERUSER};
 use messina_tests::literal::Literals;
 use messina_tests::node::Node;
 use messina_tests::render::{Outcome, render};
+use tokio::time::{Instant, sleep};
 
 use crate::golden::script::{Action, Request, Script, Step};
 
@@ -31,6 +34,11 @@ pub(crate) async fn log_in(
         .await?
         .log_in(role, password)
         .await
+}
+
+/// Whether a line of an answer says that a view or an index is not built yet. Only CREATE and reads say so.
+fn reports_build(line: &str) -> bool {
+    line.contains("is still being built") || line.contains("cannot be read until it is built")
 }
 
 /// How statements are asked. The answers are the same.
@@ -125,11 +133,21 @@ impl<'n> Runner<'n> {
         } else {
             "BEGIN BATCH"
         });
-        let outcome = match self.request(&text).await {
-            Ok(outcome) => outcome,
-            Err(mistake) => return vec![format!("mistake in the script: {mistake}")],
-        };
-        render(&outcome, &self.keyspace)
+        // CREATE waits only a moment for a build, and the scripts have the answers that follow it.
+        let started = Instant::now();
+        loop {
+            let mut lines = match self.request(&text).await {
+                Ok(outcome) => render(&outcome, &self.keyspace),
+                Err(mistake) => return vec![format!("mistake in the script: {mistake}")],
+            };
+            if text.contains("CREATE ") {
+                lines.retain(|line| !reports_build(line));
+            }
+            if !lines.iter().any(|line| reports_build(line)) || started.elapsed() > HANG_TIMEOUT {
+                return lines;
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
     }
 
     async fn change_to(&mut self, role: &str) -> Result<(), ClientError> {
