@@ -94,7 +94,8 @@
 //! - **C36 operands**: the value of a key is the merge, from old to new, of its last put and the operands after it, or of the
 //!   operands after its last delete. Every read gives that one value, and `supersedes` only saves it work.
 //! - **C37 operands and damage**: an operand does not make a lost key readable, as a put does. `survivors` merges the versions
-//!   that are left, and `get_since_loss` those that are newer than the loss, also after compactions.
+//!   that are left, and `get_since_loss` those that are newer than the loss, also after compactions. A key that
+//!   `may_have_lost` rules out is read as ever.
 //! - **C38 partial values**: a compaction shows `visit_partial` the merge of its inputs, once for each key. `Replace` and `Remove`
 //!   act on that merge alone: what it hid stays hidden, and the other versions stay. `OtherVersions` misses none of them.
 //! - **C39 properties**: the collector sees each entry of an SSTable, and its result is kept across a reopen. `visit_sstables`

@@ -367,6 +367,13 @@ pub trait Snapshot: Send + Sync {
         Ok(None)
     }
 
+    /// Whether a lost block may have had a version of `key`, also if a newer put hides that (C37). It does not touch the disk.
+    ///
+    /// `None`, the default, if the engine knows no more than the ranges of [`Damage::lost`]. That does not depend on the key.
+    fn may_have_lost(&self, _key: &[u8]) -> Option<bool> {
+        None
+    }
+
     /// Shows `visitor` each SSTable that may have a key in `start..end`, without reading the disk (C39).
     ///
     /// Returns `false`, the default, if the engine keeps no properties.

@@ -1,5 +1,7 @@
 //! Table properties: the owner's summary of each SSTable, which the engine keeps in memory and cannot interpret (C39).
 
+use std::ops::Range;
+
 /// The most bytes that the properties of one SSTable may have.
 pub const MAX_PROPERTIES_BYTES: usize = 4096;
 
@@ -9,6 +11,12 @@ pub const MAX_PROPERTIES_BYTES: usize = 4096;
 pub trait PropertyHooks: Send + Sync {
     /// An ingest or a compaction begins an SSTable.
     fn collector(&self) -> Box<dyn PropertyCollector>;
+
+    /// Ascending, disjoint ranges outside of which an SSTable has no key. If a block of it is damaged, only keys in them
+    /// count as lost. `None`, the default, rules out nothing.
+    fn key_ranges(&self, _sstable: Sstable<'_>) -> Option<Vec<Range<Vec<u8>>>> {
+        None
+    }
 
     /// The time window of an SSTable in a range that has [`CompactionStrategy::TimeWindow`](crate::CompactionStrategy).
     /// Later windows have higher numbers.

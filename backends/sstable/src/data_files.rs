@@ -38,10 +38,15 @@ impl DataFiles {
         }
     }
 
-    /// Makes the one handle of a file, and keeps new files from getting its number.
-    pub(crate) fn handle(&self, number: u64) -> Arc<TableFile> {
+    /// Keeps new files from getting a number.
+    pub(crate) fn reserve(&self, number: u64) {
         self.next_number
             .fetch_max(number.saturating_add(1), Ordering::Relaxed);
+    }
+
+    /// Makes the one handle of a file, and reserves its number.
+    pub(crate) fn handle(&self, number: u64) -> Arc<TableFile> {
+        self.reserve(number);
         TableFile::new(
             &self.cache,
             number,

@@ -140,7 +140,7 @@ impl Engine for SstableEngine {
             let parts = parts.map(|(start, end)| Loss {
                 start: Bytes::copy_from_slice(start),
                 end: Bytes::copy_from_slice(end),
-                ..*loss
+                ..loss.clone()
             });
             parts.collect()
         };

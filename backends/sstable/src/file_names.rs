@@ -20,7 +20,15 @@ pub(crate) fn damaged(number: u64) -> String {
 
 /// The number of a file of SSTables, if `name` is exactly the name of one.
 pub(crate) fn parse_data(name: &str) -> Option<u64> {
-    let digits = name.strip_suffix(".sst")?;
+    parse_number(name.strip_suffix(".sst")?)
+}
+
+/// The same for a damaged file.
+pub(crate) fn parse_damaged(name: &str) -> Option<u64> {
+    parse_number(name.strip_suffix(".damaged")?)
+}
+
+fn parse_number(digits: &str) -> Option<u64> {
     let is_padded = digits.len() == 8 || (digits.len() > 8 && !digits.starts_with('0'));
     let is_number = digits.len() <= 18 && digits.bytes().all(|byte| byte.is_ascii_digit());
     (is_padded && is_number).then(|| digits.parse().ok())?

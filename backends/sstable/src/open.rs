@@ -16,7 +16,7 @@ use crate::table::TableCache;
 use crate::version::Version;
 use crate::view::{Context, View};
 
-/// Reads the manifest and the names in the directory, and no other file.
+/// Reads the manifest and the names in the directory, and no other file unless keys are lost.
 pub(crate) fn open(
     file_system: &Arc<dyn FileSystem>,
     sizes: Sizes,
@@ -59,7 +59,7 @@ pub(crate) fn open(
         file_system.remove(&directory.join(NEW_MANIFEST)).ok();
     }
     let view = View {
-        version: Arc::new(version),
+        version: Arc::new(crate::salvage::with_filters(version, &files, &names)),
         context: Context::new(hooks.clone(), lock),
     };
     let state = State::new(hooks, sizes, files, manifest, view);

@@ -62,7 +62,8 @@ pub(crate) fn get(
     mut kept: Kept<'_>,
 ) -> Result<Option<Bytes>, Error> {
     let losses = view.version.losses().iter();
-    let losses = losses.filter(|loss| on_loss != OnLoss::Skip && loss.contains(key));
+    let extractor = view.context.hooks.extractor;
+    let losses = losses.filter(|loss| on_loss != OnLoss::Skip && loss.may_have(key, extractor));
     let loss = losses.max_by_key(|loss| loss.run);
     let is_readable = |run: RunId| loss.is_none_or(|loss| run > loss.run);
     let runs = view.version.group_of(key).runs.iter();
@@ -76,7 +77,7 @@ pub(crate) fn get(
     let mut is_new = false;
     let must_reach_a_put = loss.is_some() && on_loss == OnLoss::Fail;
     while let Some((run, sstable)) = sstables.next() {
-        let lookup = lookup.get_or_insert_with(|| Lookup::new(key, view.context.hooks.extractor));
+        let lookup = lookup.get_or_insert_with(|| Lookup::new(key, extractor));
         if let (Some(value), Some(operator)) = (&value, &view.context.hooks.merge)
             && !must_reach_a_put
         {

@@ -1,10 +1,15 @@
 //! Damaged SSTables (C31): what can be read of them is rewritten, and the rest is recorded as lost.
 //!
+//! A loss covers only what the damaged bytes could have held: the keys between two separators, less
+//! those that the SSTable's properties and filter rule out.
+//!
 //! A loss has the age of the damaged run, and no merge crosses it. So a read can always tell the
 //! versions that are newer than the loss from the older ones (C37). The lost keys get a compaction
 //! group of their own, so that the others are compacted as before.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,14 +17,19 @@ use backend::{Error, Progress};
 use bytes::Bytes;
 
 use crate::compaction::claims::{Area, Claim};
+use crate::data_files::DataFiles;
 use crate::file_names;
+use crate::key_range::successor;
 use crate::output::Output;
 use crate::state::State;
-use crate::table::{Kind, Purpose, Salvaged};
-use crate::version::{Loss, RunId, Version, VirtualSstable};
+use crate::table::{Kind, LossFilter, Purpose, Salvaged, Table, TableFile};
+use crate::version::{Edit, Loss, RunId, Version, VirtualSstable};
 
 /// Beyond this many losses in one SSTable, the last one grows instead.
 const LOSSES_MAX: usize = 256;
+
+/// The losses of one SSTable get at most this many compaction groups.
+const GROUPS_MAX: usize = 16;
 
 /// The living SSTables in which a read has met damage, with their runs.
 pub(crate) fn damaged(state: &State, version: &Version) -> Vec<(RunId, VirtualSstable)> {
@@ -53,15 +63,18 @@ pub(crate) fn salvage(
 ) -> Result<Progress, Error> {
     let mut output = Output::new(state, Purpose::Compaction);
     let add = |key: &[u8], kind, value: &[u8]| output.add(key, kind, value);
-    let losses = read_entries(claim, run, &sstable, add)?;
+    let mut losses = read_entries(state, claim, run, &sstable, add)?;
     let sstables = output.finish()?;
     let (keys, sequence) = (sstable.range(), sstable.sequence);
     if !losses.is_empty() {
         let kept = keep_file(state, &sstable)?;
-        confirm(claim, run, &sstable, &losses).inspect_err(|_| {
+        confirm(state, claim, run, &sstable, &losses).inspect_err(|_| {
             // If this fails, the file merely stays until the operator removes it.
             kept.and_then(|path| state.files.file_system.remove(&path).ok());
         })?;
+    }
+    for loss in &mut losses {
+        add_filter(loss, &sstable.physical.table);
     }
     drop(sstable);
     state.install(|change| {
@@ -73,10 +86,12 @@ pub(crate) fn salvage(
                 change.add(run, &sstable.clone().with_sequence(sequence));
             }
             change.set_losses([change.version().losses(), &losses].concat());
-            if let (Some(first), Some(last)) = (losses.first(), losses.last()) {
-                change.split(&first.start);
-                change.split(&last.end);
-                change.touch(&first.start);
+            for group in losses.chunks(losses.len().div_ceil(GROUPS_MAX).max(1)) {
+                if let (Some(first), Some(last)) = (group.first(), group.last()) {
+                    change.split(&first.start);
+                    change.split(&last.end);
+                    change.touch(&first.start);
+                }
             }
         }
         Ok(Progress::Worked {
@@ -84,6 +99,37 @@ pub(crate) fn salvage(
             written_bytes,
         })
     })
+}
+
+fn add_filter(loss: &mut Loss, table: &Table) {
+    loss.filter = LossFilter::read(table, &loss.start, &loss.end).map(Arc::new);
+}
+
+/// Gives the losses of a manifest their filters. One whose damaged file is gone covers its whole range.
+pub(crate) fn with_filters(mut version: Version, files: &DataFiles, names: &[String]) -> Version {
+    // With the number of a damaged file, another file would lend its filters to that one's losses.
+    let kept = names.iter().filter_map(|it| file_names::parse_damaged(it));
+    let lost = version.losses().iter().map(|loss| loss.file);
+    kept.chain(lost).for_each(|number| files.reserve(number));
+    let (mut losses, mut tables) = (version.losses().to_vec(), BTreeMap::new());
+    for loss in &mut losses {
+        let tables = tables.entry(loss.file).or_insert_with(|| {
+            let path = files.directory.join(file_names::damaged(loss.file));
+            let bytes = files.file_system.open(&path).and_then(|file| file.size());
+            let file = TableFile::new(&files.cache, loss.file, path);
+            Table::list_by_footers(&file, bytes.unwrap_or(0))
+        });
+        let has_it = |table: &&Arc<Table>| {
+            let descriptor = table.descriptor();
+            descriptor.first_key <= loss.start && loss.end <= successor(&descriptor.last_key)
+        };
+        if let Some(table) = tables.iter().find(has_it) {
+            add_filter(loss, table);
+        }
+    }
+    let applied = version.apply(Edit::Losses(losses.into()));
+    assert!(applied.is_ok(), "the version has had these losses before");
+    version
 }
 
 /// Ends all losses, and removes the file that has asked for it, so that later ones are reported.
@@ -122,12 +168,13 @@ fn keep_file(state: &State, sstable: &VirtualSstable) -> Result<Option<PathBuf>,
 /// Reads the SSTable again, now that a sync has shown the disk to work. Otherwise an outage of the
 /// disk that ends before the install would cost every key that was read during it.
 fn confirm(
+    state: &State,
     claim: &Claim<'_>,
     run: RunId,
     sstable: &VirtualSstable,
     losses: &[Loss],
 ) -> Result<(), Error> {
-    let again = read_entries(claim, run, sstable, |_, _, _| Ok(()))?;
+    let again = read_entries(state, claim, run, sstable, |_, _, _| Ok(()))?;
     let is_still_lost = |loss: &Loss| {
         again
             .iter()
@@ -143,12 +190,16 @@ fn confirm(
 
 /// Shows `visit` the entries that can be read now, and returns the losses in key order.
 fn read_entries(
+    state: &State,
     claim: &Claim<'_>,
     run: RunId,
     sstable: &VirtualSstable,
     mut visit: impl FnMut(&[u8], Kind, &[u8]) -> Result<(), Error>,
 ) -> Result<Vec<Loss>, Error> {
-    let mut losses: Vec<Loss> = Vec::new();
+    let hooks = state.hooks.properties.as_ref();
+    let stored = hooks.and_then(|hooks| hooks.key_ranges(sstable.summary()));
+    let all = || Vec::from([sstable.start.to_vec()..sstable.end.to_vec()]);
+    let (stored, mut losses) = (stored.unwrap_or_else(all), Vec::new());
     let mut entries = sstable
         .physical
         .table
@@ -160,23 +211,31 @@ fn read_entries(
             Salvaged::Entry { key, .. } if *key < *sstable.start => {}
             Salvaged::Entry { key, kind, value } => visit(key, kind, value)?,
             Salvaged::Lost { keys, .. } => {
-                let start = Bytes::from(keys.start).max(sstable.start.clone());
-                let end = Bytes::from(keys.end).min(sstable.end.clone());
-                let (is_full, file) = (losses.len() >= LOSSES_MAX, sstable.physical.file.number);
-                match losses.last_mut() {
-                    _ if start >= end => {}
-                    Some(last) if is_full || start <= last.end => {
-                        last.end = end.max(last.end.clone())
-                    }
-                    Some(_) | None => losses.push(Loss {
-                        start,
-                        end,
+                for Range { start, end } in &stored {
+                    let start = Bytes::copy_from_slice(start.max(&keys.start));
+                    let end = Bytes::copy_from_slice(end.min(&keys.end));
+                    let loss = Loss {
+                        start: start.max(sstable.start.clone()),
+                        end: end.min(sstable.end.clone()),
                         run,
-                        file,
-                    }),
+                        file: sstable.physical.file.number,
+                        filter: None,
+                    };
+                    append(&mut losses, loss);
                 }
             }
         }
     }
     Ok(losses)
+}
+
+fn append(losses: &mut Vec<Loss>, loss: Loss) {
+    let is_full = losses.len() >= LOSSES_MAX;
+    match losses.last_mut() {
+        _ if loss.start >= loss.end => {}
+        Some(last) if is_full || loss.start <= last.end => {
+            last.end = loss.end.max(last.end.clone());
+        }
+        Some(_) | None => losses.push(loss),
+    }
 }

@@ -50,8 +50,8 @@ impl MergingScan {
         options: ReadOptions,
         recent: Option<Arc<RecentBlocks>>,
     ) -> Self {
-        let losses = view.0.version.losses();
-        let loss = (on_loss == OnLoss::Fail).then(|| bounds.stop_at_first(losses));
+        let (losses, extractor) = (view.0.version.losses(), view.0.context.hooks.extractor);
+        let loss = (on_loss == OnLoss::Fail).then(|| bounds.stop_at_first(losses, extractor));
         Self {
             loss: loss.flatten().map(|loss| loss.error()),
             is_done: bounds.is_empty(),

@@ -146,6 +146,12 @@ impl Snapshot for ViewSnapshot {
         self.read(key, OnLoss::Stop)
     }
 
+    fn may_have_lost(&self, key: &[u8]) -> Option<bool> {
+        let View { version, context } = &self.view().ok()?.0;
+        let mut losses = version.losses().iter();
+        Some(losses.any(|loss| loss.may_have(key, context.hooks.extractor)))
+    }
+
     fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
         let Ok(view) = self.view() else {
             return false;

@@ -357,6 +357,10 @@ impl Snapshot for FaultInjectingEngine<Arc<dyn Snapshot>> {
         self.fault_plan.call(|| self.inner.get_since_loss(key))
     }
 
+    fn may_have_lost(&self, key: &[u8]) -> Option<bool> {
+        self.inner.may_have_lost(key)
+    }
+
     fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
         self.inner.visit_sstables(start, end, visitor)
     }

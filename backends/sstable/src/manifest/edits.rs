@@ -149,6 +149,7 @@ impl<'a> Replay<'a> {
                         end: take_key(input)?,
                         run: take_number(input)?,
                         file: take_number(input)?,
+                        filter: None,
                     });
                 }
                 Edit::Losses(losses.into())

@@ -74,6 +74,7 @@ fn run(steps: &[(u8, u8, u8)]) -> (Version, Vec<u8>) {
                 end: vec![high].into(),
                 run: 1,
                 file: 1,
+                filter: None,
             }))),
         }
         let edits;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use backend::{Direction, PrefixExtractor};
 use smallvec::SmallVec;
 
+use crate::table::Lookup;
 use crate::version::{Group, Loss, Version};
 
 type Key = SmallVec<[u8; 64]>;
@@ -68,16 +69,31 @@ impl Bounds {
     }
 
     /// Cuts the bounds short at the first lost keys that the scan would come to.
-    pub(super) fn stop_at_first<'a>(&mut self, losses: &'a [Loss]) -> Option<&'a Loss> {
-        let touched = losses.iter().filter(|loss| {
-            !self.is_empty() && self.ends_after(&loss.start) && *self.start < *loss.end
-        });
+    pub(super) fn stop_at_first<'a>(
+        &mut self,
+        losses: &'a [Loss],
+        extractor: Option<PrefixExtractor>,
+    ) -> Option<&'a Loss> {
+        let touched = losses.iter().filter(|loss| self.meets(loss, extractor));
         match self.direction {
             Direction::Forward => (touched.min_by_key(|loss| &loss.start))
                 .inspect(|loss| self.end = Some(Key::from_slice(&loss.start))),
             Direction::Reverse => (touched.max_by_key(|loss| &loss.end))
                 .inspect(|loss| self.start = Key::from_slice(&loss.end)),
         }
+    }
+
+    /// Whether a lost key may lie within the bounds.
+    fn meets(&self, loss: &Loss, extractor: Option<PrefixExtractor>) -> bool {
+        if self.is_empty() || !self.ends_after(&loss.start) || *loss.end <= *self.start {
+            return false;
+        }
+        let (Some(filter), Some(end)) = (&loss.filter, self.end()) else {
+            return true;
+        };
+        let (first, last) = (self.start().max(&loss.start), end.min(&loss.end));
+        !extractor.is_some_and(|extractor| self.is_within_one_prefix(extractor))
+            || filter.may_contain_prefix(&Lookup::new(&self.start, extractor), first, last)
     }
 
     /// The group that the scan comes to after `last`, or at first.

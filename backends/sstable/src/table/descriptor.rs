@@ -15,6 +15,8 @@ const VERSION: u8 = 1;
 /// The version of a trailer that begins with a key header.
 const ENCRYPTED_TRAILER_VERSION: u8 = 2;
 const MAGIC: &[u8; 8] = b"MSNASSTB";
+/// The length of a trailer without a key header.
+pub(super) const TRAILER_BYTES: usize = 5 + MAGIC.len();
 
 const LAST_RUN: u8 = 1;
 const HAS_EXTRACTOR: u8 = 2;
@@ -208,6 +210,18 @@ impl Descriptor {
         trailer.push(version);
         trailer.extend_from_slice(MAGIC);
         trailer
+    }
+
+    /// The key header and the length of the footer's frame, from the last bytes of an SSTable.
+    pub(super) fn parse_trailer(tail: &[u8]) -> Option<(Option<KeyHeader>, u64)> {
+        let (version, rest) = tail.strip_suffix(MAGIC)?.split_last()?;
+        let (rest, length) = rest.split_last_chunk()?;
+        let key = match *version {
+            VERSION => None,
+            ENCRYPTED_TRAILER_VERSION => Some(KeyHeader::from_bytes(rest.last_chunk()?)),
+            _ => return None,
+        };
+        Some((key, u32::from_le_bytes(*length).into()))
     }
 }
 

@@ -3,11 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
+use backend::PrefixExtractor;
 use bytes::Bytes;
 
 use crate::block::input::compare;
 use crate::key_range::{KeyRange, successor};
-use crate::table::{Table, TableFile};
+use crate::table::{Lookup, LossFilter, Table, TableFile};
 
 /// Orders the sorted runs of a group: a newer run has a higher one.
 ///
@@ -203,11 +204,19 @@ pub(crate) struct Loss {
     pub(crate) run: RunId,
     /// The number of the damaged file.
     pub(crate) file: u64,
+    /// The manifest lacks it, so a start reads it from the damaged file if that is still there.
+    pub(crate) filter: Option<Arc<LossFilter>>,
 }
 
 impl Loss {
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         *self.start <= *key && *key < *self.end
+    }
+
+    /// Whether the lost bytes may have had a version of a key.
+    pub(crate) fn may_have(&self, key: &[u8], extractor: Option<PrefixExtractor>) -> bool {
+        let passes = |filter: &LossFilter| filter.may_contain(&Lookup::new(key, extractor));
+        self.contains(key) && self.filter.as_deref().is_none_or(passes)
     }
 
     /// The error of a read of its keys.

@@ -32,6 +32,8 @@ enum Fact {
     Assigned,
     /// The space has them, and may purge them. Only such tokens have the facts below.
     Purged,
+    /// Another replica could restore them.
+    Replicated,
     /// No other replica could restore them.
     Unreplicated,
     /// They have one replica and no transition, so no repair concerns them.
@@ -186,7 +188,8 @@ impl SpaceFacts {
         let mut options = SpaceOptions {
             dropped: dropped.map(|one| (one.number, one.dropped_at)).collect(),
             paxos_settled_before: self.paxos_settled_before(space).min(map.ballot_floor()),
-            is_replicated: !self.holds(space, Fact::Unreplicated),
+            is_replicated: self.holds(space, Fact::Replicated)
+                || !self.holds(space, Fact::Unreplicated),
             is_append_only: table.is_cdc_log(),
             ..SpaceOptions::with_grace(gc.grace_s(table.options.gc_grace_seconds))
         };
@@ -229,8 +232,12 @@ fn facts(tablet: &Tablet, times: RepairTimes) -> impl Iterator<Item = Fact> + us
         Fact::Repaired(times.repaired)
     };
     let paxos = Fact::PaxosSettled(times.paxos_settled_before.unwrap_or(WriteTime::MIN));
-    let unreplicated = (tablet.replicas.len() < 2).then_some(Fact::Unreplicated);
-    [repair, paxos].into_iter().chain(unreplicated)
+    let replicas = if tablet.replicas.len() < 2 {
+        Fact::Unreplicated
+    } else {
+        Fact::Replicated
+    };
+    [repair, paxos, replicas].into_iter()
 }
 
 /// The tokens that two lists do not assign alike. A range that is only cut keeps its other tokens.
@@ -319,7 +326,9 @@ mod tests {
         let own = places.iter().filter(|one| one.space == space);
         let own = own.filter(|one| !one.is_pending);
         let tablets = own.flat_map(|one| map.overlapping(one.first, one.last));
+        let mut is_any_replicated = false;
         for tablet in tablets.filter(|tablet| tablet.storage_on(HOST).is_some()) {
+            is_any_replicated |= tablet.replicas.len() > 1;
             let times = map.repair_times(tablet.last_token);
             let settled = times.paxos_settled_before.unwrap_or(WriteTime::MIN);
             options.paxos_settled_before = options.paxos_settled_before.min(settled);
@@ -329,6 +338,7 @@ mod tests {
                 (options.is_replicated, options.gc_grace_s) = (false, grace_s);
             }
         }
+        options.is_replicated |= is_any_replicated;
         options
     }
 

@@ -43,6 +43,12 @@ fn piece_key(cut: &[u8], piece: u32) -> Vec<u8> {
     }
 }
 
+/// The inverse of [`piece_key`].
+fn piece_number(key: &[u8]) -> u32 {
+    let number = key.get(CUT_KEY_BYTES..).and_then(|it| it.try_into().ok());
+    number.map_or(0, u32::from_be_bytes)
+}
+
 /// The entries of a piece: rest of the key, value; sorted.
 fn decode_list(value: &Bytes) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
     let corrupt = || StorageError::corrupt("a list of entries with long keys");
@@ -89,7 +95,7 @@ impl Reader {
         Self { snapshot }
     }
 
-    /// For merges: where damage has taken the older version of a row, there is none, and the newer one is kept all the same.
+    /// Reads all that is left, also what a lost block may have superseded. So no row that it returns may be written or sent.
     pub fn for_flush(engine: &dyn Engine) -> Self {
         Self {
             snapshot: engine.survivors(),
@@ -106,15 +112,7 @@ impl Reader {
         }
     }
 
-    /// Whether a damaged block may have had the newest version of a key.
-    pub fn is_lost(&self, key: &[u8]) -> bool {
-        matches!(
-            self.get(key),
-            Err(StorageError::Engine(backend::Error::Lost { .. }))
-        )
-    }
-
-    /// For a key that [is lost](Self::is_lost): the merge of the operands that are newer than the loss.
+    /// For a key whose newest version may be lost: the merge of the operands that are newer than the loss.
     ///
     /// A long key has no operands, so it gives `None`.
     pub fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
@@ -175,6 +173,17 @@ impl Reader {
                 found => found,
             },
         )
+    }
+
+    /// The first piece from a number on. Only a lost block leaves a gap.
+    fn piece_from(&self, cut: &[u8], number: u32) -> Result<Option<(u32, Bytes)>, StorageError> {
+        if let Some(piece) = self.piece(cut, number)? {
+            return Ok(Some((number, piece)));
+        }
+        let (start, end) = (piece_key(cut, number), piece_key(cut, u32::MAX));
+        let (start, end) = (Bound::Excluded(&*start), Bound::Excluded(&*end));
+        let next = catch_panic(|| self.snapshot.scan(start, end, Direction::Forward)?.next())?;
+        Ok(next.map(|(key, piece)| (piece_number(&key), piece)))
     }
 
     /// The last piece that begins at or before an entry, or the first one; `None` if there is no list.
@@ -355,8 +364,10 @@ struct OpenList {
     cut: Vec<u8>,
     /// Older entries of the piece that was read last, which are not written yet.
     older: VecDeque<(Bytes, Bytes)>,
-    /// Older pieces read so far.
+    /// The number behind that of the last older piece that was read.
     read: u32,
+    /// At least so many pieces are stored, also if the reader hides them.
+    stored: u32,
     /// New pieces written so far.
     written: u32,
     /// The piece that is being filled, but for its count.
@@ -370,6 +381,7 @@ impl OpenList {
             cut: cut.to_vec(),
             older: VecDeque::new(),
             read: 0,
+            stored: 0,
             written: 0,
             piece: vec![CUT_LIST, 0, 0, 0, 0],
             entries: 0,
@@ -379,11 +391,11 @@ impl OpenList {
     /// The older entry that comes next.
     fn next_older(&mut self, reader: &Reader) -> Result<Option<&(Bytes, Bytes)>, StorageError> {
         while self.older.is_empty() {
-            let Some(piece) = reader.piece(&self.cut, self.read)? else {
+            let Some((number, piece)) = reader.piece_from(&self.cut, self.read)? else {
                 return Ok(None);
             };
             self.older = decode_list(&piece)?.into();
-            self.read += 1;
+            self.read = number + 1;
         }
         Ok(self.older.front())
     }
@@ -465,11 +477,25 @@ impl Writer {
         Ok(self.ingest.finish()?)
     }
 
-    fn change(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
-        let (cut, rest) = key.split_at(CUT_KEY_BYTES);
+    /// Writes the list that has a piece again, without gaps, and without that piece if the reader hides it. Keys must ascend.
+    pub fn rewrite_list(&mut self, piece: &[u8]) -> Result<(), StorageError> {
+        let (cut, _) = piece.split_at(CUT_KEY_BYTES);
+        self.close_other_list(cut)?;
+        let open = self.open.get_or_insert_with(|| OpenList::new(cut));
+        open.stored = open.stored.max(piece_number(piece).saturating_add(1));
+        Ok(())
+    }
+
+    fn close_other_list(&mut self, cut: &[u8]) -> Result<(), StorageError> {
         if self.open.as_ref().is_some_and(|open| open.cut != cut) {
             self.close_list()?;
         }
+        Ok(())
+    }
+
+    fn change(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
+        let (cut, rest) = key.split_at(CUT_KEY_BYTES);
+        self.close_other_list(cut)?;
         let open = self.open.get_or_insert_with(|| OpenList::new(cut));
         while let Some((older, _)) = open.next_older(&self.older)?
             && *older <= *rest
@@ -497,7 +523,7 @@ impl Writer {
         if open.entries > 0 {
             open.write_piece(&mut *self.ingest)?;
         }
-        for left in open.written..open.read {
+        for left in open.written..open.read.max(open.stored) {
             self.ingest.delete(&piece_key(&open.cut, left))?;
         }
         Ok(())

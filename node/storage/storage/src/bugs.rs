@@ -45,6 +45,12 @@ node_env::declare_bugs! {
     FilesKeepCachedRows,
     /// It leaves those rows in the row cache that a deletion in the files shadows.
     FilesKeepShadowedRows,
+    /// The scans of a flush show the versions that a lost block may have superseded.
+    FlushReadsSupersededVersions,
+    /// A loss covers all keys between two separators, also those of spaces that the SSTable lacks.
+    LossSpansOtherSpaces,
+    /// Lost metadata is not written again.
+    MetadataLossStays,
     /// A replica keeps the repair marks of a range that it has lost.
     KeepRepairMarkAfterLoss,
     /// A conversion copies the repair marks, whose sequence numbers are those of the former engine.

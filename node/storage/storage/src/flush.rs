@@ -31,6 +31,7 @@ pub(crate) mod gc_cursor;
 pub(crate) mod gc_notes;
 mod index_host;
 mod large_row;
+pub(crate) mod lost_metadata;
 pub(crate) mod memtable;
 pub(crate) mod metadata;
 pub(crate) mod partition;
@@ -38,12 +39,14 @@ pub(crate) mod range_locks;
 pub(crate) mod received_files;
 pub(crate) mod shadow;
 pub(crate) mod sink;
+pub(crate) mod stored_metadata;
 
 pub(crate) use copy::CopiedRows;
 use gc_notes::GcNotes;
 pub(crate) use metadata::MetadataChange;
 pub use received_files::FileImportError;
 pub(crate) use received_files::{FileEntries, ReceivedFiles};
+use stored_metadata::StoredMetadata;
 
 use std::sync::{Arc, OnceLock};
 
@@ -126,6 +129,7 @@ pub(crate) struct FlushContext {
     /// The largest assigned write time that this worker knows to be stored.
     pub(crate) assigned: WriteTime,
     pub(crate) local_log: LocalLog,
+    pub(crate) metadata: Arc<StoredMetadata>,
     /// How long the parts of large rows are.
     pub(crate) part_bytes: usize,
     pub(crate) bugs: InjectedBugs,

@@ -67,6 +67,7 @@ mod engine;
 mod flush;
 mod garbage;
 mod index_build;
+mod losses;
 mod memtable;
 mod metrics;
 mod node;

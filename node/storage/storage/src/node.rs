@@ -25,6 +25,7 @@ use crate::disk::{DiskSpace, watcher};
 use crate::engine::compression::engine::CompressingEngine;
 use crate::engine::panic_safe::{PanicSafeEngine, catch_panic};
 use crate::error::StorageError;
+use crate::flush::stored_metadata::StoredMetadata;
 use crate::flush::{FlushContext, LocalLog, MetadataChange};
 use crate::garbage::compaction_filter::CompactionFilter;
 use crate::garbage::context::FilterContext;
@@ -117,6 +118,8 @@ struct StoredEntries {
     logs: BTreeMap<LogId, KnownLog>,
     dead: Vec<SpaceRange>,
     assigned: WriteTime,
+    /// All of them, by their keys.
+    numbers: BTreeMap<Vec<u8>, u64>,
 }
 
 impl Node {
@@ -186,6 +189,7 @@ impl Node {
             row_cache: Arc::clone(&row_cache),
             cpu_priority: Arc::clone(&cpu_priority),
             local_log: Arc::clone(&local_log),
+            metadata: Arc::new(StoredMetadata::new(found.numbers)),
             engine: Arc::clone(&engine),
             backlog: Arc::clone(&backlog),
             catalogs: catalogs.clone(),
@@ -599,11 +603,13 @@ fn read_entries(reader: &Reader) -> Result<StoredEntries, StorageError> {
         logs: BTreeMap::new(),
         dead: Vec::new(),
         assigned: WriteTime::MIN,
+        numbers: BTreeMap::new(),
     };
     let (start, end) = MetadataKey::all();
     let mut scan = reader.scan(start, end, Direction::Forward)?;
     while let Some((key, value)) = scan.next()? {
         let number = decode_number(&value)?;
+        found.numbers.insert(key.to_vec(), number);
         match MetadataKey::decode(&key).ok_or(StorageError::corrupt("a storage metadata key"))? {
             MetadataKey::NextSpace => {
                 found.next_space = u32::try_from(number)

@@ -45,6 +45,10 @@ impl Snapshot for BlockingSnapshot {
         self.0.get_since_loss(key)
     }
 
+    fn may_have_lost(&self, key: &[u8]) -> Option<bool> {
+        self.0.may_have_lost(key)
+    }
+
     fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
         self.0.visit_sstables(start, end, visitor)
     }

@@ -71,8 +71,7 @@ impl OlderRows {
     const SKIPS_MAX: usize = 64;
 
     fn new(sink: &Sink, space: Space, rows: &StoredRows) -> Self {
-        // Only a lookup tells whether a loss has outdated a row.
-        let Some((first, last)) = rows.ends().filter(|_| !sink.has_losses()) else {
+        let Some((first, last)) = rows.ends() else {
             return Self::Lookups;
         };
         let (mut start, mut end) = (Vec::new(), Vec::new());
@@ -86,7 +85,10 @@ impl OlderRows {
 
     /// Keys ascend.
     fn get(&mut self, key: &[u8], sink: &mut Sink) -> Result<Option<Bytes>, StorageError> {
-        if let Self::Scan(scan, next) = self {
+        // A scan does not show the head that stands in for a lost one.
+        if let Self::Scan(scan, next) = self
+            && !sink.stored.is_lost(key)
+        {
             for _ in 0..Self::SKIPS_MAX {
                 match next {
                     Some((found, value)) if found == key => return Ok(Some(value.clone())),

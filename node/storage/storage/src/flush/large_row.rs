@@ -69,6 +69,8 @@ struct PendingRow {
     clustering: ClusteringKey,
     /// The older static row, if it was whole: it has no key of its own.
     older_static: Option<RowBuf>,
+    /// Whether the stored row is a head. Otherwise any stored parts are left from a head that was lost, and go.
+    has_parts: bool,
     /// All deletions in and around the row, as a head.
     deletions: RowBuf,
     change: PartsAffected,
@@ -123,6 +125,7 @@ impl LargeRows {
             older_static: older
                 .filter(|old| clustering == STATIC_ROW && !old.is_head())
                 .map(RowRef::to_buf),
+            has_parts: old.is_head(),
             deletions,
             change: PartsAffected::Touched,
         };
@@ -159,7 +162,7 @@ impl LargeRows {
     ) -> Result<Windows, StorageError> {
         let mut windows = Windows {
             stored: StoredParts::new(&sink.reader, &self.prefix, &pending.clustering),
-            is_stored_outdated: false,
+            is_stored_outdated: !pending.has_parts,
             older,
             newer: match newer.parts() {
                 Some(parts) => Arc::clone(parts),
@@ -170,6 +173,7 @@ impl LargeRows {
         };
         if let Some(new) = windows.newer.generation() {
             let stored = generation_of_parts(|place| windows.stored.part(place))?;
+            let stored = stored.filter(|_| pending.has_parts);
             match Some(new).cmp(&stored.max(windows.older.generation())) {
                 Ordering::Greater => {
                     (windows.older, windows.is_stored_outdated) = (RowParts::default(), true)
@@ -266,7 +270,7 @@ enum OpenRow {
 /// All versions of a row, side by side.
 struct Windows {
     stored: StoredParts,
-    /// The stored parts are of an earlier generation of a view row, and go.
+    /// The stored parts are of an earlier generation of a view row, or have no head, and go.
     is_stored_outdated: bool,
     older: RowParts,
     newer: Arc<RowParts>,

@@ -211,10 +211,7 @@ impl OpenPartition {
             ),
             None => (None, None, RangeTombstones::new()),
         };
-        let mut older = stored.header()?;
-        older
-            .static_row
-            .take_if(|_| sink.is_outdated(&prefix.header()));
+        let older = stored.header()?;
         let deletion = older.deletion.max(new_deletion);
         let mut large = LargeRows::new(space_token.space(), &prefix, part_bytes);
         let static_row = match new_static {

@@ -4,7 +4,7 @@
 //! Everything goes into the engine's ingest at once, which lives from the first entry to the end of the merge: nothing
 //! waits in memory but postings and entries of the tombstone GC index, and nothing is visible before [`Sink::finish`].
 //!
-//! What is damaged in the engine counts as absent here: the merge says so in the log and goes on, since new rows must not
+//! What the engine has lost, or has damaged and cannot isolate, counts as absent here, since new rows must not
 //! wait for old ones that nobody can read. Bytes that were read and make no sense are set aside, in a space of their own.
 
 use std::collections::BTreeMap;
@@ -17,18 +17,18 @@ use cql_types::{Space, WriteTime};
 use node_env::injected_bug;
 
 use super::FlushContext;
+use super::stored_metadata::NumberChange;
 use crate::engine::operands::rule::OperandRule;
 use crate::error::StorageError;
 use crate::index::flush::PostingsBuffer;
 use crate::layout::VALUE_MAX;
-use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::{Reader, Writer};
-use crate::layout::metadata_keys::encode_damaged;
-use crate::layout::value::encode_number;
+use crate::layout::metadata_keys::{MetadataKey, encode_damaged};
+use crate::layout::value::{decode_number, encode_number};
+use crate::losses::SinceLoss;
 use crate::metrics::stats::NodeCounters;
 use crate::read::row_cache::{ChangedKeys, RowCache};
 use crate::scheduling::cpu_priority::{TimeSlice, Urgency};
-use crate::spaces::rules::SpaceRules;
 use crate::statistics::observer::Observer;
 
 /// The output of one merge, and its state of the engine.
@@ -37,9 +37,9 @@ pub(crate) struct Sink {
     pub(crate) reader: Reader,
     /// The same, for rows whose blocks are not worth caching; made when the first one comes.
     bypassing: Option<Reader>,
-    /// While some range is lost: a reader that fails for the entries that a damaged block may have superseded.
-    strict: Option<(Reader, Arc<SpaceRules>)>,
-    /// There is none if the engine takes no operands, or has lost keys, which only a put makes readable again.
+    /// What `reader` reads, unless that is the files of an import.
+    pub(super) stored: SinceLoss,
+    /// There is none if the engine takes no operands.
     operands: Option<OperandRule>,
     engine: Arc<dyn Engine>,
     /// Begun with the first entry.
@@ -49,6 +49,7 @@ pub(crate) struct Sink {
     pub(crate) postings: PostingsBuffer,
     /// What lies behind all partitions in key order: values, or nothing to delete an entry.
     last: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    metadata: Vec<(Vec<u8>, NumberChange)>,
     /// For each space the largest write time of anything that was purged.
     purged: BTreeMap<Space, WriteTime>,
     pub(crate) stats: MergeStats,
@@ -107,9 +108,7 @@ pub(super) struct RowChange<'a> {
 impl Sink {
     /// Takes the snapshot of the engine; the job must have its lock.
     pub(super) fn new(context: &FlushContext) -> Self {
-        let reader = Reader::for_flush(&*context.engine);
-        let has_losses = context.catalogs.spaces.check_losses(&*context.engine);
-        Self::with_reader(context, reader, has_losses)
+        Self::with_reader(context, None)
     }
 
     /// Merges with the files of an import, which `reader` reads, and writes to the ingest that ends
@@ -125,13 +124,15 @@ impl Sink {
             writer: Some(Writer::new(ingest, reader.clone())),
             changed,
             replaces_range: !injected_bug!(context.bugs, FilesKeepShadowedRows),
-            ..Self::with_reader(context, reader, false)
+            ..Self::with_reader(context, Some(reader))
         }
     }
 
-    fn with_reader(context: &FlushContext, reader: Reader, has_losses: bool) -> Self {
+    fn with_reader(context: &FlushContext, reader: Option<Reader>) -> Self {
+        let stored = SinceLoss::new(&context.engine, &context.catalogs.spaces, context.bugs);
+        let reader = reader.unwrap_or_else(|| stored.reader());
         let postings = PostingsBuffer::new(&context.catalogs.indexes, context.bugs);
-        let operands = (context.catalogs.statistics.supports_merge && !has_losses).then(|| {
+        let operands = context.catalogs.statistics.supports_merge.then(|| {
             let thresholds = context.catalogs.statistics.large_data.lock().thresholds();
             let indexes = Arc::clone(&postings.indexes);
             OperandRule::new(
@@ -145,12 +146,7 @@ impl Sink {
         Self {
             reader,
             bypassing: None,
-            strict: has_losses.then(|| {
-                (
-                    Reader::new(&*context.engine),
-                    context.catalogs.spaces.rules(),
-                )
-            }),
+            stored,
             operands,
             engine: Arc::clone(&context.engine),
             writer: None,
@@ -158,6 +154,7 @@ impl Sink {
             changed: ChangedKeys::default(),
             postings,
             last: BTreeMap::new(),
+            metadata: Vec::new(),
             purged: BTreeMap::new(),
             stats: MergeStats::default(),
             observer: Observer::of_ingest(&context.catalogs.statistics),
@@ -176,28 +173,10 @@ impl Sink {
         }
     }
 
-    /// Whether a damaged block may have superseded the stored value. Merged into a new entry, its deleted cells would pass
-    /// for current ones, and repair would spread them.
-    pub(super) fn is_outdated(&self, key: &[u8]) -> bool {
-        self.strict.as_ref().is_some_and(|(strict, rules)| {
-            parse_space_token(key).is_some_and(|(space, _)| rules.is_replicated(space))
-                && strict.is_lost(key)
-        })
-    }
-
-    pub(super) fn has_losses(&self) -> bool {
-        self.strict.is_some()
-    }
-
     /// The stored value of a key, as far as it can be read.
     pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.slice.count_entry();
-        let read = match &self.strict {
-            // Operands that came after the damaged block are as current as they seem.
-            Some((strict, _)) if self.is_outdated(key) => strict.get_since_loss(key),
-            Some(_) | None => self.reader.get(key),
-        };
-        match read {
+        match self.reader.get(key) {
             Err(error) if error.is_damage() => {
                 self.damaged(key, None, &error);
                 // The put that follows would hide the intact operands above the damage.
@@ -214,7 +193,7 @@ impl Sink {
         key: &[u8],
         newer: RowRef<'_>,
     ) -> Result<Option<Bytes>, StorageError> {
-        if self.strict.is_none() && self.row_cache.replaces_block(newer.as_bytes()) {
+        if !self.stored.is_lost(key) && self.row_cache.replaces_block(newer.as_bytes()) {
             let options = ReadOptions {
                 nonblocking: false,
                 bypass_cache: true,
@@ -277,10 +256,9 @@ impl Sink {
         row: RowRef<'_>,
         is_visible: bool,
     ) -> Result<bool, StorageError> {
-        if !self
-            .operands
-            .as_mut()
-            .is_some_and(|rule| rule.admits(key, row))
+        // No properties tell whether a lost version was the head of a large row.
+        if self.stored.is_lost(key)
+            || !(self.operands.as_mut()).is_some_and(|rule| rule.admits(key, row))
         {
             return Ok(false);
         }
@@ -297,7 +275,8 @@ impl Sink {
         Ok(true)
     }
 
-    fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
+    /// Puts or deletes an entry, and does nothing else; keys ascend.
+    pub(super) fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
         self.slice.count_entry();
         if let Some(value) = value.filter(|value| value.len() > VALUE_MAX) {
             self.set_aside(key, value);
@@ -319,7 +298,17 @@ impl Sink {
 
     /// Adds a value that has no postings; keys ascend.
     pub(super) fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
+        if MetadataKey::decode(key).is_some() {
+            let change = NumberChange::Set(decode_number(value)?);
+            self.metadata.push((key.to_vec(), change));
+        }
         self.write(key, Some(value))
+    }
+
+    /// Writes the list of long keys again that has this piece, without the pieces that `reader` hides; keys ascend.
+    pub(super) fn rewrite_list(&mut self, piece: &[u8]) -> Result<(), StorageError> {
+        self.changed.note_all();
+        self.writer()?.rewrite_list(piece)
     }
 
     /// Raises a number that all workers write. Their ingests are installed in any order, so the engine keeps the maximum.
@@ -332,11 +321,16 @@ impl Sink {
         if !context.is_concurrent || injected_bug!(context.bugs, SharedKeysWithoutMaximum) {
             return self.put(key, &encode_number(number));
         }
+        let change = NumberChange::Raise(number);
+        self.metadata.push((key.to_vec(), change));
         self.writer()?.merge(key, &encode_number(number))
     }
 
     /// Removes a key that has no postings; keys ascend.
     pub(crate) fn delete(&mut self, key: &[u8]) -> Result<(), StorageError> {
+        if MetadataKey::decode(key).is_some() {
+            self.metadata.push((key.to_vec(), NumberChange::Remove));
+        }
         self.write(key, None)
     }
 
@@ -347,7 +341,8 @@ impl Sink {
         older: Option<&[u8]>,
         newer: Option<&[u8]>,
     ) -> Result<(), StorageError> {
-        if older == newer {
+        // The older value of a lost key may not be the stored one.
+        if older == newer && !self.stored.is_lost(key) {
             // A cached row that a deletion in the files shadows would return once that is purged.
             if self.replaces_range {
                 self.row_cache.note(&mut self.changed, key);
@@ -495,8 +490,10 @@ impl Sink {
         if let Some(writer) = self.writer.take() {
             let changed = std::mem::take(&mut self.changed);
             let give_way = || _ = self.slice.count_entry();
-            self.row_cache
-                .invalidate(changed, give_way, || writer.finish())?;
+            let metadata = std::mem::take(&mut self.metadata);
+            context.metadata.install(metadata, || {
+                (self.row_cache).invalidate(changed, give_way, || writer.finish())
+            })?;
             context.backlog.update(&*context.engine);
             context.compactor.wake();
         }

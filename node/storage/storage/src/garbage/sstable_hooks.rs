@@ -1,5 +1,6 @@
 //! What the engine asks about whole SSTables: their time window, whether they have expired, and whether to compact them.
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use backend::{OverlappingSstables, PropertyCollector, PropertyHooks, Sstable};
@@ -24,6 +25,22 @@ impl SstableHooks {
 impl PropertyHooks for SstableHooks {
     fn collector(&self) -> Box<dyn PropertyCollector> {
         Box::new(Collector::new(self.now()))
+    }
+
+    fn key_ranges(&self, sstable: Sstable<'_>) -> Option<Vec<Range<Vec<u8>>>> {
+        let bugs = self.0.get().map(|context| context.bugs);
+        if bugs.is_some_and(|bugs| injected_bug!(bugs, LossSpansOtherSpaces)) {
+            return None;
+        }
+        let records = Properties::parse(sstable.properties)?.spaces(spaces_of(&sstable));
+        let ranges = records.map(|SpaceRecord { spaces, .. }| {
+            let end = match spaces.end().0.checked_add(1) {
+                Some(next) => next.to_be_bytes().to_vec(),
+                None => [sstable.last_key, &[0]].concat(),
+            };
+            spaces.start().0.to_be_bytes().to_vec()..end
+        });
+        Some(ranges.collect())
     }
 
     /// A write time from the future would keep its SSTable in the newest window, where it is merged again and again.

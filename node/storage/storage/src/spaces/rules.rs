@@ -3,9 +3,9 @@
 //! The rules are an immutable value, replaced whole; merges and compactions load them once and use them to their end.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use cql_mutation::PurgePolicy;
 use cql_schema::ColumnNumber;
@@ -27,7 +27,7 @@ pub struct SpaceOptions {
     pub repaired_before: Seconds,
     /// Paxos state with only lower ballots is purged.
     pub paxos_settled_before: WriteTime,
-    /// Whether repair can restore all of it from other replicas.
+    /// Whether repair can restore some of it from other replicas.
     pub is_replicated: bool,
     /// Whether no row is ever overwritten or deleted, as in a CDC log. An expired row then shadows
     /// nothing, and goes even while rows with lower write times are stored or still to come.
@@ -119,8 +119,12 @@ impl SpaceRules {
         self.dropped.get(&space).map_or(&[], Vec::as_slice)
     }
 
-    pub(crate) fn is_replicated(&self, space: Space) -> bool {
-        self.replicated.contains(&space.primary())
+    /// Whether a space is known to be that of a user table which no other node has.
+    pub(crate) fn is_sole_replica(&self, space: Space) -> bool {
+        let space = space.primary();
+        space >= Space::FIRST_DYNAMIC
+            && self.grace.contains_key(&space)
+            && !self.replicated.contains(&space)
     }
 
     pub(crate) fn is_append_only(&self, space: Space) -> bool {
@@ -214,7 +218,9 @@ impl SpaceRules {
 #[derive(Debug)]
 pub(crate) struct PurgeRules {
     rules: Mutex<Arc<SpaceRules>>,
-    has_had_losses: AtomicBool,
+    /// It is raised whenever the engine gets or ceases to have losses, and so is odd while it has any.
+    loss_epoch: AtomicU64,
+    checking_losses: Mutex<()>,
 }
 
 impl PurgeRules {
@@ -226,20 +232,33 @@ impl PurgeRules {
         };
         Self {
             rules: Mutex::new(Arc::new(rules)),
-            has_had_losses: AtomicBool::new(false),
+            loss_epoch: AtomicU64::new(0),
+            checking_losses: Mutex::new(()),
         }
     }
 
-    /// Whether the engine has lost ranges now.
-    pub(crate) fn check_losses(&self, engine: &dyn backend::Engine) -> bool {
-        let has_losses = !engine.damage().lost.is_empty();
-        self.has_had_losses.fetch_or(has_losses, Ordering::Release);
-        has_losses
+    /// The ranges that the engine has lost now.
+    pub(crate) fn check_losses(&self, engine: &dyn backend::Engine) -> Vec<Range<Vec<u8>>> {
+        let _alone = self.checking_losses.lock();
+        let lost = engine.damage().lost;
+        if lost.is_empty() == self.has_losses() {
+            self.loss_epoch.fetch_add(1, Ordering::SeqCst);
+        }
+        lost
     }
 
-    /// Whether any [`Self::check_losses`] has found some. Cheap enough for every read.
-    pub(crate) fn has_had_losses(&self) -> bool {
-        self.has_had_losses.load(Ordering::Acquire)
+    /// Whether the last [`Self::check_losses`] has found some. Cheap enough for every read.
+    #[inline]
+    pub(crate) fn has_losses(&self) -> bool {
+        self.loss_epoch.load(Ordering::SeqCst) % 2 == 1
+    }
+
+    /// The result of `read`, if no check has found a loss from before its start until after its end.
+    #[inline]
+    pub(crate) fn without_losses<T>(&self, read: impl FnOnce() -> T) -> Option<T> {
+        let epoch = self.loss_epoch.load(Ordering::SeqCst);
+        let result = epoch.is_multiple_of(2).then(read)?;
+        (self.loss_epoch.load(Ordering::SeqCst) == epoch).then_some(result)
     }
 
     pub(crate) fn rules(&self) -> Arc<SpaceRules> {
@@ -391,6 +410,27 @@ mod tests {
             !rules
                 .policy(Space(1_024), Seconds(100), WriteTime(5))
                 .can_purge(WriteTime(5), Seconds(0))
+        );
+    }
+
+    #[test]
+    fn reads_are_guarded_only_while_there_are_losses() {
+        use backend::Factory as _;
+        let disk = backend_memory::MemoryDisk::new();
+        let (options, hooks) = (backend::OpenOptions::new("/engine"), backend::KeepAll);
+        let factory = backend_memory::MemoryFactory::new(disk.clone());
+        let engine = factory.open(&options, Arc::new(hooks)).unwrap();
+        let (spaces, keys) = (PurgeRules::new(Seconds(0)), vec![1]..vec![2]);
+        let during_loss = spaces.without_losses(|| {
+            disk.lose("/engine".as_ref(), keys.clone());
+            spaces.check_losses(&*engine);
+            assert_eq!(spaces.without_losses(|| ()), None);
+            engine.mark_restored(&keys, &keys).unwrap();
+            spaces.check_losses(&*engine);
+        });
+        assert_eq!(
+            (during_loss, spaces.without_losses(|| ())),
+            (None, Some(()))
         );
     }
 

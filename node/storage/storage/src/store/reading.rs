@@ -165,7 +165,7 @@ impl Shard {
     /// Only the snapshot knows which rows a damaged block has made incomplete.
     #[inline]
     fn uses_row_cache(&self, bypass_cache: bool) -> bool {
-        !bypass_cache && !self.node.catalogs.spaces.has_had_losses()
+        !bypass_cache && !self.node.catalogs.spaces.has_losses()
     }
 
     /// Whether a read of single rows leaves the block cache alone.
@@ -173,7 +173,7 @@ impl Shard {
     fn bypasses_block_cache(&self, table: &Table, bypass_cache: bool) -> bool {
         bypass_cache
             || self.cache_sampler.bypasses_block_cache(table)
-                && !self.node.catalogs.spaces.has_had_losses()
+                && !self.node.catalogs.spaces.has_losses()
     }
 
     /// `needs_disk` says that an earlier part of the read did, and is set if this one does.

@@ -20,6 +20,7 @@ pub use scan::RepairRead;
 use crate::error::StorageError;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::Reader;
+use crate::losses::SinceLoss;
 use crate::node::Node;
 use crate::read::export::ExportCursor;
 use crate::space::SpaceRange;
@@ -129,13 +130,17 @@ impl RepairStorage {
             .hold(space, self.0.env.clock.purge_seconds())
     }
 
-    /// What the engine has now. With `skips_lost`, keys that were lost to damage are absent, instead of an error.
+    /// What the engine has now. With `skips_lost`, lost keys have only their newer versions, instead of an error.
     #[must_use]
     pub fn snapshot(&self, skips_lost: bool) -> RepairSnapshot {
         let engine = &self.0.engine;
         RepairSnapshot {
             rows: if skips_lost {
-                engine.survivors()
+                Arc::new(SinceLoss::new(
+                    engine,
+                    &self.0.catalogs.spaces,
+                    self.0.env.bugs,
+                ))
             } else {
                 engine.snapshot()
             },
@@ -221,7 +226,7 @@ impl RepairStorage {
         self.0.save_repair_marks().await
     }
 
-    /// Ends the loss of the marks' own entries, which are written again from memory.
+    /// Ends the losses among the metadata, which is written again from memory. The marks follow with [`Self::save_marks`].
     ///
     /// # Errors
     /// The engine's; asking again is right.
@@ -229,18 +234,28 @@ impl RepairStorage {
     /// # Cancel safety
     /// Safe; the next call goes on.
     pub async fn restore_marks(&self) -> Result<(), StorageError> {
-        let Range { start, end } = RepairMarks::keys();
+        let marks = RepairMarks::keys();
+        let mut first = Vec::new();
+        if injected_bug!(self.0.env.bugs, MetadataLossStays) {
+            first.clone_from(&marks.start);
+        }
         for lost in self.0.engine.damage().lost {
-            let keys = start.clone().max(lost.start.clone())..end.clone().min(lost.end.clone());
+            let from = |start: &Vec<u8>| {
+                start.max(&lost.start).clone()..(&marks.end).min(&lost.end).clone()
+            };
+            let (keys, lost_marks) = (from(&first), from(&marks.start));
             if keys.is_empty() {
                 continue;
             }
-            // An older entry may have a mark that was forgotten since.
-            self.0.flush_workers.erase_outdated(keys.clone()).await?;
-            self.marks().unsave_all();
+            self.0.flush_workers.rewrite_metadata(keys.clone()).await?;
+            if !lost_marks.is_empty() {
+                // An older entry may have a mark that was forgotten since.
+                self.0.flush_workers.erase_outdated(lost_marks).await?;
+                self.marks().unsave_all();
+            }
             let engine = Arc::clone(&self.0.engine);
             let restore = move || engine.mark_restored(&lost, &keys);
-            offload(&self.0.env.spawn, "restore repair marks", restore).await??;
+            offload(&self.0.env.spawn, "restore metadata", restore).await??;
         }
         Ok(())
     }
@@ -254,11 +269,12 @@ impl RepairStorage {
     /// The ranges that are lost. Damage whose range is not known yet starts the compaction that finds it.
     #[must_use]
     pub fn lost_ranges(&self) -> Vec<LostRange> {
-        let damage = self.0.engine.damage();
-        if damage.awaits_compaction {
+        let (engine, spaces) = (&*self.0.engine, &self.0.catalogs.spaces);
+        if engine.damage().awaits_compaction {
             self.0.compactor.wake();
         }
-        damage.lost.into_iter().map(LostRange).collect()
+        let lost = spaces.check_losses(engine);
+        lost.into_iter().map(LostRange).collect()
     }
 
     /// Deletes the entries of a lost range that are older than the damage. The lost block may have deleted them, and the other

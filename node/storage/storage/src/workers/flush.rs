@@ -254,6 +254,11 @@ impl FlushWorkers {
             .await
     }
 
+    /// Writes the metadata among these keys again from memory, but for the repair marks.
+    pub(crate) async fn rewrite_metadata(&self, keys: Range<Vec<u8>>) -> Result<(), StorageError> {
+        self.run(&self.0.of_node, Job::RewriteMetadata(keys)).await
+    }
+
     /// Looks at all partitions whose tombstones may go by now.
     pub(crate) async fn purge_tombstones(&self) -> Result<(), StorageError> {
         let request = |done| self.0.tombstone_gc.request(done);

@@ -11,6 +11,7 @@ use crate::flush::copy::{CopiedRows, RowCopy};
 use crate::flush::dictionaries::Training;
 use crate::flush::erase::EraseOutdated;
 use crate::flush::file_install::FileJob;
+use crate::flush::lost_metadata::RewriteMetadata;
 use crate::flush::memtable::MemtableFlush;
 use crate::flush::metadata::MetadataChange;
 use crate::flush::range_locks::{DICTIONARIES, LockSet};
@@ -28,6 +29,7 @@ pub(super) enum Job {
     Files(Box<FileJob>),
     Store(MetadataChange),
     EraseOutdated(Range<Vec<u8>>),
+    RewriteMetadata(Range<Vec<u8>>),
     TrainDictionary,
     TombstoneGc(Arc<TombstoneGc>, GcPlan),
     IndexSlice(Arc<IndexBuilder>, SlicePlan),
@@ -58,7 +60,9 @@ impl Job {
             Self::EraseOutdated(keys) => {
                 LockSet::between(token_of(&keys.start), token_of(&keys.end))
             }
-            Self::TrainDictionary => return LockSet::of_ranges([DICTIONARIES]),
+            Self::RewriteMetadata(_) | Self::TrainDictionary => {
+                return LockSet::of_ranges([DICTIONARIES]);
+            }
             Self::TombstoneGc(_, plan) => plan.lock_set(),
             Self::IndexSlice(_, plan) => plan.lock_set(),
         };
@@ -82,6 +86,7 @@ impl Job {
             | Self::Files(_)
             | Self::Store(_)
             | Self::EraseOutdated(_)
+            | Self::RewriteMetadata(_)
             | Self::TrainDictionary => Some(0),
             Self::TombstoneGc(..) | Self::IndexSlice(..) => None,
         }
@@ -95,6 +100,7 @@ impl Job {
             Self::Files(job) => Box::new(job.begin(context)),
             Self::Store(change) => Box::new(change),
             Self::EraseOutdated(keys) => Box::new(EraseOutdated::new(keys, context)),
+            Self::RewriteMetadata(keys) => Box::new(RewriteMetadata(keys)),
             Self::TrainDictionary => Box::new(Training),
             Self::TombstoneGc(gc, plan) => Box::new(GcJob::new(gc, plan, context)),
             Self::IndexSlice(builder, plan) => Box::new(SliceJob::new(builder, plan, context)),

@@ -24,8 +24,8 @@ use node_storage::{PART_BYTES, ReadOutput, StorageError, WriteBatch};
 
 use crate::world::{Instance, SPACE, World, bound, clustering, key};
 
-const FIXED: ColumnNumber = ColumnNumber(0);
-const MAP: ColumnNumber = ColumnNumber(1);
+pub(crate) const FIXED: ColumnNumber = ColumnNumber(0);
+pub(crate) const MAP: ColumnNumber = ColumnNumber(1);
 
 /// A static map and a map in each row.
 fn maps() -> Arc<Table> {
@@ -44,7 +44,7 @@ fn maps() -> Arc<Table> {
     Arc::new(table)
 }
 
-fn world(seed: u64, part_bytes: usize) -> World {
+pub(crate) fn world(seed: u64, part_bytes: usize) -> World {
     let mut world = World::new(seed);
     world.table = maps();
     world.part_bytes = part_bytes;
@@ -54,7 +54,11 @@ fn world(seed: u64, part_bytes: usize) -> World {
 }
 
 /// Elements of a map, by their keys.
-fn elements(time: i64, column: ColumnNumber, elements: &[(i32, &[u8])]) -> PartitionUpdate {
+pub(crate) fn elements(
+    time: i64,
+    column: ColumnNumber,
+    elements: &[(i32, &[u8])],
+) -> PartitionUpdate {
     let mut row = RowBuilder::new();
     for (key, value) in elements {
         row.element(
@@ -86,7 +90,7 @@ async fn apply(instance: &Instance, update: PartitionUpdate) {
 }
 
 /// More than the log of these tests takes at once.
-async fn import(instance: &Instance, update: PartitionUpdate) {
+pub(crate) async fn import(instance: &Instance, update: PartitionUpdate) {
     let mutation = Mutation::new(&instance.table, key(1), update);
     instance
         .storage
@@ -99,14 +103,17 @@ async fn flush(instance: &Instance) {
     instance.shards[0].flush().await.unwrap();
 }
 
-async fn read(instance: &Instance, columns: Option<ColumnSet>) -> Result<ReadOutput, StorageError> {
+pub(crate) async fn read(
+    instance: &Instance,
+    columns: Option<ColumnSet>,
+) -> Result<ReadOutput, StorageError> {
     let mut command =
         ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(1)]), Seconds(0));
     command.columns = columns.unwrap_or(command.columns);
     instance.read(0, &command).await
 }
 
-fn seen(output: &ReadOutput, column: ColumnNumber) -> BTreeMap<i32, Vec<u8>> {
+pub(crate) fn seen(output: &ReadOutput, column: ColumnNumber) -> BTreeMap<i32, Vec<u8>> {
     let rows = output.result.iter();
     let rows = rows.filter_map(|row| {
         if column == FIXED {

@@ -144,6 +144,28 @@ fn they_lie_in_pieces_that_are_rewritten_one_by_one() {
 }
 
 #[test]
+fn the_pieces_behind_a_lost_one_stay_readable() {
+    run(async {
+        let mut world = World::on(backend_memory::EngineKind::Memory, 1);
+        let instance = boot(&mut world).await;
+        for ck in 0..ROWS {
+            write(&instance, insert(ck)).await;
+        }
+        instance.shards[0].flush().await.unwrap();
+        let before = pieces(&instance).len();
+        let token = Mutation::new(&instance.table, key(), insert(0)).token;
+        let prefix = node_layout::key::PartitionPrefix::new(SPACE, token, &key());
+        let piece = |number: u32| [&prefix.as_bytes()[..32_768], &number.to_be_bytes()].concat();
+        world.disk.lose("/node/engine".as_ref(), piece(1)..piece(2));
+        crate::losses::restore(&instance, Vec::new()).await;
+        assert_eq!(pieces(&instance).len(), before - 1);
+        let left = rows(&instance, Order::Forward, Slices::all()).await;
+        assert_eq!(left.last(), Some(&(ROWS - 1)));
+        check(&instance, &left).await;
+    });
+}
+
+#[test]
 fn a_list_of_one_long_value_is_read_and_becomes_pieces() {
     run(async {
         let mut world = World::new(1);

@@ -35,6 +35,7 @@ mod keyring;
 mod large_data;
 mod large_rows;
 mod long_keys;
+mod losses;
 mod memory;
 mod migration;
 mod model;

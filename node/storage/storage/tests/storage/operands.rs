@@ -257,8 +257,16 @@ fn operands_that_are_newer_than_a_loss_are_kept(
                     );
                     (SPACE, Mutation::new(&table(), key(pk), update.finish()))
                 };
+                let import = || storage.import(Vec::from_iter((0..40).map(under_deletion)));
                 storage.pause_compactions(true);
-                import(&instance, Vec::from_iter((0..40).map(under_deletion))).await;
+                if let Err(error) = import().await {
+                    assert!(
+                        error.to_string().contains("once the block is isolated"),
+                        "{error}"
+                    );
+                    pass(10).await;
+                    import().await.unwrap();
+                }
                 storage.pause_compactions(false);
             }
             drop(storage.compact().await);

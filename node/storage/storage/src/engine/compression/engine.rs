@@ -280,6 +280,10 @@ impl Snapshot for PlainSnapshot {
         self.snapshot.get_since_loss(key)
     }
 
+    fn may_have_lost(&self, key: &[u8]) -> Option<bool> {
+        self.snapshot.may_have_lost(key)
+    }
+
     fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
         self.snapshot.visit_sstables(start, end, visitor)
     }
