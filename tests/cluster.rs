@@ -8,6 +8,7 @@
 
 mod availability;
 mod backup;
+mod bit_flips;
 mod build_script;
 mod cdc_schema;
 mod check_options;
