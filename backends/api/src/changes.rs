@@ -1,6 +1,7 @@
 //! The entries that were ingested since a sequence number, which an incremental repair compares (C43).
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
 
 use crate::error::Error;
 
@@ -20,6 +21,11 @@ pub trait Changes: Send + Sync {
     /// entries. They are not once compaction has merged them with most older ones. It may read indexes.
     fn is_worth_reading(&self, _start: &[u8], _end: &[u8]) -> bool {
         true
+    }
+
+    /// As [`Snapshot::restricted_to`](crate::Snapshot::restricted_to).
+    fn restricted_to(&self, _ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Changes>> {
+        None
     }
 }
 

@@ -385,6 +385,14 @@ pub trait Snapshot: Send + Sync {
     ) -> bool {
         false
     }
+
+    /// A snapshot that reads the same in `ranges`, and pins only the files that have keys there. What it
+    /// reads elsewhere is undefined. It does not touch the disk.
+    ///
+    /// `None`, the default, if the engine cannot do that; the caller then keeps this one.
+    fn restricted_to(&self, _ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Snapshot>> {
+        None
+    }
 }
 
 /// Takes an SSTable and the number of its sorted run; SSTables with the same number share no key.

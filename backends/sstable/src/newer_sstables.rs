@@ -1,6 +1,6 @@
 //! The changes since a sequence number (C43): all entries of the SSTables that have a new one.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use backend::{ChangeVisitor, Changes, Direction, Error, ReadOptions, Scan as _, Visited};
@@ -25,6 +25,13 @@ impl NewerSstables {
 }
 
 impl Changes for NewerSstables {
+    fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Changes>> {
+        Some(Arc::new(Self {
+            view: self.view.restricted_to(ranges),
+            sequence: self.sequence,
+        }))
+    }
+
     fn visit(
         &self,
         start: &[u8],

@@ -1,6 +1,6 @@
 //! Snapshots, of which each thread keeps its own, so that readers share no reference count.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use backend::{Direction, Error, ReadOptions, Scan, Snapshot, SstableVisitor};
@@ -102,6 +102,11 @@ impl ViewSnapshot {
 }
 
 impl Snapshot for ViewSnapshot {
+    fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Snapshot>> {
+        let view = self.view.as_ref()?.restricted_to(ranges);
+        Some(Self::new(Some(view), self.on_loss, self.options))
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.read(key, self.on_loss)
     }

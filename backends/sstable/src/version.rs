@@ -6,6 +6,8 @@
 mod group;
 mod group_map;
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -195,6 +197,34 @@ impl Version {
             split.into_iter().chain(adds)
         });
         groups.chain([Edit::Losses(Arc::clone(&self.losses))])
+    }
+
+    /// A version to be read in `ranges` alone. It has the SSTables that overlap them, and all losses.
+    pub(crate) fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Self {
+        let (mut bounds, mut sstables) = (BTreeSet::new(), BTreeMap::new());
+        for Range { start, end } in ranges {
+            for group in self.groups_in(start, Some(end)) {
+                bounds.extend(group.range.end.clone());
+                for run in &group.runs {
+                    for sstable in run.overlapping(start, Some(end)) {
+                        sstables.insert((&sstable.start, run.id), sstable);
+                    }
+                }
+            }
+        }
+        let splits = bounds.into_iter().map(|key| Edit::Split { key });
+        let adds = sstables.into_iter().map(|((_, run), sstable)| Edit::Add {
+            run,
+            sstable: sstable.clone(),
+        });
+        let mut version = Self::default();
+        let losses = Edit::Losses(Arc::clone(&self.losses));
+        for edit in splits.chain(adds).chain([losses]) {
+            if let Err(misfit) = version.apply(edit) {
+                unreachable!("a part of a version is none: {misfit}");
+            }
+        }
+        version
     }
 
     /// Applies an edit. The ratings of the groups that it changes are stale until [`Self::rate`].

@@ -1,6 +1,7 @@
 //! A view: a version, and what its readers need besides.
 
 use std::any::Any;
+use std::ops::Range;
 use std::sync::Arc;
 
 use backend::{Error, MergeOperator};
@@ -48,6 +49,14 @@ impl View {
 /// The reference of one thread to a view. Its count has a cache line of its own.
 #[repr(align(128))]
 pub(crate) struct ThreadView(pub(crate) View);
+
+impl ThreadView {
+    /// See [`Version::restricted_to`].
+    pub(crate) fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Arc<Self> {
+        let version = self.0.version.restricted_to(ranges);
+        Arc::new(Self(self.0.with_version(version)))
+    }
+}
 
 /// What a read does when versions of its key were lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

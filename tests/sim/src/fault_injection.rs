@@ -349,6 +349,13 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
 
 /// Batched reads keep their defaults, so that a fault can strike each of their keys.
 impl Snapshot for FaultInjectingEngine<Arc<dyn Snapshot>> {
+    fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Snapshot>> {
+        Some(Arc::new(Self {
+            inner: self.inner.restricted_to(ranges)?,
+            fault_plan: Arc::clone(&self.fault_plan),
+        }))
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.fault_plan.call(|| self.inner.get(key))
     }

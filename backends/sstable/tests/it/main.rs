@@ -13,5 +13,6 @@ mod failed_writes;
 mod faulty_files;
 mod golden;
 mod model;
+mod restricted;
 mod support;
 mod transfer;

@@ -2,7 +2,7 @@
 //!
 //! It looks at the kind of snapshot and not at the caches, so it also finds a read that did not wait.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use backend::{Bytes, Direction, Entry, Error, Scan, Snapshot, SstableVisitor, Visitor};
@@ -20,6 +20,10 @@ pub(crate) fn guard(snapshot: Arc<dyn Snapshot>) -> Arc<dyn Snapshot> {
 struct BlockingSnapshot(Arc<dyn Snapshot>);
 
 impl Snapshot for BlockingSnapshot {
+    fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Snapshot>> {
+        self.0.restricted_to(ranges).map(guard)
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         ShardScope::check_may_block("read a key");
         self.0.get(key)

@@ -275,6 +275,13 @@ struct PlainSnapshot {
 }
 
 impl Snapshot for PlainSnapshot {
+    fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Snapshot>> {
+        Some(Arc::new(Self {
+            snapshot: self.snapshot.restricted_to(ranges)?,
+            decompressor: self.decompressor.clone(),
+        }))
+    }
+
     /// Operands are never compressed.
     fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.snapshot.get_since_loss(key)
@@ -327,6 +334,13 @@ struct PlainChanges {
 }
 
 impl Changes for PlainChanges {
+    fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Changes>> {
+        Some(Arc::new(Self {
+            changes: self.changes.restricted_to(ranges)?,
+            decompressor: self.decompressor.clone(),
+        }))
+    }
+
     fn visit(
         &self,
         start: &[u8],

@@ -5,7 +5,7 @@
 //! compare the whole rows that they belong to.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use backend::{Changes, Direction, Visited};
@@ -32,7 +32,22 @@ pub struct RepairChanges {
     pub(super) spaces: Arc<PurgeRules>,
 }
 
+pub(super) fn keys_of(ranges: &[SpaceRange]) -> Vec<Range<Vec<u8>>> {
+    let bounds = ranges.iter().copied().map(key_bounds);
+    bounds.map(|(start, end)| start..end).collect()
+}
+
 impl RepairChanges {
+    /// As [`RepairSnapshot::restricted_to`](super::RepairSnapshot::restricted_to).
+    #[must_use]
+    pub fn restricted_to(self, ranges: &[SpaceRange]) -> Self {
+        let restricted = catch_panic(|| Ok(self.entries.restricted_to(&keys_of(ranges))));
+        Self {
+            entries: restricted.ok().flatten().unwrap_or(self.entries),
+            spaces: self.spaces,
+        }
+    }
+
     /// Whether a range has so few changes that reading them costs less than reading all. Blocks.
     #[must_use]
     pub fn is_worth_reading(&self, range: SpaceRange) -> bool {
