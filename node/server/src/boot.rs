@@ -197,7 +197,7 @@ pub(crate) async fn boot_with(
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
         strong,
-        repairs: Arc::new(node_repair::Repairs::new(&env)),
+        repairs: Arc::new(node_repair::Repairs::new(&env, &options.storage.directory)),
         view_builds: Arc::new(node_views::ViewBuilds::new(&env)),
         view_checks: Arc::new(ViewChecks::new(&env)),
         row_expiry: Arc::new(node_expiry::RowExpiry::new(&env)),

@@ -30,4 +30,6 @@ node_env::declare_bugs! {
     StreamWithoutQuorums,
     /// A tablet moves without its CDC log.
     CdcMoveWithoutLog,
+    /// A rebuild waits until its source has settled its lost Paxos state, which needs the dead replica.
+    RebuildWaitsForPaxosState,
 }

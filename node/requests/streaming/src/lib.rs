@@ -41,5 +41,5 @@ mod write;
 
 pub use copy::{CoverTime, TabletCopy};
 pub use receiver::{FreeSpace, StreamReceiver};
-pub use source::StreamSource;
+pub use source::{NoteIncomplete, StreamSource};
 pub use streams::{StreamCounters, StreamStatus, Streams};

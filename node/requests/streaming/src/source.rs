@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_types::{TableId, Token, Uuid, WriteTime};
+use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
 use futures_util::future::try_join_all;
 use node_cluster::{ClusterState, RepairTimes};
 use node_env::spawn::{OffloadError, offload};
@@ -13,7 +13,9 @@ use node_env::{Deadline, Env, Published, injected_bug};
 use node_replica::{FetchError, ShardHandle};
 use node_rpc::body::{self, BadBody};
 use node_rpc::{Handlers, Reply, Request, verb};
-use node_storage::{ExportCursor, SmallRows, SpaceRange, Storage, StorageError, StoredRows};
+use node_storage::{
+    ExportChunk, ExportCursor, SmallRows, SpaceRange, Storage, StorageError, StoredRows,
+};
 
 use crate::compare;
 use crate::copy::TabletCopy;
@@ -50,6 +52,9 @@ enum SourceError {
     Offload(#[from] OffloadError),
 }
 
+/// Takes the tokens of a table whose lost Paxos state a stream passes by, and a node that it does without.
+pub type NoteIncomplete = Box<dyn Fn(&ClusterState, TableId, (Token, Token), HostId)>;
+
 /// Serves the streams that read this node.
 pub struct StreamSource {
     /// Threads for exports.
@@ -62,6 +67,8 @@ pub struct StreamSource {
     pub shards: Vec<ShardHandle>,
     /// For the counters and the open exports.
     pub streams: Streams,
+    /// For health.
+    pub note_incomplete: NoteIncomplete,
 }
 
 impl StreamSource {
@@ -85,7 +92,8 @@ impl StreamSource {
             .await;
         let job = job.map_err(|_| SourceError::NoSession)?;
         // A copy with a gap would become a replica that does not know what it lacks.
-        if let Some(loss) = self.describe_loss(&job) {
+        let absent = absent_replicas(&self.states.load(), &job);
+        if let Some(loss) = self.describe_loss(&job, absent.is_some()) {
             return Err(SourceError::Lost(loss));
         }
         // An open export sees no later flush. A replica that stands in for the sources of two
@@ -103,7 +111,18 @@ impl StreamSource {
         }
         let cursor = ExportCursor::from(request.cursor.clone());
         let range = job.part_at(cursor.token, request.is_paxos_state);
-        let range = range.ok_or(SourceError::Cursor)?;
+        let mut range = range.ok_or(SourceError::Cursor)?;
+        if let Some(absent) = absent.filter(|_| request.is_paxos_state)
+            && let Some(lost) = self.first_loss(SpaceRange {
+                first: cursor.token,
+                ..range
+            })
+        {
+            if lost.first == cursor.token {
+                return Ok(self.pass_by(&job, lost, &absent));
+            }
+            range.last = Token(lost.first.0 - 1);
+        }
         if (request.known.as_ref()).is_some_and(|known| known.flush == Flush::First) {
             self.flush_ranges(Arc::from([range])).await?;
         }
@@ -153,16 +172,38 @@ impl StreamSource {
         Ok(chunk.into())
     }
 
-    /// What this node has lost of a tablet, and until when it cannot send it. Repair passes over a tablet in transition, so the
-    /// move must end before the loss can.
-    fn describe_loss(&self, job: &StreamJob) -> Option<String> {
-        // The copy of a strongly consistent tablet does not wait for repair.
+    fn first_loss(&self, range: SpaceRange) -> Option<SpaceRange> {
+        let losses = self.storage.for_repair().lost_ranges();
+        let within = losses.iter().filter_map(|lost| lost.within(range));
+        within.min_by_key(|lost| lost.first)
+    }
+
+    /// The empty chunk that stands for lost Paxos state. This replica does not vote there, so to the
+    /// receiver it is one more that is down. A value that only it and an absent one had accepted is lost.
+    fn pass_by(&self, job: &StreamJob, lost: SpaceRange, absent: &[HostId]) -> Bytes {
+        let state = self.states.load();
+        for host in absent {
+            (self.note_incomplete)(&state, job.table, (lost.first, lost.last), *host);
+        }
+        let next = lost.last.next().filter(|token| *token <= job.last);
+        let chunk = ExportChunk {
+            next: next.map(ExportCursor::before),
+            ..ExportChunk::default()
+        };
+        encode_chunk(chunk).into()
+    }
+
+    /// What this node has lost of a tablet, and until when it cannot send it. The move is rolled back, because only a tablet at
+    /// rest has its Paxos state settled, or its rows restored from release 0.5.
+    fn describe_loss(&self, job: &StreamJob, passes_by_paxos_state: bool) -> Option<String> {
+        // The copy of a strongly consistent tablet fails at the lost rows, and its leader offers it again.
         if job.members.is_some() {
             return None;
         }
         let losses = self.storage.for_repair().lost_ranges();
         let is_lost = |range: SpaceRange| losses.iter().any(|lost| lost.within(range).is_some());
-        let has_lost_paxos_state = job.ranges.iter().any(|range| is_lost(range.companion()));
+        let has_lost_paxos_state =
+            !passes_by_paxos_state && job.ranges.iter().any(|range| is_lost(range.companion()));
         if !has_lost_paxos_state && !job.ranges.iter().copied().any(is_lost) {
             return None;
         }
@@ -249,4 +290,19 @@ impl StreamSource {
             states.changed().await;
         }
     }
+}
+
+/// If a stream reads every replica that is neither out nor excluded: the others. It then passes by lost Paxos state, because
+/// the repairs that settle it would wait for those.
+fn absent_replicas(state: &ClusterState, job: &StreamJob) -> Option<Vec<HostId>> {
+    let (topology, tablet) = (
+        &state.topology,
+        state.tablets.get(job.table)?.tablet(job.last)?,
+    );
+    let sources = tablet.stream_plan(topology).sources;
+    let hosts = tablet.replicas.iter().map(|replica| replica.host);
+    let unread = Vec::from_iter(hosts.filter(|host| !sources.contains(host)));
+    let is_absent = |host: &HostId| topology.is_out(*host) || topology.is_excluded(*host);
+    let reads_all = tablet.replicas.len() > 1 && unread.iter().all(is_absent);
+    (reads_all && !injected_bug!(state.local.bugs, RebuildWaitsForPaxosState)).then_some(unread)
 }

@@ -411,7 +411,11 @@ fn start_streaming(
         free_space: load::free_space(&shared.env, &shared.storage),
     });
     spawn_until_stopped(tasks, "incoming streams", Rc::clone(&receiver).run())?;
+    let repairs = Arc::clone(&shared.repairs);
     let source = StreamSource {
+        note_incomplete: Box::new(move |state, table, tokens, host| {
+            repairs.incomplete.add(state, table, tokens, Some(host));
+        }),
         env: shared.env.clone(),
         storage: shared.storage.clone(),
         states: Arc::clone(&shared.published),

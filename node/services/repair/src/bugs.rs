@@ -38,4 +38,12 @@ node_env::declare_bugs! {
     DeliverOldCounterTombstones,
     /// An undecided Paxos value of one tablet takes back the repair times of the others in its session.
     RepairTimeOfOtherTablet,
+    /// The restore of a damaged range waits for a replica that is out or excluded.
+    RestoreWaitsForDeadReplica,
+    /// The restore of a damaged range waits until its tablet has no transition.
+    RestoreWaitsForTransition,
+    /// A restore leaves out a replica that has lost any of its tokens, also for the others.
+    RestoreSkipsDamagedReplica,
+    /// A replica adds to its own counter totals after they were restored from other replicas.
+    ContinueRestoredTotals,
 }

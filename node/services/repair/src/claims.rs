@@ -132,6 +132,7 @@ mod tests {
             ranges: vec![tokens],
             is_automatic,
             restores: false,
+            serves_restore: false,
         };
         let [coordinator, table] = [coordinator, table].map(Uuid::from_u128);
         Claim::new(HostId(coordinator), TableId(table), &open)

@@ -2,8 +2,8 @@
 
 use cql_mutation::DecodeError;
 use cql_types::HostId;
-use node_env::Injected;
 use node_env::spawn::OffloadError;
+use node_env::{FileError, Injected};
 use node_group0::Group0Error;
 use node_paxos::FormatError;
 use node_replica::{FetchError, WriteError};
@@ -25,6 +25,9 @@ pub(crate) enum NodeError {
     TabletChanged,
     #[error("has lost a part of the table to damage, and has not restored it yet")]
     Damaged,
+    /// The first tokens that it has lost. Only a coordinator that restores its own replica is told.
+    #[error("has lost a part of the table to damage, and has not restored it yet")]
+    DamagedAt(i64, i64),
     #[error("is restoring the table from a backup; finish or abandon that first")]
     Restoring,
     #[error("has failed: {0}")]
@@ -73,6 +76,8 @@ pub(crate) enum RepairError {
     BadMutation(#[from] DecodeError),
     #[error("no other replica is intact; restore the rows from a backup")]
     NoIntactReplica,
+    #[error("the possibly incomplete ranges were not saved: {0}")]
+    NotSaved(#[from] FileError),
     #[error("it was aborted")]
     Aborted,
     #[error(transparent)]

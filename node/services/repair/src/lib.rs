@@ -24,16 +24,19 @@ mod error;
 mod exchange;
 #[doc(hidden)]
 pub mod fuzz;
+mod incomplete;
 mod invariants;
 mod job;
 pub mod local_damage;
 mod local_session;
+mod losses;
 mod lost_paxos;
 mod marks;
 mod message;
 mod only_copies;
 mod participant;
 mod relay;
+mod remedies;
 mod remote;
 mod retained;
 mod schedule;
@@ -47,6 +50,8 @@ mod worker;
 use node_storage::sketch;
 
 pub use context::{RepairContext, RepairOptions};
+pub use incomplete::IncompleteRanges;
+pub use remedies::Recovery;
 pub use retained::{DeliveryContext, DeliveryService, is_marked_out, says_marked_out};
 pub use service::RepairService;
 pub use status::{RepairStatus, full_repair_age_s};

@@ -33,7 +33,7 @@ const FRAME_BYTES: usize = 4 << 10;
 const FRAMES_IN_FLIGHT: usize = 16;
 /// How long a write waits for an overloaded shard.
 const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(20);
-/// A snapshot keeps the files that compaction has replaced, so an older one is renewed.
+/// A snapshot keeps the files of its tablets that compaction has replaced, so an older one is renewed.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(600);
 /// A throttled replica delays a read by at most this, which is far below the timeout of a step.
 const READ_DELAY_MAX: Duration = Duration::from_secs(2);
@@ -42,6 +42,14 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The nodes of a tablet, ascending.
 pub(crate) fn hosts_of(tablet: &Tablet) -> Vec<HostId> {
     let mut hosts = Vec::from_iter(tablet.replicas.iter().map(|replica| replica.host));
+    hosts.sort_unstable();
+    hosts
+}
+
+/// The nodes among which each acknowledged write of a tablet has reached its level, in any stage of a transition; ascending.
+pub(crate) fn written_hosts(tablet: &Tablet) -> Vec<HostId> {
+    let written = tablet.replica_sets().write.iter();
+    let mut hosts = Vec::from_iter(written.map(|replica| replica.host));
     hosts.sort_unstable();
     hosts
 }
@@ -124,13 +132,18 @@ impl LocalSession {
         let storage = node.storage.for_repair();
         // A damaged block may have held tombstones, so this replica could spread rows that were
         // deleted.
-        if !session.open.restores
-            && storage
-                .lost_ranges()
-                .iter()
-                .any(|lost| session.ranges().any(|range| lost.within(range).is_some()))
-        {
-            return Err(NodeError::Damaged);
+        let losses = storage.lost_ranges();
+        let within = |range| losses.iter().filter_map(move |lost| lost.within(range));
+        let lost = session
+            .ranges()
+            .flat_map(within)
+            .min_by_key(|one| one.first);
+        if let Some(lost) = lost.filter(|_| !session.open.restores) {
+            return Err(if session.open.serves_restore {
+                NodeError::DamagedAt(lost.first.0, lost.last.0)
+            } else {
+                NodeError::Damaged
+            });
         }
         // A tombstone that was purged between the session's read and its write would no longer
         // shadow the older row that another replica sends.
@@ -163,12 +176,10 @@ impl LocalSession {
             return Err(NodeError::Restoring);
         }
         let is_in_place = |tablet: &Tablet| {
-            tablet.transition.is_none()
-                && hosts_of(tablet).iter().map(|host| host.0.as_u128()).eq(self
-                    .open
-                    .replicas
-                    .iter()
-                    .copied())
+            // A restore records no time, so a pending replica need not get what it writes.
+            let hosts = written_hosts(tablet).into_iter();
+            (tablet.transition.is_none() || self.open.serves_restore)
+                && (hosts.map(|host| host.0.as_u128())).eq(self.open.replicas.iter().copied())
         };
         let is_unchanged = self.open.ranges.contains(&tokens)
             && state.truncation(self.table).0 == self.open.truncation
@@ -257,9 +268,12 @@ impl LocalSession {
         let mut kept = self.snapshot.borrow_mut();
         kept.take_if(|(_, expiry)| expiry.has_passed());
         let take = || {
-            self.marks.take_changes(&self.node);
+            let stored = |tokens| stored_ranges(&self.spaces, tokens).collect();
+            self.marks.take_changes(&self.node, stored);
+            let whole = self.node.storage.for_repair().snapshot(self.open.restores);
+            let ranges = self.ranges().flat_map(|range| [range, range.companion()]);
             (
-                self.node.storage.for_repair().snapshot(self.open.restores),
+                whole.restricted_to(&Vec::from_iter(ranges)),
                 Deadline::after(SNAPSHOT_AGE_MAX),
             )
         };

@@ -55,12 +55,20 @@ impl SessionMarks {
     }
 
     /// Takes the changes anew, just before a snapshot.
-    pub(crate) fn take_changes(&self, node: &RepairContext) {
+    pub(crate) fn take_changes(
+        &self,
+        node: &RepairContext,
+        stored: impl Fn(Tokens) -> Vec<SpaceRange>,
+    ) {
         let (storage, mut changes) = (node.storage.for_repair(), BTreeMap::new());
-        for &RepairMark { sequence, .. } in self.found.borrow().values() {
-            if !changes.contains_key(&sequence) {
-                changes.extend(storage.changes_since(sequence).map(|one| (sequence, one)));
-            }
+        let mut by_sequence = BTreeMap::<u64, Vec<SpaceRange>>::new();
+        for (tokens, mark) in self.found.borrow().iter() {
+            let ranges = by_sequence.entry(mark.sequence).or_default();
+            ranges.extend(stored(*tokens));
+        }
+        for (sequence, ranges) in by_sequence {
+            let all = storage.changes_since(sequence);
+            changes.extend(all.map(|all| (sequence, all.restricted_to(&ranges))));
         }
         self.changes.replace(changes);
     }

@@ -97,6 +97,10 @@ pub(crate) struct Open {
     pub(crate) is_automatic: bool,
     /// Whether the node restores what it has lost to damage.
     pub(crate) restores: bool,
+    /// Whether the coordinator does. The session then goes on during a transition, among the replicas that
+    /// are written. Release 0.5 ignores this, and fails such a session.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) serves_restore: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

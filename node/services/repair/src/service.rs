@@ -1,4 +1,5 @@
 //! Runs a node's repairs one at a time: first those of damage, then the requested ones, then those that are due.
+//! A requested one can take hours, so damage is also restored beside it.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -18,15 +19,17 @@ use tokio::time::sleep;
 
 use crate::compare::BEFORE_WRITE;
 use crate::context::RepairContext;
-use crate::damage::{blocked_moves, restore_all};
+use crate::damage::restore_all;
 use crate::error::RepairError;
+use crate::incomplete::IncompleteRange;
 use crate::job::repair_table;
+use crate::losses::blocked_moves;
 use crate::lost_paxos::LostPaxosState;
 use crate::participant::Participant;
 use crate::schedule::Schedule;
 use crate::session::BEFORE_CLOSE;
 use crate::status::RepairStatus;
-use crate::tasks::RepairTask;
+use crate::tasks::{RepairScope, RepairTask};
 use crate::worker;
 
 /// Between two looks at what is due, and at damage.
@@ -142,8 +145,32 @@ impl RepairService {
         self.urgent_until.get().is_some_and(|end| !end.has_passed())
     }
 
+    /// Whether a transition waits for rows that this node has lost.
+    fn blocks_move(&self) -> bool {
+        let node = &self.local.node;
+        let lost = node.storage.for_repair().lost_ranges();
+        !lost.is_empty() && !blocked_moves(&node.states.load(), &lost).is_empty()
+    }
+
+    async fn restore(&self, request: Option<&RepairScope>) {
+        let failure = restore_all(&self.local, request).await.err();
+        let mut last = self.local.node.repairs.restore_failure.lock();
+        match failure.as_ref().map(|one| one.error.to_string()) {
+            None => self.urgent_until.set(None),
+            Some(error)
+                if last
+                    .as_ref()
+                    .is_none_or(|one| one.error.to_string() != error) =>
+            {
+                tracing::warn!(error, "failed to restore a damaged range; retrying");
+            }
+            Some(_) => {}
+        }
+        *last = failure;
+    }
+
     async fn coordinate(&self, mut schedule: Schedule) {
-        let (node, mut last_failure) = (&self.local.node, None);
+        let (node, mut has_failed) = (&self.local.node, false);
         let mut lost_paxos = LostPaxosState::default();
         loop {
             let period_s = Some((node.options)().interval_s)
@@ -169,25 +196,30 @@ impl RepairService {
                 || is_enabled && node.env.clock.is_checked() && !node.env.clock.is_outvoted();
             let is_automatic = || may_repair() && (node.options)().is_automatic;
             node.repairs.clear_damage_alert();
-            let mut restored = Ok(());
-            let is_wanted = is_automatic() || (may_repair() && self.is_urgent());
-            if is_wanted || node.repairs.tasks.next_queued().is_some() {
-                restored = restore_all(&self.local).await;
-                if restored.is_ok() {
-                    self.urgent_until.set(None);
-                }
+            let task = node.repairs.tasks.next_queued();
+            // Before the restore: the operator cannot know of the ranges that it adds.
+            let known = self.review_incomplete(&mut schedule);
+            let is_needed = may_repair() && (self.is_urgent() || self.blocks_move());
+            if is_automatic() || is_needed || task.is_some() {
+                let request = task.as_ref().map(|task| &task.job.scope);
+                self.restore(request).await;
             }
             if may_repair() {
-                restored = restored.and(lost_paxos.settle(&self.local, &mut schedule).await);
+                let settled = lost_paxos.settle(&self.local, &mut schedule).await;
+                if let Some(error) = settled.as_ref().err().filter(|_| !has_failed) {
+                    tracing::warn!(%error, "failed to end the loss of Paxos state; retrying");
+                }
+                has_failed = settled.is_err();
             }
-            let failure = restored.err().map(|error| error.to_string());
-            if let Some(error) = failure.as_ref().filter(|_| failure != last_failure) {
-                tracing::warn!(error, "failed to restore a damaged range; retrying");
-            }
-            last_failure = failure;
             node.repairs.only_copies.clear();
-            if let Some(task) = node.repairs.tasks.next_queued() {
-                self.run_requested(&task).await;
+            if let Some(task) = task {
+                let restoring = async {
+                    let ended = || Deadline::after(WATCH_PERIOD).run(task.outcome());
+                    while ended().await.is_err() {
+                        Box::pin(self.restore(Some(&task.job.scope))).await;
+                    }
+                };
+                tokio::join!(biased; self.run_requested(&task, known), restoring);
                 node.repairs.has_work.notify_one();
             } else if is_automatic() && !self.is_urgent() {
                 self.run_due(&mut schedule).await;
@@ -195,7 +227,21 @@ impl RepairService {
         }
     }
 
-    async fn run_requested(&self, task: &Arc<RepairTask>) {
+    /// Schedules the repairs that bring the writes of absent nodes back. Returns the ranges that no node will complete.
+    fn review_incomplete(&self, schedule: &mut Schedule) -> Vec<IncompleteRange> {
+        let (node, state) = (&self.local.node, self.local.node.states.load());
+        let ranges = node.repairs.incomplete.open_ranges(&state).into_iter();
+        let (awaiting, lasting): (Vec<_>, _) =
+            ranges.partition(|range| range.awaited(&state).is_some());
+        for range in awaiting {
+            let tokens = TokenRanges::from_iter([range.tokens()]);
+            schedule.add_loss(range.table(), &tokens, range.since());
+        }
+        lasting
+    }
+
+    /// By repairing one of the `incomplete` ranges, the operator takes note of it.
+    async fn run_requested(&self, task: &Arc<RepairTask>, mut incomplete: Vec<IncompleteRange>) {
         let (node, mut work, mut failures) = (&self.local.node, Vec::new(), Vec::new());
         task.set_waiting(None);
         for table in &task.job.scope.tables {
@@ -218,6 +264,14 @@ impl RepairService {
             Some((only, [])) => Err(only.clone()),
             Some((first, others)) => Err(format!("{first} (the log names {} more)", others.len())),
         };
+        if outcome.is_ok() && !task.has_ended() {
+            let RepairScope { tables, ranges, .. } = &task.job.scope;
+            incomplete.retain(|one| {
+                let (first, last) = one.tokens();
+                tables.contains(&one.table()) && ranges.first_gap(first, last).is_none()
+            });
+            node.repairs.incomplete.forget(&incomplete);
+        }
         node.repairs.tasks.end(task, outcome);
     }
 
@@ -314,6 +368,7 @@ impl RepairService {
             Vec::<LostRange>::new(),
             Deadline::after(WARNING_PERIOD),
         );
+        let mut has_failed = false;
         loop {
             if lost.is_empty() {
                 sleep(WATCH_PERIOD).await;
@@ -321,8 +376,16 @@ impl RepairService {
                 self.watch_moves(&lost).await;
             }
             if std::mem::replace(&mut lost, node.storage.for_repair().lost_ranges()) != lost {
+                if self.blocks_move() {
+                    self.urgent_until.set(Some(Deadline::after(URGENT_TIME)));
+                }
                 node.repairs.raise_damage_alert();
             }
+            let saved = node.repairs.incomplete.save().await;
+            if let Some(error) = saved.as_ref().err().filter(|_| !has_failed) {
+                tracing::warn!(%error, "failed to write the file INCOMPLETE; retrying");
+            }
+            has_failed = saved.is_err();
             if next_warning.has_passed() {
                 next_warning = Deadline::after(WARNING_PERIOD);
                 self.warn_of_overdue().await;

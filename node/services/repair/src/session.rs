@@ -43,6 +43,16 @@ const DELETE_DELAY: Duration = Duration::from_secs(2);
 /// Values that have expired are left out after so many seconds, as compaction does.
 const EXPIRY_MARGIN_S: u32 = 60;
 
+/// What has come of the session of a restore.
+pub(crate) enum Restored {
+    Done {
+        /// Whether a replica was left out that has lost these tokens too.
+        has_met_damage: bool,
+    },
+    /// Nothing was done, because the intact replicas are the same only up to this token.
+    CutAt(i64),
+}
+
 pub(crate) struct Session<'s> {
     node: &'s RepairContext,
     client: SessionClient<'s>,
@@ -56,6 +66,8 @@ pub(crate) struct Session<'s> {
     /// The replicas that have opened it: this node, then the others of its data center, then the rest by theirs.
     hosts: Vec<HostId>,
     opened: Vec<Opened>,
+    /// In a restore, the first lost tokens of each replica that is left out for them.
+    lost_elsewhere: Vec<Tokens>,
     /// The first ballot of the oldest undecided Paxos value in each range that has one.
     undecided: BTreeMap<Tokens, WriteTime>,
     /// The ranges of which only the changes are compared, each with the second of its last full repair.
@@ -89,10 +101,12 @@ impl<'s> Session<'s> {
                 ranges,
                 is_automatic: !task.is_requested(),
                 restores: false,
+                serves_restore: false,
             },
             parallelism: 1,
             hosts: Vec::new(),
             opened: Vec::new(),
+            lost_elsewhere: Vec::new(),
             undecided: BTreeMap::new(),
             incremental: BTreeMap::new(),
             repaired: Vec::new(),
@@ -178,23 +192,37 @@ impl<'s> Session<'s> {
         });
     }
 
-    /// Restores this node's replica from the intact ones. `erase` runs once these are known to be there.
+    /// Restores this node's replica of one range from the intact ones. `erase` runs once these are known to be there.
     pub(crate) async fn restore(
         &mut self,
         hosts: &[HostId],
         erase: impl Future<Output = Result<(), node_storage::StorageError>>,
-    ) -> Result<(), RepairError> {
-        (self.request.restores, self.request.is_automatic) = (true, false);
+    ) -> Result<Restored, RepairError> {
+        let request = &mut self.request;
+        (request.restores, request.serves_restore) = (true, true);
+        request.is_automatic = false;
+        let [range] = request.ranges[..] else {
+            unreachable!("a restore has one range")
+        };
         let comparing = async {
             self.open(hosts).await?;
+            // A damaged replica may have the only intact copy of the tokens beside its loss.
+            let end = end_of_same_losses(range, &self.lost_elsewhere);
+            if end < range.1 && !injected_bug!(self.node.env.bugs, RestoreSkipsDamagedReplica) {
+                return Ok(Restored::CutAt(end));
+            }
             if self.hosts.len() < 2 {
                 return Err(RepairError::NoIntactReplica);
             }
             erase.await?;
-            self.compare(false).await
+            self.compare(false).await?;
+            Ok(Restored::Done {
+                has_met_damage: !self.lost_elsewhere.is_empty(),
+            })
         };
-        let compared = comparing.await;
-        compared.and(self.close(false).await)
+        let restored = comparing.await;
+        let closed = self.close(false).await;
+        restored.and_then(|restored| closed.map(|()| restored))
     }
 
     /// Returns when the earliest flush began, if the table needs any.
@@ -281,12 +309,19 @@ impl<'s> Session<'s> {
             };
             match self.client.call(host, Step::Open(open)).await {
                 Err(RepairError::Node {
+                    error: NodeError::DamagedAt(first, last),
+                    ..
+                }) if self.request.restores => self.lost_elsewhere.push((first, last)),
+                // Release 0.5 does not say which tokens.
+                Err(RepairError::Node {
                     error: NodeError::Damaged,
                     ..
-                }) if self.request.restores => continue,
-                opened => self.opened.push(opened?),
+                }) if self.request.restores => self.lost_elsewhere.push((i64::MIN, i64::MAX)),
+                opened => {
+                    self.opened.push(opened?);
+                    self.hosts.push(host);
+                }
             }
-            self.hosts.push(host);
         }
         let state = self.state;
         let own = state.local.host_id;
@@ -672,6 +707,18 @@ impl<'s> Session<'s> {
         }
         Ok(self.node.group0.record_repair(record).await?)
     }
+}
+
+/// The last token of a range up to which each of some losses has all tokens or none.
+fn end_of_same_losses((first, last): Tokens, losses: &[Tokens]) -> i64 {
+    let end = |&(from, to): &Tokens| {
+        if from > first {
+            from - 1
+        } else {
+            to.max(first)
+        }
+    };
+    losses.iter().map(end).fold(last, i64::min)
 }
 
 /// The data center of a node, unless it is that of this one.

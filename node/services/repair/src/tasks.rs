@@ -1,6 +1,7 @@
 //! The repairs that this node coordinates, as all its threads see them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -14,6 +15,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::claims::Claims;
 use crate::error::RepairError;
+use crate::incomplete::IncompleteRanges;
 use crate::message::Tokens;
 use crate::only_copies::OnlyCopyReports;
 
@@ -151,12 +153,26 @@ pub(crate) type SessionOutcome = (Vec<Tokens>, Result<(), RepairError>);
 /// An assignment, and where its outcome goes.
 pub(crate) type Order = (Assignment, oneshot::Sender<SessionOutcome>);
 
+/// Why some lost rows were not restored.
+#[derive(Debug)]
+pub(crate) struct RestoreFailure {
+    /// `None` if it concerns all tables.
+    pub(crate) table: Option<TableId>,
+    pub(crate) error: RepairError,
+}
+
 /// The tasks and counters of a node.
 pub struct Repairs {
     /// Its metrics.
     pub counters: RepairCounters,
     /// The pending repairs and the latest requested ones. An aborted one stops after its chunk.
     pub tasks: TaskManager<RepairJob>,
+    /// The ranges that may lack writes after damage.
+    pub incomplete: IncompleteRanges,
+    /// Of the last attempt to restore lost rows.
+    pub(crate) restore_failure: Mutex<Option<RestoreFailure>>,
+    /// Whether lost Paxos state has stayed for long, although its repairs can run.
+    pub(crate) is_settling_overdue: AtomicBool,
     /// When this run of the node began, and so ended the counter totals of the last.
     pub(crate) started: Seconds,
     session_ids: Mutex<SeededRng>,
@@ -174,10 +190,13 @@ pub struct Repairs {
 }
 
 impl Repairs {
-    /// Without tasks.
+    /// Without tasks, and with what the data directory says of incomplete ranges. Blocks.
     #[must_use]
-    pub fn new(env: &Env) -> Self {
+    pub fn new(env: &Env, directory: &Path) -> Self {
         Self {
+            incomplete: IncompleteRanges::open(env, directory),
+            restore_failure: Mutex::default(),
+            is_settling_overdue: AtomicBool::new(false),
             counters: RepairCounters::default(),
             tasks: TaskManager::new(env, "repair tasks", LIMITS),
             started: env.clock.expiry_seconds(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU32, AtomicUsize, Ordering};
 
 use backend::{Capability, Direction, Engine, Factory, OpenOptions};
 use cql_types::{Space, WriteTime};
@@ -72,6 +72,8 @@ pub(crate) struct Node {
     pub(crate) local_thread_read_permits: Arc<Semaphore>,
     pub(crate) row_cache: Arc<RowCache>,
     pub(crate) cache_sizing: CacheSizing,
+    /// How often counters were restored after damage since the start.
+    pub(crate) counter_epoch: AtomicU32,
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) catalogs: Catalogs,
@@ -215,6 +217,7 @@ impl Node {
         Ok(Self {
             env: env.clone(),
             cache_sizing,
+            counter_epoch: AtomicU32::new(0),
             capture: Capture::new(Arc::clone(&env.clock), options.capture_bytes()),
             table_activity: TableActivity::default(),
             request_samples: RequestSamples::default(),

@@ -34,6 +34,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
@@ -282,6 +283,12 @@ impl ShardStore {
     #[must_use]
     pub fn has_log_space(&self, bytes: usize) -> bool {
         self.shard.log.check_space(bytes).is_ok()
+    }
+
+    /// It changes when this node may have lost its last counter totals, so it is a part of their writer ID.
+    #[must_use]
+    pub fn counter_epoch(&self) -> u32 {
+        self.shard.node.counter_epoch.load(Ordering::Acquire)
     }
 
     /// The most bytes that its memtables may take.

@@ -5,6 +5,7 @@ mod bounded_state;
 mod cdc_log;
 mod damage;
 mod damaged_files;
+mod dead_replicas;
 mod healed_nodes;
 mod incremental;
 mod large_deletions;

@@ -329,7 +329,9 @@ impl Replica {
             operation,
         } = update;
         // With the space: a replica that lost the table's data and has it again must not continue its totals.
-        let replica = place.space.0 ^ self.host_hash;
+        // Spaces differ in their low bits, so the epoch goes into the high ones.
+        let epoch = self.store().counter_epoch().reverse_bits();
+        let replica = place.space.0 ^ self.host_hash ^ epoch;
         let id = (u128::from(self.process_id) << 32 | u128::from(replica)).to_be_bytes();
         let [_, _, _, _, id @ ..] = id;
         let context = ReplicaContext {

@@ -36,6 +36,9 @@ pub enum LossCause {
     /// A base and its view may each have got a write that the other has not.
     #[error("rows of a replica that was rebuilt without this node were too old to be delivered")]
     NotDelivered,
+    /// A base or its view may lack a write that the other has.
+    #[error("a damaged range was restored without some replica")]
+    Restored,
 }
 
 /// A reason to check views.

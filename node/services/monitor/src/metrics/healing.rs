@@ -1,7 +1,8 @@
-//! What the status says of self-healing.
+//! What the status says of self-healing, and of the recovery from damage.
 
 use node_cluster::RetainedRange;
 use node_env::{Metric, metrics};
+use node_repair::Recovery;
 
 use crate::context::MonitorContext;
 
@@ -11,6 +12,15 @@ pub(super) fn notices(node: &MonitorContext) -> Vec<String> {
     notices.extend(delivery.obstacle.iter().map(|why| {
         format!("This node cannot deliver the rows of replicas that were rebuilt without it: {why}")
     }));
+    let recovery = Recovery {
+        repairs: &node.repairs,
+        state: &node.published.load(),
+        losses: &node.storage.for_repair().lost_ranges(),
+        down: &node.liveness.down.load(),
+        is_automatic: node.config.load().options.auto_repair_enabled,
+        now: node.env.clock.expiry_seconds(),
+    };
+    notices.extend(recovery.problems());
     if !node.group0.reports().quorum_keyspaces.load().is_empty() {
         notices.push(
             "This node is cut off from the Raft leader, and self-healing may have rebuilt its replicas, so its requests need a quorum at every consistency level; if the other nodes are dead, set self_healing_delay_in_s to 0 on this one".to_owned(),

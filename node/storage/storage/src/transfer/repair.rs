@@ -9,6 +9,7 @@ pub mod sketch;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use cql_types::{Seconds, Space, Token};
 use node_env::{injected_bug, offload};
@@ -17,6 +18,7 @@ pub use changes::RepairChanges;
 pub use chunk::RepairChunk;
 pub use scan::RepairRead;
 
+use crate::engine::panic_safe::catch_panic;
 use crate::error::StorageError;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::Reader;
@@ -71,6 +73,17 @@ pub struct RepairSnapshot {
 }
 
 impl RepairSnapshot {
+    /// The same for reads of some ranges alone. It keeps no other files, if the engine can tell them apart.
+    #[must_use]
+    pub fn restricted_to(self, ranges: &[SpaceRange]) -> Self {
+        let keys = changes::keys_of(ranges);
+        let restricted = catch_panic(|| Ok(self.rows.restricted_to(&keys)));
+        Self {
+            rows: restricted.ok().flatten().unwrap_or(self.rows),
+            spaces: self.spaces,
+        }
+    }
+
     /// Reads the next chunk of a range. Blocks.
     ///
     /// # Errors
@@ -161,6 +174,11 @@ impl RepairStorage {
             entries: self.0.engine.changes_since(sequence)?,
             spaces: Arc::clone(&self.0.catalogs.spaces),
         })
+    }
+
+    /// Changes the [counter epoch](crate::ShardStore::counter_epoch) of all shards.
+    pub fn begin_counter_epoch(&self) {
+        self.0.counter_epoch.fetch_add(1, Ordering::Release);
     }
 
     /// About how many bytes the engine has of a range. Blocks.

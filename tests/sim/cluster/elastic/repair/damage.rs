@@ -39,7 +39,7 @@ pub(super) fn has_losses(member: &Member) -> bool {
     !member.node.shared.storage.engine().damage().lost.is_empty()
 }
 
-async fn cas(member: &Member, statement: &str) -> bool {
+pub(super) async fn cas(member: &Member, statement: &str) -> bool {
     let parameters = cql_protocol::OutgoingParameters::new(Quorum);
     let mut client = member.node.connect(0).await.unwrap();
     client.query_with(statement, &parameters).await.is_ok()

@@ -1,0 +1,348 @@
+//! A damaged block while another replica is dead or damaged too: no recovery waits for the other.
+
+use std::ops::Range;
+
+use backend_memory::EngineKind;
+use cql_types::Consistency::{All, One, Quorum, Serial};
+use cql_types::{Space, Token};
+use node_api::RepairRequest;
+use node_env::injection::Action;
+use node_env::{Deadline, InjectedBugs};
+use node_repair::{Recovery, bugs};
+use rstest::rstest;
+use tokio::time::sleep;
+
+use super::super::super::{Member, address};
+use super::super::healing::{SELECT, UPDATE, await_delivered, nodes, victim};
+use super::super::injected_bugs::assert_needed;
+use super::super::{Cluster, SECOND, TABLE, all_keys, replication, until};
+use super::damage::{cas, has_losses, keys, lose};
+use super::whole;
+use crate::machine::run;
+
+const PERIOD_S: u32 = 1_000_000;
+const SCAN: &str = "SELECT p FROM k.t";
+const INCOMPLETE: &str = "of k.t are possibly incomplete";
+
+fn rows() -> Range<Vec<u8>> {
+    keys(Space::FIRST_DYNAMIC, Space::DYNAMIC_END)
+}
+
+/// Nodes that heal soon, without a keyspace.
+async fn healing(bugs: InjectedBugs, racks: &str) -> Cluster {
+    nodes(bugs, racks, |machine| machine.engine = EngineKind::Memory).await
+}
+
+/// Three nodes that do not heal within a scenario.
+async fn three(bugs: InjectedBugs, table: &str) -> Cluster {
+    let empty = Cluster {
+        engine: Some(EngineKind::Memory),
+        ..Cluster::empty(bugs)
+    };
+    Cluster::found_for_repair(empty, 3, table).await
+}
+
+fn problems(member: &Member) -> String {
+    let node = &member.node.shared;
+    let recovery = Recovery {
+        repairs: &node.repairs,
+        state: &member.state(),
+        losses: &node.storage.for_repair().lost_ranges(),
+        down: &node.liveness.down.load(),
+        is_automatic: node.config.load().options.auto_repair_enabled,
+        now: node.env.clock.expiry_seconds(),
+    };
+    recovery.problems().join("\n")
+}
+
+#[track_caller]
+fn assert_says(member: &Member, words: &str) {
+    let problems = problems(member);
+    assert!(problems.contains(words), "{problems:?} lacks {words:?}");
+}
+
+async fn within(seconds: u32, holds: impl Fn() -> bool) -> bool {
+    let deadline = Deadline::after(seconds * SECOND);
+    while !holds() && !deadline.has_passed() {
+        sleep(SECOND / 10).await;
+    }
+    holds()
+}
+
+/// The replicas of partition 0: one that is to die, one that is to be damaged, and the third.
+fn roles(cluster: &Cluster) -> [u8; 3] {
+    let (dead, (replicas, _)) = (victim(cluster), cluster.replicas(0));
+    let mut others = (replicas.iter().map(|one| one.number)).filter(|one| *one != dead);
+    let intact = others.next().unwrap();
+    [dead, others.next().unwrap(), intact]
+}
+
+/// Runs a write that one replica misses.
+async fn write_without(cluster: &Cluster, deaf: u8, coordinator: u8, statement: &str) {
+    cluster.node(deaf).inject("rpc_receive_write", Action::Fail);
+    cluster.node(coordinator).run(Quorum, statement).await;
+    sleep(SECOND).await;
+    cluster.node(deaf).end_injections();
+}
+
+#[test]
+fn a_dead_node_is_rebuilt_past_a_damaged_block_and_later_delivers_what_is_missing() {
+    assert_needed(bugs::RestoreWaitsForDeadReplica, async |bugs| {
+        let mut cluster = Cluster::found(healing(bugs, "1111").await, 0, 3, TABLE).await;
+        cluster.fill(All).await;
+        let [dead, damaged, intact] = roles(&cluster);
+        write_without(&cluster, intact, damaged, UPDATE).await;
+        let (host, machine) = cluster.lose(dead).await;
+        lose(cluster.node(damaged), rows()).await;
+        if !within(60, || cluster.node(1).state().tablets_naming(host) == 0).await {
+            return false;
+        }
+        cluster.repair_automatically(PERIOD_S);
+        until("all is restored", || !has_losses(cluster.node(damaged))).await;
+        assert_eq!(cluster.node(damaged).run(All, SCAN).await, all_keys());
+
+        let stopped = cluster.kill(damaged).await;
+        cluster.start(damaged, stopped).await;
+        cluster.repair_automatically(PERIOD_S);
+        sleep(40 * SECOND).await;
+        assert_says(cluster.node(damaged), INCOMPLETE);
+        assert_says(cluster.node(damaged), "start that node");
+
+        cluster.start(dead, machine).await;
+        await_delivered(&cluster).await;
+        let node = cluster.node(damaged);
+        until("the notice ends", || problems(node).is_empty()).await;
+        assert_eq!(node.run(Quorum, SELECT).await, [7]);
+        true
+    });
+}
+
+#[test]
+fn a_restore_waits_for_a_node_that_is_merely_down_until_that_is_replaced() {
+    run(1, async {
+        let mut cluster = three(InjectedBugs::NONE, TABLE).await;
+        cluster.fill(All).await;
+        let (host, _machine) = cluster.lose(3).await;
+        lose(cluster.node(2), rows()).await;
+        cluster.repair_automatically(PERIOD_S);
+        sleep(40 * SECOND).await;
+        assert!(has_losses(cluster.node(2)));
+        assert_says(cluster.node(2), "is down (127.0.0.3); start it, or else");
+
+        let mut machine = cluster.machine(4);
+        machine.set_replaced(host);
+        cluster.start(4, machine).await;
+        cluster.settle(3).await;
+        cluster.assert_all_have(&all_keys()).await;
+        // No periodic repair takes the notice from the operator.
+        cluster.repair_automatically(5);
+        sleep(30 * SECOND).await;
+        assert_says(cluster.node(2), "such writes are lost");
+        cluster.node(2).repair_all().await;
+        assert_eq!(problems(cluster.node(2)), "");
+    });
+}
+
+#[test]
+fn a_repair_among_the_survivors_restores_and_the_return_of_the_node_completes_it() {
+    run(1, async {
+        let mut cluster = three(InjectedBugs::NONE, TABLE).await;
+        cluster.fill(All).await;
+        write_without(&cluster, 1, 2, UPDATE).await;
+        lose(cluster.node(2), rows()).await;
+        assert_says(cluster.node(2), "automatic repair is off");
+        let (_, machine) = cluster.lose(3).await;
+        let survivors = RepairRequest {
+            hosts: [1, 2].map(|one| address(one).to_string()).into(),
+            ..whole()
+        };
+        cluster.node(2).try_repair(survivors).await.unwrap();
+        assert_eq!(cluster.node(2).run(Quorum, SCAN).await, all_keys());
+        assert_says(cluster.node(2), INCOMPLETE);
+
+        cluster.start(3, machine).await;
+        cluster.repair_automatically(PERIOD_S);
+        until("the notice ends", || problems(cluster.node(2)).is_empty()).await;
+        assert_eq!(cluster.node(1).run(One, SELECT).await, [7]);
+    });
+}
+
+/// The keys of the rows of `k.t` from one token up to another.
+fn between(member: &Member, first: Token, end: Token) -> Range<Vec<u8>> {
+    let state = member.state();
+    let space = state.space(state.schema.table("k", "t").unwrap().id, first);
+    let key = |token: Token| {
+        let space = space.unwrap().0.to_be_bytes();
+        [&space[..], &token.unsigned().to_be_bytes()].concat()
+    };
+    key(first)..key(end)
+}
+
+#[test]
+fn a_replica_with_an_overlapping_loss_gives_what_it_has_beside_that() {
+    assert_needed(bugs::RestoreSkipsDamagedReplica, async |bugs| {
+        let cluster = three(bugs, TABLE).await;
+        for key in all_keys() {
+            let insert = format!("INSERT INTO k.t (p) VALUES ({key})");
+            write_without(&cluster, 3, 1, &insert).await;
+        }
+        // Within one tablet, and without any row.
+        let (first, second) = (cluster.node(1), cluster.node(2));
+        lose(
+            second,
+            between(second, Token(-1 << 62), Token((-1 << 62) + 9)),
+        )
+        .await;
+        lose(first, rows()).await;
+        let _outcome = first.try_repair(whole()).await;
+        assert!(!has_losses(first));
+        assert_says(first, "a damaged block of another replica");
+        first.keys("k.t").await == all_keys()
+    });
+}
+
+#[test]
+fn rows_without_an_intact_replica_stay_lost_and_hold_up_no_others() {
+    run(1, async {
+        let cluster = three(InjectedBugs::NONE, TABLE).await;
+        cluster.fill(All).await;
+        for member in &cluster.members[1..] {
+            lose(
+                member,
+                between(member, Token(-1 << 62), Token((-1 << 62) + 9)),
+            )
+            .await;
+        }
+        let first = cluster.node(1);
+        lose(first, rows()).await;
+        cluster.repair_automatically(PERIOD_S);
+        sleep(60 * SECOND).await;
+        assert_says(first, "have no intact replica; restore them from a backup");
+        for key in all_keys() {
+            let select = format!("{SCAN} WHERE p = {key}");
+            assert_eq!(first.run(All, &select).await, [key]);
+        }
+    });
+}
+
+#[test]
+fn a_strongly_consistent_tablet_is_restored_while_its_new_voter_waits_for_the_copy() {
+    assert_needed(bugs::RestoreWaitsForTransition, async |bugs| {
+        let mut cluster = healing(bugs, "1111").await;
+        let keyspace = format!(
+            "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 1}} AND consistency = 'global'",
+            replication(3)
+        );
+        for definition in [keyspace.as_str(), TABLE] {
+            cluster.node(1).run(One, definition).await;
+        }
+        sleep(3 * SECOND).await;
+        cluster.node(1).run(Quorum, UPDATE).await;
+        let [dead, damaged, intact] = roles(&cluster);
+        // Whichever of the two leads, it cannot send the tablet.
+        for (number, token) in [(damaged, 1 << 40), (intact, 1 << 50)] {
+            let member = cluster.node(number);
+            lose(member, between(member, Token(token), Token(token + 9))).await;
+        }
+        let (host, _machine) = cluster.lose(dead).await;
+        if !within(60, || cluster.node(1).state().tablets_naming(host) == 0).await {
+            return false;
+        }
+        cluster.repair_automatically(PERIOD_S);
+        for member in &cluster.members {
+            until("all is restored", || !has_losses(member)).await;
+            assert_eq!(member.run(Quorum, SELECT).await, [7]);
+            assert_eq!(problems(member), "");
+        }
+        true
+    });
+}
+
+#[test]
+fn a_strongly_consistent_replica_gets_every_write_from_one_that_was_behind() {
+    run(1, async {
+        let mut cluster = nodes(InjectedBugs::NONE, "111", |machine| {
+            machine.engine = EngineKind::Memory;
+            machine.options.balancing.healing_delay_s = Some(0);
+        })
+        .await;
+        let keyspace = format!(
+            "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 1}} AND consistency = 'global'",
+            replication(3)
+        );
+        for definition in [keyspace.as_str(), TABLE] {
+            cluster.node(1).run(One, definition).await;
+        }
+        sleep(3 * SECOND).await;
+        let (_, behind) = cluster.lose(2).await;
+        sleep(3 * SECOND).await;
+        cluster.node(1).run(Quorum, UPDATE).await;
+        sleep(SECOND).await;
+        lose(cluster.node(1), rows()).await;
+        cluster.start(2, behind).await;
+        let _dead = cluster.lose(3).await;
+        cluster.repair_automatically(PERIOD_S);
+        let node = cluster.node(1);
+        until("the rows are restored", || !has_losses(node)).await;
+        assert_eq!(node.run(Quorum, SELECT).await, [7]);
+        assert_eq!(node.keys("k.t").await, [0]);
+        assert_eq!(problems(node), "");
+    });
+}
+
+#[rstest]
+fn a_dead_node_is_rebuilt_past_lost_paxos_state(#[values(false, true)] is_removed: bool) {
+    assert_needed(
+        node_streaming::bugs::RebuildWaitsForPaxosState,
+        async |bugs| {
+            let table =
+                format!("{TABLE} WITH tombstone_gc = {{'propagation_delay_in_seconds': 0}}");
+            let cluster = nodes(bugs, "1111", |machine| machine.engine = EngineKind::Memory);
+            let mut cluster = Cluster::found(cluster.await, 0, 3, &table).await;
+            let [dead, damaged, intact] = roles(&cluster);
+            let insert = "INSERT INTO k.t (p, v) VALUES (0, 7) IF NOT EXISTS";
+            assert!(cas(cluster.node(intact), insert).await);
+            let paxos_state = keys(Space::FIRST_DYNAMIC.companion(), Space::POSTINGS);
+            lose(cluster.node(damaged), paxos_state).await;
+            let (host, _machine) = cluster.lose(dead).await;
+            cluster.repair_automatically(PERIOD_S);
+            let (first, node) = (cluster.node(1), cluster.node(damaged));
+            if is_removed {
+                first.operate(first.removal(host, false)).await.unwrap();
+            }
+            if !within(50, || first.state().tablets_naming(host) == 0).await {
+                return false;
+            }
+            // The new replica makes a majority without the damaged one.
+            assert!(has_losses(node));
+            assert_says(node, INCOMPLETE);
+            assert!(cas(node, "UPDATE k.t SET v = 8 WHERE p = 0 IF v = 7").await);
+            assert!(within(400, || !has_losses(node)).await);
+            assert_eq!(node.run(Serial, SELECT).await, [8]);
+            true
+        },
+    );
+}
+
+#[test]
+fn a_counter_total_that_only_an_absent_replica_has_is_not_overwritten() {
+    assert_needed(bugs::ContinueRestoredTotals, async |bugs| {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, n counter)";
+        let mut cluster = three(bugs, table).await;
+        let add = |amount: i32| format!("UPDATE k.t SET n = n + {amount} WHERE p = 0");
+        cluster.node(2).run(All, &add(1)).await;
+        write_without(&cluster, 1, 2, &add(10)).await;
+        let (_, machine) = cluster.lose(3).await;
+        lose(cluster.node(2), rows()).await;
+        let survivors = RepairRequest {
+            hosts: [1, 2].map(|one| address(one).to_string()).into(),
+            ..whole()
+        };
+        cluster.node(2).try_repair(survivors).await.unwrap();
+        cluster.node(2).run(Quorum, &add(100)).await;
+        cluster.start(3, machine).await;
+        sleep(3 * SECOND).await;
+        let select = "SELECT CAST(n AS int) FROM k.t WHERE p = 0";
+        cluster.node(1).run(All, select).await == [111]
+    });
+}
