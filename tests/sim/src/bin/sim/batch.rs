@@ -45,7 +45,8 @@ impl Workload for Batches {
         for (number, (is_acknowledged, hosts)) in (0..).zip(self.0.take()) {
             let rows = numbers.iter().filter(|of| **of == number).count();
             // A batch for one partition has no batchlog that could be lost.
-            let may_lack_log = number % 3 != 2 && hosts.iter().any(|host| host.is_lost.get());
+            let has_lost = |host: &Rc<Host>| host.is_lost.get() || host.was_damaged.get();
+            let may_lack_log = number % 3 != 2 && hosts.iter().any(has_lost);
             assert!(
                 rows == ROWS || (rows == 0 || may_lack_log) && !is_acknowledged,
                 "batch {number} was partially applied: {rows} rows"

@@ -21,12 +21,11 @@ use node_env::injection::{Action, Parameters, Times};
 use node_env::{Clock as _, Deadline, Rng as _, SeededRng, TaskGroup};
 use node_group0::{Group0Error, NodeOperation};
 use node_rpc::verb;
-use system_tables::system::raft_snapshot_config;
 use system_tables::types::{NodeRequest, NodeState, TabletStage};
 use tokio::time::{sleep, timeout};
 
-use crate::world::{Host, TIMEOUT, Variant, World, random_duration};
-use crate::{faults, healing, strong, update};
+use crate::world::{Host, HostDamage, TIMEOUT, Variant, World, random_duration, voters};
+use crate::{damage, faults, healing, strong, update};
 
 const ROUNDS: usize = 4;
 const FAULTS_PER_ROUND: usize = 3;
@@ -118,6 +117,10 @@ impl<'a> Operator<'a> {
         }
     }
 
+    pub(crate) fn world(&self) -> &World {
+        self.world
+    }
+
     pub(crate) async fn run(
         &self,
         name: &str,
@@ -185,8 +188,9 @@ impl<'a> Operator<'a> {
         while self.world.hosts().len() < self.factor.get() {
             self.join(None, rng).await;
         }
-        let deadline = Deadline::after(TIMEOUT);
+        let mut deadline = Deadline::after(TIMEOUT);
         loop {
+            self.extend_while_damaged(&mut deadline);
             let before = self.world.state();
             sleep(Duration::from_secs(3)).await;
             let state = self.world.state();
@@ -225,14 +229,28 @@ impl<'a> Operator<'a> {
             .world
             .leader()
             .and_then(|node| self.world.host(node).shared());
-        leader.map_or("; there is no leader".to_owned(), |node| {
+        let obstacles = leader.map_or("; there is no leader".to_owned(), |node| {
             format!("; obstacles: {:?}", node.group0.reports().obstacles.load())
-        })
+        });
+        let damage = self.world.hosts().into_iter().filter_map(|host| {
+            let known = host.damage()?;
+            Some(format!("; {} has {known:?}", host.address))
+        });
+        obstacles + &String::from_iter(damage)
+    }
+
+    /// A tablet may wait for the healing of its replica, which has a bound of its own.
+    fn extend_while_damaged(&self, deadline: &mut Deadline) {
+        let is_healing = |known: HostDamage| known.struck_at.elapsed() < damage::HEALING_TIMEOUT;
+        if (self.world.hosts().iter()).any(|host| host.damage().is_some_and(is_healing)) {
+            *deadline = Deadline::after(TIMEOUT);
+        }
     }
 
     async fn wait(&self, what: &str, mut holds: impl AsyncFnMut() -> bool) {
-        let deadline = Deadline::after(TIMEOUT);
+        let mut deadline = Deadline::after(TIMEOUT);
         while !holds().await {
+            self.extend_while_damaged(&mut deadline);
             assert!(
                 !deadline.has_passed(),
                 "timed out waiting until {what}{}",
@@ -260,12 +278,16 @@ impl<'a> Operator<'a> {
             let (staying, is_fragile) = (self.staying(), self.is_fragile.get());
             let host = &staying[rng.index(staying.len())];
             let is_needed = staying.len() <= self.factor.get();
+            // A damaged node may have to be replaced, so it counts neither for a quorum nor as a copy.
+            let is_damaged = self.world.is_damaged();
+            let has_spare = staying.len() > 2 + usize::from(is_damaged);
             match rng.below(12) {
                 0 | 1 if self.world.hosts().len() < NODES_MAX => self.join(None, &mut rng).await,
-                2 | 3 if !is_fragile && staying.len() > 2 && !is_needed => {
+                2 | 3 if !is_fragile && has_spare && !is_needed => {
                     self.decommission(host, false, &mut rng).await
                 }
-                2 if !is_fragile && staying.len() > 2 => {
+                2 if !is_fragile && has_spare && !is_damaged => {
+                    let _ban = self.world.damage_bans.enter();
                     self.alone(self.decommission(host, true, &mut rng)).await
                 }
                 3 if is_fragile && staying.len() > self.factor.get().max(3) => {
@@ -292,6 +314,8 @@ impl<'a> Operator<'a> {
         if self.factor.get() < 3 {
             self.set_factor(3, rng).await;
         }
+        let ban = self.world.damage_bans.enter();
+        damage::until_healed(self.world).await;
         let staying = self.staying();
         let host = &staying[rng.index(staying.len())];
         // A node that has missed the join of the only free node rules out a rebuild, and goes on
@@ -305,6 +329,7 @@ impl<'a> Operator<'a> {
             host.shared().is_none_or(knows_free_node)
         })
         .await;
+        drop(ban);
         healing::absence(self.world, host, rng).await;
     }
 
@@ -317,19 +342,13 @@ impl<'a> Operator<'a> {
     fn can_lose(&self) -> bool {
         let (state, factor, staying) =
             (self.world.state(), self.factor.get(), self.staying().len());
-        let groups = raft_snapshot_config::scan(&*state.system_cache).unwrap();
-        let members = groups.into_iter().flat_map(|group| group.rows);
-        let voters = BTreeSet::from_iter(
-            members
-                .filter(|member| member.can_vote)
-                .map(|member| member.server_id),
-        );
         let is_one_leaving = self.world.hosts().iter().any(|host| host.is_leaving.get());
         self.world.variant.loses_nodes
             && !self.is_fragile.get()
+            && !self.world.is_damaged()
             // A Raft group needs its majority.
             && factor > 1 + usize::from(self.world.variant.is_strong)
-            && voters.len() >= 3
+            && voters(&state).len() >= 3
             && staying >= if is_one_leaving { factor.max(3) + 1 } else { 3 }
             && tablets(&state)
                 .iter()
@@ -461,6 +480,10 @@ impl<'a> Operator<'a> {
     async fn lose(&self, host: &Host, rng: &mut SeededRng) {
         tracing::info!(node = %host.address, "operator: a node dies for good");
         self.world.lose(host);
+        if self.world.variant.has_damage && host.damage().is_none() {
+            // The rebuild reads cold data, so it is what finds bad blocks.
+            Box::pin(damage::strike_any(self.world, rng)).await;
+        }
         sleep(random_duration(rng, 3_000)).await;
     }
 
@@ -559,6 +582,10 @@ impl<'a> Operator<'a> {
 
     pub(crate) async fn set_factor(&self, factor: usize, rng: &mut SeededRng) {
         let old = self.factor.get();
+        let ban = (factor < old).then(|| self.world.damage_bans.enter());
+        if ban.is_some() {
+            damage::until_healed(self.world).await;
+        }
         self.world
             .least_factor
             .update(|least| least.min(factor.try_into().unwrap()));

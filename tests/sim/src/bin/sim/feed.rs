@@ -25,7 +25,7 @@ use tokio::time::sleep;
 use crate::churn::{self, Operator};
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, TIMEOUT, Variant, World, random_duration, until};
-use crate::{faults, strong, transactions, update};
+use crate::{damage, faults, remedies, strong, transactions, update};
 use clocks::Clocks;
 use history::History;
 use reader::Reader;
@@ -62,13 +62,19 @@ pub(crate) fn run(config: &ScenarioConfig) -> Result<Counts, String> {
         } else {
             clocks.bound_new(&machine);
         }
+        if config.has_damage {
+            damage::set_up(&mut machine, config.seed);
+        }
         if is_patient {
             // A write can then be acknowledged after the feed has passed its time.
             machine.options.coordinator.write_timeout = Duration::from_secs(12);
         }
         machine
     };
-    let mut variant = Variant::DEFAULT;
+    let mut variant = Variant {
+        has_damage: config.has_damage,
+        ..Variant::DEFAULT
+    };
     if config.is_strong {
         (variant.is_strong, variant.sync) = (true, update::variant(config.seed).sync);
     }
@@ -144,7 +150,8 @@ impl Scenario<'_> {
             }
         });
         let events = self.disturb(&history.keys, rng.fork("events"));
-        let (readers, ..) = tokio::join!(join_all(readers), join_all(writers), events);
+        let work = async { tokio::join!(join_all(readers), join_all(writers), events).0 };
+        let readers = remedies::beside_damage(&self.operator, self.config.damage_seed, work).await;
         if self.config.has_churn {
             self.operator.finish(&mut rng).await;
         }
@@ -169,6 +176,9 @@ impl Scenario<'_> {
         let table = format!("CREATE TABLE k.t ({COLUMNS}) WITH cdc = {{'enabled': true{images}}}");
         for statement in [keyspace, table] {
             self.world.request(0, One, &statement).await.unwrap();
+        }
+        if !self.config.is_strong {
+            damage::hasten_paxos_recovery(self.world, "k.t").await;
         }
         sleep(5 * POLL).await;
     }

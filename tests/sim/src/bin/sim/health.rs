@@ -114,7 +114,11 @@ impl Workload for Health {
             return world.count("alarms of health");
         }
         world.count(CHECKS);
-        if let Err(why) = probe(world, node).await {
+        let was_damaged = world.is_damaged();
+        // Only the health of a damaged node itself tells of its lost ranges.
+        if let Err(why) = probe(world, node).await
+            && !(was_damaged || world.is_damaged())
+        {
             // A node that was started with a failing disk dies by itself, and an operator kills some.
             let mut deaths = hosts.iter().flat_map(|host| host.deaths.borrow().clone());
             let has_changed = deaths.any(|at| at >= began) || !is_steady(world, node).await;

@@ -1,4 +1,5 @@
-//! What was written at ONE comes to all replicas without a read, unless its coordinator dies before it has stored the hints, or for good.
+//! What was written at ONE comes to all replicas without a read, unless its coordinator dies before it has stored the hints,
+//! or loses them with its disk.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -56,6 +57,7 @@ impl Workload for Hints {
         let (hosts, state) = (world.hosts(), world.state());
         for (key, coordinator, time) in self.acknowledged.take() {
             let has_died = coordinator.is_lost.get()
+                || coordinator.was_damaged.get()
                 || coordinator
                     .deaths
                     .borrow()

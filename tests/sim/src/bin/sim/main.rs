@@ -15,11 +15,13 @@
     reason = "a scenario stops at the first violation, and the program prints its results"
 )]
 
+mod bad_blocks;
 mod batch;
 mod cas;
 mod cas_list;
 mod churn;
 mod counter;
+mod damage;
 mod ddl;
 mod fast_paths;
 mod faults;
@@ -29,11 +31,13 @@ mod health;
 mod hints;
 mod index;
 mod list;
+mod nodetool;
 mod operations;
 mod point_in_time;
 mod purge;
 mod recovery;
 mod register;
+mod remedies;
 mod repair;
 mod roles;
 mod rules;
@@ -55,7 +59,7 @@ use std::process::ExitCode;
 
 use clap::{Command, arg, value_parser};
 use messina_sim::engines::Engines;
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
@@ -177,10 +181,15 @@ const POINT_IN_TIME: &str = "point-in-time";
 /// One node, with what only an engine with operands and compaction groups does.
 const STORAGE: &str = "storage";
 
+/// Damage beside a dead node, an only replica or purged tombstones.
+const BAD_BLOCKS: &str = "bad-blocks";
+
 /// The scenario of a seed. One with churn begins with two to five nodes.
 fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
     let mut config = ScenarioConfig::new(seed);
     config.is_strong = workload.contains(STRONG);
+    config.has_damage = workload == BAD_BLOCKS;
+    config.damage_seed = SeededRng::new(seed).fork(workload).next_u64();
     if workload.starts_with(CHURN) {
         (config.has_churn, config.nodes) =
             (true, [3, 4, 2, 3, 5][usize::try_from(seed % 5).unwrap()]);
@@ -220,10 +229,11 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     let bug = rules().find(|rule| InjectedBugs::only(rule.bug) == config.bugs);
     let bug = bug.map_or_else(String::new, |rule| format!(" --bug {:?}", rule.bug));
     let fast_paths = fast_paths::name(config.fast_paths);
+    let damage = if config.has_damage { "on" } else { "off" };
     let report = |why: String, flags: String| {
         let why = Vec::from_iter(why.lines().map(str::trim)).join(" ");
         format!(
-            "{workload} seed {seed}: {why}\n  cargo sim --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths}{bug} {flags}"
+            "{workload} seed {seed}: {why}\n  cargo sim --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths} --damage {damage}{bug} {flags}"
         )
     };
     if let Some(plan) = plan_of(workload, *seed) {
@@ -233,6 +243,11 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     if workload == POINT_IN_TIME {
         let plan = point_in_time::Plan::of(*seed);
         let played = on_large_stack(|| point_in_time::run(&plan, config));
+        return played.map_err(|why| report(why, format!("# {plan:?}")));
+    }
+    if workload == BAD_BLOCKS {
+        let plan = bad_blocks::Plan::of(*seed);
+        let played = on_large_stack(|| bad_blocks::run(&plan, config));
         return played.map_err(|why| report(why, format!("# {plan:?}")));
     }
     if workload == STORAGE {
@@ -288,6 +303,7 @@ fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iter
     (first..first.saturating_add(count.saturating_mul(SKIPPED_MAX)))
         .filter(move |seed| match workload {
             POINT_IN_TIME => point_in_time::Plan::of(*seed).has_all(words),
+            BAD_BLOCKS => bad_blocks::Plan::of(*seed).has_all(words),
             _ => plan_of(workload, *seed).is_none_or(|plan| plan.has_all(words)),
         })
         .take(count.try_into().unwrap())
@@ -298,11 +314,12 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn; mostly 3 for `transactions` and the feeds]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions` and `point-in-time` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, STORAGE]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions`, `point-in-time` and `bad-blocks` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, BAD_BLOCKS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, BAD_BLOCKS, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
+        arg!(--damage [STATE] "Whether bits flip, blocks tear and reads fail; `bad-blocks` always has that [default: off]").value_parser(["on", "off"]).default_missing_value("on"),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
-        arg!(--with <WORDS> "Run only those seeds of `operations`, `operations-transactions` or `point-in-time` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary()].concat()),
+        arg!(--with <WORDS> "Run only those seeds of `operations`, `operations-transactions`, `point-in-time` or `bad-blocks` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary(), bad_blocks::Plan::vocabulary()].concat()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report the first seed that detects it"),
     ]).subcommand(scale::command()).get_matches();
@@ -365,6 +382,10 @@ fn main() -> ExitCode {
                     forced.map_or(config.fast_paths, |name| fast_paths::named(name));
                 *counts.entry(fast_paths::SEEDS_WITHOUT).or_default() +=
                     u64::from(!config.fast_paths.is_enabled());
+                if let Some(state) = arguments.get_one::<String>("damage") {
+                    config.has_damage = state == "on" || workload == BAD_BLOCKS;
+                }
+                *counts.entry(damage::SEEDS_WITH).or_default() += u64::from(config.has_damage);
                 match run(workload, &config) {
                     Ok(more) => add(&mut counts, more),
                     Err(why) => {

@@ -30,8 +30,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::churn::Operator;
 use crate::scenario::{ScenarioConfig, catch_violation};
-use crate::strong;
 use crate::world::{Counts, Host, Variant, World, random_duration, until};
+use crate::{damage, remedies, strong};
 use clients::Clients;
 use cluster::{Cluster, SECOND};
 pub(crate) use plan::Plan;
@@ -63,12 +63,17 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
         if plan.has(Feature::Strong) {
             strong::set_up(&mut machine, plan.seed);
         }
+        if config.has_damage {
+            damage::set_up(&mut machine, plan.seed);
+        }
         machine
     };
     let variant = Variant {
         replication_factor: plan.factor,
         loses_nodes: true,
         is_strong: plan.has(Feature::Strong),
+        has_damage: config.has_damage,
+        keeps_snapshots: plan.plays(Procedure::Restore) || plan.plays(Procedure::Undo),
         ..Variant::DEFAULT
     };
     catch_violation(|| {
@@ -80,14 +85,14 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
             tokio::select! {
                 biased;
                 _ = machines.panicked() => {}
-                () = drive(&cluster) => {}
+                () = drive(&cluster, config.damage_seed) => {}
             }
             world.counts.take()
         })
     })
 }
 
-async fn drive(cluster: &Cluster<'_>) {
+async fn drive(cluster: &Cluster<'_>, damage_seed: u64) {
     let (world, plan, clients) = (cluster.world, cluster.plan, &cluster.clients);
     let rng = SeededRng::new(plan.seed);
     tracing::info!("plan: {plan}");
@@ -118,9 +123,16 @@ async fn drive(cluster: &Cluster<'_>) {
                     .await;
                 cluster.come_to_rest().await;
             }
-            play(cluster, *round, rng.fork(&format!("round {number}"))).await;
+            let playing = play(cluster, *round, rng.fork(&format!("round {number}")));
+            // These rounds leave no copy to spare, or no node to outvote the wrong clock.
+            if round.has_wrong_clock || !round.procedure.keeps_nodes_up() {
+                damage::without_damage(world, playing).await;
+            } else {
+                Box::pin(playing).await;
+            }
         }
     };
+    let rounds = remedies::beside_damage(&cluster.operator, damage_seed, rounds);
     let rounds = Box::pin(rounds);
     let rounds = async {
         let Some(load) = &clients.transactions else {

@@ -30,11 +30,12 @@ use tokio::time::sleep;
 use crate::churn::Operator;
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, Variant, World, random_duration};
+use crate::{damage, remedies};
 use checks::Restores;
 #[cfg(test)]
 pub(crate) use checks::{DUE, EXCLUDED, REFUSED, RESTORED};
 use clients::{Clients, until_all_serve};
-use journal::Journal;
+use journal::{CONDITIONAL, Journal};
 pub(crate) use plan::Plan;
 use plan::{Event, Target};
 
@@ -82,6 +83,9 @@ impl Site<'_> {
             machine.choose_keyring(plan.seed);
             give_backup_key(&mut machine);
         }
+        if config.has_damage {
+            damage::set_up(&mut machine, plan.seed);
+        }
         let address = machine.options.identity.listen_address;
         let mut rng = SeededRng::new(plan.seed).fork(&format!("clock of {address}"));
         let error = plan.skew_micros * [-2, -1, 0, 1, 2][rng.index(5)] / 2;
@@ -93,6 +97,8 @@ impl Site<'_> {
     async fn start_cluster(&self, seed: u64, nodes: u8) -> Rc<World> {
         let variant = Variant {
             loses_nodes: true,
+            has_damage: self.config.has_damage,
+            keeps_snapshots: true,
             ..Variant::DEFAULT
         };
         let set_up = |machine: Machine| self.set_up(machine);
@@ -108,6 +114,8 @@ impl Site<'_> {
         let operator = Operator::new(world, &self.machines, &set_up);
         let clients = Clients::new(world, journal, rng.fork("clients"));
         clients.create_schema(plan.has_view).await;
+        let (keyspace, table) = CONDITIONAL;
+        damage::hasten_paxos_recovery(world, &format!("{keyspace}.{table}")).await;
         let playing = async {
             sleep(Duration::from_secs(3)).await;
             location::set_schedule(world, plan.interval_seconds).await;
@@ -121,7 +129,12 @@ impl Site<'_> {
                 sleep(random_duration(&mut rng, 12_000)).await;
             };
             let faults = location::disturb(&self.stores, plan, rng.fork("location"));
-            tokio::join!(events, faults);
+            let work = async { tokio::join!(events, faults) };
+            remedies::beside_damage(&operator, self.config.damage_seed, work).await;
+            if damage::has_struck_anywhere(world) {
+                // A node may have lost writes that it had not archived yet.
+                journal.node_lost_at.set(Some(i64::MIN));
+            }
             (first, journal.now())
         };
         let (first, last) = clients.beside(Box::pin(playing)).await;
@@ -161,7 +174,7 @@ impl Site<'_> {
             world.counts.replace(counts);
         }
         let span = location::span(&world).await;
-        let may_have_gaps = plan.has(Event::Replacement) || plan.has(Event::FullSpools);
+        let may_have_gaps = journal.node_lost_at.get().is_some() || plan.has(Event::FullSpools);
         assert!(
             may_have_gaps || location::covers(&span, span[0].0, last),
             "no node has given writes up, but the span has a hole before {last}: {span:?}"

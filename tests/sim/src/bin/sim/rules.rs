@@ -8,8 +8,8 @@ use node_env::{FastPaths, InjectedBug, InjectedBugs};
 
 use crate::scenario::ScenarioConfig;
 use crate::{
-    CHURN_TRANSACTIONS, OPERATIONS, OPERATIONS_TRANSACTIONS, POINT_IN_TIME, STORAGE, TRANSACTIONS,
-    config_of, run, seeds_of,
+    BAD_BLOCKS, CHURN_TRANSACTIONS, OPERATIONS, OPERATIONS_TRANSACTIONS, POINT_IN_TIME, STORAGE,
+    TRANSACTIONS, config_of, run, seeds_of,
 };
 
 /// A bug, the workload that detects it, and the words that the plan of a seed must have for it to be run.
@@ -97,6 +97,27 @@ tested_rules![
     (node_storage::bugs::OperandOnLargeRow, STORAGE, &[]),
     (node_storage::bugs::RowCacheWithoutOperand, STORAGE, &[]),
     (node_storage::bugs::IndexWithoutFlushWait, STORAGE, &[]),
+    // Rules of damaged blocks.
+    (
+        node_repair::bugs::RestoreWaitsForDeadReplica,
+        BAD_BLOCKS,
+        &["self-healing", "last-flush"]
+    ),
+    (
+        node_storage::bugs::FlushReadsSupersededVersions,
+        BAD_BLOCKS,
+        &["absent-replica", "last-flush"]
+    ),
+    (
+        node_storage::bugs::LossSpansOtherSpaces,
+        BAD_BLOCKS,
+        &["only-replica"]
+    ),
+    (
+        node_storage::bugs::MetadataLossStays,
+        BAD_BLOCKS,
+        &["absent-replica", "last-flush"]
+    ),
     // Rules of procedures.
     (
         node_strong::bugs::ImportOutsideTabletLog,
@@ -226,7 +247,7 @@ impl Rule {
 
     fn violation(&self, seed: u64, bugs: InjectedBugs) -> Option<String> {
         // The other rules lie above the engine, and `memory` is faster.
-        let engine = if self.workload == STORAGE {
+        let engine = if [STORAGE, BAD_BLOCKS].contains(&self.workload) {
             EngineKind::Sstable
         } else {
             EngineKind::Memory
@@ -236,6 +257,7 @@ impl Rule {
             // Some bugs are in a fast path, and the recorded seeds were found with them.
             fast_paths: FastPaths::ENABLED,
             engines: Engines::All(engine),
+            has_damage: self.workload == BAD_BLOCKS,
             ..config_of(self.workload, seed)
         };
         run(self.workload, &config).err()

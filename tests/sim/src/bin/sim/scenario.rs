@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use crate::churn::{self, Operator};
 use crate::recovery::Loss;
 use crate::world::{Counts, Variant, World, random_duration, until};
-use crate::{faults, healing, strong};
+use crate::{damage, faults, healing, remedies, strong};
 
 const CLIENTS: usize = 4;
 
@@ -40,6 +40,10 @@ pub(crate) struct ScenarioConfig {
     pub(crate) is_strong: bool,
     /// Whether self-healing is on during the churn.
     pub(crate) is_healing: bool,
+    /// Whether bits flip, blocks tear and reads fail.
+    pub(crate) has_damage: bool,
+    /// Decides when and where. It differs among workloads, or a seed would meet the same damage in all.
+    pub(crate) damage_seed: u64,
     /// Whether most voters die.
     pub(crate) loss: Option<Loss>,
 }
@@ -56,6 +60,8 @@ impl ScenarioConfig {
             has_churn: false,
             is_strong: false,
             is_healing: false,
+            has_damage: false,
+            damage_seed: seed,
             loss: None,
         }
     }
@@ -180,6 +186,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 if let Some(loss) = config.loss {
                     loss.set_up(&mut machine);
                 }
+                if config.has_damage {
+                    damage::set_up(&mut machine, config.seed);
+                }
                 if W::LONG_RAFT_LOG && !config.seed.is_multiple_of(5) {
                     machine.options.group0.log_retention.trailing_entries = 100;
                 }
@@ -200,17 +209,17 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 (variant.is_healing, variant.replication_factor) = (true, config.nodes.min(3));
             }
             let nodes = config.nodes + W::SPARE_NODES;
-            let variant = config.loss.map_or(variant, |loss| Variant {
+            let mut variant = config.loss.map_or(variant, |loss| Variant {
                 is_strong: config.is_strong,
                 ..loss.variant(nodes)
             });
+            variant.has_damage = config.has_damage;
             let world = World::start(config.seed, nodes, variant, set_up, &machines);
-            let operator = (config.has_churn || config.loss.is_some())
-                .then(|| Operator::new(&world, &machines, &set_up));
+            let operator = Operator::new(&world, &machines, &set_up);
             tokio::select! {
                 biased;
                 _ = machines.panicked() => {}
-                () = drive::<W>(&world, operator.as_ref(), config) => {}
+                () = drive::<W>(&world, &operator, config) => {}
             }
             world.counts.take()
         })
@@ -238,11 +247,8 @@ async fn create_schema<W: Workload>(world: &World, has_moves: bool, seed: u64) {
     }
 }
 
-async fn drive<W: Workload>(
-    world: &World,
-    mut operator: Option<&Operator<'_>>,
-    config: &ScenarioConfig,
-) {
+async fn drive<W: Workload>(world: &World, on_call: &Operator<'_>, config: &ScenarioConfig) {
+    let mut operator = (config.has_churn || config.loss.is_some()).then_some(on_call);
     let (rng, began) = (SeededRng::new(config.seed), Instant::now());
     let (workload, is_over) = (W::default(), Cell::new(false));
     let inject_fault = async |kind: &str, rng: &mut SeededRng| {
@@ -304,8 +310,8 @@ async fn drive<W: Workload>(
     let transient_fault = async {
         match operator {
             Some(operator) if let Some(loss) = config.loss => {
-                loss.run(world, operator, &config.faults, rng.fork(name))
-                    .await
+                let losing = loss.run(world, operator, &config.faults, rng.fork(name));
+                damage::without_damage(world, losing).await
             }
             Some(operator) => {
                 operator
@@ -316,7 +322,8 @@ async fn drive<W: Workload>(
         }
         is_over.set(true);
     };
-    tokio::join!(join_all(clients), transient_fault);
+    let work = async { tokio::join!(join_all(clients), transient_fault) };
+    remedies::beside_damage(on_call, config.damage_seed, work).await;
     if let Some(operator) = operator.filter(|_| config.loss != Some(Loss::MostReplicas)) {
         operator.finish(&mut rng.fork("finish")).await;
     }

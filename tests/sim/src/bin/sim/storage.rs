@@ -8,7 +8,7 @@ mod model;
 
 use std::time::Duration;
 
-use backend_memory::{Fault, Operation};
+use backend_memory::{EngineKind, Fault, Operation};
 use cql_types::{ShardId, WriteTime};
 use messina_sim::machine::{Client, Machine, Node};
 use messina_sim::tablets::tablets;
@@ -18,8 +18,10 @@ use node_env::spawn::SimSpawnOptions;
 use node_env::{Rng as _, SeededRng, TaskGroup};
 use tokio::time::{sleep, timeout};
 
+use crate::damage::disk::{Disk, Reach};
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, STATEMENTS, TIMEOUT, random_duration};
+use crate::{damage, nodetool, remedies};
 use client::{Checker, GRACE_S, TABLES};
 
 /// How often the node starts.
@@ -45,6 +47,8 @@ pub(crate) fn run(config: &ScenarioConfig) -> Result<Counts, String> {
 struct Scenario {
     machine: Machine,
     rng: SeededRng,
+    /// The stream of the damage, if the seed has any.
+    damage: Option<SeededRng>,
     checker: Checker,
     counts: Counts,
     /// The highest timestamp that the node has chosen for an acknowledged write.
@@ -72,6 +76,7 @@ impl Scenario {
         Self {
             checker: Checker::new(rng.fork("client"), machine.sim.clock.clone()),
             machine,
+            damage: config.has_damage.then(|| rng.fork("damage")),
             rng,
             counts: Counts::new(),
             assigned: None,
@@ -121,10 +126,69 @@ impl Scenario {
         );
         self.count("crashes in the engine", worked.is_err().into());
         drop((background, client));
-        self.machine
-            .crash(Some(node), Crash::Power { seed }, seed)
-            .await;
+        let mut node = Some(node);
+        if let Some(rng) = self.damage.as_mut().filter(|_| worked.is_ok()) {
+            let rng = SeededRng::new(rng.next_u64());
+            self.machine.crash(node.take(), Crash::Process, seed).await;
+            Box::pin(self.read_damaged_disk(shards, rng)).await;
+        }
+        self.machine.crash(node, Crash::Power { seed }, seed).await;
         sleep(random_duration(&mut self.rng, 2_000 * GRACE_S)).await;
+    }
+
+    /// The intact copy of a single node is a copy of its directories, which the operator puts back.
+    /// Until then, the node may fail reads or refuse to start with a remedy, but returns nothing wrong.
+    async fn read_damaged_disk(&mut self, shards: u32, mut rng: SeededRng) {
+        let intact = self.machine.disk.copy();
+        let is_down = rng.one_in(2);
+        if is_down {
+            self.strike(None, &mut rng);
+        }
+        for start in 0..2 {
+            let booted = self.machine.boot(shards).await;
+            if let Ok(node) = &booted {
+                if start == 0 && !is_down {
+                    self.strike(Some(node), &mut rng);
+                }
+                self.read_what_is_left(node).await;
+                nodetool::verify(&node.shared.storage);
+                sleep(Duration::from_secs(3)).await;
+                self.read_what_is_left(node).await;
+                assert_eq!(node.panicked().await, None);
+            }
+            // A read error may have passed by the second start.
+            if let Some(why) = booted.as_ref().err().filter(|_| start == 1) {
+                let why = why.to_string();
+                let has_remedy = remedies::remedy_in(&why).is_some();
+                assert!(has_remedy, "a refused start names no remedy: {why}");
+                self.count(remedies::REMEDIED, 1);
+            }
+            self.machine.crash(booted.ok(), Crash::Process, 0).await;
+        }
+        self.machine.set_disk(intact);
+    }
+
+    fn strike(&mut self, node: Option<&Node>, rng: &mut SeededRng) {
+        let node = node.filter(|_| self.machine.engine == EngineKind::Memory);
+        let disk = Disk {
+            files: self.machine.sim.files.clone(),
+            engine_disk: self.machine.disk.clone(),
+            memory_engine: node.map(|node| node.shared.storage.engine().clone()),
+        };
+        let has_struck = disk.strike(&Reach::Anywhere, rng).is_some();
+        self.count(damage::STRUCK, has_struck.into());
+    }
+
+    async fn read_what_is_left(&mut self, node: &Node) {
+        let Ok(mut client) = node.connect(0).await else {
+            return;
+        };
+        if self.checker.scan(&mut client).await.is_err() {
+            self.count("scans that met damage", 1);
+            for table in (0..TABLES.len()).cycle().take(60) {
+                let _may_fail = self.checker.read(&mut client, table).await;
+            }
+        }
     }
 
     async fn create_schema(&mut self, client: &mut Client) {

@@ -306,6 +306,13 @@ fn procedures_lose_only_what_they_may(#[values("restore", "undo", "full-disk")] 
     assert!(counts[STATEMENTS] > 50, "{counts:?}");
 }
 
+/// The seeds that detect the bugs of damaged blocks have the other circumstances.
+#[rstest]
+fn damage_ends_beside_another_fault(#[values("dead-replica", "damaged-replica")] word: &str) {
+    let runs = seeds_of(BAD_BLOCKS, 0, 8, &[word]).map(|seed| (BAD_BLOCKS, seed));
+    assert_covers(runs, |counts, _| count(counts, remedies::FOUND) > 0);
+}
+
 #[test]
 fn a_restore_has_the_writes_before_its_time_and_none_after_it() {
     let words = point_in_time::Plan::vocabulary().into_iter();
@@ -323,6 +330,7 @@ fn a_restore_has_the_writes_before_its_time_and_none_after_it() {
 #[rstest]
 #[case::procedure(OPERATIONS, first_seed_with(OPERATIONS, "restore").unwrap())]
 #[case::point_in_time(POINT_IN_TIME, 0)]
+#[case::damage(BAD_BLOCKS, first_seed_with(BAD_BLOCKS, "dead-replica").unwrap())]
 fn a_seed_of_restores_replays(#[case] workload: &'static str, #[case] seed: u64) {
     let again = run(workload, &config_of(workload, seed));
     assert_eq!(again, Ok(counts_of(workload, seed)));

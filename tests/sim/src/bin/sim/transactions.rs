@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use crate::churn::{self, Operator};
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, Variant, World, random_duration, until};
-use crate::{faults, strong, update};
+use crate::{damage, faults, remedies, strong, update};
 pub(crate) use load::{Load, delay_step};
 
 const FAULTS: usize = 3;
@@ -55,10 +55,14 @@ pub(crate) fn run(config: &ScenarioConfig) -> Result<Counts, String> {
             churn::set_up(&mut machine, config.seed);
         }
         strong::set_up(&mut machine, config.seed);
+        if config.has_damage {
+            damage::set_up(&mut machine, config.seed);
+        }
         machine
     };
     let mut variant = Variant {
         is_strong: true,
+        has_damage: config.has_damage,
         ..update::variant(config.seed)
     };
     if config.has_churn {
@@ -105,16 +109,20 @@ impl Scenario<'_> {
         load.begin().await;
         load.resume();
         let inject = async |kind: &str, rng: &mut SeededRng| self.inject_fault(kind, rng).await;
-        if self.config.has_churn {
-            let operator = &self.operator;
-            operator.run_rounds(CHURN_ROUNDS, inject, kinds, &rng).await;
-            operator.finish(&mut rng).await;
-        } else {
+        let operator = &self.operator;
+        let disturbing = async {
+            if self.config.has_churn {
+                return operator.run_rounds(CHURN_ROUNDS, inject, kinds, &rng).await;
+            }
             for _ in 0..FAULTS {
                 inject(&kinds[rng.index(kinds.len())], &mut rng).await;
                 sleep(random_duration(&mut rng, 2_000)).await;
             }
             world.heal_network();
+        };
+        remedies::beside_damage(operator, self.config.damage_seed, disturbing).await;
+        if self.config.has_churn {
+            operator.finish(&mut rng).await;
         }
         until("all nodes are back up", POLL, async || world.all_serve()).await;
         load.finish().await;

@@ -7,16 +7,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cql_types::Consistency::One;
-use cql_types::Uuid;
+use cql_types::HostId;
 use node_env::rng::shuffle;
 use node_env::{Deadline, Rng as _, SeededRng};
 use node_rpc::simulation::SimLink;
-use system_tables::system::raft_snapshot_config;
 use tokio::time::sleep;
 
 use crate::faults::{self, die_before_applying};
 use crate::scenario::Workload;
-use crate::world::{World, random_duration};
+use crate::world::{World, random_duration, voters};
 
 /// The leader replaces a voter that has been silent for ten seconds.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -63,14 +62,9 @@ impl Workload for Voters {
 }
 
 /// The voters that a node has applied, the outgoing ones included; none if it does not serve.
-fn voters_at(world: &World, node: usize) -> BTreeSet<Uuid> {
-    let Some(shared) = world.host(node).shared() else {
-        return BTreeSet::new();
-    };
-    let groups = raft_snapshot_config::scan(&*shared.published.load().system_cache).unwrap();
-    let members = groups.into_iter().flat_map(|group| group.rows);
-    let voters = members.filter(|member| member.can_vote);
-    voters.map(|member| member.server_id).collect()
+fn voters_at(world: &World, node: usize) -> BTreeSet<HostId> {
+    let node = world.host(node).shared();
+    node.map_or_else(BTreeSet::new, |node| voters(&node.published.load()))
 }
 
 /// Isolates a voter until another node has its vote, lets it crash while it catches up, and splits the network in halves.
@@ -81,7 +75,7 @@ async fn replace_voter(world: &World, rng: &mut SeededRng) {
     let host = &world.host(victim);
     let id = host
         .shared()
-        .map(|node| node.published.load().local.host_id.0);
+        .map(|node| node.published.load().local.host_id);
     let Some(id) = id.filter(|id| voters_at(world, witness).contains(id)) else {
         return;
     };

@@ -1,5 +1,8 @@
 //! The machines of a scenario, which start their nodes again whenever those die, and what must hold of every state.
 
+mod host_damage;
+mod tally;
+
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,10 +10,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend_memory::MemoryDisk;
+use backend_memory::{EngineKind, MemoryDisk};
 use cql_protocol::{OutgoingParameters, Version};
 use cql_types::{Consistency, HostId, Uuid, timeuuid_micros};
-use messina::boot::NodeShared;
+use messina::boot::{NodeShared, Phase};
 use messina_sim::machine::{Client, Machine, Node};
 use messina_sim::tablets::{check_tablets, tablets};
 use messina_tests::client::{ClientError, Connection, SUPERUSER};
@@ -19,10 +22,13 @@ use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
 use node_rpc::simulation::{SimLink, SimNetwork};
-use node_storage::{LogId, SyncMode};
-use system_tables::system::group0_history;
+use node_storage::{LogId, ShardStore, SyncMode};
+use system_tables::system::{group0_history, raft_snapshot_config};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
+
+pub(crate) use host_damage::HostDamage;
+use tally::Tally;
 
 /// Whatever takes longer hangs: three rounds of the batch log, and a little.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(200);
@@ -36,6 +42,7 @@ const HAS_LEFT: &str = "it has left the cluster";
 /// A machine, as faults and clients reach it.
 pub(crate) struct Host {
     pub(crate) address: IpAddr,
+    pub(crate) engine: EngineKind,
     pub(crate) files: RefCell<SimFiles>,
     pub(crate) disk: RefCell<MemoryDisk>,
     pub(crate) clock: Arc<SimClock>,
@@ -58,6 +65,9 @@ pub(crate) struct Host {
     pub(crate) has_damaged_logs: Cell<bool>,
     /// Whether its clock was ever hours wrong.
     pub(crate) had_wrong_clock: Cell<bool>,
+    /// Whether damage has ever struck where it may have cost a copy of a write.
+    pub(crate) was_damaged: Cell<bool>,
+    damage: RefCell<Option<HostDamage>>,
     /// Whether it stays down until [`Host::start`].
     is_stopped: Cell<bool>,
     /// Its machine, on the way to or from the caller of [`Host::stop`].
@@ -83,6 +93,10 @@ pub(crate) struct Variant {
     pub(crate) is_strong: bool,
     /// Whether self-healing is on, and nodes stay away for it.
     pub(crate) is_healing: bool,
+    /// Whether bits flip, blocks tear and reads fail.
+    pub(crate) has_damage: bool,
+    /// Whether snapshots or archives are read later. Nothing heals those, so damage keeps to one node.
+    pub(crate) keeps_snapshots: bool,
 }
 
 impl Variant {
@@ -92,6 +106,8 @@ impl Variant {
         loses_nodes: false,
         is_strong: false,
         is_healing: false,
+        has_damage: false,
+        keeps_snapshots: false,
     };
 }
 
@@ -114,6 +130,12 @@ pub(crate) struct World {
     pub(crate) may_recover_tablets: Cell<bool>,
     /// Whether a link may be so slow that a request times out while its connection opens.
     pub(crate) has_slow_links: Cell<bool>,
+    /// While any is in force, no damage strikes.
+    pub(crate) damage_bans: Tally,
+    pub(crate) replacements_for_damage: Tally,
+    /// While any is in force, new requests wait.
+    pub(crate) request_holds: Tally,
+    pub(crate) running_requests: Tally,
     /// The machines that have not left or died for good.
     hosts: RefCell<Vec<Rc<Host>>>,
     /// The newest state that any node has published.
@@ -150,10 +172,37 @@ pub(crate) fn ints<T: FromIterator<i32>>(cells: Cells) -> T {
         .collect()
 }
 
+/// The voters of group 0, the outgoing ones included.
+pub(crate) fn voters(state: &ClusterState) -> BTreeSet<HostId> {
+    let groups = raft_snapshot_config::scan(&*state.system_cache).unwrap();
+    let members = groups.into_iter().flat_map(|group| group.rows);
+    let voters = members.filter(|member| member.can_vote);
+    voters.map(|member| HostId(member.server_id)).collect()
+}
+
 impl Host {
     /// `None` unless it serves.
     pub(crate) fn shared(&self) -> Option<NodeShared> {
         Some(self.node.borrow().as_ref()?.shared.clone())
+    }
+
+    /// The store of its system tables; `None` unless it serves.
+    pub(crate) fn local_store(&self) -> Option<ShardStore> {
+        Some(self.node.borrow().as_ref()?.local.clone())
+    }
+
+    /// `None` unless it has damage that is neither healed nor remedied yet.
+    pub(crate) fn damage(&self) -> Option<HostDamage> {
+        self.damage.borrow().clone()
+    }
+
+    pub(crate) fn set_damage(&self, damage: Option<HostDamage>) {
+        self.damage.replace(damage);
+    }
+
+    /// Whether it stays down until [`Host::start`].
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped.get()
     }
 
     /// A new connection, of a role whose password is its name if there are logins.
@@ -185,6 +234,17 @@ impl Host {
         if let Some(purging) = purging {
             let purged = timeout(Duration::from_secs(1), purging).await;
             tracing::info!(node = %self.address, ?purged, "purged");
+        }
+    }
+
+    /// Flushes its shards, and perhaps its system tables, if it serves and is quick about it.
+    pub(crate) async fn flush(&self, has_system_tables: bool) {
+        let mut stores = Vec::from_iter(self.local_store().filter(|_| has_system_tables));
+        if let Some(node) = &*self.node.borrow() {
+            stores.extend(node.shards.iter().map(|it| it.replica.store().clone()));
+        }
+        for store in stores {
+            let _may_fail = timeout(Duration::from_secs(1), store.flush()).await;
         }
     }
 
@@ -270,6 +330,10 @@ impl World {
             least_factor: Cell::new(variant.replication_factor),
             may_recover_tablets: Cell::new(false),
             has_slow_links: Cell::new(false),
+            damage_bans: Tally::default(),
+            replacements_for_damage: Tally::default(),
+            request_holds: Tally::default(),
+            running_requests: Tally::default(),
             hosts: RefCell::default(),
             newest: RefCell::default(),
             has_advanced: Notify::new(),
@@ -295,6 +359,7 @@ impl World {
     ) -> Rc<Host> {
         let host = Rc::new(Host {
             address: machine.options.identity.listen_address,
+            engine: machine.engine,
             files: RefCell::new(machine.sim.files.clone()),
             disk: RefCell::new(machine.disk.clone()),
             clock: Arc::clone(&machine.sim.clock),
@@ -309,6 +374,8 @@ impl World {
             is_stale: Cell::new(false),
             has_damaged_logs: Cell::new(false),
             had_wrong_clock: Cell::new(false),
+            was_damaged: Cell::new(false),
+            damage: RefCell::default(),
             is_stopped: Cell::new(false),
             machine: RefCell::default(),
             started: Notify::new(),
@@ -375,6 +442,12 @@ impl World {
             .collect()
     }
 
+    /// Whether some node is damaged, or is being replaced for that.
+    pub(crate) fn is_damaged(&self) -> bool {
+        let is_damaged = |host: &Rc<Host>| host.damage.borrow().is_some();
+        self.hosts.borrow().iter().any(is_damaged) || !self.replacements_for_damage.is_zero()
+    }
+
     /// A node that takes itself for the leader of group 0.
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads = |host: &Rc<Host>| {
@@ -393,7 +466,11 @@ impl World {
     pub(crate) fn assert_no_failed_groups(&self, host: &Host) {
         let Some(node) = host.shared() else { return };
         let failed = node.strong.failed_groups();
-        assert_eq!(failed, 0, "Raft groups have failed on {}", host.address);
+        assert!(
+            failed == 0 || host.damage().is_some(),
+            "Raft groups have failed on {}",
+            host.address
+        );
         assert!(
             self.may_recover_tablets.get() || node.strong.counters().recoveries.get() == 0,
             "{} has recovered tablets unasked",
@@ -412,7 +489,8 @@ impl World {
 
     /// The lowest level at which an acknowledged write survives the scenario.
     pub(crate) fn durable_level(&self) -> Consistency {
-        if self.variant.loses_nodes && !self.variant.is_strong {
+        let loses_copies = self.variant.loses_nodes || self.variant.has_damage;
+        if loses_copies && !self.variant.is_strong {
             Consistency::Quorum
         } else {
             Consistency::One
@@ -425,7 +503,7 @@ impl World {
         machine.options.group0.timeouts.change = Duration::from_secs(5);
         machine.options.group0.timeouts.truncate = Duration::from_secs(5);
         // Parts of a few bytes take long, and the scenarios of one node have them.
-        if !rng.one_in(8) {
+        if !rng.one_in(8) && !self.variant.has_damage {
             machine.options.storage.part_bytes = node_storage::PART_BYTES;
         }
         let mut is_cut_short = false;
@@ -450,7 +528,12 @@ impl World {
                         host.expect_crash();
                     } else {
                         let gave_up = host.shared().is_none() && RETRIED.iter().any(|text| why.contains(text));
-                        assert!(host.expects_crash.get() || gave_up, "node {address} exited unexpectedly: {why}");
+                        if !host.expects_crash.get() && !gave_up {
+                            match &mut *host.damage.borrow_mut() {
+                                Some(damage) => damage.exits.push(why),
+                                None => panic!("node {address} exited unexpectedly: {why}"),
+                            }
+                        }
                         host.expect_crash();
                     }
                 }
@@ -514,6 +597,10 @@ impl World {
         let mut has_left = node.shared.group0.reports().has_left.subscribe();
         host.id.set(Some(states.load().local.host_id));
         tracing::info!(address = %host.address, id = ?host.id.get(), shards, "node is serving");
+        if self.variant.has_damage {
+            // A real node says so when it opens its ports. Until then, health takes it for one without replicas.
+            node.shared.liveness.phase.publish(Phase::Serving);
+        }
         host.node.replace(Some(node));
         assert!(
             host.had_wrong_clock.get()
@@ -633,6 +720,10 @@ impl World {
         statement: &str,
     ) -> Result<Rows, ClientError> {
         let (host, shard) = (self.host(node), statement.bytes().map(usize::from).sum());
+        while !self.request_holds.is_zero() {
+            sleep(Duration::from_millis(10)).await;
+        }
+        let _running = self.running_requests.enter();
         let asking = async {
             let mut client = host.log_in(shard, SUPERUSER).await?;
             client

@@ -58,10 +58,14 @@ pub(crate) async fn undo(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let (prefix, mut saved) = (if drops { "dropped-" } else { "truncated-" }, Vec::new());
     for table in before.catalog.tables {
         let find = async || {
-            let kept: Vec<Vec<KeptTable>> =
-                on_all(cluster, &before.members, Step::FindAutomatic(names())).await?;
-            let mut manifests = Vec::new();
-            for (member, kept) in before.members.chunks(1).zip(kept) {
+            let mut members = before.members.clone();
+            let mut kept = on_all(cluster, &members, Step::FindAutomatic(names())).await;
+            if kept.is_err() && cluster.world.variant.has_damage {
+                members.retain(|member| !steps::is_damaged(cluster, member.host));
+                kept = on_all(cluster, &members, Step::FindAutomatic(names())).await;
+            }
+            let (kept, mut manifests): (Vec<Vec<KeptTable>>, _) = (kept?, Vec::new());
+            for (member, kept) in members.chunks(1).zip(kept) {
                 for one in kept.into_iter().filter(|one| {
                     one.incarnation == (table.id, table.truncation) && one.tag.starts_with(prefix)
                 }) {

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cql_types::Consistency::One;
-use node_api::{RepairRequest, RepairTablets};
 use node_env::injection::{Action, Parameters, Scope, Times};
 use node_env::{Rng as _, SeededRng};
 use node_rpc::verb;
@@ -15,7 +14,7 @@ use super::clients::Clients;
 use super::plan::{Feature, Plan};
 use crate::churn::Operator;
 use crate::world::{Host, World, random_duration, until};
-use crate::{faults, strong, update};
+use crate::{faults, nodetool, strong, update};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
@@ -204,36 +203,8 @@ impl<'a> Cluster<'a> {
 
     /// Runs `nodetool cluster repair`; gives why it has not succeeded in time.
     pub(crate) async fn repair(&self, limit: Duration) -> Result<(), String> {
-        let request = RepairRequest {
-            keyspace: "k".to_owned(),
-            tables: Vec::new(),
-            tablets: RepairTablets::All,
-            ranges: Vec::new(),
-            hosts: Vec::new(),
-            data_centers: Vec::new(),
-            ignored_hosts: Vec::new(),
-            is_incremental: true,
-        };
-        let host = self.any_host();
-        let repairing = host.call(limit, async |node| {
-            let id = messina::request_repair(&node, &request).map_err(|error| error.to_string())?;
-            let task = node
-                .repairs
-                .tasks
-                .list()
-                .into_iter()
-                .find(|task| task.id == id.task)
-                .unwrap();
-            while !task.has_ended() {
-                sleep(POLL).await;
-            }
-            task.outcome().await
-        });
-        let outcome = repairing
-            .await
-            .unwrap_or_else(|| Err("it has not ended".to_owned()));
-        tracing::info!(?outcome, "operator: repair");
-        outcome
+        let request = nodetool::repair_request("k", &[]);
+        nodetool::repair(&self.any_host(), &request, limit).await
     }
 
     /// Whether all nodes serve, and have applied all changes of group 0.

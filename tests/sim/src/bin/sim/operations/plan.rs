@@ -91,7 +91,7 @@ impl Procedure {
     }
 
     /// Whether enough nodes stay up to outvote a wrong clock.
-    const fn keeps_nodes_up(self) -> bool {
+    pub(crate) const fn keeps_nodes_up(self) -> bool {
         matches!(
             self,
             Self::Writes | Self::Topology | Self::Restore | Self::Undo

@@ -1,8 +1,9 @@
 //! Sends the steps of a backup or restore to the nodes, as `messina backup` and `messina restore` do.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
-use cql_types::ShardId;
+use cql_types::{HostId, ShardId};
 use node_env::Deadline;
 use node_rpc::Peers;
 use node_snapshot::{
@@ -13,7 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND};
-use crate::world::TIMEOUT;
+use crate::world::{Host, TIMEOUT};
 
 /// A table, and the rows of all its replicas.
 pub(crate) struct Saved {
@@ -95,11 +96,19 @@ async fn execute(cluster: &Cluster<'_>, statement: &str, column_order: &[String]
     repeat("a statement of a restore", attempt).await;
 }
 
-/// Reads all ranges of a table in one node's snapshot.
+/// Whether damage may have made a node's snapshots unreadable, or has had the node replaced.
+pub(crate) fn is_damaged(cluster: &Cluster<'_>, id: Id) -> bool {
+    let is_intact =
+        |host: &Rc<Host>| host.id.get() == Some(HostId(id.uuid())) && !host.was_damaged.get();
+    cluster.world.variant.has_damage && !cluster.world.hosts().iter().any(is_intact)
+}
+
+/// Reads all ranges of a table in one node's snapshot. Like the command, it leaves damaged ones to the other replicas.
 pub(crate) async fn export(cluster: &Cluster<'_>, tag: &str, table: &SavedTable) -> Vec<Chunk> {
     let mut chunks = Vec::new();
     for range in &table.ranges {
         let mut next = Some(None);
+        let first_chunk = chunks.len();
         while let Some(cursor) = next {
             let step = Step::Export {
                 host: range.host,
@@ -109,8 +118,14 @@ pub(crate) async fn export(cluster: &Cluster<'_>, tag: &str, table: &SavedTable)
                 cursor,
                 known: Some(Vec::new()),
             };
-            let attempt = async || post::<Exported>(cluster, Vec::new(), step.clone(), &[]).await;
-            let (exported, sent) = repeat("an export", attempt).await;
+            let attempt = async || match post(cluster, Vec::new(), step.clone(), &[]).await {
+                Err(_) if is_damaged(cluster, range.host) => Ok(None),
+                exported => exported.map(Some::<(Exported, _)>),
+            };
+            let Some((exported, sent)) = repeat("an export", attempt).await else {
+                chunks.truncate(first_chunk);
+                break;
+            };
             chunks.extend(sent);
             next = exported.next.map(Some);
         }

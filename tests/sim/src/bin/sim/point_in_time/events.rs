@@ -17,8 +17,8 @@ use super::journal::{
 };
 use super::plan::Event;
 use crate::churn::Operator;
-use crate::strong;
 use crate::world::{World, random_duration};
+use crate::{damage, strong};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -56,6 +56,13 @@ pub(crate) async fn play(
         }
         Event::PowerLoss => world.hosts().iter().for_each(|host| host.kill()),
         Event::Replacement => {
+            let _ban = world.damage_bans.enter();
+            damage::until_healed(world).await;
+            let victim = if world.has(&victim) {
+                victim
+            } else {
+                world.host(0)
+            };
             let lost_at = &journal.node_lost_at;
             lost_at.set(lost_at.get().or(Some(journal.now())));
             operator.replace(&victim, rng).await;
