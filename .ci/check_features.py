@@ -7,6 +7,7 @@ import sys
 
 # What tests turn on, and users must not get.
 TEST_FEATURES = {"simulation", "test-util"}
+TEST_CRATES = ("backend-disk", "workspace-hack")
 # These use nothing that is compiled for other crates.
 INDEPENDENT = {"messina-tidy", "messina-workspace-hack"}
 
@@ -26,7 +27,7 @@ def findings() -> list[str]:
     found = [
         f"the messina program has {crate} with [{features}]; ask for that only in dev-dependencies"
         for crate, features in sorted(resolve("normal,build", "--package=messina"))
-        if TEST_FEATURES & set(features.split(",")) or "workspace-hack" in crate
+        if TEST_FEATURES & set(features.split(",")) or any(name in crate for name in TEST_CRATES)
     ]
     shared = resolve("normal,build,dev", "--workspace")
     # tests/src/program.rs selects these two, and must find its program compiled by `cargo test`.

@@ -1,9 +1,10 @@
 //! Directories that are not this node's, or not all of them: the node does not start in them and leaves nothing there.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use backend_memory::MemoryDisk;
+use backend::{KeepAll, OpenOptions};
 use node_env::files::{Access, Crash, read_all};
 use node_env::{Files as _, SyncPoint};
 
@@ -68,8 +69,13 @@ async fn refused(machine: &mut Machine) -> String {
 fn logs_without_their_data_are_rejected_and_kept() {
     run(2, async {
         let mut machine = machine_with_rows(2).await;
-        machine.disk = MemoryDisk::new();
+        let engine = Path::new("/node/engine");
+        machine.disk.remove_directory(engine);
+        // Opening makes an empty database.
+        let factory = machine.engine.factory(&machine.disk);
+        drop(factory.open(&OpenOptions::new(engine), Arc::new(KeepAll)));
         let why = refused(&mut machine).await;
+        machine.disk.remove_directory(engine);
         assert!(why.contains("/node/engine"), "{why}");
         for file in ["/node/FORMAT", "/node/BALLOT_FLOOR"] {
             machine.sim.files.remove(Path::new(file)).unwrap();

@@ -1,17 +1,19 @@
-//! The simulated disk: what every directory holds, how much fits, and which faults are to come.
+//! The engines' part of a disk: what each database of `memory` holds, and which faults are to come.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use backend::Error;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::file_tree::FileTree;
-use crate::mix::{Dice, mix};
+#[cfg(feature = "simulation")]
+use crate::device::Device;
+use crate::mix::mix;
+#[cfg(not(feature = "simulation"))]
+use crate::no_device::Device;
 use crate::run::Version;
 
 /// Something an engine asks of the disk; the sync points at which faults strike.
@@ -41,45 +43,52 @@ pub enum Fault {
     },
 }
 
-const KEYS_OF_FILES: &str = "only the memory engine loses chosen keys; use it, or call `damage`";
-
 type Observer = Arc<dyn Fn(Operation) + Send + Sync>;
 
-/// A disk in memory; clones are handles of the same one.
+/// The engines' part of a disk in memory; clones are handles of the same one.
 #[derive(Clone, Default)]
 pub struct MemoryDisk {
+    pub(crate) device: Device,
     state: Arc<Mutex<State>>,
-    observer: Arc<Mutex<Option<Observer>>>,
+    pub(crate) observer: Arc<Mutex<Option<Observer>>>,
     /// Held over each install; a test holds it to see that reads do not wait.
     pub(crate) install: Arc<Mutex<()>>,
 }
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// What `sstable` engines store.
-    pub(crate) files: FileTree,
-    /// Decides where in an operation on files a fault strikes.
-    pub(crate) dice: Dice,
-    directories: BTreeMap<PathBuf, Directory>,
-    /// Grows with each crash; handles of an older one are dead.
-    pub(crate) epoch: u64,
-    capacity_bytes: Option<u64>,
+    pub(crate) directories: BTreeMap<PathBuf, Directory>,
+    /// It follows the device's, which grows with each crash. Handles of an older one are dead.
+    epoch: u64,
     pub(crate) refusing: Option<Fault>,
     /// Faults to come: after so many more operations of that kind.
-    faults: Vec<(Operation, u64, Fault)>,
+    pub(crate) faults: Vec<(Operation, u64, Fault)>,
     /// Every so many nonblocking reads, one misses the cache; and how many have come since the last miss.
-    cache_misses: Option<(u64, u64)>,
-    cache_bytes: Option<u64>,
+    pub(crate) cache_misses: Option<(u64, u64)>,
+    pub(crate) cache_bytes: Option<u64>,
 }
 
 #[derive(Default)]
-struct Directory {
-    version: Arc<Version>,
+pub(crate) struct Directory {
+    pub(crate) version: Arc<Version>,
     directory_lock: Weak<DirectoryLock>,
     /// Bytes of the ingest in progress.
     unfinished_bytes: u64,
     /// What a crash left of an ingest; the next open removes it.
     torn_bytes: u64,
+}
+
+impl Directory {
+    pub(crate) fn with(version: Arc<Version>) -> Self {
+        Self {
+            version,
+            ..Self::default()
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        self.version.bytes() + self.unfinished_bytes + self.torn_bytes
+    }
 }
 
 /// Names a directory, and the run of the machine in which it was opened.
@@ -97,80 +106,49 @@ pub(crate) struct DirectoryLock {
 
 impl fmt::Debug for MemoryDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = self.lock();
-        f.debug_struct("MemoryDisk")
-            .field("directories", &state.directories.keys())
-            .field("epoch", &state.epoch)
-            .finish_non_exhaustive()
+        f.debug_struct("MemoryDisk").finish_non_exhaustive()
     }
 }
 
 impl MemoryDisk {
-    /// An empty disk without a limit and without faults.
+    /// An empty disk of its own, without a limit and without faults.
     #[must_use]
     pub fn new() -> Self {
-        Self::default()
+        Self::with_device(Device::default())
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
-
-    /// Another disk with what is installed on this one now.
-    #[must_use]
-    pub fn copy(&self) -> Self {
-        let copy = Self::new();
-        copy.lock().files = self.lock().files.copy();
-        for (path, directory) in &self.lock().directories {
-            let directory = Directory {
-                version: Arc::clone(&directory.version),
-                ..Directory::default()
-            };
-            copy.lock().directories.insert(path.clone(), directory);
+    pub(crate) fn with_device(device: Device) -> Self {
+        Self {
+            device,
+            ..Self::default()
         }
-        copy
     }
 
-    /// Removes a directory with all below it, as a node does with a checkpoint.
-    pub fn remove_directory(&self, directory: &Path) {
-        let mut state = self.lock();
+    /// The machine's files may have crashed the device, so this is where the engines learn of it.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        let (mut state, epoch) = (self.state.lock(), self.device.epoch());
+        if state.epoch != epoch {
+            state.restart(epoch);
+            self.account(&state);
+        }
         state
-            .directories
-            .retain(|path, _| !path.starts_with(directory));
-        state.files.remove_directory(directory);
     }
 
-    /// Limits the bytes of all directories together, ingests in progress included; `None` lifts the limit.
-    pub fn set_capacity(&self, bytes: Option<u64>) {
-        self.lock().capacity_bytes = bytes;
+    fn lock_alive(&self, lease: &Lease) -> Result<MutexGuard<'_, State>, Error> {
+        let state = self.lock();
+        let is_alive = state.epoch == lease.epoch && self.device.is_up();
+        is_alive.then_some(state).ok_or(Error::Closed)
     }
 
-    /// Bytes in use.
-    #[must_use]
-    pub fn used_bytes(&self) -> u64 {
-        self.lock().used_bytes()
+    /// Tells the device how much space the directories take. Every change of them must end with it.
+    pub(crate) fn account(&self, state: &State) {
+        let bytes = || state.directories.values().map(Directory::bytes).sum();
+        self.device.set_used_bytes(bytes);
     }
 
-    /// Lets every write fail in this way until it is called with `None`.
-    ///
-    /// [`Fault::Crash`] strikes once. [`Fault::NoSpace`] spares writes into space that a file has.
-    pub fn refuse_writes(&self, fault: Option<Fault>) {
-        self.lock().refusing = fault;
-    }
-
-    /// Lets the operation fail that comes after `skip` more of its kind.
-    pub fn inject(&self, operation: Operation, skip: u64, fault: Fault) {
-        self.lock().faults.push((operation, skip, fault));
-    }
-
-    /// Lets every `period`th nonblocking read miss the cache, so that it would block; `None` ends that.
-    pub fn miss_cache_every(&self, period: Option<u64>) {
-        self.lock().cache_misses = period.map(|period| (period, 0));
-    }
-
-    /// Lets the engines on it report a block cache of this size, which they do not have.
-    pub fn set_cache_bytes(&self, bytes: Option<u64>) {
-        self.lock().cache_bytes = bytes;
+    fn fits(&self, bytes: u64, operation: Operation) -> Result<(), Error> {
+        let fits = self.device.has_room_for(bytes).then_some(());
+        fits.ok_or_else(|| no_space(operation))
     }
 
     pub(crate) fn cache_bytes(&self) -> Option<u64> {
@@ -189,104 +167,11 @@ impl MemoryDisk {
         Ok(())
     }
 
-    /// Calls `observer` before each operation, for delays in simulated time and for traces.
-    ///
-    /// The observer must not use the disk or its engines.
-    pub fn observe(&self, observer: impl Fn(Operation) + Send + Sync + 'static) {
-        *self.observer.lock() = Some(Arc::new(observer));
-    }
-
     pub(crate) fn notify(&self, operation: Operation) {
         let observer = self.observer.lock().clone();
         if let Some(observer) = observer {
             observer(operation);
         }
-    }
-
-    /// Loses power: engines, snapshots and ingests of before are dead, what was not installed is gone.
-    ///
-    /// The seed decides how much of an ingest in progress takes up space until the next open, and which
-    /// of the writes and names that were not synced are lost or torn.
-    pub fn crash(&self, seed: u64) {
-        self.lock().crash(seed);
-    }
-
-    /// Turns one stored bit of a directory over; false when there is none. Of files, it takes those with
-    /// SSTables.
-    #[must_use]
-    pub fn damage(&self, directory: &Path, seed: u64) -> bool {
-        let mut state = self.lock();
-        if state.files.has_directory(directory) {
-            let has_sstables = |name: &str| name.ends_with(".sst");
-            return state.files.damage(directory, has_sstables, &mut Dice(seed));
-        }
-        let Some(directory) = state.directories.get_mut(directory) else {
-            return false;
-        };
-        let mut version = Version::clone(&directory.version);
-        let Some(entries) = version
-            .runs
-            .iter()
-            .map(|run| run.len())
-            .sum::<u64>()
-            .checked_sub(1)
-        else {
-            return false;
-        };
-        let mut nth = usize::try_from(mix(seed) % (entries + 1)).unwrap_or(0);
-        for run in &mut version.runs {
-            let len = usize::try_from(run.len()).unwrap_or(usize::MAX);
-            if nth < len {
-                Arc::make_mut(run).damage(nth, mix(seed ^ 1));
-                directory.version = Arc::new(version);
-                return true;
-            }
-            nth -= len;
-        }
-        false
-    }
-
-    /// Turns one bit of the newest entry of a key over; false when there is none.
-    ///
-    /// # Panics
-    /// If the directory holds files, in which only the engine can find a key.
-    #[must_use]
-    pub fn damage_key(&self, directory: &Path, key: &[u8]) -> bool {
-        let mut state = self.lock();
-        assert!(!state.files.has_directory(directory), "{KEYS_OF_FILES}");
-        let Some(directory) = state.directories.get_mut(directory) else {
-            return false;
-        };
-        let runs = &mut Arc::make_mut(&mut directory.version).runs;
-        let found = runs.iter_mut().find_map(|run| {
-            let nth = run.iter().position(|(stored, _)| stored == key)?;
-            Some((run, nth))
-        });
-        found
-            .map(|(run, nth)| Arc::make_mut(run).damage(nth, 0))
-            .is_some()
-    }
-
-    /// Loses the entries of `keys`, as with a damaged block. Reads of them fail until they are marked as restored.
-    ///
-    /// # Panics
-    /// As [`damage_key`](Self::damage_key).
-    pub fn lose(&self, directory: &Path, keys: Range<Vec<u8>>) {
-        assert!(
-            !self.lock().files.has_directory(directory),
-            "{KEYS_OF_FILES}"
-        );
-        if let Some(directory) = self.lock().directories.get_mut(directory) {
-            directory.version = Arc::new(directory.version.losing(keys));
-        }
-    }
-
-    /// Calls `body` while an install is held back, as if its sync took that long.
-    ///
-    /// For the conformance check of C16.
-    pub fn while_install_held(&self, body: &mut dyn FnMut()) {
-        let _held = self.install.lock();
-        body();
     }
 
     /// Takes a directory into use, making it when it is missing, and removes what a crash left there.
@@ -306,6 +191,7 @@ impl MemoryDisk {
         let directory_lock = Arc::new(DirectoryLock { epoch });
         directory.directory_lock = Arc::downgrade(&directory_lock);
         directory.torn_bytes = 0;
+        self.account(&state);
         Ok((
             Lease {
                 directory: path.to_owned(),
@@ -317,8 +203,7 @@ impl MemoryDisk {
 
     /// The version of a directory, unless a crash came in between.
     pub(crate) fn version(&self, lease: &Lease) -> Result<Arc<Version>, Error> {
-        let state = self.lock();
-        state.alive(lease)?;
+        let state = self.lock_alive(lease)?;
         let directory = state.directories.get(&lease.directory);
         Ok(directory
             .map(|directory| directory.version.clone())
@@ -328,12 +213,11 @@ impl MemoryDisk {
     /// Announces an operation; the fault that is due strikes.
     pub(crate) fn operate(&self, lease: &Lease, operation: Operation) -> Result<(), Error> {
         self.notify(operation);
-        let mut state = self.lock();
-        state.alive(lease)?;
+        let mut state = self.lock_alive(lease)?;
         match state.due(operation) {
             None => Ok(()),
             Some(Fault::Crash { seed }) => {
-                state.crash(seed);
+                self.device.cut_power(seed);
                 Err(Error::Closed)
             }
             Some(Fault::NoSpace) => Err(no_space(operation)),
@@ -343,12 +227,12 @@ impl MemoryDisk {
 
     /// Reserves space for bytes of an ingest in progress.
     pub(crate) fn reserve(&self, lease: &Lease, bytes: u64) -> Result<(), Error> {
-        let mut state = self.lock();
-        state.alive(lease)?;
-        state.fits(bytes, Operation::Put)?;
+        let mut state = self.lock_alive(lease)?;
+        self.fits(bytes, Operation::Put)?;
         if let Some(directory) = state.directories.get_mut(&lease.directory) {
             directory.unfinished_bytes += bytes;
         }
+        self.account(&state);
         Ok(())
     }
 
@@ -366,6 +250,7 @@ impl MemoryDisk {
             );
             directory.unfinished_bytes = reserved - bytes;
         }
+        self.account(&state);
     }
 
     /// Replaces the version of a directory by what `change` makes of it: the one commit there is.
@@ -380,27 +265,30 @@ impl MemoryDisk {
     ) -> Result<(), Error> {
         self.notify(operation);
         let _install = self.install.lock();
-        let mut state = self.lock();
-        state.alive(lease)?;
+        let mut state = self.lock_alive(lease)?;
+        if !self.device.count_change() {
+            return Err(Error::Closed);
+        }
         let fault = state.due(operation);
         match fault {
             Some(Fault::NoSpace) => return Err(no_space(operation)),
             Some(Fault::Io) => return Err(io_error(operation)),
             Some(Fault::Crash { seed }) if mix(seed) & 1 == 0 => {
-                state.crash(seed);
+                self.device.cut_power(seed);
                 return Err(Error::Closed);
             }
             Some(Fault::Crash { .. }) | None => {}
         }
         if extra_bytes > 0 {
-            state.fits(extra_bytes, operation)?;
+            self.fits(extra_bytes, operation)?;
         }
         if let Some(directory) = state.directories.get_mut(&lease.directory) {
             directory.version = Arc::new(change(&directory.version));
         }
+        self.account(&state);
         match fault {
             Some(Fault::Crash { seed }) => {
-                state.crash(seed);
+                self.device.cut_power(seed);
                 Err(Error::Closed)
             }
             Some(Fault::NoSpace | Fault::Io) | None => Ok(()),
@@ -414,8 +302,7 @@ impl MemoryDisk {
         path: &Path,
         version: Arc<Version>,
     ) -> Result<(), Error> {
-        let mut state = self.lock();
-        state.alive(lease)?;
+        let mut state = self.lock_alive(lease)?;
         let target = state.directories.get(path);
         if target.is_some_and(|target| {
             !target.version.runs.is_empty() || target.directory_lock.strong_count() > 0
@@ -424,53 +311,24 @@ impl MemoryDisk {
                 directory: path.to_owned(),
             });
         }
-        state.fits(version.bytes(), Operation::Compact)?;
-        state.directories.insert(
-            path.to_owned(),
-            Directory {
-                version,
-                ..Directory::default()
-            },
-        );
+        self.fits(version.bytes(), Operation::Compact)?;
+        let directory = Directory::with(version);
+        state.directories.insert(path.to_owned(), directory);
+        self.account(&state);
         Ok(())
     }
 }
 
 impl State {
-    fn alive(&self, lease: &Lease) -> Result<(), Error> {
-        if lease.epoch == self.epoch {
-            Ok(())
-        } else {
-            Err(Error::Closed)
-        }
-    }
-
-    pub(crate) fn crash(&mut self, seed: u64) {
-        self.files.crash(&mut Dice(seed));
-        self.epoch += 1;
+    /// A part of each ingest in progress takes up space until the next open.
+    fn restart(&mut self, epoch: u64) {
+        self.epoch = epoch;
         self.faults.clear();
         self.refusing = None;
         for (salt, directory) in (0..).zip(self.directories.values_mut()) {
             let unfinished_bytes = std::mem::take(&mut directory.unfinished_bytes);
-            directory.torn_bytes += mix(seed ^ salt) % (unfinished_bytes + 1);
+            directory.torn_bytes += mix(mix(epoch) ^ salt) % (unfinished_bytes + 1);
         }
-    }
-
-    fn used_bytes(&self) -> u64 {
-        let bytes = |directory: &Directory| {
-            directory.version.bytes() + directory.unfinished_bytes + directory.torn_bytes
-        };
-        self.directories.values().map(bytes).sum::<u64>() + self.files.used_bytes()
-    }
-
-    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
-        self.capacity_bytes
-            .is_none_or(|capacity| self.used_bytes() + bytes <= capacity)
-    }
-
-    fn fits(&self, bytes: u64, operation: Operation) -> Result<(), Error> {
-        let fits = self.has_room_for(bytes).then_some(());
-        fits.ok_or_else(|| no_space(operation))
     }
 
     /// The injected fault whose turn has come with this operation, if any.

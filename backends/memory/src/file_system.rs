@@ -1,32 +1,27 @@
-//! A [`MemoryDisk`] as the file system of the `sstable` engine.
+//! A simulated disk as the file system of the `sstable` engine, with the faults that its [`MemoryDisk`] has planned.
 
 use std::any::Any;
-use std::fmt;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use backend::Error;
+use backend_disk::{DiskError, Guarantees, Metadata, Mount, OpenFile};
 use backend_sstable::{FileSystem, ReadFile, WriteFile};
 use parking_lot::MutexGuard;
 
 use crate::disk::{Fault, MemoryDisk, Operation, State};
 use crate::file_faults::{Activity, Armed, FileCall};
-use crate::file_tree::Inode;
+use crate::mix::Dice;
+
+/// The file that locks a directory, as on a real disk.
+const LOCK_FILE: &str = "lock";
 
 /// The files of a disk during one run of its machine. After a crash, all its calls fail.
 #[derive(Clone, Debug)]
 pub struct MemoryFiles {
     disk: MemoryDisk,
-    epoch: u64,
-}
-
-fn power_is_lost() -> io::Error {
-    io::Error::other("the simulated machine has lost power")
-}
-
-fn position(offset: u64) -> io::Result<usize> {
-    usize::try_from(offset).map_err(|_| io::ErrorKind::FileTooLarge.into())
+    mount: Mount,
 }
 
 impl MemoryFiles {
@@ -35,7 +30,7 @@ impl MemoryFiles {
     pub fn new(disk: &MemoryDisk) -> Self {
         Self {
             disk: disk.clone(),
-            epoch: disk.lock().epoch,
+            mount: Mount::new(&disk.device.disk, Guarantees::Nothing),
         }
     }
 
@@ -44,8 +39,9 @@ impl MemoryFiles {
     }
 
     pub(crate) fn state(&self) -> io::Result<MutexGuard<'_, State>> {
-        let state = Some(self.disk.lock()).filter(|state| state.epoch == self.epoch);
-        state.ok_or_else(power_is_lost)
+        let state = self.disk.lock();
+        self.mount.check()?;
+        Ok(state)
     }
 
     /// Tells the observer of an operation, and takes the planned fault that is due.
@@ -57,7 +53,6 @@ impl MemoryFiles {
     /// An install syncs its file, the directory and the manifest, and a fault may strike each.
     fn arm(&self, operation: Operation) -> Option<Armed> {
         let fault = self.announce(operation)?;
-        let mut state = self.state().ok()?;
         let places = match (operation, fault) {
             // A crash that finds no call strikes after the last one.
             (_, Fault::Crash { .. }) => 8,
@@ -68,8 +63,8 @@ impl MemoryFiles {
             }
         };
         let place = match fault {
-            Fault::Crash { seed } => crate::mix::Dice(seed).below(places),
-            Fault::Io | Fault::NoSpace => state.dice.below(places),
+            Fault::Crash { seed } => Dice(seed).below(places),
+            Fault::Io | Fault::NoSpace => self.disk.device.draw(places),
         };
         Some(Armed {
             fault,
@@ -78,180 +73,166 @@ impl MemoryFiles {
         })
     }
 
-    /// Makes a change that takes `growth` more bytes. `change` learns whether it is to fail, and may
-    /// do a part of its work then.
-    fn change(
+    /// Makes a change, which `grows` if it takes space. If a fault strikes, `part` does what a failed change does instead.
+    fn change_or<T>(
         &self,
         call: FileCall,
-        growth: impl FnOnce() -> usize,
-        change: impl FnOnce(&mut State, bool) -> io::Result<()>,
-    ) -> io::Result<()> {
+        grows: bool,
+        change: impl FnOnce() -> Result<T, DiskError>,
+        part: impl FnOnce() -> Result<(), DiskError>,
+    ) -> io::Result<T> {
         let planned = Activity::strike(call, |operation| self.arm(operation));
         let _install = (call == FileCall::Sync).then(|| self.disk.install.lock());
-        let (mut state, growth) = (self.state()?, growth() as u64);
-        // A full disk still takes writes into space that a file has.
-        let is_full = state.refusing == Some(Fault::NoSpace) || !state.has_room_for(growth);
-        if growth > 0 && is_full && planned.is_none() {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        let fault = planned.or(state.refusing.filter(|fault| *fault != Fault::NoSpace));
-        let changed = change(&mut state, fault.is_some());
-        fault.map_or(changed, |fault| Err(fail(&mut state, fault)))
+        let refusing = self.state()?.refusing;
+        self.mount.count_change()?;
+        let fault = match (planned, refusing) {
+            (None, Some(Fault::NoSpace)) if grows => return Err(self.fail(Fault::NoSpace)),
+            // A full disk still takes writes into space that a file has.
+            (None, Some(Fault::NoSpace) | None) => return Ok(change()?),
+            (Some(fault), _) | (None, Some(fault)) => fault,
+        };
+        let _fails_anyway = part();
+        Err(self.fail(fault))
     }
 
-    fn handle(&self, inode: Inode) -> Handle {
-        Handle {
-            files: self.clone(),
-            inode,
+    /// A change of a name, which is done whole or not at all.
+    fn change<T>(
+        &self,
+        call: FileCall,
+        change: impl FnOnce() -> Result<T, DiskError>,
+    ) -> io::Result<T> {
+        self.change_or(call, false, change, || Ok(()))
+    }
+
+    fn fail(&self, fault: Fault) -> io::Error {
+        match fault {
+            Fault::NoSpace => io::ErrorKind::StorageFull.into(),
+            Fault::Io => io::Error::other("simulated I/O error"),
+            Fault::Crash { seed } => {
+                self.disk.device.cut_power(seed);
+                DiskError::Down.into()
+            }
         }
     }
-}
 
-fn fail(state: &mut State, fault: Fault) -> io::Error {
-    match fault {
-        Fault::NoSpace => io::ErrorKind::StorageFull.into(),
-        Fault::Io => io::Error::other("simulated I/O error"),
-        Fault::Crash { seed } => {
-            state.crash(seed);
-            power_is_lost()
-        }
+    fn handle(&self, file: OpenFile) -> Handle {
+        let files = self.clone();
+        Handle { files, file }
     }
-}
 
-/// A change that is done whole or not at all.
-fn unless_failing(
-    change: impl FnOnce(&mut State) -> io::Result<()>,
-) -> impl FnOnce(&mut State, bool) -> io::Result<()> {
-    |state, fails| if fails { Ok(()) } else { change(state) }
+    /// Makes a missing directory, and its parents durably. Returns whether it was missing.
+    fn make_directory(&self, directory: &Path) -> Result<bool, DiskError> {
+        let (None, Some(parent)) = (self.mount.metadata(directory)?, directory.parent()) else {
+            return Ok(false);
+        };
+        if self.make_directory(parent)? {
+            self.mount.count_change()?;
+            self.mount
+                .sync_directory(parent.parent().unwrap_or(parent))?;
+        }
+        self.mount.count_change()?;
+        self.mount.create_directory(directory)?;
+        Ok(true)
+    }
 }
 
 impl FileSystem for MemoryFiles {
     fn lock_directory(&self, directory: &Path) -> Result<Box<dyn Any + Send + Sync>, Error> {
-        let state = self.state().map_err(|_| Error::Closed);
-        state?.files.make_directory(directory);
-        Ok(Box::new(self.disk.open(directory)?.1))
+        let made = self.make_directory(directory);
+        match made.and_then(|_| self.mount.lock(&directory.join(LOCK_FILE))) {
+            Ok(lock) => Ok(Box::new(lock)),
+            Err(DiskError::Down) => Err(Error::Closed),
+            Err(DiskError::Locked) => Err(Error::Locked {
+                directory: directory.to_owned(),
+            }),
+            Err(error) => Err(Error::io("lock the database directory", error.into())),
+        }
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
-        Ok(Vec::from_iter(
-            self.state()?.files.names(directory)?.keys().cloned(),
-        ))
+        let names = self.mount.list(directory)?.into_iter();
+        let names = names.map(|(name, _)| name);
+        Ok(names.filter(|name| name != LOCK_FILE).collect())
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn WriteFile>> {
-        let inode = Inode::default();
-        let link = unless_failing(|state| state.files.link(path, Arc::clone(&inode)));
-        self.change(FileCall::Other, || 0, link)?;
-        Ok(Box::new(self.handle(inode)))
+        let file = self.change(FileCall::Other, || self.mount.create(path))?;
+        Ok(Box::new(self.handle(file)))
     }
 
     fn open_for_writing(&self, path: &Path) -> io::Result<Box<dyn WriteFile>> {
-        Ok(Box::new(self.handle(self.state()?.files.find(path)?)))
+        Ok(Box::new(self.handle(self.mount.open(path)?)))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
-        Ok(Arc::new(self.handle(self.state()?.files.find(path)?)))
+        Ok(Arc::new(self.handle(self.mount.open(path)?)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let rename = unless_failing(|state| state.files.unlink(from, Some(to)));
-        self.change(FileCall::Other, || 0, rename)
+        self.change(FileCall::Other, || self.mount.rename(from, to))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.state()?.files.unlink(path, None)
+        self.mount.count_change()?;
+        Ok(self.mount.remove(path)?)
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let link = unless_failing(|state| state.files.link(to, state.files.find(from)?));
-        self.change(FileCall::Other, || 0, link)
+        self.change(FileCall::Other, || self.mount.link(from, to))
     }
 
     fn is_linked(&self, path: &Path) -> io::Result<bool> {
-        let files = &self.state()?.files;
-        Ok(files.links(&files.find(path)?) > 1)
+        let found = self.mount.metadata(path)?.ok_or(DiskError::NotFound)?;
+        Ok(matches!(found, Metadata::File { links: 2.., .. }))
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        let sync = unless_failing(|state| {
-            state.files.sync_directory(directory);
-            Ok(())
-        });
-        self.change(FileCall::Sync, || 0, sync)
+        self.change(FileCall::Sync, || self.mount.sync_directory(directory))
     }
 }
 
 /// An open file.
+#[derive(Debug)]
 struct Handle {
     files: MemoryFiles,
-    inode: Inode,
-}
-
-impl fmt::Debug for Handle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Handle").finish_non_exhaustive()
-    }
-}
-
-impl Handle {
-    fn growth(&self, end: usize) -> impl FnOnce() -> usize {
-        move || end.saturating_sub(self.inode.lock().size())
-    }
+    file: OpenFile,
 }
 
 impl WriteFile for Handle {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let offset = position(offset)?;
-        let growth = self.growth(offset + bytes.len());
-        self.files.change(FileCall::Write, growth, |state, fails| {
-            let mut written = bytes.len();
-            if fails {
-                written = state.dice.below(written + 1);
-            }
-            if written > 0 {
-                self.inode.lock().write(offset, bytes.split_at(written).0);
-            }
-            Ok(())
-        })
+        let grows = offset + bytes.len() as u64 > self.file.size()?;
+        let write = |len| self.file.write_at(offset, bytes.split_at(len).0);
+        let part = || write(self.files.disk.device.draw(bytes.len() + 1));
+        self.files
+            .change_or(FileCall::Write, grows, || write(bytes.len()), part)
     }
 
     fn allocate(&mut self, bytes: u64) -> io::Result<()> {
-        let size = position(bytes)?;
-        let extend = unless_failing(|_| {
-            self.inode.lock().extend_to(size);
-            Ok(())
-        });
+        let size = self.file.size()?;
+        let extend = || self.file.set_len(size.max(bytes));
         self.files
-            .change(FileCall::Other, self.growth(size), extend)
+            .change_or(FileCall::Other, bytes > size, extend, || Ok(()))
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        let sync = |_: &mut State, fails| {
-            let mut file = self.inode.lock();
-            if fails {
-                file.fail_sync();
-            } else {
-                file.sync();
-            }
-            Ok(())
-        };
-        self.files.change(FileCall::Sync, || 0, sync)
+        let (sync, fail) = (|| self.file.sync(), || self.file.fail_sync());
+        self.files.change_or(FileCall::Sync, false, sync, fail)
     }
 }
 
 impl ReadFile for Handle {
     fn size(&self) -> io::Result<u64> {
-        let _alive = self.files.state()?;
-        Ok(self.inode.lock().size() as u64)
+        Ok(self.file.size()?)
     }
 
     fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let fault = self.files.announce(Operation::Read);
-        let mut state = self.files.state()?;
-        match fault {
-            Some(fault) => Err(fail(&mut state, fault)),
-            None => self.inode.lock().read(position(offset)?, out),
+        if let Some(fault) = self.files.announce(Operation::Read) {
+            return Err(self.files.fail(fault));
         }
+        if self.file.read_at(offset, out)? < out.len() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok(())
     }
 
     fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {

@@ -1,8 +1,8 @@
-//! Ordered maps with seeded faults: the reference engine and the simulated disk.
+//! Ordered maps with seeded faults: the reference engine, and the engines of simulations.
 //!
-//! A [`MemoryDisk`] holds the databases of one simulated machine; [`MemoryFactory`] opens engines on it.
-//! The disk outlives the engines, so a simulation can crash a node and open its data again.
-//! It also holds files, on which [`SimulatedSstableFactory`] runs the real `sstable` engine with the same faults.
+//! A [`MemoryDisk`] holds the databases of one machine; [`MemoryFactory`] opens engines on it.
+//! With the feature `simulation` it lies on a simulated disk, which outlives the engines, so a test can crash a node and open its
+//! data again. `SimulatedSstableFactory` then runs the real `sstable` engine on the files of that disk, with the same faults.
 //!
 //! ```text
 //!   MemoryFactory ─► MemoryEngine ─┬─ reads ──► Version: runs, newest first
@@ -17,24 +17,35 @@
 //! Invariants: a version is immutable, and a directory names exactly one; swapping it is the only commit.
 
 mod compaction;
+#[cfg(feature = "simulation")]
+mod controls;
+#[cfg(feature = "simulation")]
+mod device;
 mod disk;
 mod engine;
 mod factory;
-mod file;
+#[cfg(feature = "simulation")]
 mod file_faults;
+#[cfg(feature = "simulation")]
 mod file_system;
-mod file_tree;
 mod ingest;
+#[cfg(feature = "simulation")]
 mod kind;
 mod losses;
 mod mix;
+#[cfg(not(feature = "simulation"))]
+mod no_device;
 mod run;
 mod snapshot;
+#[cfg(feature = "simulation")]
 mod sstable;
 
 pub use disk::{Fault, MemoryDisk, Operation};
 pub use engine::MemoryEngine;
 pub use factory::MemoryFactory;
+#[cfg(feature = "simulation")]
 pub use file_system::MemoryFiles;
+#[cfg(feature = "simulation")]
 pub use kind::EngineKind;
+#[cfg(feature = "simulation")]
 pub use sstable::SimulatedSstableFactory;

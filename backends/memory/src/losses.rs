@@ -1,14 +1,18 @@
 //! Key ranges that are lost, as after the salvage of a damaged block.
 
 use std::ops::{self, Bound};
+#[cfg(feature = "simulation")]
 use std::sync::Arc;
 
 use backend::{Direction, Error};
 
-use crate::run::{Range, Run, Version};
+#[cfg(feature = "simulation")]
+use crate::run::Run;
+use crate::run::{Range, Version};
 
 impl Version {
     /// Without the entries of `keys`.
+    #[cfg(feature = "simulation")]
     pub(crate) fn losing(&self, keys: ops::Range<Vec<u8>>) -> Self {
         let rest = |run: &Arc<Run>| {
             let mut rest = Run::default();

@@ -8,9 +8,11 @@ pub(crate) fn mix(seed: u64) -> u64 {
 }
 
 /// A sequence of numbers that follows from a seed.
+#[cfg(feature = "simulation")]
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Dice(pub(crate) u64);
 
+#[cfg(feature = "simulation")]
 impl Dice {
     /// The next number below `end`, which must not be zero.
     pub(crate) fn below(&mut self, end: usize) -> usize {

@@ -132,6 +132,7 @@ impl Run {
     }
 
     /// Turns a bit of the `n`-th cell over and leaves its checksum, as a failing disk would.
+    #[cfg(feature = "simulation")]
     pub(crate) fn damage(&mut self, n: usize, seed: u64) {
         let Some((_, cell)) = self.cells.iter_mut().nth(n) else {
             return;

@@ -138,7 +138,7 @@ fn install<T>(
         let result = activity.during(call);
         match activity.armed.map(|armed| armed.fault) {
             None => {}
-            Some(Fault::Crash { seed }) => files.disk().crash(seed),
+            Some(Fault::Crash { seed }) => files.disk().device.cut_power(seed),
             Some(fault @ (Fault::Io | Fault::NoSpace)) => files.disk().inject(operation, 0, fault),
         }
         result
@@ -362,7 +362,7 @@ impl SimulatedIngest {
     fn add(&mut self, add: impl FnOnce(&mut dyn Ingest) -> Result<(), Error>) -> Result<(), Error> {
         match self.files.announce(Operation::Put) {
             None => {}
-            Some(Fault::Crash { seed }) => self.files.disk().crash(seed),
+            Some(Fault::Crash { seed }) => self.files.disk().device.cut_power(seed),
             Some(fault @ (Fault::Io | Fault::NoSpace)) => {
                 self.activity.armed = Some(Armed::at_once(fault));
             }

@@ -1,8 +1,8 @@
-//! Group 0 on a node whose disk is full, and whose reserve is gone.
+//! Nodes whose disk is full: group 0 without a reserve, and the snapshots and flushes that a reserve allows.
 
 use std::time::Duration;
 
-use backend_memory::Fault;
+use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One};
 use node_env::files::Crash;
 use node_storage::Reserve;
@@ -21,7 +21,6 @@ fn a_follower_without_space_for_its_raft_log_serves_reads_and_catches_up() {
         members[0].insert(All, "k.t", 1).await.unwrap();
         let (full, files) = (&members[2], &members[2].machine.sim.files);
         files.set_quota(Some(files.used()));
-        full.machine.disk.refuse_writes(Some(Fault::NoSpace));
         let comment = "x".repeat(16 << 10);
         for number in 0..40 {
             let alter = format!("ALTER TABLE k.t WITH comment = '{number}{comment}'");
@@ -33,7 +32,6 @@ fn a_follower_without_space_for_its_raft_log_serves_reads_and_catches_up() {
         assert!(shared.group0.writing_since().load().is_some());
         assert_eq!(full.request(One, "SELECT p FROM k.t").await.unwrap(), [1]);
         files.set_quota(None);
-        full.machine.disk.refuse_writes(None);
         sleep(20 * SECOND).await;
         full.request(One, "DROP TABLE k.t").await.unwrap();
     });
@@ -41,7 +39,10 @@ fn a_follower_without_space_for_its_raft_log_serves_reads_and_catches_up() {
 
 /// With one row, and a reserve that has grown to its size.
 async fn single(reserve: Reserve) -> (Machine, Node) {
-    let mut machine = Machine::new(1);
+    single_on(Machine::new(1), reserve).await
+}
+
+async fn single_on(mut machine: Machine, reserve: Reserve) -> (Machine, Node) {
     machine.options.config.options.auto_snapshot = true;
     machine.options.storage.reserve = reserve;
     machine.options.storage.local_segment_bytes = 1 << 20;
@@ -105,5 +106,23 @@ fn the_floor_of_the_reserve_outlasts_a_program_that_takes_all_that_is_released()
         let mut client = node.connect(0).await.unwrap();
         client.query("DROP TABLE k.t").await.unwrap();
         assert_snapshot_survives(machine, node).await;
+    });
+}
+
+#[rstest::rstest]
+fn the_reserve_gives_the_engine_room_for_a_flush(
+    #[values(EngineKind::Memory, EngineKind::Sstable)] engine: EngineKind,
+    #[values(Reserve::Off, Reserve::Fixed(4 << 20))] reserve: Reserve,
+) {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        machine.engine = engine;
+        let (machine, node) = single_on(machine, reserve).await;
+        let mut client = node.connect(0).await.unwrap();
+        let insert = client.query("INSERT INTO k.t (p) VALUES (2)");
+        insert.await.unwrap();
+        machine.disk.set_capacity(Some(machine.disk.used_bytes()));
+        let flushed = timeout(5 * SECOND, node.shards[0].replica.store().flush()).await;
+        assert_eq!(matches!(flushed, Ok(Ok(()))), reserve != Reserve::Off);
     });
 }

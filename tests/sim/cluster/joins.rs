@@ -86,7 +86,7 @@ fn a_copy_of_a_running_node_does_not_serve() {
     run(1, async {
         let (network, members) = cluster(1, &[]).await;
         let (original, mut copy) = (&members[2].machine, Machine::in_network(&network, 4, 1));
-        (copy.sim.files, copy.disk) = (original.sim.files.copy(), original.disk.copy());
+        copy.set_disk(original.disk.copy());
         let why = refusal(&mut copy).await;
         assert!(why.contains("have the same host ID"), "{why}");
     });

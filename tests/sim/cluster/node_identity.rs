@@ -7,9 +7,9 @@ use cql_types::Consistency::{All, One};
 use futures_util::future::join_all;
 use messina::boot::Phase;
 use node_config::{Host, Seed, Seeds};
+use node_env::SeededRng;
 use node_env::files::Crash;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{SeededRng, SimFiles};
 use node_rpc::simulation::SimNetwork;
 use node_storage::SyncMode;
 use tokio::time::{sleep, timeout};
@@ -23,15 +23,15 @@ const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A data directory at one moment.
-pub(super) struct Backup(SimFiles, MemoryDisk);
+pub(super) struct Backup(MemoryDisk);
 
 impl Backup {
     pub(super) fn of(machine: &Machine) -> Self {
-        Self(machine.sim.files.copy(), machine.disk.copy())
+        Self(machine.disk.copy())
     }
 
     pub(super) fn restore(&self, machine: &mut Machine) {
-        (machine.sim.files, machine.disk) = (self.0.copy(), self.1.copy());
+        machine.set_disk(self.0.copy());
     }
 }
 

@@ -77,7 +77,6 @@ impl Cluster {
         let (network, members) = cluster_with(NODES, seed, &table, |number, machine| {
             machine.engine = [EngineKind::Sstable, EngineKind::Memory][usize::from(number == 3)];
             machine.choose_keyring(seed);
-            machine.uses_pieces = true;
             machine.options.backup_stores = Some(Arc::new(stores.client()));
         })
         .await;

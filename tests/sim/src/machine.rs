@@ -30,7 +30,7 @@ use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{
     Clock as _, Deadline, FastPaths, InjectedBugs, Injections, Keyring, Pause, SeededRng,
-    ShardScope, SimMachine, TaskGroup,
+    ShardScope, SimFiles, SimMachine, TaskGroup,
 };
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 use node_query::{QueryLimits, QueryOptions};
@@ -52,12 +52,10 @@ pub struct Machine {
     pub sim: SimMachine,
     /// The machine's nodes run this engine, which is `sstable` unless `MESSINA_SIM_ENGINE` names another.
     pub engine: EngineKind,
-    /// What the engine has kept.
+    /// The engine's view of the disk that also has the files of `sim`. Replace both with [`Machine::set_disk`].
     pub disk: MemoryDisk,
     /// With a keyring, its nodes encrypt their files.
     pub keyring: Option<Arc<Keyring>>,
-    /// Whether its nodes take checkpoints of `sstable`, and read saved pieces. The disk keeps the files of both for ever.
-    pub uses_pieces: bool,
     /// What the engine makes of its calls, if it is a fault-injecting one.
     pub fault_plan: Option<Arc<FaultPlan>>,
     /// How long a wall clock that has jumped must keep to its new time until its nodes follow it.
@@ -173,7 +171,7 @@ fn options(seed: u64) -> NodeOptions {
 }
 
 impl Machine {
-    /// A machine with empty disks.
+    /// A machine with an empty disk.
     pub fn new(seed: u64) -> Self {
         let delays = SimSpawnOptions {
             foreground: Duration::from_micros(10)..Duration::from_micros(500),
@@ -185,16 +183,16 @@ impl Machine {
 
     /// As [`Machine::new`], with threads that are so slow.
     pub fn with_delays(seed: u64, delays: SimSpawnOptions) -> Self {
+        let (stall, sim) = (delays.stall.clone(), SimMachine::new(seed, delays));
         Self {
-            stall: delays.stall.clone(),
+            stall,
             bugs: InjectedBugs::NONE,
             fast_paths: FastPaths::ENABLED,
             injections: Injections::new(),
-            sim: SimMachine::new(seed, delays),
+            disk: MemoryDisk::on(sim.files.disk()),
+            sim,
             engine: EngineKind::from_env().unwrap_or(EngineKind::Sstable),
-            disk: MemoryDisk::new(),
             keyring: None,
-            uses_pieces: false,
             fault_plan: None,
             clock_jump_timeout: Duration::from_secs(600),
             finishes_batches: true,
@@ -276,6 +274,12 @@ impl Machine {
         }
     }
 
+    /// Gives it another disk with all its files, such as a [copy](MemoryDisk::copy) of a machine's.
+    pub fn set_disk(&mut self, disk: MemoryDisk) {
+        self.sim.files = SimFiles::on(disk.sim_disk());
+        self.disk = disk;
+    }
+
     /// Its node asks for so many tokens.
     pub fn set_num_tokens(&mut self, count: u32) {
         self.options.identity.join.num_tokens = count;
@@ -330,6 +334,8 @@ impl Machine {
     /// # Cancel safety
     /// None: crash the machine.
     pub async fn boot_on(&mut self, shards: u32, factory: &dyn Factory) -> Result<Node, BootError> {
+        let has_one_disk = self.disk.sim_disk().is_same(self.sim.files.disk());
+        assert!(has_one_disk, "replace a machine's disk with `set_disk`");
         let mut env = self.sim.boot();
         env.bugs = self.bugs;
         env.keyring.clone_from(&self.keyring);
@@ -350,10 +356,8 @@ impl Machine {
             running,
             tasks,
         } = control;
-        if self.uses_pieces {
-            let sstable = EngineKind::Sstable.factory(&self.disk);
-            shared.snapshots.use_simulated_engine(sstable);
-        }
+        let sstable = EngineKind::Sstable.factory(&self.disk);
+        shared.snapshots.use_simulated_engine(sstable);
         let mut shards = Vec::new();
         for seed in seeds {
             shards.push(ShardScope::new(&shared.env.fail_stop).call(|| seed.start())?);
@@ -390,9 +394,8 @@ impl Machine {
     ///
     /// # Cancel safety
     /// None: crash it again.
-    pub async fn crash(&mut self, node: Option<Node>, how: Crash, engine_seed: u64) {
+    pub async fn crash(&mut self, node: Option<Node>, how: Crash, _engine_seed: u64) {
         self.sim.crash(how);
-        self.disk.crash(engine_seed);
         let Some(node) = node else { return };
         drop(node.connections);
         for shard in &node.shards {

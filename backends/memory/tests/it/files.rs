@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use backend::{CompactionGoal, Engine, Error, KeepAll, OpenOptions};
+use backend_disk::{Crash, DiskError, Guarantees, Mount, SimDisk};
 use backend_memory::{EngineKind, Fault, MemoryDisk, MemoryFiles, Operation};
 use backend_sstable::{FileSystem, WriteFile};
 
@@ -110,6 +111,61 @@ fn put(engine: &dyn Engine, value: u8) -> Result<(), Error> {
         ingest.put(&[key], &[value])?;
     }
     ingest.finish().map(drop)
+}
+
+/// A killed process leaves unsynced bytes and names behind, which the next one must not show unless it makes them durable.
+#[test]
+fn what_was_read_after_a_kill_at_any_step_survives_a_power_cut() {
+    let mut completed = 0;
+    for (step, seed) in (0..80).flat_map(|step| (0..8).map(move |seed| (step, seed))) {
+        let disk = MemoryDisk::new();
+        let factory = EngineKind::Sstable.factory(&disk);
+        let open = || factory.open(&OpenOptions::new("/node/engine"), Arc::new(KeepAll));
+        let mut acknowledged = None;
+        disk.sim_disk().go_down_after(step);
+        let worked = open().and_then(|engine| {
+            for value in 1..=2 {
+                put(&*engine, value)?;
+                acknowledged = Some(value);
+            }
+            engine.compact(CompactionGoal::Everything)
+        });
+        completed += usize::from(worked.is_ok());
+        disk.sim_disk().crash(Crash::Process);
+        let read = || open().unwrap().get(&[1]).unwrap().map(|value| value[0]);
+        let shown = read();
+        assert!(shown >= acknowledged, "step {step}");
+        disk.crash(seed);
+        assert_eq!(read(), shown, "step {step}, seed {seed}");
+    }
+    assert!(completed > 0, "there are more steps");
+}
+
+#[test]
+fn engines_fill_and_crash_with_the_other_files_of_their_disk() {
+    for kind in EngineKind::ALL {
+        let shared = SimDisk::new();
+        let (disk, node) = (
+            MemoryDisk::on(&shared),
+            Mount::new(&shared, Guarantees::Nothing),
+        );
+        let factory = kind.factory(&disk);
+        let open = || factory.open(&OpenOptions::new("/d"), Arc::new(KeepAll));
+        let (engine, reserve) = (open().unwrap(), node.create(Path::new("/reserve")).unwrap());
+        reserve.set_len(1 << 20).unwrap();
+        shared.set_capacity(Some(shared.used_bytes()));
+        assert!(put(&*engine, 1).unwrap_err().is_no_space(), "{kind}");
+        reserve.set_len(0).unwrap();
+        put(&*engine, 2).unwrap();
+        assert_eq!(reserve.set_len(1 << 20), Err(DiskError::Full), "{kind}");
+
+        disk.inject(Operation::Put, 0, Fault::Crash { seed: 1 });
+        assert!(matches!(put(&*engine, 3), Err(Error::Closed)), "{kind}");
+        let later = Mount::new(&shared, Guarantees::Nothing);
+        assert_eq!(later.check(), Err(DiskError::Down), "{kind}");
+        shared.crash(Crash::Process);
+        assert_eq!(open().unwrap().get(&[1]).unwrap().unwrap(), [2][..]);
+    }
 }
 
 #[test]

@@ -26,7 +26,6 @@ mod cut_step;
 mod deleted_replicas;
 mod disk_space;
 mod down_replicas;
-mod engine_files;
 mod error;
 mod execute;
 mod format;

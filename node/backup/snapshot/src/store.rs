@@ -12,13 +12,12 @@ use backend::{Engine, Factory, OpenOptions};
 use cql_types::Space;
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ReplicationChange;
-use node_env::files::{Access, read_all};
+use node_env::files::{Access, read_all, remove_optional, replace_file};
 use node_env::{ColdSort as _, Env, FileError, FileErrorKind, Published, SyncPoint, offload};
 use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_engine_name};
 use parking_lot::Mutex;
 
 use crate::catalog::{Names, SavedTable};
-use crate::engine_files::remove_dir_all;
 use crate::error::StepError;
 use crate::format::{decode_document, encode_document};
 use crate::journal::JournalFile;
@@ -54,7 +53,7 @@ pub struct Snapshots {
     engine: &'static str,
     /// They open checkpoints, also those from before a conversion. Snapshots are exports if the node's engine is not among them.
     factories: Vec<Box<dyn Factory>>,
-    /// An engine whose files are not those of the node.
+    /// It stands in for `sstable` on a simulated disk.
     simulated: OnceLock<Box<dyn Factory>>,
     scratch_count: AtomicU64,
     /// Held while a snapshot is taken on request, or cleared.
@@ -272,7 +271,7 @@ impl Snapshots {
     pub(crate) fn write_file(&self, path: &Path, bytes: &[u8]) -> Result<(), FileError> {
         let bytes = self.env.encrypt(PURPOSE, bytes);
         self.storage.disk().make_room(bytes.len() as u64);
-        unless_missing(self.env.files.remove(path))?;
+        remove_optional(&*self.env.files, path)?;
         let file = self.env.files.create(path, 0, SYNC_SNAPSHOT)?;
         file.write_at(0, &bytes)?;
         file.sync_data(SYNC_SNAPSHOT)
@@ -286,14 +285,15 @@ impl Snapshots {
 
     /// The caller holds `saving`.
     fn write_manifest(&self, manifest: &Manifest) -> Result<(), FileError> {
-        let (files, new) = (&self.env.files, self.path(&manifest.tag, "new"));
+        let (files, tag) = (&*self.env.files, &manifest.tag);
         let bytes = encode_document(manifest);
+        let bytes = self.env.encrypt(PURPOSE, &bytes);
         self.storage.disk().make_room_for_record(bytes.len() as u64);
         files.create_dir_all(&self.directory, SYNC_SNAPSHOT)?;
-        self.write_file(&new, &bytes)?;
-        files.rename(&new, &self.path(&manifest.tag, "manifest"))?;
-        self.plain_manifests.lock().remove(&manifest.tag);
-        files.sync_dir(&self.directory, SYNC_SNAPSHOT)
+        let (new, path) = (self.path(tag, "new"), self.path(tag, "manifest"));
+        replace_file(files, &new, &path, &bytes, SYNC_SNAPSHOT, SYNC_SNAPSHOT)?;
+        self.plain_manifests.lock().remove(tag);
+        Ok(())
     }
 
     /// Saves the journal and the newest manifest of an automatic snapshot, unless that was cleared. Blocks.
@@ -320,7 +320,7 @@ impl Snapshots {
     /// Needs no free space. Blocks.
     pub(crate) fn remove(&self, tag: &str) -> Result<(), FileError> {
         let alone = self.saving.lock();
-        unless_missing(self.env.files.remove(&self.path(tag, "manifest")))?;
+        remove_optional(&*self.env.files, &self.path(tag, "manifest"))?;
         unless_missing(self.env.files.sync_dir(&self.directory, SYNC_SNAPSHOT))?;
         self.change(|all| drop(all.remove(tag)));
         drop(alone);
@@ -331,13 +331,11 @@ impl Snapshots {
 
     pub(crate) fn remove_data(&self, tag: &str) {
         let path = self.path(tag, "data");
-        if let Ok(Some(_)) = self.env.files.entry(&path)
-            && let Err(error) = remove_dir_all(&path)
-        {
-            tracing::warn!(path = %path.display(), %error, "failed to delete the data of a snapshot; the next start retries");
+        if let Err(error) = unless_missing(self.env.files.remove_dir_all(&path)) {
+            tracing::warn!(%error, "failed to delete the data of a snapshot; the next start retries");
         }
         let path = self.path(tag, SNAPSHOT_ENGINE_EXTENSION);
-        if let Err(error) = unless_missing(self.env.files.remove(&path)) {
+        if let Err(error) = remove_optional(&*self.env.files, &path) {
             tracing::warn!(%error, "failed to delete a file of a snapshot; the next start retries");
         }
     }
@@ -388,13 +386,11 @@ impl Snapshots {
     /// The engine of a checkpoint. Blocks.
     pub(crate) fn checkpoint(&self, tag: &str) -> Result<Arc<dyn Engine>, StepError> {
         let (mut open, directory) = (self.open.lock(), self.path(tag, "data"));
-        let (factory, is_simulated) = (self.factory_of(tag)?, self.simulated.get().is_some());
+        let factory = self.factory_of(tag)?;
         let engine = match (open.remove(tag), factory) {
             (Some(open), _) => open.engine,
             // Opening would create an empty database.
-            (None, Some(factory))
-                if is_simulated || !self.env.files.list(&directory)?.is_empty() =>
-            {
+            (None, Some(factory)) if !self.env.files.list(&directory)?.is_empty() => {
                 let options = OpenOptions {
                     directory,
                     cache_bytes: CHECKPOINT_CACHE_BYTES,

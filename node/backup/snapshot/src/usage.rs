@@ -1,5 +1,6 @@
 //! The disk space of snapshots.
 
+use std::path::Path;
 use std::time::Duration;
 
 use cql_types::{Space, Token};
@@ -7,7 +8,6 @@ use node_storage::Storage;
 use serde::{Deserialize, Serialize};
 
 use crate::deleted_replicas::{estimate_bytes, is_of_deleted_replicas};
-use crate::engine_files::files;
 use crate::manifest::Content;
 use crate::store::Snapshots;
 
@@ -64,6 +64,7 @@ fn space_bytes(storage: &Storage, space: Space) -> u64 {
 #[must_use]
 pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
     let (storage, mut counted, mut all) = (&snapshots.storage, None, Vec::new());
+    let files = |directory: &Path| snapshots.env.files.bytes_by_inode(directory);
     for manifest in snapshots.all() {
         let own_bytes = (manifest.content != Content::Kept).then(|| {
             let counted =

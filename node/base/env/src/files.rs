@@ -1,7 +1,7 @@
 //! Files, as the commit log needs them: synchronous, positioned, explicit about durability.
 //!
 //! Two implementations obey one contract, checked by one conformance suite (`files/conformance.rs`):
-//! [`RealFiles`] is the operating system, `SimFiles` keeps everything in memory, forgets at a crash what was
+//! [`RealFiles`] is the operating system, `SimFiles` is a simulated disk, which forgets at a crash what was
 //! not synced, tears sectors, runs full, fails, and records what was asked.
 //!
 //! # The contract
@@ -22,18 +22,23 @@ mod error;
 mod real;
 #[cfg(feature = "simulation")]
 mod sim;
+mod whole;
 
 #[cfg(test)]
 mod conformance;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
+#[cfg(feature = "simulation")]
+pub use backend_disk::{Crash, SECTOR, SimDisk, StoredFile, Tear};
 pub use error::{FileError, FileErrorKind, FileOperation};
 pub use real::RealFiles;
 #[cfg(feature = "simulation")]
-pub use sim::{Crash, Fault, FileEvent, SECTOR, SimFiles, SyncFault, WriteFault};
+pub use sim::{Fault, FileEvent, SimFiles, SyncFault, WriteFault};
+pub use whole::{read_all, read_optional, remove_optional, replace_file};
 
 /// Why a sync is there: a short stable name, `area.what`, declared once as a constant beside the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -158,6 +163,16 @@ pub trait Files: Send + Sync + fmt::Debug {
     /// [`FileErrorKind::NotFound`] if it does not exist.
     fn remove(&self, path: &Path) -> Result<(), FileError>;
 
+    /// Removes a directory with all below it. A crash may leave any part.
+    ///
+    /// # Errors
+    /// [`FileErrorKind::NotFound`] if it does not exist.
+    fn remove_dir_all(&self, dir: &Path) -> Result<(), FileError>;
+
+    /// The space that each file below a directory takes, by inode, so that hard links count once. Files that vanish meanwhile, or
+    /// cannot be examined, are left out.
+    fn bytes_by_inode(&self, dir: &Path) -> BTreeMap<u64, u64>;
+
     /// The entries of a directory, sorted by name.
     ///
     /// # Errors
@@ -203,27 +218,4 @@ pub trait Files: Send + Sync + fmt::Debug {
     /// # Errors
     /// [`FileErrorKind::Locked`] if somebody holds it.
     fn lock(&self, path: &Path) -> Result<Box<dyn FileLock>, FileError>;
-}
-
-/// Reads a whole file of at most `limit` bytes.
-///
-/// # Errors
-/// [`FileErrorKind::TooLarge`] above the limit, before anything is allocated.
-pub fn read_all(file: &dyn File, limit: u64) -> Result<Vec<u8>, FileError> {
-    let len = file.len()?;
-    let too_large = || {
-        FileError::plain(
-            FileOperation::Read,
-            file.path(),
-            FileErrorKind::TooLarge,
-            format!("{len} bytes, at most {limit} expected"),
-        )
-    };
-    if len > limit {
-        return Err(too_large());
-    }
-    let mut bytes = vec![0; usize::try_from(len).map_err(|_| too_large())?];
-    let read = file.read_at(0, &mut bytes)?;
-    bytes.truncate(read);
-    Ok(bytes)
 }

@@ -27,9 +27,10 @@ use tokio::runtime::LocalRuntime;
 #[test]
 fn system_tables() {
     let runtime = node_env::simulation::runtime(1);
+    let sim = runtime.block_on(async { SimMachine::new(1, SimSpawnOptions::default()) });
     let machine = Machine {
-        sim: runtime.block_on(async { SimMachine::new(1, SimSpawnOptions::default()) }),
-        disk: MemoryDisk::new(),
+        disk: MemoryDisk::on(sim.files.disk()),
+        sim,
         node: None,
     };
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts/system_tables");
@@ -110,7 +111,6 @@ impl Machine {
             Command::Crash => {
                 self.node = None;
                 self.sim.crash(Crash::Power { seed: 1 });
-                self.disk.crash(1);
             }
             Command::Fill => files.set_quota(Some(files.used())),
             Command::Free => {

@@ -95,9 +95,10 @@ impl Machine {
     fn new() -> Self {
         let table = Table::builder("k", "t").partition_key("p", CqlType::Int);
         let table = Arc::new(table.regular("v", CqlType::Int).build().unwrap());
+        let sim = SimMachine::new(1, SimSpawnOptions::default());
         Self {
-            sim: SimMachine::new(1, SimSpawnOptions::default()),
-            disk: MemoryDisk::new(),
+            disk: MemoryDisk::on(sim.files.disk()),
+            sim,
             published: Arc::new(Published::new(state(&table, 1, None))),
             table,
             node: None,
@@ -161,7 +162,6 @@ impl Machine {
             Command::Crash => {
                 self.node = None;
                 self.sim.crash(Crash::Power { seed: 1 });
-                self.disk.crash(1);
             }
             Command::Fill => {
                 files.set_quota(Some(files.used()));

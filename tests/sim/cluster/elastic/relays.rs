@@ -267,10 +267,7 @@ fn a_copy_of_a_node_that_only_the_relays_hear_does_not_start() {
         let generation = || original.node.shared.endpoint.membership().lineage();
         let before = generation();
         until("the node has a new generation", || generation() != before).await;
-        (copy.sim.files, copy.disk) = (
-            original.machine.sim.files.copy(),
-            original.machine.disk.copy(),
-        );
+        copy.set_disk(original.machine.disk.copy());
         let started = timeout(9 * SECOND, copy.boot(1)).await;
         matches!(started, Ok(Err(error)) if error.why.contains("have the same host ID"))
     });

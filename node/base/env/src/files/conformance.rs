@@ -158,6 +158,26 @@ fn names_come_and_go(#[values(Which::Real, Which::Simulated)] which: Which) {
 }
 
 #[rstest]
+fn a_directory_is_measured_and_removed(#[values(Which::Real, Which::Simulated)] which: Which) {
+    with_files(which, "tree", |files, dir| {
+        let outer = dir.join("outer");
+        files.create_dir_all(&outer.join("inner"), WHY).unwrap();
+        for name in ["kept", "outer/a", "outer/inner/b"] {
+            files.create(&dir.join(name), 10, WHY).unwrap();
+        }
+        assert_eq!(files.bytes_by_inode(&outer).len(), 2);
+        files.remove_dir_all(&outer).unwrap();
+        assert_eq!(files.entry(&outer).unwrap(), None);
+        assert_eq!(files.bytes_by_inode(dir).len(), 1);
+        assert!(files.bytes_by_inode(&outer).is_empty());
+        assert_eq!(
+            kind_of(files.remove_dir_all(&outer)),
+            FileErrorKind::NotFound
+        );
+    });
+}
+
+#[rstest]
 fn a_lock_has_one_holder(#[values(Which::Real, Which::Simulated)] which: Which) {
     with_files(which, "lock", |files, dir| {
         let held = files.lock(&dir.join("lock")).unwrap();

@@ -23,7 +23,7 @@ pub enum FileOperation {
     Resize,
     /// `rename`
     Rename,
-    /// `remove`
+    /// `remove`, `remove_dir_all`
     Remove,
     /// `list`, `entry`
     List,

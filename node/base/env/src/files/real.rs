@@ -7,6 +7,7 @@ use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::whole::directory_of;
 use super::{
     Access, Entry, EntryKind, File, FileError, FileErrorKind, FileLock, FileOperation, Files,
     SyncPoint,
@@ -143,14 +144,6 @@ enum Changed {
     Maybe,
 }
 
-/// The directory of a path, `.` for a bare name.
-fn directory_of(path: &Path) -> &Path {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        Some(_) | None => Path::new("."),
-    }
-}
-
 impl Files for RealFiles {
     #[expect(
         clippy::disallowed_methods,
@@ -212,6 +205,23 @@ impl Files for RealFiles {
     )]
     fn remove(&self, path: &Path) -> Result<(), FileError> {
         fs::remove_file(path).map_err(failed(FileOperation::Remove, path))
+    }
+
+    fn remove_dir_all(&self, dir: &Path) -> Result<(), FileError> {
+        fs::remove_dir_all(dir).map_err(failed(FileOperation::Remove, dir))
+    }
+
+    fn bytes_by_inode(&self, dir: &Path) -> BTreeMap<u64, u64> {
+        let mut found = BTreeMap::new();
+        for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+            match entry.metadata() {
+                Ok(inner) if inner.is_dir() => found.extend(self.bytes_by_inode(&entry.path())),
+                // Holes take no space.
+                Ok(file) => found.extend([(file.ino(), file.len().min(file.blocks() * 512))]),
+                Err(_) => {}
+            }
+        }
+        found
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>, FileError> {

@@ -1,293 +1,215 @@
-//! A disk in memory that behaves as badly as the contract allows.
+//! [`Files`] on a simulated disk, which behaves as badly as the contract allows.
 //!
-//! It keeps, beside what programs see, what a power cut would leave: the old content of every sector written since
-//! the last sync of its file, and the changes of every directory since the last sync of that directory.
-//! A clone is the same disk. One disk belongs to one simulated machine; a crash invalidates every open file and lock.
+//! The disk keeps the files, and decides what a crash leaves of them. This adapter adds the faults that are planned for a
+//! [`SyncPoint`] or a path, and the record of calls. Neither applies to an engine on the same disk.
 
-mod disk;
 mod faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use backend_disk::{Crash, DiskError, Guarantees, Lock, Metadata, Mount, OpenFile, SimDisk};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     Access, Entry, EntryKind, File, FileError, FileErrorKind, FileLock, FileOperation, Files,
     SyncPoint,
 };
-use disk::{Disk, Node};
 pub use faults::{Fault, FileEvent, SyncFault, WriteFault};
 use faults::{Faults, Verdict};
 
-/// Bytes that reach the disk whole or not at all.
-pub const SECTOR: usize = 512;
+/// The free space that a disk without a limit reports.
+const UNLIMITED_BYTES: u64 = 1 << 50;
 
-/// How a simulated machine goes down.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Crash {
-    /// The process dies, as by `kill -9`: nothing written is lost.
-    Process,
-    /// Power is cut: of what was not synced, the seed decides what is left.
-    Power {
-        /// Decides what is left.
-        seed: u64,
-    },
-}
-
-/// The simulated file system.
-#[derive(Clone)]
+/// The simulated file system. A clone is the same one.
+#[derive(Clone, Default)]
 pub struct SimFiles {
-    machine: Arc<Mutex<Machine>>,
-}
-
-struct Machine {
-    disk: Disk,
-    faults: Faults,
-    /// Grows with each crash: open files and locks of an earlier run are dead.
-    epoch: u64,
-    locks: BTreeMap<PathBuf, u64>,
-    quota: Option<u64>,
-    /// Files with this extension keep their length, and not their bytes.
-    write_only: Option<&'static str>,
-}
-
-impl Default for SimFiles {
-    fn default() -> Self {
-        Self::new()
-    }
+    disk: SimDisk,
+    faults: Arc<Mutex<Faults>>,
 }
 
 impl std::fmt::Debug for SimFiles {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let machine = self.lock_machine();
-        f.debug_struct("SimFiles")
-            .field("changes", &machine.faults.changes)
-            .finish_non_exhaustive()
+        f.debug_struct("SimFiles").finish_non_exhaustive()
     }
 }
 
 impl SimFiles {
-    /// An empty disk, a root directory and nothing else.
+    /// The files of a new disk, which has a root directory and nothing else.
     #[must_use]
     pub fn new() -> Self {
-        let machine = Machine {
-            disk: Disk::new(),
-            faults: Faults::default(),
-            epoch: 0,
-            locks: BTreeMap::new(),
-            quota: None,
-            write_only: None,
-        };
+        Self::default()
+    }
+
+    /// The files of a disk that exists.
+    #[must_use]
+    pub fn on(disk: &SimDisk) -> Self {
         Self {
-            machine: Arc::new(Mutex::new(machine)),
+            disk: disk.clone(),
+            faults: Arc::default(),
         }
     }
 
-    /// Another disk with what this one holds now, as a snapshot of a volume has it.
+    /// The disk, which also lists and damages files.
+    #[must_use]
+    pub fn disk(&self) -> &SimDisk {
+        &self.disk
+    }
+
+    /// The files of a [copy](SimDisk::copy) of the disk.
     #[must_use]
     pub fn copy(&self) -> Self {
-        let copy = Self::new();
-        copy.lock_machine().disk = self.lock_machine().disk.clone();
-        copy
+        Self::on(&self.disk.copy())
     }
 
-    /// The machine goes down and comes back: every open file and lock is dead, and after a power cut what was not
-    /// synced is lost in parts. Injected faults that have not fired are forgotten; ignored syncs stay ignored.
+    /// As [`SimDisk::crash`]. Injected faults that have not fired are forgotten; ignored syncs stay ignored.
     pub fn crash(&self, how: Crash) {
-        let mut machine = self.lock_machine();
-        machine.epoch += 1;
-        machine.locks.clear();
-        machine.faults.restart();
-        match how {
-            Crash::Process => {}
-            Crash::Power { seed } => machine.disk.lose_power(seed),
-        }
+        self.disk.crash(how);
     }
 
-    /// The machine goes down before the change (create, write, sync, rename, remove) that follows `changes` more:
-    /// that call and all later ones fail until [`SimFiles::crash`]. For crashing at every step.
+    /// As [`SimDisk::go_down_after`].
     pub fn go_down_after(&self, changes: u64) {
-        let mut machine = self.lock_machine();
-        machine.faults.down_at = Some(machine.faults.changes.saturating_add(changes));
+        self.disk.go_down_after(changes);
     }
 
-    /// How many changes (create, write, sync, rename, remove) were asked for so far.
+    /// As [`SimDisk::changes`].
     #[must_use]
     pub fn changes(&self) -> u64 {
-        self.lock_machine().faults.changes
+        self.disk.changes()
+    }
+
+    /// As [`SimDisk::set_capacity`].
+    pub fn set_quota(&self, bytes: Option<u64>) {
+        self.disk.set_capacity(bytes);
+    }
+
+    /// As [`SimDisk::used_bytes`].
+    #[must_use]
+    pub fn used(&self) -> u64 {
+        self.disk.used_bytes()
+    }
+
+    /// As [`SimDisk::flip`].
+    #[must_use]
+    pub fn flip(&self, path: &Path, offset: u64, mask: u8) -> bool {
+        self.disk.flip(path, offset, mask)
     }
 
     /// From now on every sync with this name says `Ok` and does nothing: to show what it protects.
     pub fn ignore_sync(&self, point: SyncPoint) {
-        self.lock_machine().faults.ignored.insert(point.0);
+        self.faults().ignored.insert(point.0);
     }
 
     /// Lets `fault` happen once, after `skip` calls that it fits.
     pub fn inject(&self, fault: Fault, skip: u64) {
-        self.lock_machine().faults.planned.push((fault, skip));
+        self.faults().planned.push((fault, skip));
     }
 
     /// How often each sync was asked for, by name: the list of what [`SimFiles::ignore_sync`] should be tried on.
     #[must_use]
     pub fn sync_counts(&self) -> BTreeMap<&'static str, u64> {
-        self.lock_machine().faults.sync_counts.clone()
-    }
-
-    /// Bytes that all files together may hold; `None` is as good as endless.
-    pub fn set_quota(&self, bytes: Option<u64>) {
-        self.lock_machine().quota = bytes;
+        self.faults().sync_counts.clone()
     }
 
     /// Files with this extension no longer keep what is written, and their reads fail. That saves
     /// memory and time on the logs of a machine that never starts again.
     pub fn set_write_only(&self, extension: &'static str) {
-        self.lock_machine().write_only = Some(extension);
-    }
-
-    /// Bytes in all files.
-    #[must_use]
-    pub fn used(&self) -> u64 {
-        self.lock_machine().disk.used()
-    }
-
-    /// Changes one byte on the disk behind everybody's back; false if the file has no such byte.
-    #[must_use]
-    pub fn flip(&self, path: &Path, offset: u64, mask: u8) -> bool {
-        self.lock_machine().disk.flip(path, offset, mask)
+        self.faults().write_only = Some(extension);
     }
 
     /// The last calls, oldest first; at most [`FileEvent::KEPT`].
     #[must_use]
     pub fn trace(&self) -> Vec<FileEvent> {
-        self.lock_machine().faults.trace.iter().cloned().collect()
+        self.faults().trace.iter().cloned().collect()
     }
 
     /// A hash over all calls ever made with their data: equal for equal runs.
     #[must_use]
     pub fn trace_hash(&self) -> u64 {
-        self.lock_machine().faults.hash
+        self.faults().hash
     }
 
-    fn lock_machine(&self) -> MutexGuard<'_, Machine> {
-        self.machine.lock()
+    fn faults(&self) -> MutexGuard<'_, Faults> {
+        let mut faults = self.faults.lock();
+        faults.enter(self.disk.epoch());
+        faults
     }
 
-    /// Opens an inode for the current run of the machine.
-    fn handle(&self, machine: &Machine, inode: u64, path: &Path, access: Access) -> Arc<dyn File> {
+    fn mount(&self) -> Mount {
+        Mount::new(&self.disk, Guarantees::SectorsAndOrder)
+    }
+
+    /// Counts a change, and returns the mount that may make it.
+    fn change(&self, operation: FileOperation, path: &Path) -> Result<Mount, FileError> {
+        let mount = self.mount();
+        mount.count_change().map_err(failed(operation, path))?;
+        Ok(mount)
+    }
+
+    fn handle(&self, file: OpenFile, path: &Path, access: Access) -> Arc<dyn File> {
         Arc::new(SimFile {
-            machine: self.machine.clone(),
-            epoch: machine.epoch,
-            inode,
+            files: self.clone(),
+            file,
             path: path.to_path_buf(),
             access,
         })
     }
 }
 
-impl Machine {
-    /// Counts a change; refuses it when the machine is down.
-    fn change(&mut self, operation: FileOperation, path: &Path) -> Result<(), FileError> {
-        self.up(operation, path)?;
-        if self
-            .faults
-            .down_at
-            .is_some_and(|at| self.faults.changes >= at)
-        {
-            self.faults.down = true;
-        }
-        self.up(operation, path)?;
-        self.faults.changes += 1;
-        Ok(())
-    }
-
-    fn up(&self, operation: FileOperation, path: &Path) -> Result<(), FileError> {
-        if self.faults.down {
-            return Err(down(operation, path));
-        }
-        Ok(())
-    }
-
-    fn is_write_only(&self, path: &Path) -> bool {
-        self.write_only
-            .is_some_and(|wanted| path.extension().is_some_and(|found| found == wanted))
-    }
-
-    /// Refuses what would exceed the quota.
-    fn check_quota(
-        &self,
-        operation: FileOperation,
-        path: &Path,
-        more: u64,
-    ) -> Result<(), FileError> {
-        match self.quota {
-            Some(quota) if more > 0 && self.disk.used().saturating_add(more) > quota => Err(
-                FileError::plain(operation, path, FileErrorKind::Full, "no space left"),
-            ),
-            Some(_) | None => Ok(()),
-        }
+fn failed(operation: FileOperation, path: &Path) -> impl Fn(DiskError) -> FileError + Copy {
+    move |error| {
+        let kind = match error {
+            DiskError::Down => FileErrorKind::Down,
+            DiskError::NotFound => FileErrorKind::NotFound,
+            DiskError::Exists => FileErrorKind::Exists,
+            DiskError::IsDirectory | DiskError::OtherDirectory => FileErrorKind::Unsupported,
+            DiskError::Full => FileErrorKind::Full,
+            DiskError::Locked => FileErrorKind::Locked,
+            DiskError::Unreadable => FileErrorKind::Device,
+        };
+        FileError::plain(operation, path, kind, error.to_string())
     }
 }
 
-fn down(operation: FileOperation, path: &Path) -> FileError {
-    FileError::plain(
-        operation,
-        path,
-        FileErrorKind::Down,
-        "the simulated machine is down",
-    )
+fn injected(operation: FileOperation, path: &Path) -> FileError {
+    let text = "an injected input/output error";
+    FileError::plain(operation, path, FileErrorKind::Device, text)
 }
 
-fn device(operation: FileOperation, path: &Path) -> FileError {
-    FileError::plain(
-        operation,
-        path,
-        FileErrorKind::Device,
-        "an injected input/output error",
-    )
+fn entry_of(name: String, metadata: Metadata) -> Entry {
+    let (kind, len) = match metadata {
+        Metadata::File { len, .. } => (EntryKind::File, len),
+        Metadata::Directory => (EntryKind::Directory, 0),
+    };
+    Entry { name, kind, len }
 }
 
 #[derive(Debug)]
 struct SimFile {
-    machine: Arc<Mutex<Machine>>,
-    epoch: u64,
-    inode: u64,
+    files: SimFiles,
+    file: OpenFile,
     path: PathBuf,
     access: Access,
 }
 
-impl std::fmt::Debug for Machine {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Machine")
-            .field("life", &self.epoch)
-            .finish_non_exhaustive()
-    }
-}
-
 impl SimFile {
-    fn machine(&self, operation: FileOperation) -> Result<MutexGuard<'_, Machine>, FileError> {
-        let machine = self.machine.lock();
-        if machine.epoch != self.epoch {
-            return Err(down(operation, &self.path));
-        }
-        machine.up(operation, &self.path)?;
-        Ok(machine)
-    }
-
-    /// Before a change of the content.
-    fn writable(&self, operation: FileOperation) -> Result<MutexGuard<'_, Machine>, FileError> {
-        let mut machine = self.machine(operation)?;
-        if self.access == Access::Read {
-            return Err(FileError::plain(
+    /// Counts a change of the content.
+    fn change(&self, operation: FileOperation) -> Result<(), FileError> {
+        let (path, text) = (&self.path, "opened for reading only");
+        match self.access {
+            Access::Read => Err(FileError::plain(
                 operation,
-                &self.path,
+                path,
                 FileErrorKind::Denied,
-                "opened for reading only",
-            ));
+                text,
+            )),
+            Access::ReadWrite => self
+                .file
+                .mount()
+                .count_change()
+                .map_err(failed(operation, path)),
         }
-        machine.change(operation, &self.path)?;
-        Ok(machine)
     }
 }
 
@@ -297,276 +219,187 @@ impl File for SimFile {
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), FileError> {
-        let mut machine = self.writable(FileOperation::Write)?;
-        let is_kept = !machine.is_write_only(&self.path);
+        let (operation, path, len) = (FileOperation::Write, &self.path, bytes.len() as u64);
+        self.change(operation)?;
+        let mut faults = self.files.faults();
+        let is_kept = !faults.is_write_only(path);
         let hashed: &[u8] = if is_kept { bytes } else { &[] };
-        machine.faults.record(
-            "write",
-            &self.path,
-            offset,
-            bytes.len() as u64,
-            None,
-            hashed,
-        );
-        match machine.faults.write_verdict(&self.path) {
-            None => {}
-            Some(WriteFault::Fail) => return Err(device(FileOperation::Write, &self.path)),
+        faults.record("write", path, offset, len, None, hashed);
+        let written = match faults.write_verdict(path) {
+            Some(WriteFault::Fail) => return Err(injected(operation, path)),
             Some(WriteFault::Torn { bytes: kept }) => {
                 let part = bytes.get(..kept).unwrap_or(bytes);
-                machine.disk.write(self.inode, offset, part);
-                return Err(device(FileOperation::Write, &self.path));
+                let _fails_anyway = self.file.write_at(offset, part);
+                return Err(injected(operation, path));
             }
-        }
-        let end = offset.saturating_add(bytes.len() as u64);
-        let more = end.saturating_sub(machine.disk.len(self.inode));
-        machine.check_quota(FileOperation::Write, &self.path, more)?;
-        if is_kept {
-            machine.disk.write(self.inode, offset, bytes);
-        } else if more > 0 {
-            machine.disk.resize(self.inode, end);
-        }
-        Ok(())
+            None if is_kept => self.file.write_at(offset, bytes),
+            None => self.file.set_len(self.len()?.max(offset + len)),
+        };
+        written.map_err(failed(operation, path))
     }
 
     fn read_at(&self, offset: u64, out: &mut [u8]) -> Result<usize, FileError> {
-        let mut machine = self.machine(FileOperation::Read)?;
-        if machine.faults.read_fails(&self.path) || machine.is_write_only(&self.path) {
-            return Err(device(FileOperation::Read, &self.path));
+        let (operation, path) = (FileOperation::Read, &self.path);
+        self.file.mount().check().map_err(failed(operation, path))?;
+        let mut faults = self.files.faults();
+        if faults.read_fails(path) || faults.is_write_only(path) {
+            return Err(injected(operation, path));
         }
-        Ok(machine.disk.read(self.inode, offset, out))
+        let read = self.file.read_at(offset, out);
+        read.map_err(failed(operation, path))
     }
 
     fn sync_data(&self, why: SyncPoint) -> Result<(), FileError> {
-        let mut machine = self.machine(FileOperation::Sync)?;
-        machine.change(FileOperation::Sync, &self.path)?;
-        machine
-            .faults
-            .record("sync", &self.path, 0, 0, Some(why), &[]);
-        match machine.faults.sync_verdict(why) {
-            Verdict::Do => machine.disk.sync(self.inode),
-            Verdict::Ignore => {}
+        let (operation, path) = (FileOperation::Sync, &self.path);
+        let failed = failed(operation, path);
+        self.file.mount().count_change().map_err(failed)?;
+        let mut faults = self.files.faults();
+        faults.record("sync", path, 0, 0, Some(why), &[]);
+        match faults.sync_verdict(why) {
+            Verdict::Do => self.file.sync().map_err(failed),
+            Verdict::Ignore => Ok(()),
             Verdict::Fail => {
-                machine.disk.abandon(self.inode);
-                return Err(device(FileOperation::Sync, &self.path));
+                self.file.fail_sync().map_err(failed)?;
+                Err(injected(operation, path))
             }
         }
-        Ok(())
     }
 
     fn len(&self) -> Result<u64, FileError> {
-        Ok(self.machine(FileOperation::Read)?.disk.len(self.inode))
+        let len = self.file.size();
+        len.map_err(failed(FileOperation::Read, &self.path))
     }
 
     fn set_len(&self, len: u64) -> Result<(), FileError> {
-        let mut machine = self.writable(FileOperation::Resize)?;
-        machine
-            .faults
-            .record("resize", &self.path, 0, len, None, &[]);
-        let more = len.saturating_sub(machine.disk.len(self.inode));
-        machine.check_quota(FileOperation::Resize, &self.path, more)?;
-        machine.disk.resize(self.inode, len);
-        Ok(())
+        let (operation, path) = (FileOperation::Resize, &self.path);
+        self.change(operation)?;
+        let mut faults = self.files.faults();
+        faults.record("resize", path, 0, len, None, &[]);
+        self.file.set_len(len).map_err(failed(operation, path))
     }
 }
+
+impl FileLock for Lock {}
 
 impl Files for SimFiles {
     fn create(&self, path: &Path, len: u64, why: SyncPoint) -> Result<Arc<dyn File>, FileError> {
         let operation = FileOperation::Create;
-        let mut machine = self.lock_machine();
-        machine.change(operation, path)?;
-        machine
-            .faults
-            .record("create", path, 0, len, Some(why), &[]);
-        machine.check_quota(operation, path, len)?;
-        let inode = machine.disk.create(operation, path)?;
-        machine.disk.resize(inode, len);
-        match machine.faults.sync_verdict(why) {
-            Verdict::Do => machine.disk.sync(inode),
+        let (mount, failed) = (self.change(operation, path)?, failed(operation, path));
+        let mut faults = self.faults();
+        faults.record("create", path, 0, len, Some(why), &[]);
+        if self.disk.free_bytes().is_some_and(|free| len > free) {
+            return Err(failed(DiskError::Full));
+        }
+        let file = mount.create(path).map_err(failed)?;
+        file.set_len(len).map_err(failed)?;
+        match faults.sync_verdict(why) {
+            Verdict::Do => file.sync().map_err(failed)?,
             Verdict::Ignore => {}
             Verdict::Fail => {
-                machine.disk.unlink(operation, path)?;
-                return Err(device(operation, path));
+                mount.remove(path).map_err(failed)?;
+                return Err(injected(operation, path));
             }
         }
-        Ok(self.handle(&machine, inode, path, Access::ReadWrite))
+        Ok(self.handle(file, path, Access::ReadWrite))
     }
 
     fn open(&self, path: &Path, access: Access) -> Result<Arc<dyn File>, FileError> {
-        let operation = FileOperation::Open;
-        let machine = self.lock_machine();
-        machine.up(operation, path)?;
-        match machine.disk.find(path) {
-            Some(Node::File(inode)) => Ok(self.handle(&machine, inode, path, access)),
-            Some(Node::Directory(_)) => Err(FileError::plain(
-                operation,
-                path,
-                FileErrorKind::Unsupported,
-                "it is a directory",
-            )),
-            None => Err(not_found(operation, path)),
-        }
+        let file = self.mount().open(path);
+        let file = file.map_err(failed(FileOperation::Open, path))?;
+        Ok(self.handle(file, path, access))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<(), FileError> {
-        let mut machine = self.lock_machine();
-        machine.change(FileOperation::Rename, from)?;
-        machine.faults.record(
-            "rename",
-            from,
-            0,
-            0,
-            None,
-            to.as_os_str().as_encoded_bytes(),
-        );
-        machine.disk.rename(from, to)
+        let operation = FileOperation::Rename;
+        let mount = self.change(operation, from)?;
+        let target = to.as_os_str().as_encoded_bytes();
+        self.faults().record("rename", from, 0, 0, None, target);
+        mount.rename(from, to).map_err(failed(operation, from))
     }
 
     fn remove(&self, path: &Path) -> Result<(), FileError> {
-        let mut machine = self.lock_machine();
-        machine.change(FileOperation::Remove, path)?;
-        machine.faults.record("remove", path, 0, 0, None, &[]);
-        machine.disk.unlink(FileOperation::Remove, path)
+        let operation = FileOperation::Remove;
+        let mount = self.change(operation, path)?;
+        self.faults().record("remove", path, 0, 0, None, &[]);
+        mount.remove(path).map_err(failed(operation, path))
+    }
+
+    fn remove_dir_all(&self, dir: &Path) -> Result<(), FileError> {
+        for entry in self.list(dir)? {
+            match entry.kind {
+                EntryKind::File => self.remove(&dir.join(entry.name))?,
+                EntryKind::Directory => self.remove_dir_all(&dir.join(entry.name))?,
+            }
+        }
+        let operation = FileOperation::Remove;
+        let mount = self.change(operation, dir)?;
+        self.faults().record("rmdir", dir, 0, 0, None, &[]);
+        mount.remove_directory(dir).map_err(failed(operation, dir))
     }
 
     fn list(&self, dir: &Path) -> Result<Vec<Entry>, FileError> {
-        let machine = self.lock_machine();
-        machine.up(FileOperation::List, dir)?;
-        machine
-            .disk
-            .list(dir)
-            .ok_or_else(|| not_found(FileOperation::List, dir))
+        let entries = self.mount().list(dir);
+        let entries = entries.map_err(failed(FileOperation::List, dir))?;
+        let entries = entries.into_iter();
+        Ok(entries.map(|(name, it)| entry_of(name, it)).collect())
     }
 
     fn entry(&self, path: &Path) -> Result<Option<Entry>, FileError> {
-        let machine = self.lock_machine();
-        machine.up(FileOperation::List, path)?;
-        let name = path
-            .file_name()
-            .unwrap_or(path.as_os_str())
-            .to_string_lossy()
-            .into_owned();
-        Ok(machine.disk.find(path).map(|node| match node {
-            Node::File(inode) => Entry {
-                name,
-                kind: EntryKind::File,
-                len: machine.disk.len(inode),
-            },
-            Node::Directory(_) => Entry {
-                name,
-                kind: EntryKind::Directory,
-                len: 0,
-            },
-        }))
+        let found = self.mount().metadata(path);
+        let found = found.map_err(failed(FileOperation::List, path))?;
+        let name = path.file_name().unwrap_or(path.as_os_str());
+        Ok(found.map(|metadata| entry_of(name.to_string_lossy().into_owned(), metadata)))
+    }
+
+    fn bytes_by_inode(&self, dir: &Path) -> BTreeMap<u64, u64> {
+        let files = self.disk.files_below(dir).into_iter();
+        files.map(|file| (file.inode, file.len)).collect()
     }
 
     fn create_dirs_all(&self, dirs: &[&Path], why: SyncPoint) -> Result<(), FileError> {
         let operation = FileOperation::CreateDirectory;
-        let parent = |path: &Path| path.parent().unwrap_or(Path::new("/")).to_path_buf();
         let mut changed = BTreeSet::new();
         for dir in dirs {
-            let mut machine = self.lock_machine();
-            machine.up(operation, dir)?;
-            let steps: Vec<&Path> = dir
-                .ancestors()
-                .filter(|path| path.file_name().is_some())
-                .collect();
-            // The deepest that is there already: whoever made it may have died before its name was durable.
-            let existing = steps
-                .iter()
-                .find(|path| matches!(machine.disk.find(path), Some(Node::Directory(_))));
-            changed.extend(existing.map(|path| parent(path)));
-            for path in steps.into_iter().rev() {
-                match machine.disk.find(path) {
-                    Some(Node::Directory(_)) => continue,
-                    Some(Node::File(_)) => {
-                        return Err(FileError::plain(
-                            operation,
-                            path,
-                            FileErrorKind::Exists,
-                            "a file has that name",
-                        ));
-                    }
-                    None => {}
+            let mut missing = Vec::new();
+            for path in dir.ancestors().filter(|path| path.file_name().is_some()) {
+                // That includes the deepest that is there already: whoever made it may have died before its name was durable.
+                changed.extend(path.parent());
+                let found = self.mount().metadata(path);
+                if found.map_err(failed(operation, path))? == Some(Metadata::Directory) {
+                    break;
                 }
-                machine.change(operation, path)?;
-                machine.faults.record("mkdir", path, 0, 0, None, &[]);
-                machine.disk.create_directory(path)?;
-                changed.insert(parent(path));
+                missing.push(path);
+            }
+            for path in missing.into_iter().rev() {
+                let mount = self.change(operation, path)?;
+                self.faults().record("mkdir", path, 0, 0, None, &[]);
+                let created = mount.create_directory(path);
+                created.map_err(failed(operation, path))?;
             }
         }
         changed.iter().try_for_each(|dir| self.sync_dir(dir, why))
     }
 
     fn sync_dir(&self, dir: &Path, why: SyncPoint) -> Result<(), FileError> {
-        let mut machine = self.lock_machine();
-        machine.change(FileOperation::Sync, dir)?;
-        machine.faults.record("syncdir", dir, 0, 0, Some(why), &[]);
-        match machine.faults.sync_verdict(why) {
-            Verdict::Do => machine.disk.sync_directory(dir),
+        let operation = FileOperation::Sync;
+        let (mount, mut faults) = (self.change(operation, dir)?, self.faults());
+        faults.record("syncdir", dir, 0, 0, Some(why), &[]);
+        match faults.sync_verdict(why) {
+            Verdict::Do => mount.sync_directory(dir).map_err(failed(operation, dir)),
             Verdict::Ignore => Ok(()),
-            Verdict::Fail => Err(device(FileOperation::Sync, dir)),
+            Verdict::Fail => Err(injected(operation, dir)),
         }
     }
 
     fn available_space(&self, dir: &Path) -> Result<u64, FileError> {
-        let machine = self.lock_machine();
-        machine.up(FileOperation::FreeSpace, dir)?;
-        match machine.disk.find(dir) {
-            Some(_) => Ok(machine
-                .quota
-                .map_or(1 << 50, |quota| quota.saturating_sub(machine.disk.used()))),
-            None => Err(not_found(FileOperation::FreeSpace, dir)),
-        }
+        let found = self.mount().metadata(dir);
+        let found = found.and_then(|found| found.ok_or(DiskError::NotFound));
+        found.map_err(failed(FileOperation::FreeSpace, dir))?;
+        Ok(self.disk.free_bytes().unwrap_or(UNLIMITED_BYTES))
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn FileLock>, FileError> {
-        let operation = FileOperation::Lock;
-        let mut machine = self.lock_machine();
-        machine.up(operation, path)?;
-        if machine.disk.find(path).is_none() {
-            machine.change(operation, path)?;
-            machine.disk.create(operation, path)?;
-        }
-        let epoch = machine.epoch;
-        if machine.locks.insert(path.to_path_buf(), epoch).is_some() {
-            return Err(FileError::plain(
-                operation,
-                path,
-                FileErrorKind::Locked,
-                "the file is locked",
-            ));
-        }
-        Ok(Box::new(SimLock {
-            files: self.clone(),
-            path: path.to_path_buf(),
-            epoch,
-        }))
-    }
-}
-
-fn not_found(operation: FileOperation, path: &Path) -> FileError {
-    FileError::plain(
-        operation,
-        path,
-        FileErrorKind::NotFound,
-        "no such file or directory",
-    )
-}
-
-#[derive(Debug)]
-struct SimLock {
-    files: SimFiles,
-    path: PathBuf,
-    epoch: u64,
-}
-
-impl FileLock for SimLock {}
-
-impl Drop for SimLock {
-    fn drop(&mut self) {
-        let mut machine = self.files.lock_machine();
-        if machine.epoch == self.epoch {
-            machine.locks.remove(&self.path);
-        }
+        let lock = self.mount().lock(path);
+        Ok(Box::new(lock.map_err(failed(FileOperation::Lock, path))?))
     }
 }

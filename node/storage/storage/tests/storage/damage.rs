@@ -49,7 +49,6 @@ async fn refused(world: &mut World) -> ReplayError {
             Ok(_) => panic!("the damage went unseen"),
         }
         world.machine.crash(Crash::Process);
-        world.disk.crash(0);
         assert_eq!(names(world), before);
     }
     assert_eq!(found[0], found[1]);
@@ -138,7 +137,6 @@ fn a_damaged_frame_is_named_wherever_it_is() {
             tokio::time::sleep(Duration::from_millis(10)).await;
             drop(instance);
             world.machine.crash(Crash::Process);
-            world.disk.crash(0);
             let files = world.machine.files.clone();
             let file = files.open(Path::new(SEGMENT), Access::Read).unwrap();
             let bytes = read_all(&*file, 1 << 20).unwrap();
@@ -260,7 +258,6 @@ async fn killed_with_segments_in_reserve() -> World {
     tokio::time::sleep(Duration::from_millis(100)).await;
     drop(instance);
     world.machine.crash(Crash::Process);
-    world.disk.crash(0);
     world
 }
 
@@ -340,7 +337,6 @@ async fn starts_without_segment(flushes: i32, more: i32, victim: usize) -> Optio
     tokio::time::sleep(Duration::from_millis(100)).await;
     drop(instance);
     world.machine.crash(Crash::Process);
-    world.disk.crash(0);
     let segments = segments(&world);
     let victim = segments.get(victim)?;
     world.machine.files.remove(victim).unwrap();

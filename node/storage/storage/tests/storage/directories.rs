@@ -203,7 +203,6 @@ fn the_log_of_another_node_is_refused_and_stays_as_it_is() {
             "{error}"
         );
         world.machine.crash(Crash::Process);
-        world.disk.crash(0);
         let here = files.open(&mine.log_directory.join(segment), Access::ReadWrite);
         here.unwrap().write_at(0, &own).unwrap();
         let instance = world.boot_with(mine).await.unwrap();
@@ -337,7 +336,8 @@ fn an_engine_that_has_lost_its_files_is_refused() {
             world.cut_power(Some(instance));
         }
         // The logs of the first run went when the engine had their rows.
-        let kept = std::mem::replace(&mut world.disk, MemoryDisk::new());
+        let kept = world.disk.copy();
+        world.disk.remove_directory(Path::new("/node/engine"));
         let options = world.options(1);
         let error = refused(&mut world, options).await;
         assert!(
@@ -345,7 +345,7 @@ fn an_engine_that_has_lost_its_files_is_refused() {
             "{error}"
         );
         world.machine.crash(Crash::Process);
-        world.disk = kept;
+        (world.machine.files, world.disk) = (SimFiles::on(kept.sim_disk()), kept);
         let instance = world.boot(1).await.unwrap();
         assert_eq!(keys(&instance).await, [0, 1]);
     });
@@ -420,7 +420,6 @@ fn a_mutation_of_another_table_ends_the_replay() {
         );
         assert!(error.to_string().contains("another node"), "{error}");
         world.machine.crash(Crash::Process);
-        world.disk.crash(0);
         world.table = table;
         let instance = world.boot(1).await.unwrap();
         assert_eq!(keys(&instance).await, [1]);
@@ -470,7 +469,6 @@ async fn finalization_cut_at(step: u64, crash: Crash) -> bool {
     assert_eq!(instance.storage.is_finalized(), is_done, "step {step}");
     drop(instance);
     world.machine.crash(crash);
-    world.disk.crash(step);
 
     let instance = world.boot(1).await.unwrap();
     assert!(instance.storage.is_finalized() || !is_done, "step {step}");

@@ -125,7 +125,6 @@ fn first_start_killed_at(step: u64, seed: u64) -> bool {
         world.machine.files.go_down_after(step);
         drop(world.boot(1).await);
         world.machine.crash(Crash::Process);
-        world.disk.crash(seed);
         let instance = world.boot(1).await.unwrap();
         world.cut_power(Some(instance));
         world.boot(1).await.is_ok()
@@ -176,7 +175,6 @@ fn a_deleted_row_is_back(step: u64, seed: u64, ignored: Option<SyncPoint>) -> bo
         .await;
         drop(instance);
         world.machine.crash(Crash::Process);
-        world.disk.crash(0);
         let instance = world.boot(1).await.unwrap();
         tokio::time::sleep(Duration::from_secs(1)).await;
         apply(&instance, &batch(10, Write::DeleteRow { ck: 1 })).await;
@@ -184,7 +182,6 @@ fn a_deleted_row_is_back(step: u64, seed: u64, ignored: Option<SyncPoint>) -> bo
         assert!(instance.partition(1).await.unwrap().0.is_empty());
         drop(instance);
         world.machine.crash(Crash::Process);
-        world.disk.crash(0);
         world.machine.files.go_down_after(step);
         let instance = world.boot(1).await.ok();
         world.cut_power(instance);
@@ -251,7 +248,6 @@ fn a_row_that_was_read_is_gone(seed: u64, why: Unsynced, ignored: Option<SyncPoi
         assert!(instance.shards[0].durable(position).await.is_err());
         drop(instance);
         world.machine.crash(Crash::Process);
-        world.disk.crash(0);
         let instance = world.boot(1).await.unwrap();
         assert!(!instance.partition(1).await.unwrap().0.is_empty());
         world.cut_power(Some(instance));

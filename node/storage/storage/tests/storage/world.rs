@@ -88,10 +88,11 @@ impl World {
             background,
             ..SimSpawnOptions::default()
         };
+        let machine = SimMachine::new(seed, spawn);
         Self {
-            machine: SimMachine::new(seed, spawn),
+            disk: MemoryDisk::on(machine.files.disk()),
+            machine,
             engine: crate::engines::of_this_test(),
-            disk: MemoryDisk::new(),
             rng: SeededRng::new(seed).fork("test"),
             bugs: InjectedBugs::NONE,
             process_memory: None,
@@ -182,7 +183,6 @@ impl World {
         drop(instance);
         let seed = self.rng.next_u64();
         self.machine.crash(Crash::Power { seed });
-        self.disk.crash(seed ^ 1);
     }
 }
 

@@ -77,7 +77,6 @@ impl Site<'_> {
         (machine.bugs, machine.fast_paths) = (config.bugs, config.fast_paths);
         machine.choose_engine(config.engines);
         machine.set_num_tokens(1);
-        machine.uses_pieces = true;
         machine.options.backup_stores = Some(Arc::new(self.stores.client()));
         if plan.is_encrypted {
             machine.choose_keyring(plan.seed);

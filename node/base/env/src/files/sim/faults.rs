@@ -1,4 +1,4 @@
-//! Faults of the simulated disk, and the record of calls made to it.
+//! The faults that are planned for calls of the simulated files, and the record of those calls.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -77,9 +77,10 @@ pub(super) enum Verdict {
 
 #[derive(Default)]
 pub(super) struct Faults {
-    pub(super) changes: u64,
-    pub(super) down_at: Option<u64>,
-    pub(super) down: bool,
+    /// The run of the machine for which faults are planned.
+    epoch: u64,
+    /// Files with this extension keep their length, and not their bytes.
+    pub(super) write_only: Option<&'static str>,
     pub(super) ignored: BTreeSet<&'static str>,
     /// A fault and how many fitting calls go by first.
     pub(super) planned: Vec<(Fault, u64)>,
@@ -89,10 +90,16 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    pub(super) fn restart(&mut self) {
-        self.down = false;
-        self.down_at = None;
-        self.planned.clear();
+    /// Forgets the planned faults if the disk has crashed since, which an engine may have caused.
+    pub(super) fn enter(&mut self, epoch: u64) {
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.planned.clear();
+        }
+    }
+
+    pub(super) fn is_write_only(&self, path: &Path) -> bool {
+        self.write_only
+            .is_some_and(|wanted| path.extension().is_some_and(|found| found == wanted))
     }
 
     pub(super) fn record(

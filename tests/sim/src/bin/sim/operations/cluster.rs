@@ -162,8 +162,7 @@ impl<'a> Cluster<'a> {
     async fn fill_disk(&self, rng: &mut SeededRng) {
         let host = self.world.host(rng.index(self.world.hosts().len()));
         tracing::info!(node = %host.address, "a disk is full");
-        let (files, disk) = (host.files.borrow().clone(), host.disk.borrow().clone());
-        files.set_quota(Some(files.used()));
+        let disk = host.disk.borrow().clone();
         disk.set_capacity(Some(disk.used_bytes()));
         let (time, filler) = (
             2 * SECOND + random_duration(rng, 3_000),
@@ -180,7 +179,6 @@ impl<'a> Cluster<'a> {
             host.purge().await;
         };
         let _in_time = tokio::join!(timeout(time, writing), sleep(time));
-        files.set_quota(None);
         disk.set_capacity(None);
         // The node looks for space only now and then.
         sleep(2 * SECOND).await;

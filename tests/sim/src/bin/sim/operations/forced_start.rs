@@ -1,4 +1,4 @@
-//! A member gets an older copy of its disks, or loses its commit logs. It is refused, started by force, and repaired.
+//! A member gets an older copy of its disk, or loses its commit logs. It is refused, started by force, and repaired.
 //!
 //! It may lose the writes for which it alone was a quorum. Clients pause until the repair ends, as the manual advises.
 
@@ -19,7 +19,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let (host, mut copy) = (world.host(rng.index(world.hosts().len())), None);
     if !rng.one_in(3) {
         let machine = host.stop().await;
-        copy = Some((machine.sim.files.copy(), machine.disk.copy()));
+        copy = Some(machine.disk.copy());
         host.start(machine);
         cluster.catch_up().await;
         // Its peers store its new generation, by which they will know the copy.
@@ -33,7 +33,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let (mut machine, before) = (host.stop().await, world.state());
     tracing::info!(node = %host.address, is_copy = copy.is_some(), "operator: forced start");
     if let Some(copy) = copy {
-        (machine.sim.files, machine.disk) = copy;
+        machine.set_disk(copy);
         host.is_stale.set(true);
     } else {
         damage_logs(&machine.sim.files, &machine.options.storage.log_directory);
