@@ -1,10 +1,11 @@
 //! The objects that wait on this node's disk for the location, and the file that says how the chain goes on. Its methods block.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use node_cluster::HexId;
-use node_env::files::{Access, read_all};
+use node_env::files::{read_optional, remove_optional, replace_file};
 use node_env::{Env, FileError, FileErrorKind, SyncPoint};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -116,11 +117,17 @@ impl Spool {
         files.available_space(parent).unwrap_or(0)
     }
 
-    fn write_file(&self, name: &str, bound_to: &str, plain: &[u8]) -> Result<u64, FileError> {
+    /// An encrypted file can be read only under the name `name`.
+    fn encrypt<'a>(&self, name: &str, plain: &'a [u8]) -> Cow<'a, [u8]> {
+        match &self.env.keyring {
+            Some(keys) => keys.encrypt(PURPOSE, name.as_bytes(), plain).into(),
+            None => plain.into(),
+        }
+    }
+
+    fn write_file(&self, name: &str, plain: &[u8]) -> Result<u64, FileError> {
         let (files, path) = (&self.env.files, self.directory.join(name));
-        let keyring = self.env.keyring.as_deref();
-        let encrypted = keyring.map(|keys| keys.encrypt(PURPOSE, bound_to.as_bytes(), plain));
-        let bytes = encrypted.as_deref().unwrap_or(plain);
+        let bytes = self.encrypt(name, plain);
         let file = match files.create(&path, 0, SYNC_ARCHIVE) {
             Err(error) if matches!(error.kind, FileErrorKind::NotFound | FileErrorKind::Exists) => {
                 files.create_dir_all(&self.directory, SYNC_ARCHIVE)?;
@@ -129,7 +136,7 @@ impl Spool {
             }
             created => created?,
         };
-        let written = file.write_at(0, bytes);
+        let written = file.write_at(0, &bytes);
         let synced = written.and_then(|()| file.sync_data(SYNC_ARCHIVE));
         synced.inspect_err(|_| self.remove_file(name))?;
         Ok(bytes.len() as u64)
@@ -138,9 +145,8 @@ impl Spool {
     /// `None` if it is gone, or cannot be decrypted.
     fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>, FileError> {
         let path = self.directory.join(name);
-        let bytes = match self.env.files.open(&path, Access::Read) {
-            Err(error) if error.kind == FileErrorKind::NotFound => return Ok(None),
-            opened => read_all(&*opened?, FILE_BYTES_MAX)?,
+        let Some(bytes) = read_optional(&*self.env.files, &path, FILE_BYTES_MAX)? else {
+            return Ok(None);
         };
         // A file in the clear is from before the node had a key.
         if !encryption::is_encrypted(&bytes) {
@@ -151,9 +157,7 @@ impl Spool {
     }
 
     fn remove_file(&self, name: &str) {
-        if let Err(error) = self.env.files.remove(&self.directory.join(name))
-            && error.kind != FileErrorKind::NotFound
-        {
+        if let Err(error) = remove_optional(&*self.env.files, &self.directory.join(name)) {
             tracing::warn!(%error, "failed to remove a file of the archive spool");
         }
     }
@@ -166,7 +170,7 @@ impl Spool {
         object: &[u8],
     ) -> Result<u64, FileError> {
         let name = file_name(timeline, entry);
-        self.write_file(&name, &name, object)
+        self.write_file(&name, object)
     }
 
     pub(crate) fn read(
@@ -185,10 +189,15 @@ impl Spool {
     pub(crate) fn write_state(&self, state: &[u8]) -> Result<(), FileError> {
         let (files, directory) = (&self.env.files, &self.directory);
         let replace = || {
-            self.write_file(NEW_STATE, STATE, state)?;
-            files.sync_dir(directory, SYNC_ARCHIVE)?;
-            files.rename(&directory.join(NEW_STATE), &directory.join(STATE))?;
-            files.sync_dir(directory, SYNC_ARCHIVE)
+            match files.sync_dir(directory, SYNC_ARCHIVE) {
+                Err(error) if error.kind == FileErrorKind::NotFound => {
+                    files.create_dir_all(directory, SYNC_ARCHIVE)?;
+                }
+                synced => synced?,
+            }
+            let (new, path) = (directory.join(NEW_STATE), directory.join(STATE));
+            let bytes = self.encrypt(STATE, state);
+            replace_file(&**files, &new, &path, &bytes, SYNC_ARCHIVE, SYNC_ARCHIVE)
         };
         replace().inspect_err(|_: &FileError| {
             self.remove_file(STATE);

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 
-use node_env::files::{Access, read_all};
-use node_env::{ColdFromIter as _, Env, FileError, FileErrorKind, SyncPoint};
+use node_env::files::{Access, read_optional, replace_file};
+use node_env::{ColdFromIter as _, Env, FileError, SyncPoint};
 use node_storage::Storage;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -145,11 +145,11 @@ impl JournalFile {
     }
 
     fn load(&self, path: &Path) -> Result<Option<Journal>, String> {
-        let file = self.env.files.open(path, Access::Read);
-        let stored = file.and_then(|file| read_all(&*file, FILE_BYTES_MAX));
-        match stored.and_then(|stored| self.env.decrypt(PURPOSE, path, stored)) {
-            Ok(bytes) => decode_document(&bytes).map_err(|error| error.to_string()),
-            Err(error) if error.kind == FileErrorKind::NotFound => Ok(None),
+        let stored = read_optional(&*self.env.files, path, FILE_BYTES_MAX);
+        let decrypt = |stored| self.env.decrypt(PURPOSE, path, stored);
+        match stored.and_then(|stored| stored.map(decrypt).transpose()) {
+            Ok(Some(bytes)) => decode_document(&bytes).map_err(|error| error.to_string()),
+            Ok(None) => Ok(None),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -279,16 +279,8 @@ impl JournalFile {
             self.path.with_extension("new"),
             self.path.parent().unwrap_or(&self.path),
         );
-        let write = || -> Result<(), FileError> {
-            let _was_left = files.remove(&new);
-            self.storage.disk().make_room_for_record(bytes.len() as u64);
-            let file = files.create(&new, 0, self.sync)?;
-            file.write_at(0, &bytes)?;
-            file.sync_data(self.sync)?;
-            files.rename(&new, &self.path)?;
-            files.sync_dir(directory, self.sync)
-        };
-        let written = write();
+        self.storage.disk().make_room_for_record(bytes.len() as u64);
+        let written = replace_file(&**files, &new, &self.path, &bytes, self.sync, self.sync);
         self.is_stale.store(written.is_err(), SeqCst);
         if written.is_ok() {
             drop(files.remove(&self.stale_path()));

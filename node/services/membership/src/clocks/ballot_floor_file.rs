@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cql_types::WriteTime;
-use node_env::files::{Access, read_all};
-use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint, offload};
+use node_env::files::{read_optional, remove_optional, replace_file};
+use node_env::{Env, FileError, Files, SyncPoint, offload};
 use parking_lot::Mutex;
 
 use crate::LOGGER;
@@ -95,33 +95,20 @@ impl BallotFloorFile {
         let (files, times) = (&*self.env.files, self.env.clock.conditional_times());
         let (path, new) = (self.directory.join(FILE), self.directory.join(NEW_FILE));
         if wanted == Stored::Nothing {
-            remove(files, &path)?;
+            remove_optional(files, &path)?;
             files.sync_dir(&self.directory, SYNC)?;
             times.thaw();
             return Ok(());
         }
         times.freeze();
-        remove(files, &new)?;
-        let file = files.create(&new, 0, SYNC)?;
-        file.write_at(0, format!("{}\n", times.bound().0).as_bytes())?;
-        file.sync_data(SYNC)?;
-        files.rename(&new, &path)?;
-        files.sync_dir(&self.directory, SYNC)
+        let bound = format!("{}\n", times.bound().0);
+        replace_file(files, &new, &path, bound.as_bytes(), SYNC, SYNC)
     }
 }
 
 fn read(files: &dyn Files, path: &Path) -> Result<Option<WriteTime>, Box<dyn std::error::Error>> {
-    let file = match files.open(path, Access::Read) {
-        Err(error) if error.kind == FileErrorKind::NotFound => return Ok(None),
-        opened => opened?,
+    let Some(bytes) = read_optional(files, path, FILE_BYTES_MAX)? else {
+        return Ok(None);
     };
-    let bytes = read_all(&*file, FILE_BYTES_MAX)?;
     Ok(Some(WriteTime(serde_json::from_slice(&bytes)?)))
-}
-
-pub(super) fn remove(files: &dyn Files, path: &Path) -> Result<(), FileError> {
-    match files.remove(path) {
-        Err(error) if error.kind == FileErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
 }

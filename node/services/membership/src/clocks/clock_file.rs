@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::WriteTime;
-use node_env::files::{Access, read_all};
-use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint, offload};
+use node_env::files::{read_optional, remove_optional, replace_file};
+use node_env::{Env, FileError, Files, SyncPoint, offload};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::ballot_floor_file::{BallotFloorFile, remove};
+use super::ballot_floor_file::BallotFloorFile;
 use crate::LOGGER;
 
 const FILE: &str = "CLOCK";
@@ -118,7 +118,7 @@ impl ClockFile {
         let mut written = self.written.lock();
         if !clock.is_write_time_ahead() {
             if written.is_some() {
-                remove(files, &path(FILE))?;
+                remove_optional(files, &path(FILE))?;
                 files.sync_dir(&self.directory, SYNC)?;
                 *written = None;
             }
@@ -128,22 +128,16 @@ impl ClockFile {
             floor: clock.write_time().0,
             time: clock.newest_time().0,
         });
-        remove(files, &path(NEW_FILE))?;
-        let file = files.create(&path(NEW_FILE), 0, SYNC)?;
-        file.write_at(0, format!("{content}\n").as_bytes())?;
-        file.sync_data(SYNC)?;
-        files.rename(&path(NEW_FILE), &path(FILE))?;
-        files.sync_dir(&self.directory, SYNC)?;
+        let (new, text) = (path(NEW_FILE), format!("{content}\n"));
+        replace_file(files, &new, &path(FILE), text.as_bytes(), SYNC, SYNC)?;
         *written = Some(clock.monotonic());
         Ok(())
     }
 }
 
 fn read(files: &dyn Files, path: &Path) -> Result<Option<Content>, Box<dyn std::error::Error>> {
-    let file = match files.open(path, Access::Read) {
-        Err(error) if error.kind == FileErrorKind::NotFound => return Ok(None),
-        opened => opened?,
+    let Some(bytes) = read_optional(files, path, FILE_BYTES_MAX)? else {
+        return Ok(None);
     };
-    let bytes = read_all(&*file, FILE_BYTES_MAX)?;
     Ok(Some(serde_json::from_slice(&bytes)?))
 }

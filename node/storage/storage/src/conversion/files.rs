@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use node_env::files::{Access, read_all};
+use node_env::files::{read_optional, replace_file};
 use node_env::{FileError, FileErrorKind, Files, SyncPoint};
 
 use crate::error::StorageError;
@@ -32,14 +32,8 @@ pub const SNAPSHOT_ENGINE_EXTENSION: &str = "engine";
 /// # Errors
 /// The file cannot be read.
 pub fn read_engine_name(files: &dyn Files, path: &Path) -> Result<Option<String>, FileError> {
-    match files.open(path, Access::Read) {
-        Ok(file) => {
-            let bytes = read_all(&*file, 1024)?;
-            Ok(Some(String::from_utf8_lossy(&bytes).trim_end().to_owned()))
-        }
-        Err(error) if error.kind == FileErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
+    let bytes = read_optional(files, path, 1024)?;
+    Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()))
 }
 
 /// The caller holds the locks of the directories.
@@ -165,28 +159,15 @@ impl<'a> ConversionFiles<'a> {
     fn remove_directory(&self, name: &str) -> Result<(), StorageError> {
         // A rename that a killed process made must be durable before its source is deleted.
         self.sync()?;
-        // An engine writes past `Files`, and so may have made subdirectories.
-        match std::fs::remove_dir_all(self.path(name)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(backend::Error::io("delete the files of a conversion", error).into())
-            }
+        match self.files.remove_dir_all(&self.path(name)) {
+            Err(error) if error.kind != FileErrorKind::NotFound => Err(error.into()),
             Ok(()) | Err(_) => Ok(self.sync()?),
         }
     }
 
-    /// Replaces a file, whole or not at all.
     fn write_name(&self, path: &Path, engine: &str) -> Result<(), FileError> {
-        let Some(folder) = path.parent() else {
-            unreachable!("{} lies in the data directory", path.display());
-        };
-        let new = folder.join(format!("{CONVERSION_FILE}.new"));
-        if self.files.entry(&new)?.is_some() {
-            self.files.remove(&new)?;
-        }
-        let file = self.files.create(&new, 0, SYNC_CONVERSION)?;
-        file.write_at(0, format!("{engine}\n").as_bytes())?;
-        file.sync_data(SYNC_CONVERSION)?;
-        self.files.rename(&new, path)?;
-        self.files.sync_dir(folder, SYNC_CONVERSION)
+        let new = path.with_file_name(format!("{CONVERSION_FILE}.new"));
+        let (text, sync) = (format!("{engine}\n"), SYNC_CONVERSION);
+        replace_file(self.files, &new, path, text.as_bytes(), sync, sync)
     }
 }

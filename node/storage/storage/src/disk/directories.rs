@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use backend::Factory;
-use node_env::files::{Access, FileLock, read_all};
+use node_env::files::{Access, FileLock, read_optional, replace_file};
 use node_env::{FileError, FileErrorKind, Files, Rng, SyncPoint};
 use parking_lot::Mutex;
 
@@ -473,12 +473,10 @@ fn has_named_segments(files: &dyn Files, logs: &Path) -> Result<bool, FileError>
 /// The contents of a directory's format file, if it has one.
 fn read_format(files: &dyn Files, directory: &Path) -> Result<Option<Format>, StorageError> {
     let path = directory.join(FORMAT_FILE);
-    let file = match files.open(&path, Access::Read) {
-        Ok(file) => file,
-        Err(error) if error.kind == FileErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.into()),
+    let Some(bytes) = read_optional(files, &path, 1024)? else {
+        return Ok(None);
     };
-    let found = String::from_utf8_lossy(&read_all(&*file, 1024)?).into_owned();
+    let found = String::from_utf8_lossy(&bytes);
     match Format::parse(&found) {
         Some(format) => Ok(Some(format)),
         None => Err(StorageError::Format {
@@ -489,17 +487,9 @@ fn read_format(files: &dyn Files, directory: &Path) -> Result<Option<Format>, St
 }
 
 fn write_format(files: &dyn Files, directory: &Path, format: &Format) -> Result<(), StorageError> {
-    let new = directory.join(NEW_FORMAT_FILE);
-    match files.remove(&new) {
-        Ok(()) => {}
-        Err(error) if error.kind == FileErrorKind::NotFound => {}
-        Err(error) => return Err(error.into()),
-    }
-    let file = files.create(&new, 0, SYNC_FORMAT)?;
-    file.write_at(0, format.to_string().as_bytes())?;
-    file.sync_data(SYNC_FORMAT)?;
-    files.rename(&new, &directory.join(FORMAT_FILE))?;
-    files.sync_dir(directory, SYNC_FORMAT_NAME)?;
+    let (new, path) = (directory.join(NEW_FORMAT_FILE), directory.join(FORMAT_FILE));
+    let bytes = format.to_string().into_bytes();
+    replace_file(files, &new, &path, &bytes, SYNC_FORMAT, SYNC_FORMAT_NAME)?;
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use backend::Factory;
 use encryption::{KeyId, Keyring, MasterKeys, Random};
-use node_env::files::{Access, read_all};
+use node_env::files::{read_optional, replace_file};
 use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint};
 use parking_lot::Mutex;
 
@@ -231,9 +231,9 @@ impl Copies {
         let (mut all, mut whole) = (None::<Keyring>, Vec::new());
         for name in FILES {
             let file = self.directory.join(name);
-            let opened = self.files.open(&file, Access::Read);
-            let bytes = match opened.and_then(|one| read_all(&*one, Keyring::FILE_MAX as u64)) {
-                Ok(bytes) => bytes,
+            let bytes = match read_optional(&*self.files, &file, Keyring::FILE_MAX as u64) {
+                Ok(Some(bytes)) => bytes,
+                Ok(None) => continue,
                 Err(error) if is_lost(&error) => continue,
                 Err(error) => return Err(error.into()),
             };
@@ -280,14 +280,8 @@ impl Copies {
         };
         let (bytes, new) = (keyring.wrap(masters), self.directory.join(NEW_FILE));
         for name in FILES {
-            if self.files.entry(&new)?.is_some() {
-                self.files.remove(&new)?;
-            }
-            let file = self.files.create(&new, 0, SYNC_KEYRING)?;
-            file.write_at(0, &bytes)?;
-            file.sync_data(SYNC_KEYRING)?;
-            self.files.rename(&new, &self.directory.join(name))?;
-            self.files.sync_dir(&self.directory, SYNC_KEYRING)?;
+            let (files, path) = (&*self.files, self.directory.join(name));
+            replace_file(files, &new, &path, &bytes, SYNC_KEYRING, SYNC_KEYRING)?;
         }
         if found.has_older_master {
             tracing::info!(target: LOGGER, master_key = %masters.current_id(), "rotated the master key");
@@ -298,10 +292,5 @@ impl Copies {
 
 /// Whether the content of a file is gone, as opposed to out of reach for now.
 fn is_lost(error: &FileError) -> bool {
-    [
-        FileErrorKind::NotFound,
-        FileErrorKind::TooLarge,
-        FileErrorKind::Device,
-    ]
-    .contains(&error.kind)
+    [FileErrorKind::TooLarge, FileErrorKind::Device].contains(&error.kind)
 }

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use cql_types::{Seconds, Space, Token, WriteTime, length_usize};
-use node_env::files::{Access, FileErrorKind, SyncPoint};
+use cql_types::{Seconds, Space, Token, WriteTime};
+use node_env::files::{SyncPoint, read_optional, replace_file};
 use node_env::{Env, FileError};
 
 use super::histogram::{Bucket, ExpiryHistogram};
@@ -37,15 +37,15 @@ impl Saved {
     /// A node with a keyring also replaces a plain file, which has the keys of large partitions and may never change again.
     pub(super) fn load(env: &Env, directory: &Path) -> Self {
         let (path, mut is_plain) = (directory.join(FILE), false);
-        let read = env.files.open(&path, Access::Read).and_then(|file| {
-            let mut bytes = vec![0; length_usize(file.len()?.min(FILE_BYTES_MAX))];
-            file.read_at(0, &mut bytes)?;
+        let read = read_optional(&*env.files, &path, FILE_BYTES_MAX).and_then(|stored| {
+            let Some(bytes) = stored else {
+                return Ok(Some(Self::default()));
+            };
             is_plain = !encryption::is_encrypted(&bytes);
             Ok(Self::from_file_bytes(&env.decrypt(PURPOSE, &path, bytes)?))
         });
         let saved = match read {
             Ok(Some(saved)) => Ok(saved),
-            Err(error) if error.kind == FileErrorKind::NotFound => Ok(Self::default()),
             Ok(None) => Err(format!("{} is corrupt", path.display())),
             Err(error) => Err(error.to_string()),
         };
@@ -67,15 +67,10 @@ impl Saved {
     }
 
     pub(crate) fn save(&self, env: &Env, directory: &Path) -> Result<(), FileError> {
-        let (files, new) = (&env.files, directory.join(NEW_FILE));
-        if files.entry(&new)?.is_some() {
-            files.remove(&new)?;
-        }
-        let file = files.create(&new, 0, SYNC)?;
-        file.write_at(0, &env.encrypt(PURPOSE, &self.to_file_bytes()))?;
-        file.sync_data(SYNC)?;
-        files.rename(&new, &directory.join(FILE))?;
-        files.sync_dir(directory, SYNC)
+        let (new, path) = (directory.join(NEW_FILE), directory.join(FILE));
+        let bytes = self.to_file_bytes();
+        let bytes = env.encrypt(PURPOSE, &bytes);
+        replace_file(&*env.files, &new, &path, &bytes, SYNC, SYNC)
     }
 
     fn to_file_bytes(&self) -> Vec<u8> {
@@ -209,7 +204,7 @@ pub fn fuzz_statistics(bytes: &[u8]) {
 mod tests {
     use std::sync::Arc;
 
-    use node_env::files::read_all;
+    use node_env::files::{Access, read_all};
     use node_env::simulation::run;
     use node_env::spawn::SimSpawnOptions;
     use node_env::{Keyring, SimMachine};
