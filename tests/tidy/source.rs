@@ -61,7 +61,6 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/services/monitor/src/metrics/process.rs",
             "node/services/roles/src/rest_token.rs",
             "node/services/identity/src/small_file.rs",
-            "node/backup/snapshot/src/engine_files.rs",
             "node/storage/storage/src/conversion/files.rs",
             "backends/",
             "schema-dsl/",
