@@ -19,6 +19,7 @@ mod group0;
 mod healing;
 mod identity;
 mod keys;
+mod losses;
 mod offline;
 mod open;
 mod peers;
@@ -38,6 +39,7 @@ use backend::Factory;
 use node_coordinator::HintBacklog;
 use node_env::{ClientLoad, Env, Published, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
+use node_local::LocalStore;
 use node_membership::balancer::load;
 use node_membership::directory_guard::DirectoryGuard;
 use node_membership::strong_replicas::{RaftLossFile, merges, suspended};
@@ -238,7 +240,7 @@ pub(crate) async fn boot_with(
         started,
     };
     clocks::check_at_start(&shared.clock_context(), is_member).await;
-    spawn_maintenance(&shared, superuser, raft_loss, &tasks)?;
+    spawn_maintenance(&shared, superuser, raft_loss, raft.running.store(), &tasks)?;
     let backups = backups::start_service(&shared, &tasks)?;
     let inits = shard_inits(&shared, inboxes, replayed, backups, batchlog_pin);
     Ok((Control::new(shared, raft.running, tasks), inits))
@@ -265,6 +267,7 @@ fn spawn_maintenance(
     shared: &NodeShared,
     superuser: Option<node_auth::AccessChange>,
     raft_loss: RaftLossFile,
+    store: &LocalStore,
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
     data_at_risk::log(&shared.published.load(), []);
@@ -286,7 +289,7 @@ fn spawn_maintenance(
     spawn_until_stopped(tasks, "load reports", load::run(shared.load_context()))?;
     let profiles = balancer::profiles::run(shared.profile_context());
     spawn_until_stopped(tasks, "load profiles", profiles)?;
-    let damage = local_damage::run(shared.damage_context());
+    let damage = local_damage::run(shared.damage_context(), shared.system_table_owners(store));
     spawn_until_stopped(tasks, "damage", damage)?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.balancer_context()))?;
     let healing = node_membership::healing::run(shared.balancer_context());

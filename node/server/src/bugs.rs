@@ -1,6 +1,7 @@
 //! The bugs that a simulation can inject into this crate.
 
 pub(crate) use node_membership::bugs::ServeBeforeCatchUp;
+pub(crate) use node_storage::bugs::LocalLossWithoutRemedy;
 
 node_env::declare_bugs! {
     /// A starting node is content with the first member that accepts it, although only the relays

@@ -16,6 +16,7 @@ use node_config::{Config, Source};
 use node_env::{Deadline, Env, InjectionPoint, LoopHandle, TaskGroup};
 use node_liveness::Phase;
 use node_membership::drain::{DrainContext, announce_stop, left};
+use node_repair::system_losses::prepare_stop;
 use node_roles::rest_guard::RestGuard;
 use node_rpc::{Listener, TcpNetwork};
 use node_storage::{ShardStore, StorageError};
@@ -50,6 +51,9 @@ const CLOCK_PERIOD: Duration = Duration::from_secs(1);
 
 /// How long the store of the system tables may take to flush when the node stops.
 const SYSTEM_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a stop waits for damaged system tables to be written again.
+const REMEDY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long the flush worker and the engine of a stopping node may take to come to the end of what they are doing.
 const STORAGE_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -348,7 +352,10 @@ impl Serving {
     /// The start, backwards: clients, shards, local store, storage. Each step has an end; a disk that hangs has none, and
     /// then the deadline of [`signals`] counts.
     async fn stop(self) {
-        announce_stop(&self.node).await;
+        let (env, node) = (&self.options.env, &self.node);
+        let deadline = Deadline::after(REMEDY_TIMEOUT);
+        let remedies = prepare_stop(env, &node.published, &node.storage, deadline);
+        tokio::join!(announce_stop(node), remedies);
         // It may delay the stop; there is nothing to fail.
         let _ = self.options.env.injections.pass(STOP_BEGINS).await;
         self.cuts.close();
@@ -363,6 +370,12 @@ impl Serving {
         self.unsynced_file.remove();
         self.node.archive.finish(ARCHIVE_TIMEOUT).await;
         close(&self.local, "system tables", SYSTEM_FLUSH_TIMEOUT).await;
+        // Without the copy, the next start merely depends on the file of the last flush.
+        drop(
+            Deadline::after(TASK_TIMEOUT)
+                .run(self.node.storage.repeat_log_positions())
+                .await,
+        );
         self.tasks.close(Deadline::after(TASK_TIMEOUT)).await;
         let _ = Deadline::after(TASK_TIMEOUT)
             .run(self.admin_thread.ended())

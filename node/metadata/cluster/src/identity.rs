@@ -38,8 +38,9 @@ impl StoredIdentity {
         let place = system::topology::Clustering {
             host_id: row.host_id,
         };
-        let ignore_msb =
-            system::topology::read_row(system_cache, &key, &place)?.map(|row| row.ignore_msb);
+        // The row may lack cells while the node awaits a snapshot. Otherwise the load of the state reports that.
+        let own = system::topology::read_row(system_cache, &key, &place);
+        let ignore_msb = own.ok().flatten().map(|row| row.ignore_msb);
         Ok(Some(Self {
             host_id: HostId(row.host_id),
             cluster_name: row.cluster_name,

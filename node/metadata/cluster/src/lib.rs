@@ -31,6 +31,7 @@ mod nodes;
 mod purge_holds;
 mod raft_group;
 mod reload;
+mod remedies;
 mod repair;
 mod requests;
 mod restore_marker;
@@ -66,6 +67,7 @@ pub use nodes::{NodeIter, NodeMap};
 pub use purge_holds::{PurgeHold, RetainedRange, empty_at};
 pub use raft_group::{Founding, MERGE_TASK, Merged, RaftGroup};
 pub use reload::{Reloaded, reload, reload_schema};
+pub use remedies::{FollowUp, REPLACE_NODE, Remedy, remedies};
 pub use repair::RepairRecord;
 pub use requests::{LocalProgress, TopologyRequest};
 pub use restore_marker::RestoreMarker;
@@ -73,7 +75,7 @@ pub use ring::Ring;
 pub use schema_events::schema_events;
 pub use schema_rows::{ColumnPart, rows_of_delta, rows_of_keyspace};
 pub use state::{ClusterState, JoinOptions, LocalNode, SpaceAssignment, history_key};
-pub use system_cache::SystemTableCache;
+pub use system_cache::{RowCursor, SystemTableCache};
 pub use system_keyspaces::{
     cached_columns, group0_tables, missing_option_defaults, stored_tables, system_keyspace_rows,
 };

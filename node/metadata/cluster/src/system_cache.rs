@@ -6,6 +6,7 @@
 //! Deleted data is forgotten at once: the cache is changed in one place, by writes whose times only grow, and what is
 //! durable lives in the store, where tombstones follow their own rules.
 
+mod damage;
 mod digest;
 mod group0;
 
@@ -28,6 +29,7 @@ use system_tables::TableReader;
 use system_tables::error::StoreFailure;
 use system_tables::read::Partitions as StoredPartitions;
 
+pub use self::damage::RowCursor;
 use self::digest::row_digest;
 use crate::system_keyspaces::EARLIEST;
 

@@ -52,6 +52,7 @@ mod group;
 mod handle;
 mod join_wait;
 mod log_retention;
+mod lost_tables;
 mod membership;
 mod message;
 mod options;
@@ -86,6 +87,7 @@ pub use error::{
     TimeoutCause,
 };
 pub use handle::Group0Handle;
+pub use lost_tables::{awaits_snapshot, snapshot_request};
 pub use membership::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
 pub use node_topology::{Force, HealingChange, NodeOperation, ReplicaLoss, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};

@@ -365,8 +365,9 @@ impl Start<'_> {
         let at = clock.next(now);
         let mut frame = LocalFrame::on(self.system_cache);
         let bootstrapped = BootstrapState::InProgress;
+        // What is left of the group 0 tables may lack cells. The install corrects what follows from them.
         frame.write(local_rows(
-            self.system_cache,
+            &self.system_cache.without_group0(),
             &self.local,
             versions,
             bootstrapped,

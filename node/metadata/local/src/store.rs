@@ -6,23 +6,28 @@
 //!
 //! It is a storage instance with a log of its own, always synced before a write is answered, replayed before any shard's.
 //! What is read is an immutable cache in memory; the store below is its durable form, read once, at boot.
+//! The store follows its own writes in memory, so that it can write a table again after a damaged block.
 //! Each table has a space of its own, with a number that follows from its place in the list of tables.
 //!
 //! # Invariants
 //! * Rows come in by their home: a node's own from whoever is responsible for them, group 0 ones from a command.
 //! * A frame is rejected before anything has changed, or it is durable, or nobody knows: then the node must end.
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::{Mutation, PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Seconds, Space, TableId, WriteTime};
 use futures_util::future::LocalBoxFuture;
-use node_cluster::{SystemTableCache, cached_columns};
+use node_cluster::{RowCursor, SystemTableCache, cached_columns};
+use node_env::Deadline;
 use node_storage::{
     LiveRows, LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError,
 };
-use system_tables::{Change, Group0Rows, Local, TableError};
+use system_tables::{Change, Group0Rows, HomeKind, Local, TableError, catalog};
 
 /// The limit for one step of reading the tables at boot.
 const BOOT_PAGE: PageLimit = PageLimit {
@@ -30,6 +35,12 @@ const BOOT_PAGE: PageLimit = PageLimit {
     bytes: 1 << 20,
     ..PageLimit::NONE
 };
+
+/// How long a write waits for a segment of the commit log that is being allocated, as on an overloaded machine.
+const SEGMENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// About the most bytes of a frame that writes a table again.
+const REWRITE_BYTES: usize = 256 << 10;
 
 /// A table of the local store, and the number of its space.
 #[derive(Debug, Clone)]
@@ -122,6 +133,8 @@ impl LocalFrame {
 pub struct LocalStore {
     store: ShardStore,
     tables: Vec<LocalTable>,
+    /// The rows of all frames that the store has accepted, with the columns that the cache leaves on the disk.
+    content: Rc<RefCell<SystemTableCache>>,
 }
 
 /// Why the local store failed.
@@ -172,19 +185,31 @@ impl LocalStore {
         store: ShardStore,
         tables: Vec<LocalTable>,
     ) -> Result<(Self, SystemTableCache), LocalStoreError> {
-        let store = Self { store, tables };
-        let mut system_cache = SystemTableCache::default();
+        let store = Self {
+            store,
+            tables,
+            content: Rc::default(),
+        };
+        let (mut system_cache, mut content) = <(SystemTableCache, SystemTableCache)>::default();
         for LocalTable { table, .. } in &store.tables {
             let everything = Partitions::Range {
                 start: std::ops::Bound::Unbounded,
                 end: std::ops::Bound::Unbounded,
             };
-            let command = ReadCommand {
+            let whole = ReadCommand::all_of(table, everything, Seconds(0));
+            let cached = ReadCommand {
                 columns: cached_columns(table),
-                ..ReadCommand::all_of(table, everything, Seconds(0))
+                ..whole.clone()
             };
-            store.read_into(&mut system_cache, command).await?;
+            let is_whole = (table.regulars().iter()).all(|one| cached.columns.contains(one.number));
+            store.read_into(&mut system_cache, cached).await?;
+            if is_whole {
+                content.share_table(&system_cache, table.id);
+            } else {
+                store.read_into(&mut content, whole).await?;
+            }
         }
+        store.content.replace(content);
         Ok((store, system_cache))
     }
 
@@ -240,13 +265,20 @@ impl LocalStore {
     /// Waits until the store can take a frame of this size. That holds until the next frame, of any clone.
     ///
     /// # Errors
-    /// It cannot, even after some seconds: [`LocalStoreError::Rejected`].
+    /// It cannot, even after some seconds, or after a minute if its log is only slow: [`LocalStoreError::Rejected`].
     ///
     /// # Cancel safety
     /// Safe.
     pub async fn wait_for_capacity(&self, bytes: usize) -> Result<(), LocalStoreError> {
-        let admitted = self.store.admit(bytes).await;
-        admitted.map_err(LocalStoreError::Rejected)
+        let deadline = Deadline::after(SEGMENT_TIMEOUT);
+        loop {
+            match self.store.admit(bytes).await {
+                // Each attempt has waited for some seconds.
+                Err(WriteError::Log(LogError::NoSpace { cause: None }))
+                    if !deadline.has_passed() => {}
+                admitted => return admitted.map_err(LocalStoreError::Rejected),
+            }
+        }
     }
 
     /// Writes a frame: after a crash all of its rows are there or none. It is durable when this returns.
@@ -272,7 +304,78 @@ impl LocalStore {
             mutations,
         };
         let position = self.store.apply(batch).map_err(LocalStoreError::Rejected)?;
+        self.follow(frame);
         let durable = self.store.durable(position).await;
         durable.map_err(LocalStoreError::OutcomeUnknown)
+    }
+
+    fn follow(&self, frame: &LocalFrame) {
+        let mut content = self.content.borrow_mut();
+        for mutations in frame.mutations.chunk_by(|a, b| a.table == b.table) {
+            let table = mutations.first().and_then(|one| catalog::find(one.table));
+            // Such a table has one writer, whose cache has all of it. Sharing that saves a second copy of the schema.
+            match table.filter(|table| table.home() == HomeKind::Group0) {
+                Some(table) => content.share_table(&frame.system_cache, table.id()),
+                None => mutations.iter().for_each(|one| content.apply(one)),
+            }
+        }
+    }
+
+    /// Writes all rows of a table again, from memory; they are durable when this returns. Other frames may come in between.
+    ///
+    /// The rows keep their write times, and each is written in the turn in which it is read. So none replaces a later
+    /// version, and none that was deleted comes back.
+    ///
+    /// # Errors
+    /// [`LocalStoreError`]; asking again is right.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn rewrite(&self, table: TableId) -> Result<(), LocalStoreError> {
+        let (table, mut cursor) = (self.table(table), None);
+        while let Some((outdated, _)) = self.rows_after(table, cursor.as_ref()) {
+            self.wait_for_capacity(WriteBatch::bytes_of(&outdated))
+                .await?;
+            let Some((mutations, next)) = self.rows_after(table, cursor.as_ref()) else {
+                break;
+            };
+            cursor = Some(next);
+            if mutations.is_empty() {
+                continue;
+            }
+            let batch = WriteBatch {
+                mutations: Vec::from_iter(mutations.into_iter().map(|one| (table.space, one))),
+                assigned: None,
+            };
+            let position = self.store.apply(batch).map_err(LocalStoreError::Rejected)?;
+            let durable = self.store.durable(position).await;
+            durable.map_err(LocalStoreError::OutcomeUnknown)?;
+        }
+        Ok(())
+    }
+
+    /// The rows of the next frame of a rewrite. A large row is alone in its frame.
+    fn rows_after(
+        &self,
+        LocalTable { table, .. }: &LocalTable,
+        cursor: Option<&RowCursor>,
+    ) -> Option<(Vec<Mutation>, RowCursor)> {
+        let (content, budget) = (
+            self.content.borrow(),
+            REWRITE_BYTES.min(self.frame_max() / 4),
+        );
+        let (first, mut cursor) = content.rows_after(table, cursor, budget)?;
+        let (mut bytes, mut mutations) = (first.encoded_len(), vec![first]);
+        while let Some((rows, next)) = content.rows_after(table, Some(&cursor), budget) {
+            bytes += rows.encoded_len();
+            if bytes > budget {
+                break;
+            }
+            mutations.push(rows);
+            cursor = next;
+        }
+        // The last rows of a partition may have been deleted since the cursor stopped before them.
+        mutations.retain(|one| !one.update.is_empty());
+        Some((mutations, cursor))
     }
 }

@@ -188,3 +188,25 @@ impl Runner for Run {
         Ok(self.runtime.block_on(self.machine.run(command)))
     }
 }
+
+/// On an overloaded machine, the thread that allocates the first segment may not run for many seconds.
+#[test]
+fn a_first_write_waits_for_a_log_that_is_not_ready() {
+    node_env::simulation::runtime(1).block_on(async {
+        let slow = Duration::from_secs(7)..Duration::from_secs(8);
+        let spawn = SimSpawnOptions {
+            foreground: slow.clone(),
+            background: slow,
+            ..SimSpawnOptions::default()
+        };
+        let sim = SimMachine::new(1, spawn);
+        let mut machine = Machine {
+            disk: MemoryDisk::on(sim.files.disk()),
+            sim,
+            node: None,
+        };
+        let mut node = machine.start().await;
+        node.set("key", "value");
+        assert_eq!(node.keep().await, "kept");
+    });
+}

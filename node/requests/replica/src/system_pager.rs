@@ -1,6 +1,7 @@
 //! Reads a system table that is stored in shards, a page at a time, for its typed accessors.
 
 use cql_mutation::ReadCommand;
+use cql_schema::Table;
 use node_cluster::SystemTableCache;
 
 use crate::paging::ReadPage;
@@ -10,6 +11,8 @@ pub struct SystemTablePager<F> {
     /// The command for the next page.
     command: ReadCommand,
     read: F,
+    /// The table, if its rows get placeholders for the cells that they have lost.
+    filled: Option<&'static Table>,
     is_done: bool,
     rows_scanned: u64,
 }
@@ -23,9 +26,18 @@ where
         Self {
             command,
             read,
+            filled: None,
             is_done: false,
             rows_scanned: 0,
         }
+    }
+
+    /// Lets [`Self::next`] show a row that has lost cells [with placeholders](SystemTableCache::fill_lost_cells), so that its
+    /// reader can discard it. Otherwise that row would block its queue for good.
+    #[must_use]
+    pub fn filling_lost_cells(mut self, table: &'static Table) -> Self {
+        self.filled = Some(table);
+        self
     }
 
     /// Reads the next page, and returns what `decode`, such as the table's `scan`, makes of it. A page may be empty, and a
@@ -45,6 +57,9 @@ where
         }
         let mut page = SystemTableCache::default();
         self.load_page(&mut page).await?;
+        if let Some(table) = self.filled {
+            page.fill_lost_cells(table);
+        }
         Ok(Some(decode(&page)))
     }
 

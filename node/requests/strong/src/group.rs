@@ -18,7 +18,7 @@ use crate::handle::Request;
 use crate::invariants::Watermarks;
 use crate::leader::{Leader, Proposal, REQUESTS_MAX, Scope};
 use crate::leader_returns::LeaderReturns;
-use crate::log_store::{GroupRows, Identity};
+use crate::log_store::{GroupRows, Identity, Stored};
 use crate::operation::{Outcome, Refusal};
 use crate::participant::Participant;
 use crate::participant::archive_time;
@@ -434,6 +434,29 @@ impl Group {
             cx.after_sync
                 .push(AfterSync::Persisted(self.id, write.number));
         }
+    }
+
+    /// All that a start needs, with what is applied as the snapshot. The writes of the driver must have been taken.
+    pub(crate) fn in_memory(&self, cx: &Context) -> Option<Stored> {
+        let mut state = GroupState::joining();
+        state.hard_state = self.stored;
+        state.entries = cx.driver.entries_after(self.id, self.applied);
+        if let Some(machine) = self.machine {
+            state.members = cx.driver.members_at(self.id, self.applied)?.clone();
+            state.snapshot = Snapshot {
+                index: self.applied,
+                term: self.applied_term,
+                members: state.members.clone(),
+                data: machine.encode(&self.records),
+            };
+            state.applied = self.applied;
+            state.hard_state.commit = self.stored.commit.max(self.applied);
+        }
+        Some(Stored {
+            identity: self.identity,
+            state,
+            last_time: self.last_time(),
+        })
     }
 
     /// Stores the commit index, so that a start applies all that was applied before.

@@ -76,6 +76,8 @@ pub(crate) enum Event {
     Move(Box<MoveStep>),
     /// Asks whether the shard has records that a pause of these tables waits for.
     HasRecords(Tables, oneshot::Sender<bool>),
+    /// Asks for the state of all groups to be written again; the sender learns when that is synced.
+    Rewrite(oneshot::Sender<()>),
 }
 
 /// What a shard does for the move of a group. The senders learn when that is synced.
@@ -181,6 +183,19 @@ impl StrongHandle {
             response.await.ok()
         });
         join_all(responses).await.contains(&Some(true))
+    }
+
+    /// Writes the Raft state of all replicas again from memory, durably. Returns `false` if some shard cannot do so now.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn rewrite_state(&self) -> bool {
+        let responses = self.shards.iter().map(async |shard| {
+            let (sender, response) = oneshot::channel();
+            shard.events.send(Event::Rewrite(sender)).await.ok()?;
+            response.await.ok()
+        });
+        !join_all(responses).await.contains(&None)
     }
 
     fn total(&self, gauge: fn(&Gauges) -> &AtomicU64) -> u64 {

@@ -144,10 +144,16 @@ fn is_as_late<E>(one: &Result<Stored, E>, other: &Result<Stored, String>) -> boo
 
 /// Writes all rows of a group. The identity comes last, since a start finds a group by it.
 pub(crate) fn store(id: GroupId, stored: &Stored, cx: &mut Context) {
+    // An interrupted handover may have left some rows.
+    let rows = GroupRows::new(cx.replica.shard(), id);
+    cx.frames.push(rows.erase(cx.clock.write_time()));
+    overwrite(id, stored, cx);
+}
+
+/// As [`store`], over rows that have the same state as far as they are there.
+pub(crate) fn overwrite(id: GroupId, stored: &Stored, cx: &mut Context) {
     let (rows, state) = (GroupRows::new(cx.replica.shard(), id), &stored.state);
     let (frames, now) = (&mut cx.frames, || cx.clock.write_time());
-    // An interrupted handover may have left some rows.
-    frames.push(rows.erase(now()));
     for entry in &state.entries {
         frames.push(rows.entry(entry, now()));
     }

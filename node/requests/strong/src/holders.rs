@@ -121,6 +121,12 @@ impl Holders {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether all shards have started, and no replica is on its way between two.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        let shared = self.lock();
+        shared.is_ready && shared.moving.is_empty()
+    }
+
     /// For a start: a shard is to run a stored group, whose log has the tokens from `first` on.
     pub(crate) fn add_stored(&self, id: GroupId, identity: Identity, first: Token, shard: ShardId) {
         let (mut shared, key) = (self.lock(), key_of(id, identity));

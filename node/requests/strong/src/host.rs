@@ -40,7 +40,7 @@ use crate::membership::new_voters;
 use crate::receive::Receiver;
 use crate::request::Header;
 use crate::survey::{Survey, has_records};
-use crate::{client, copy, dispatch, fence, log_store, shard_move};
+use crate::{client, copy, dispatch, fence, log_store, rewrite, shard_move};
 
 /// An election begins after 0.6 to 1.2 s without a leader.
 const SETTINGS: Settings = Settings {
@@ -126,6 +126,8 @@ pub struct GroupHost {
     /// Whether it has gone ahead of a shard that cannot read its state, and so creates no groups yet.
     is_ahead: bool,
     on_transferred: Option<oneshot::Sender<()>>,
+    /// Who waits for the state of all groups to be written again, which happens at the end of the turn.
+    on_rewritten: Option<oneshot::Sender<()>>,
 }
 
 impl GroupHost {
@@ -189,6 +191,7 @@ impl GroupHost {
             has_changed: false,
             is_ahead: false,
             on_transferred: None,
+            on_rewritten: None,
         }
     }
 
@@ -237,7 +240,7 @@ impl GroupHost {
                 Some(event) = self.inbox.events.recv() => match event {
                     Event::Request(request) => request.responder.retry(None),
                     Event::Forward(_, request, _) => request.responder.retry(None),
-                    Event::Messages(..) | Event::Stop(_) | Event::Move(_) | Event::HasRecords(..) => {}
+                    Event::Messages(..) | Event::Stop(_) | Event::Move(_) | Event::HasRecords(..) | Event::Rewrite(_) => {}
                 },
             }
         }
@@ -258,6 +261,10 @@ impl GroupHost {
         let mut has_stopped = false;
         loop {
             self.turn().await?;
+            if let Some(done) = self.on_rewritten.take() {
+                rewrite::store_all(&self.groups, done, &mut self.cx);
+                self.write().await?;
+            }
             if has_stopped || !self.groups.suspended.is_empty() || !self.groups.failed.is_empty() {
                 has_stopped = self.publish_stopped();
             }
@@ -332,6 +339,7 @@ impl GroupHost {
                         (self.cx.driver.awake()).filter_map(|id| self.groups.running.get(&id));
                     let _is_awaited = response.send(awake.any(|group| has_records(group, &tables)));
                 }
+                Some(Event::Rewrite(done)) => self.on_rewritten = Some(done),
                 Some(Event::Stop(done)) => self.begin_stop(done),
                 Some(Event::Move(step)) => {
                     // Its sender may have seen a newer state than this turn began with.

@@ -56,6 +56,7 @@ mod participant;
 mod receive;
 mod recovery;
 mod request;
+mod rewrite;
 mod service;
 mod shard_move;
 mod sized;

@@ -351,6 +351,8 @@ async fn read_partitions(replica: &Replica, own: &Partitions) -> Result<Found, L
             break;
         }
     }
+    // A row that has lost its member ID then fails alone.
+    tables.fill_lost_cells(groups::TABLE.schema());
     Ok(load(&tables)?)
 }
 

@@ -24,7 +24,7 @@ use crate::context::{AfterSync, Completed, Context};
 use crate::groups::Groups;
 use crate::handle::{Arrival, Event, MoveStep, StrongHandle};
 use crate::handover;
-use crate::log_store::{self, GroupRows, Identity};
+use crate::log_store::{self, GroupRows, Identity, Stored};
 
 const BEFORE_STORING: InjectionPoint = InjectionPoint::new(
     "tablet_move_before_storing",
@@ -51,6 +51,8 @@ struct Departure {
     identity: Identity,
     first: Token,
     was_leader: bool,
+    /// Its state as it has stopped, in case a damaged block has taken some of its rows.
+    in_memory: Option<Stored>,
     to: ShardId,
     replica: Rc<Replica>,
     handle: StrongHandle,
@@ -74,6 +76,7 @@ pub(crate) fn begin_due(groups: &mut Groups, cx: &mut Context) -> bool {
             continue;
         }
         let was_leader = cx.driver.position(id).is_some_and(|at| at.is_leader);
+        let in_memory = groups.running.get(&id).and_then(|one| one.in_memory(cx));
         if let Some(mut group) = groups.remove(id, cx) {
             group.persist_commit(cx);
         }
@@ -84,6 +87,7 @@ pub(crate) fn begin_due(groups: &mut Groups, cx: &mut Context) -> bool {
             identity,
             first,
             was_leader,
+            in_memory,
             to,
             replica: Rc::clone(&cx.replica),
             handle: cx.handle.clone(),
@@ -106,14 +110,15 @@ impl Departure {
     }
 
     /// To be called when all that the member has written is synced. `None` if a shard has ended.
-    async fn run(self) -> Option<()> {
+    async fn run(mut self) -> Option<()> {
         let (id, identity, from) = (self.id, self.identity, self.replica.shard());
+        let read = log_store::read_one(&self.replica, id).await;
         let mut arrival = Arrival {
             id,
             identity,
             first: self.first,
             was_leader: self.was_leader,
-            stored: log_store::read_one(&self.replica, id).await,
+            stored: read.or_else(|error| self.in_memory.take().ok_or(error)),
             rows: Vec::new(),
         };
         let Some(stored) = arrival.stored.as_ref().ok().cloned() else {

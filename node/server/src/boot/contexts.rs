@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_local::LocalStore;
 use node_maintenance::system_writes::{self, SystemWriteContext};
 use node_membership::balancer::BalancerContext;
 use node_membership::balancer::load::LoadContext;
@@ -15,6 +16,7 @@ use node_membership::strong_replicas::StrongReplicaContext;
 use node_membership::tablet_moves::TabletMoveContext;
 use node_monitor::{EncryptionMonitor, MonitorContext};
 use node_repair::local_damage::DamageContext;
+use node_repair::system_losses::SystemTableOwners;
 use node_roles::rest_guard::LoginContext;
 use node_roles::superuser::SuperuserContext;
 use node_roles::upgrade::RoleUpgradeContext;
@@ -227,6 +229,16 @@ impl NodeShared {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             storage: self.storage.clone(),
+        }
+    }
+
+    pub(super) fn system_table_owners(&self, store: &LocalStore) -> SystemTableOwners {
+        let checks = Arc::clone(&self.view_checks);
+        SystemTableOwners {
+            store: store.clone(),
+            strong: self.strong.clone(),
+            hints: self.hint_backlog.clone(),
+            check_views: Box::new(move |reason| Box::pin(checks.require(None, reason))),
         }
     }
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use backend::Factory;
 use node_config::Config;
 use node_env::{Env, KeySource};
-use node_storage::KeyringFile;
+use node_storage::{KeyringFile, Storage};
 
+use super::losses::refusal;
 use crate::error::{BootContext as _, BootError};
 use crate::options::NodeOptions;
 
@@ -27,6 +28,8 @@ pub(super) async fn open_keyring(
     factory: &dyn Factory,
 ) -> Result<Option<Arc<KeyringFile>>, BootError> {
     const ACTION: &str = "open the data directory";
+    Storage::mend_format_files(env, &options.storage, factory)
+        .map_err(|error| refusal(ACTION, &error))?;
     let Some(source) = key_source(&options.config) else {
         KeyringFile::check_absent(env, &options.storage.directory).context(ACTION)?;
         return Ok(None);

@@ -14,6 +14,7 @@ use node_snapshot::Snapshots;
 use node_storage::{Storage, StorageOptions};
 
 use super::backups::open_snapshots;
+use super::losses::{self, refusal};
 use crate::error::{BootContext, BootError};
 use crate::tasks::spawn_until_stopped;
 
@@ -36,22 +37,25 @@ pub(super) async fn open(
     tasks: &TaskGroup,
 ) -> Result<Opened, BootError> {
     env.clock.expect_peers();
-    let storage =
-        Storage::open(env, options.clone(), factory).context("open the data directory")?;
-    let raft_loss = RaftLossFile::open(env, options).context("record the loss of a commit log")?;
+    let storage = Storage::open(env, options.clone(), factory)
+        .map_err(|error| refusal("open the data directory", &error))?;
+    losses::find(&storage)?;
+    let mut raft_loss =
+        RaftLossFile::open(env, options).context("record the loss of a commit log")?;
     let (local_store, report) = storage
         .open_local()
         .await
-        .context("open the system table store")?;
+        .map_err(|error| refusal("open the system table store", &error))?;
     tracing::debug!(?report, "replayed the commit log of the system tables");
     spawn_until_stopped(tasks, "system table store", Box::pin(local_store.run()))?;
+    losses::end(env, &storage, &local_store, &mut raft_loss).await?;
     let tables = stored_tables().map(|(space, table)| LocalTable {
         table: Arc::clone(table.schema()),
         space,
     });
     let (store, system_cache) = LocalStore::load(local_store, tables.collect())
         .await
-        .context("read the system tables")?;
+        .map_err(losses::unreadable)?;
     let clock_file = ClockFile::open(env, &options.directory);
     if let Some(assigned) = storage.largest_assigned() {
         if node_group0::group_id(&system_cache)
@@ -67,7 +71,12 @@ pub(super) async fn open(
     let system_cache = system_cache
         .with(&system_keyspace_rows().context("build the schema of the system tables")?);
     let now = env.clock.write_time();
-    let later = missing_option_defaults(&system_cache, now).context("read the table schemas")?;
+    // The snapshot has the defaults of its sender, and the rows that are left here may lack cells.
+    let later = if node_group0::awaits_snapshot(&system_cache).context("read the group 0 ID")? {
+        Vec::new()
+    } else {
+        missing_option_defaults(&system_cache, now).context("read the table schemas")?
+    };
     let system_cache = system_cache.with(&later);
     Ok(Opened {
         snapshots: open_snapshots(env, &storage, factory)?,

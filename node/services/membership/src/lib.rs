@@ -21,6 +21,7 @@ pub mod address_book;
 pub mod admin;
 pub mod balancer;
 pub mod bugs;
+mod checked_text;
 pub mod clocks;
 pub mod data_at_risk;
 pub mod decommission;

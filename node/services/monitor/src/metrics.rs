@@ -217,6 +217,7 @@ fn notices(
     problems.extend(healing::notices(node));
     problems.extend(strong::problems(node, state, data.strong_without_quorum()));
     problems.extend(node.view_checks.problems(&state.schema));
+    problems.extend(node_repair::system_losses::problems(state, &node.storage));
     problems.extend(maintenance::notices(node));
     problems.extend(backups::notices(node));
     problems.extend(node.archive.problem());

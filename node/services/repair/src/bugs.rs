@@ -1,6 +1,7 @@
 //! The bugs that a simulation can inject into this crate.
 
 pub(crate) use node_replica::bugs::{AcknowledgeDeferredDeletion, IgnoreClosedSession};
+pub(crate) use node_storage::bugs::LocalLossWithoutRemedy;
 
 node_env::declare_bugs! {
     /// The repair time advances although hints or logged batches were not flushed.

@@ -43,6 +43,7 @@ mod schedule;
 mod service;
 mod session;
 mod status;
+pub mod system_losses;
 mod tasks;
 mod walk;
 mod worker;

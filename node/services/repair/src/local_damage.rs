@@ -1,5 +1,6 @@
 //! What a node does about damaged blocks without other replicas: it has them isolated, names their
-//! tables, and forgets the losses of data that is gone anyway. `damage` restores the other losses.
+//! tables, and forgets the losses of data that is gone anyway. `system_losses` ends those of the system
+//! tables, and `damage` restores the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,8 @@ use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_env::{ColdSort as _, Env, Published, offload};
 use node_storage::{SpaceRange, Storage, StorageError};
+
+use crate::system_losses::SystemTableOwners;
 
 /// Operators set the level of these lines with the logger `messina`.
 const LOGGER: &str = "messina::damage";
@@ -28,12 +31,13 @@ pub struct DamageContext {
     pub storage: Storage,
 }
 
-/// Has new damage isolated, and forgets the losses of dropped data and the repair marks of lost ranges; never ends.
-pub fn run(node: DamageContext) -> LocalBoxFuture<'static, ()> {
-    Box::pin(release_periodically(node))
+/// Has new damage isolated, ends the losses of metadata, system tables and dropped data, and forgets the repair marks of
+/// lost ranges; never ends.
+pub fn run(node: DamageContext, owners: SystemTableOwners) -> LocalBoxFuture<'static, ()> {
+    Box::pin(release_periodically(node, owners))
 }
 
-async fn release_periodically(node: DamageContext) {
+async fn release_periodically(node: DamageContext, owners: SystemTableOwners) {
     let mut last_error = None;
     loop {
         tokio::time::sleep(PERIOD).await;
@@ -41,12 +45,14 @@ async fn release_periodically(node: DamageContext) {
         if node.storage.for_repair().lost_ranges().is_empty() {
             continue;
         }
-        let error = release(&node).await.err().map(|error| error.to_string());
+        let released = release(&node).await.map_err(|error| error.to_string());
+        let remedied = owners.end_losses(&node.env, &node.published, &node.storage);
+        let error = remedied.await.and(released).err();
         if let Some(error) = error.as_ref().filter(|_| error != last_error) {
             tracing::warn!(
                 target: LOGGER,
                 error,
-                "failed to forget the lost keys of dropped data, or their repair marks; retrying"
+                "failed to end a loss of metadata, system tables or dropped data; retrying"
             );
         }
         last_error = error;
@@ -65,8 +71,9 @@ async fn release(node: &DamageContext) -> Result<(), StorageError> {
     let released = offload(&node.env.spawn, "release unused lost keys", release).await?;
     // An operator may end a loss without its rows, and the next repair must then look for them.
     let storage = node.storage.for_repair();
-    released.and(storage.save_marks().await)?;
-    storage.restore_marks().await
+    let saved = storage.save_marks().await;
+    // No other failure may keep the metadata lost, because the next start needs it.
+    storage.restore_marks().await.and(released).and(saved)
 }
 
 /// The tables that have lost keys, such as "k.a, k.b"; `None` if those are only in snapshots or system tables.

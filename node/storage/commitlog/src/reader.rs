@@ -136,7 +136,7 @@ impl fmt::Display for Remedy<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "acknowledged writes are lost: restore the file, or start once with \
+            "acknowledged writes are lost: restore the file, replace this node, or start once with \
              --start-without-commitlog {} to continue without them, in one list with any logs that you already name",
             self.0
         )

@@ -105,6 +105,16 @@ pub enum StorageError {
         /// The table, and its tokens if they are known.
         what: String,
     },
+    /// A start cannot tell which writes of a commit log are in the engine.
+    #[error(
+        "a damaged block held the position up to which commit log {log} is flushed; replace this node. If its data has no \
+         other replica, start once with --start-without-commitlog {log} instead: that replays all of the log, which loses no \
+         write, but can bring back rows that were deleted and purged since"
+    )]
+    PositionLost {
+        /// The log, as its files begin.
+        log: String,
+    },
     /// The directory holds other things, and no data of ours.
     #[error("{} has no FORMAT file, but contains {}; choose an empty directory, or restore the file if this is a \
          Messina data directory", .directory.display(), .found.display())]
@@ -123,7 +133,8 @@ pub enum StorageError {
         format: PathBuf,
     },
     /// The data is of another version.
-    #[error("{} says {found}, which this version cannot read; choose another directory or another version", .file.display())]
+    #[error("{} says {found}, which this version cannot read; choose another directory or another version. If \
+         the file is damaged, copy the FORMAT of the node's other directory over it, or replace this node", .file.display())]
     Format {
         /// The format file of the directory.
         file: PathBuf,
@@ -285,6 +296,7 @@ impl StorageError {
             Self::Replay(_)
             | Self::Corrupt { .. }
             | Self::Lost { .. }
+            | Self::PositionLost { .. }
             | Self::Foreign { .. }
             | Self::Inside { .. }
             | Self::Format { .. }

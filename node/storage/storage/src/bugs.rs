@@ -31,6 +31,8 @@ node_env::declare_bugs! {
     SearchWithoutSealedMemtables,
     /// A chunk that begins within a partition lacks the deletions that lie before its cursor.
     SkipPassedDeletions,
+    /// A loss in the system tables stays, and so does one that a start finds in the metadata.
+    LocalLossWithoutRemedy,
     /// Streamed files replace the rows that their receiver has of the range.
     FilesReplaceOwnRows,
     /// Streamed files are installed without a range lock, so a concurrent flush is replaced too.

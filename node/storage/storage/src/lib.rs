@@ -62,6 +62,7 @@
 pub mod bugs;
 mod catalogs;
 mod conversion;
+mod damage_at_start;
 mod disk;
 mod engine;
 mod flush;
@@ -78,6 +79,7 @@ mod spaces;
 mod statistics;
 mod storage;
 mod store;
+mod system_losses;
 mod transfer;
 mod workers;
 
@@ -131,6 +133,7 @@ pub use store::{
     LiveRows, Prefetcher, ShardStore, StoreStatus, TombstoneMode, UnflushedRows, UnflushedSize,
     WithTombstones,
 };
+pub use system_losses::SystemLosses;
 pub use transfer::file_stream::{FileExport, FileImport, FileStorage};
 pub use transfer::import::ImportBatch;
 pub use transfer::log_capture::{ShardLogs, dated_mutations, has_assigned_time};

@@ -20,6 +20,7 @@ use crate::commitlog::{
     Capture, DirectoryId, LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator,
 };
 use crate::conversion::files::ConversionFiles;
+use crate::damage_at_start::recover_metadata;
 use crate::disk::directories::{self, Directories, FormatVersion};
 use crate::disk::{DiskSpace, watcher};
 use crate::engine::compression::engine::CompressingEngine;
@@ -144,6 +145,7 @@ impl Node {
         let disk = DiskSpace::open(env, &options);
         let hooks = Arc::new(CompactionFilter::default());
         let engine = open_engine(env, factory, &options, &hooks, &disk)?;
+        recover_metadata(&*engine, env, &options)?;
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = found.find_logs(env, &options)?;
         hooks.ranges.repair_marks.load(&*engine, &found.dead);

@@ -11,11 +11,13 @@ use node_env::spawn::{LoopEnd, offload};
 use node_env::{Deadline, Env, Metric, injected_bug, metrics};
 
 use crate::commitlog::{LogId, count_plain_segments};
+use crate::damage_at_start::isolate;
 use crate::disk::DiskSpace;
-use crate::disk::directories::FINALIZED_VERSION;
+use crate::disk::directories::{FINALIZED_VERSION, copies};
 use crate::error::StorageError;
 use crate::index::catalog::IndexStatus;
 use crate::layout::long_keys::Reader;
+use crate::layout::metadata_keys::MetadataKey;
 use crate::metrics::compaction_log::CompactionLog;
 use crate::metrics::request_samples::RequestSamples;
 use crate::metrics::stats::{NodeCounters, engine_metrics};
@@ -31,6 +33,7 @@ use crate::statistics::estimate::{Sample, disk_bytes, sample};
 use crate::statistics::large_data::record::{LargeRecord, LargeThresholds};
 use crate::store::ShardStore;
 use crate::store::replay::{Owner, ReplayReport, Replayed, replay};
+use crate::system_losses::{SystemLosses, keys_of};
 use crate::transfer::file_stream::FileStorage;
 use crate::transfer::import::ImportBatch;
 use crate::transfer::log_capture::ShardLogs;
@@ -63,6 +66,50 @@ impl Storage {
         Ok(Self {
             node: Arc::new(node),
         })
+    }
+
+    /// Undoes a flipped bit in one of the two format files. It comes before anything else reads them. Blocks.
+    ///
+    /// # Errors
+    /// The files'.
+    pub fn mend_format_files(
+        env: &Env,
+        options: &StorageOptions,
+        factory: &dyn Factory,
+    ) -> Result<(), StorageError> {
+        copies::mend(&*env.files, options, factory.name())
+    }
+
+    /// What the metadata and the system tables have lost by now.
+    #[must_use]
+    pub fn system_losses(&self) -> SystemLosses {
+        SystemLosses::of(&self.node)
+    }
+
+    /// Reads some ascending spaces, and has their damaged blocks isolated at once, also while compactions are paused. Blocks.
+    ///
+    /// # Errors
+    /// The engine's, also for damage that it cannot isolate.
+    pub fn isolate_damage(&self, spaces: &[Space]) -> Result<(), StorageError> {
+        for neighbours in spaces.chunk_by(|a, b| a.0 + 1 == b.0) {
+            if let Some((first, last)) = neighbours.first().zip(neighbours.last()) {
+                isolate(&*self.node.engine, &keys_of(first.0..last.0 + 1))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the positions of the commit logs once more, after the last flush. The next start can then do without the file
+    /// of that flush.
+    ///
+    /// # Errors
+    /// The engine's.
+    ///
+    /// # Cancel safety
+    /// Safe; it goes on.
+    pub async fn repeat_log_positions(&self) -> Result<(), StorageError> {
+        let (start, end) = MetadataKey::all();
+        self.node.flush_workers.rewrite_metadata(start..end).await
     }
 
     /// Whether the directories have the data format of this release. Until then, nothing may be stored that the previous

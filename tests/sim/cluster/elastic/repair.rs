@@ -15,6 +15,7 @@ mod orphans;
 mod retained_rows;
 mod sessions;
 mod spellings;
+mod system_tables;
 mod tombstones;
 
 use backend_memory::EngineKind;

@@ -127,13 +127,16 @@ fn difference(
     for (peer, node) in wanted {
         let stored = known.get(&peer).and_then(|row| row.schema_version);
         let (row, with_ports) = rows_of(peer, port, &node, stored.or(version));
-        if known.get(&peer) == Some(&row) {
+        // A damaged block may have taken one of the two rows.
+        let with_ports_key = system::peers_v2::Key { peer };
+        if known.get(&peer) == Some(&row)
+            && !system::peers_v2::read(system_cache, &with_ports_key)?.is_empty()
+        {
             continue;
         }
         let key = system::peers::Key { peer };
         rows.add(system::peers::upsert(&key, &row, at));
-        let key = system::peers_v2::Key { peer };
-        rows.add(system::peers_v2::upsert(&key, &with_ports, at));
+        rows.add(system::peers_v2::upsert(&with_ports_key, &with_ports, at));
     }
     Ok(rows)
 }

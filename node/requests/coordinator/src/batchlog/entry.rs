@@ -20,6 +20,10 @@ pub(super) async fn mutations_of(
     key: &batchlog_v2::Key,
     row: &batchlog_v2::Row,
 ) -> Option<(Rc<ShardView>, Vec<Mutation>)> {
+    if row.data.is_empty() {
+        // A damaged block has taken its batch, so there is nothing to look at.
+        return Some((local.state(), Vec::new()));
+    }
     let decoded = decode(key.version, &row.data).await.inspect_err(|error| {
         tracing::error!(id = %row.id, %error, "failed to decode a batchlog entry; it is not replayed");
     });

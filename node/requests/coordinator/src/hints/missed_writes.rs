@@ -63,6 +63,23 @@ impl MissedWrites {
         missed.buckets |= 1 << (token.unsigned() >> BUCKET_BITS);
     }
 
+    /// Notes that any replica of some tables may have missed any write, because a damaged block has taken hints.
+    pub fn note_all(&self, tables: impl IntoIterator<Item = TableId>, now: Seconds) {
+        let missed = Missed {
+            last: now,
+            expires: now,
+            buckets: u128::MAX,
+        };
+        let key = |table| MissedKey {
+            // No queue has this shard.
+            shard: -1,
+            target: HostId::default(),
+            table,
+        };
+        let all = tables.into_iter().map(|table| (key(table), missed));
+        self.0.lock().extend(all);
+    }
+
     /// Some hints of a queue could not be stored.
     pub(super) fn expire(&self, shard: i16, target: HostId, now: Seconds) {
         for (_, missed) in self

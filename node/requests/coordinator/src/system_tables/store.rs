@@ -65,6 +65,7 @@ impl SystemTableStore {
         SystemTablePager::new(command, move |command| {
             self.reader.read_stored(table.schema(), command)
         })
+        .filling_lost_cells(table.schema())
     }
 
     /// Writes rows. The next start goes on behind the times of these rows.

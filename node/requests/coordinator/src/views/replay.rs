@@ -59,11 +59,21 @@ impl Replay<'_> {
         let mut command = ReadCommand::all_of(TABLE.schema(), self.tables.own_queues(), Seconds(0));
         (command.page.rows, command.page.bytes) = (PAGE_ROWS, FIRST_PAGE_BYTES);
         let (mut pages, mut left) = (self.tables.pages(&TABLE, command), 0);
+        let backlog = self.delivery.local.replica().view_backlog();
+        let mut missing = backlog.awaited_postponed();
+        missing.retain(|id| !(self.is_open)(*id));
         while let Some(queues) = pages.next(messina_view_updates::scan).await? {
             for queue in queues? {
+                for row in &queue.rows {
+                    missing.remove(&WriteTime(row.id));
+                }
                 left += self.replay_page(&queue.key, &queue.rows).await?;
             }
             pages.set_page_bytes(PAGE_BYTES);
+        }
+        if !missing.is_empty() {
+            // A damaged block has taken them, and the writes to their partitions would wait for ever.
+            backlog.acknowledge_postponed(&Vec::from_iter(missing));
         }
         Ok(left)
     }

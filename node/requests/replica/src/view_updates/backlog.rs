@@ -5,7 +5,7 @@
 //! * Its memory is counted until its slowest replica is done, or it is postponed: left on disk to be read again.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -248,6 +248,15 @@ impl ViewBacklog {
         self.postponed_bytes.update(change);
         self.is_scanned.update(|is_scanned| is_scanned || is_exact);
         self.changed.notify_waiters();
+    }
+
+    /// The postponed updates that later writes wait for.
+    #[must_use]
+    pub fn awaited_postponed(&self) -> BTreeSet<WriteTime> {
+        let (all, mut ids) = (self.unacknowledged.borrow(), BTreeSet::new());
+        let postponed = all.iter().filter(|(_, is_postponed)| **is_postponed);
+        ids.extend(postponed.map(|((_, id), _)| *id));
+        ids
     }
 
     /// These postponed updates, ascending, are delivered.

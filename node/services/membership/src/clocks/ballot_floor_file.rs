@@ -13,6 +13,7 @@ use node_env::{Env, FileError, Files, SyncPoint, offload};
 use parking_lot::Mutex;
 
 use crate::LOGGER;
+use crate::checked_text::{verify, with_checksum};
 
 const FILE: &str = "BALLOT_FLOOR";
 const NEW_FILE: &str = "BALLOT_FLOOR.new";
@@ -45,13 +46,17 @@ impl BallotFloorFile {
             tracing::warn!(target: LOGGER, %error, "failed to read the file {FILE}; using the largest stored write time instead");
             None
         });
-        if let Some(bound) = found {
+        if let Some((bound, _)) = found {
             times.resume(bound);
         }
+        // A file without a checksum is written again.
+        let checked = found.filter(|(_, has_checksum)| *has_checksum);
         Self {
             env: env.clone(),
             directory: directory.into(),
-            stored: Arc::new(Mutex::new(found.map_or(Stored::Unknown, |_| Stored::Bound))),
+            stored: Arc::new(Mutex::new(
+                checked.map_or(Stored::Unknown, |_| Stored::Bound),
+            )),
         }
     }
 
@@ -101,14 +106,20 @@ impl BallotFloorFile {
             return Ok(());
         }
         times.freeze();
-        let bound = format!("{}\n", times.bound().0);
-        replace_file(files, &new, &path, bound.as_bytes(), SYNC, SYNC)
+        let bound = with_checksum(&times.bound().0.to_string());
+        replace_file(files, &new, &path, &bound, SYNC, SYNC)
     }
 }
 
-fn read(files: &dyn Files, path: &Path) -> Result<Option<WriteTime>, Box<dyn std::error::Error>> {
+/// The bound, and whether it has a checksum.
+fn read(
+    files: &dyn Files,
+    path: &Path,
+) -> Result<Option<(WriteTime, bool)>, Box<dyn std::error::Error>> {
     let Some(bytes) = read_optional(files, path, FILE_BYTES_MAX)? else {
         return Ok(None);
     };
-    Ok(Some(WriteTime(serde_json::from_slice(&bytes)?)))
+    let has_checksum = verify(&bytes)?;
+    let bound = WriteTime(serde_json::from_slice(&bytes)?);
+    Ok(Some((bound, has_checksum)))
 }

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ballot_floor_file::BallotFloorFile;
 use crate::LOGGER;
+use crate::checked_text::{verify, with_checksum};
 
 const FILE: &str = "CLOCK";
 const NEW_FILE: &str = "CLOCK.new";
@@ -128,8 +129,8 @@ impl ClockFile {
             floor: clock.write_time().0,
             time: clock.newest_time().0,
         });
-        let (new, text) = (path(NEW_FILE), format!("{content}\n"));
-        replace_file(files, &new, &path(FILE), text.as_bytes(), SYNC, SYNC)?;
+        let (new, text) = (path(NEW_FILE), with_checksum(&content.to_string()));
+        replace_file(files, &new, &path(FILE), &text, SYNC, SYNC)?;
         *written = Some(clock.monotonic());
         Ok(())
     }
@@ -139,5 +140,6 @@ fn read(files: &dyn Files, path: &Path) -> Result<Option<Content>, Box<dyn std::
     let Some(bytes) = read_optional(files, path, FILE_BYTES_MAX)? else {
         return Ok(None);
     };
+    verify(&bytes)?;
     Ok(Some(serde_json::from_slice(&bytes)?))
 }

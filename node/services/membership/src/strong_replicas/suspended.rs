@@ -77,7 +77,7 @@ pub fn run(node: StrongReplicaContext, file: RaftLossFile) -> LocalBoxFuture<'st
             await_merges(&node).await;
             node.strong
                 .set_suspects(Some(suspects(&node.published.load())));
-            while !give_up(&node, true).await {}
+            while !give_up(&node, file.is_accepted).await {}
             // A group that is founded anew has the same ids.
             node.strong.set_suspects(Some(Suspects::new()));
             let removed = offload(&node.env.spawn, "remove RAFT_LOSS", move || file.remove());

@@ -16,6 +16,7 @@ use node_cluster::ClusterState;
 use node_env::{ColdCollect as _, ColdFromIter as _, Deadline};
 use node_liveness::Phase;
 use node_membership::node_states::membership;
+use node_repair::system_losses::stop_obstacle;
 use node_rpc::{Peer, Peers, verb};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,9 @@ pub struct Standing {
     /// Those that are behind the log of a strongly consistent tablet that it leads.
     behind: BTreeSet<String>,
     is_reserved: bool,
+    /// Why it may not start again, as the rest of a sentence about it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    damage: Option<String>,
 }
 
 /// What has come of asking a node.
@@ -106,6 +110,7 @@ impl StopCheck {
                 .map(ToString::to_string)
                 .cold_collect(),
             is_reserved: node.env.clock.monotonic() < *self.reserved_until.lock(),
+            damage: stop_obstacle(&node.published.load(), &node.storage),
         }
     }
 
@@ -213,6 +218,12 @@ impl StopCheck {
             stop.judge(&mut verdict);
             verdict.reasons.extend(leaving(&state, &running));
             verdict.warnings.extend(unchecked(&state, &responses));
+        }
+        // Also a node that is drained still has its system tables in memory.
+        for (host, standing) in standings(&responses).filter(|(host, _)| hosts.contains(host)) {
+            let name = names(&state, [host]);
+            let damage = standing.damage.iter();
+            (verdict.reasons).extend(damage.map(|damage| format!("Node {name} {damage}")));
         }
         // A node that is cut off takes all others for down, and knows only of itself that it has stopped.
         let is_own_stop = running.is_empty() && hosts.iter().all(|host| *host == local);

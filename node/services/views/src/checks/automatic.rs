@@ -12,7 +12,7 @@ use cql_types::{HostId, TableId};
 use futures_util::future::LocalBoxFuture;
 use node_coordinator::{CheckPosition, Coordinator, RequiredCheck, RequiredChecks, ViewCheckError};
 use node_env::{Backoff, Deadline, SeededRng};
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use super::context::ViewCheckContext;
 use super::losses::await_lost_nodes;
@@ -73,7 +73,10 @@ async fn serve_with_retries(node: ViewCheckContext, coordinator: Rc<Coordinator>
     loop {
         let Err(error) = checks.serve().await;
         tracing::warn!(target: LOGGER, %error, "failed to read or write system.messina_view_checks; retrying");
-        sleep(START_DELAY).await;
+        // A table that has lost a block is readable again only once the checks that make up for that are stored.
+        let retry = Deadline::after(START_DELAY);
+        drop(retry.run(checks.record_needs()).await);
+        sleep_until(retry.instant()).await;
     }
 }
 
@@ -134,6 +137,15 @@ impl AutomaticChecks<'_> {
                     needs.recorded(&need);
                 }
             }
+        }
+    }
+
+    async fn record_needs(&self) -> Result<Infallible, ViewCheckError> {
+        let needs = &self.node.view_checks.needs;
+        loop {
+            let need = needs.next().await;
+            self.require(need.table, &need.reason).await?;
+            needs.recorded(&need);
         }
     }
 

@@ -15,6 +15,8 @@
 //! postings, and misread compressed ones. Encryption makes it 5, with a line `keyring ID` before the engine. A finalized
 //! upgrade, or a new cluster, makes it 6 with or without that line, so that release 0.5 refuses the directories.
 
+pub(crate) mod copies;
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -390,7 +392,7 @@ fn owner(files: &dyn Files, directory: &Path, logs: &Path) -> Result<Owner, Stor
         (Some(Format::First), Some(Format::First)) => Ok(Owner::Unnamed),
         // They are being given an identity, the logs first, and then nobody has written a log with it yet.
         (Some(Format::First), Some(Format::Named { .. })) => {
-            if has_named_segments(files, logs)? {
+            if has_segment(files, logs, &|_| true)? {
                 Err(other_log())
             } else {
                 Ok(Owner::Unnamed)
@@ -454,8 +456,12 @@ fn foreign_entry(
         .map(|name| folder.join(name)))
 }
 
-/// Whether a segment says whose it is.
-fn has_named_segments(files: &dyn Files, logs: &Path) -> Result<bool, FileError> {
+/// Whether a segment says whose it is, and has a wanted identity.
+fn has_segment(
+    files: &dyn Files,
+    logs: &Path,
+    is_wanted: &dyn Fn(DirectoryId) -> bool,
+) -> Result<bool, FileError> {
     for entry in files.list(logs)? {
         if LogId::of_file(&entry.name).is_none() {
             continue;
@@ -463,7 +469,9 @@ fn has_named_segments(files: &dyn Files, logs: &Path) -> Result<bool, FileError>
         let mut head = [0; HEADER];
         let file = files.open(&logs.join(&entry.name), Access::Read)?;
         let read = file.read_at(0, &mut head)?;
-        if let Some((_, Some(_))) = head.get(..read).and_then(SegmentHeader::decode) {
+        if let Some((_, Some(id))) = head.get(..read).and_then(SegmentHeader::decode)
+            && is_wanted(id)
+        {
             return Ok(true);
         }
     }

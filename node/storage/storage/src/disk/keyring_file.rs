@@ -17,6 +17,7 @@ use node_env::files::{read_optional, replace_file};
 use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint};
 use parking_lot::Mutex;
 
+use super::directories::copies::differ_in_one_bit;
 use super::directories::{claim, set_keyring, stored_keyring};
 use crate::error::StorageError;
 use crate::options::StorageOptions;
@@ -110,8 +111,11 @@ impl KeyringFile {
         let keyring = copies.complete(found, masters)?;
         // The process that wrote a file may have been killed before its name was durable.
         files.sync_dir(&options.directory, SYNC_KEYRING)?;
-        if stored_keyring(files, &options.directory)?.is_none() {
-            set_keyring(files, options, keyring.id().to_string())?;
+        let (named, id) = (stored_keyring(files, &options.directory)?, keyring.id());
+        if named != Some(id.to_string()) {
+            set_keyring(files, options, id.to_string())?;
+        }
+        if named.is_none() {
             tracing::info!(target: LOGGER, master_key = %masters.current_id(), "switched on encryption at rest");
         }
         Ok(Self {
@@ -243,7 +247,12 @@ impl Copies {
                 Err(cause) => return Err(KeyringError::Refused { file, cause }),
             };
             let found = keyring.id();
-            if let Some(needed) = needed.clone().filter(|id| *id != found.to_string()) {
+            // An ID that is so close is this one, after a flipped bit in `FORMAT`.
+            let is_foreign = |id: &String| {
+                let found = found.to_string();
+                *id != found && !differ_in_one_bit(id.as_bytes(), found.as_bytes())
+            };
+            if let Some(needed) = needed.clone().filter(is_foreign) {
                 return Err(KeyringError::Foreign {
                     file,
                     found,

@@ -27,7 +27,7 @@ async fn refused(world: &mut World, options: StorageOptions) -> StorageError {
     }
 }
 
-async fn insert(instance: &Instance, ck: i32) {
+pub(crate) async fn insert(instance: &Instance, ck: i32) {
     let write = Write::Insert {
         ck,
         cells: Vec::new(),
@@ -40,7 +40,7 @@ async fn insert(instance: &Instance, ck: i32) {
     instance.shards[0].durable(position.unwrap()).await.unwrap();
 }
 
-async fn keys(instance: &Instance) -> Vec<i32> {
+pub(crate) async fn keys(instance: &Instance) -> Vec<i32> {
     let (seen, _) = instance.partition(1).await.unwrap();
     seen.rows.into_keys().collect()
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use backend::Factory;
 use backend_memory::MemoryFactory;
 use encryption::MasterKeys;
-use node_env::files::Crash;
+use node_env::files::{Access, Crash, read_all};
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Files, SimMachine};
@@ -81,6 +81,21 @@ fn an_encrypted_directory_is_not_converted() {
         );
         assert_eq!(names(), before);
         assert_eq!(open(&mut machine, &[OLD]).unwrap().keyring().id(), id);
+    });
+}
+
+#[test]
+fn a_flipped_bit_in_the_id_that_the_format_file_names_is_undone() {
+    run(async {
+        let mut machine = machine(2);
+        let id = open(&mut machine, &[OLD]).unwrap().keyring().id();
+        let (path, files) = (Path::new("/node/FORMAT"), machine.files.clone());
+        let read = || read_all(&*files.open(path, Access::Read).unwrap(), 1_000).unwrap();
+        let intact = read();
+        let offset = String::from_utf8_lossy(&intact).find(&id.to_string());
+        assert!(machine.files.flip(path, offset.unwrap() as u64, 1));
+        assert_eq!(open(&mut machine, &[OLD]).unwrap().keyring().id(), id);
+        assert_eq!(read(), intact);
     });
 }
 

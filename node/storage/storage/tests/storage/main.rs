@@ -17,6 +17,7 @@ mod compaction_pool;
 mod compression;
 mod crash;
 mod damage;
+mod damage_at_start;
 mod directories;
 mod encryption;
 mod estimates;

@@ -5,7 +5,6 @@ use std::sync::atomic::AtomicBool;
 
 use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One};
-use cql_types::Space;
 use node_env::Deadline;
 use tokio::time::sleep;
 
@@ -50,13 +49,6 @@ fn repair_restores_what_a_damaged_file_held() {
                 drop(storage.compact().await);
             }
             let lost = engine.damage().lost;
-            if lost
-                .iter()
-                .any(|keys| keys.start < Space::FIRST_DYNAMIC.0.to_be_bytes().to_vec())
-            {
-                // The node's own tables have no replicas.
-                return;
-            }
             restored += usize::from(!lost.is_empty());
             cluster.repair_automatically(PERIOD_S);
             let deadline = Deadline::after(900 * SECOND);

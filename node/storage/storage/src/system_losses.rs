@@ -1,0 +1,100 @@
+//! The losses in the spaces that only this node has: its metadata and its system tables.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use cql_types::Space;
+use node_env::offload;
+
+use crate::error::StorageError;
+use crate::node::Node;
+
+/// The keys of some spaces.
+pub(crate) fn keys_of(spaces: Range<u32>) -> Range<Vec<u8>> {
+    spaces.start.to_be_bytes().to_vec()..spaces.end.to_be_bytes().to_vec()
+}
+
+/// The parts of losses that lie within some keys, ascending.
+pub(crate) fn cut(lost: &[Range<Vec<u8>>], keys: &Range<Vec<u8>>) -> Vec<Range<Vec<u8>>> {
+    let parts = lost
+        .iter()
+        .map(|lost| (&lost.start).max(&keys.start).clone()..(&lost.end).min(&keys.end).clone());
+    let mut parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
+    parts.sort_unstable_by(|a, b| (&a.start, &a.end).cmp(&(&b.start, &b.end)));
+    parts
+}
+
+/// What was lost below [`Space::FIRST_DYNAMIC`] at one moment.
+pub struct SystemLosses {
+    node: Arc<Node>,
+    lost: Vec<Range<Vec<u8>>>,
+}
+
+impl SystemLosses {
+    pub(crate) fn of(node: &Arc<Node>) -> Self {
+        let keys = keys_of(Space::STORE.0..Space::FIRST_DYNAMIC.0);
+        Self {
+            node: Arc::clone(node),
+            lost: cut(&node.engine.damage().lost, &keys),
+        }
+    }
+
+    /// Whether nothing is lost.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.lost.is_empty()
+    }
+
+    fn within(&self, space: Space) -> Vec<Range<Vec<u8>>> {
+        cut(&self.lost, &keys_of(space.0..space.0 + 1))
+    }
+
+    /// Whether a space has lost keys.
+    #[must_use]
+    pub fn touches(&self, space: Space) -> bool {
+        !self.within(space).is_empty()
+    }
+
+    /// Deletes the entries of some spaces that a lost block may have replaced or deleted.
+    ///
+    /// # Errors
+    /// The engine's; asking again is right.
+    ///
+    /// # Cancel safety
+    /// Safe; it goes on.
+    pub async fn erase_outdated(&self, spaces: &[Space]) -> Result<(), StorageError> {
+        for keys in Vec::from_iter(spaces.iter().flat_map(|space| self.within(*space))) {
+            self.node.flush_workers.erase_outdated(keys).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets reads of some ascending spaces succeed again. A space that has lost more since this moment keeps its losses,
+    /// because the new one may have taken what was written to make up for the others.
+    ///
+    /// # Errors
+    /// The engine's; asking again is right.
+    ///
+    /// # Cancel safety
+    /// Safe; it goes on.
+    pub async fn end(&self, spaces: &[Space]) -> Result<(), StorageError> {
+        let neighbours = spaces.chunk_by(|a, b| a.0 + 1 == b.0);
+        let ranges = neighbours.filter_map(|all| Some(keys_of(all.first()?.0..all.last()?.0 + 1)));
+        let (ranges, known) = (Vec::from_iter(ranges), self.lost.clone());
+        let engine = Arc::clone(&self.node.engine);
+        let end = move || {
+            for keys in ranges {
+                let now = engine.damage().lost;
+                if cut(&now, &keys) != cut(&known, &keys) {
+                    continue;
+                }
+                let overlaps = |lost: &&Range<_>| lost.start < keys.end && keys.start < lost.end;
+                for lost in now.iter().filter(overlaps) {
+                    engine.mark_restored(lost, &keys)?;
+                }
+            }
+            Ok(())
+        };
+        offload(&self.node.env.spawn, "end a loss of system tables", end).await?
+    }
+}
