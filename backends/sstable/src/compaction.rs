@@ -1,11 +1,13 @@
 //! All maintenance of a database: merges, splits and joins of groups, discards, expiry and salvage.
 //!
-//! A call of `compact` chooses and claims its work under the planner's lock, and does it without a
+//! A call of `compact` claims its work under the planner's lock, and does it without a
 //! lock. A large merge goes in steps over key ranges of about one file. Each step is installed by
 //! itself, with the inputs narrowed to what is left, so it needs little free space.
 
 mod block_copy;
+mod choice;
 pub(crate) mod claims;
+mod cut;
 mod dead_files;
 mod discards;
 mod everything;
@@ -27,21 +29,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use backend::{CompactionGoal, DiskBudget, Error, Progress, Reclaimed};
 use parking_lot::Mutex;
 
+use self::choice::Choice;
 use self::claims::{Area, Claim, Claims};
 use self::discards::Discards;
-use self::jobs::{Job, Reason, Scene, Step};
+use self::jobs::{Job, Reason, Step};
 use self::planner::{Planner, Stage, Work};
-use self::room::Room;
 use self::step::{EDITED, Limit, Outcome};
 use crate::key_range::KeyRange;
 use crate::salvage;
 use crate::state::State;
-use crate::strategy::Strategy;
 
 /// The maintenance of one engine. Any number of threads may call it at once.
 #[derive(Default)]
 pub(crate) struct Compactor {
-    /// Its holder may read indexes, so no ingest, read or statistic takes it.
+    /// Its holder reads no SSTable.
     planner: Mutex<Planner>,
     claims: Claims,
     discards: Discards,
@@ -60,7 +61,7 @@ impl Compactor {
                 let discarded = self.discards.unremoved(&*state.version()?);
                 discards::remove(state, &self.claims, &discarded)?;
                 let progress = everything::compact(state, &self.claims)?;
-                self.discards.forget_finished(&*state.version()?);
+                self.discards.forget_finished(state);
                 Ok(progress)
             }
         }
@@ -119,6 +120,7 @@ impl Compactor {
 
     fn work(&self, state: &Arc<State>, budget: Option<&dyn DiskBudget>) -> Result<Progress, Error> {
         state.rate_once_ready()?;
+        state.roll_manifest_over();
         let Some((stage, work)) = self.choose(state, budget)? else {
             return Ok(Progress::Idle);
         };
@@ -156,33 +158,17 @@ impl Compactor {
         state: &State,
         budget: Option<&dyn DiskBudget>,
     ) -> Result<Option<(Stage, Work<'_>)>, Error> {
-        let mut planner = self.planner.lock();
-        let (changed, running) = (state.take_changed(), self.claims.list());
-        let version = state.version()?;
-        planner.note(&version, changed);
-        let room = Room::new(budget, &running);
-        let is_frugal = room.is_short || self.minimizes_space.load(Ordering::Relaxed);
-        let strategy = Strategy::new(&state.hooks, state.sizes, &version);
-        let scene = Scene {
+        let is_short = budget.is_some_and(DiskBudget::is_short);
+        let choice = Choice {
             state,
+            planner: &self.planner,
             claims: &self.claims,
-            running,
-            version: &version,
-            strategy: if is_frugal {
-                strategy.frugal()
-            } else {
-                strategy
-            },
-            room,
+            discards: &self.discards,
+            budget,
+            is_frugal: is_short || self.minimizes_space.load(Ordering::Relaxed),
         };
-        let chosen = planner.choose(&scene, &self.discards, is_frugal);
-        if let Some((_, Work::Step(step))) = &chosen
-            && step.job.reason == Reason::Scheduled
-        {
-            planner.scheduled.running.push(step.job.area.clone());
-        }
-        let misrated = std::mem::take(&mut planner.misrated);
-        drop(planner);
+        let chosen = choice.choose()?;
+        let misrated = std::mem::take(&mut self.planner.lock().misrated);
         if !misrated.is_empty() {
             // It writes nothing. If it fails with another install, the next sweep repeats it.
             _ = state.install(|change| {

@@ -2,7 +2,8 @@
 //!
 //! It begins with a snapshot, and each commit appends a record of edits. Its room is allocated when
 //! it is made, so that a discard works on a full disk. A log that has outgrown its snapshot is
-//! replaced by a new file.
+//! replaced by a new file. A large snapshot is written ahead of that, while records still go to the
+//! old file; they are copied to the new one before it takes the name.
 
 mod cipher;
 mod edits;
@@ -55,6 +56,24 @@ pub(crate) struct Manifest {
     is_directory_durable: bool,
     /// The damage that was found at open, until a verification reports it.
     findings: Vec<String>,
+    /// Counts the files that it has begun under the name [`NEW_MANIFEST`]. Each takes it from the one before.
+    new_files: u64,
+    /// The edits that were appended since the snapshot of a [`Rollover`] that is under way.
+    edits_since_snapshot: Option<Vec<u8>>,
+}
+
+/// A new file, whose snapshot can be written without access to the [`Manifest`].
+pub(crate) struct Rollover {
+    number: u64,
+    file: Box<dyn WriteFile>,
+    keyring: Option<Arc<Keyring>>,
+    format_version: u64,
+}
+
+/// What has become of a [`Rollover`].
+pub(crate) struct WrittenSnapshot {
+    number: u64,
+    file: io::Result<Current>,
 }
 
 struct Current {
@@ -64,6 +83,8 @@ struct Current {
     end: usize,
     /// A new file is made when the log would grow beyond this.
     rollover_at: usize,
+    /// From here on a [`Rollover`] is due, unless the snapshot is small or one has begun.
+    early_rollover_at: Option<usize>,
     /// That of the last record, if the records are encrypted.
     last_tag: Tag,
     repairs: VecDeque<Repair>,
@@ -80,6 +101,8 @@ impl Manifest {
             is_name_durable: false,
             is_directory_durable: false,
             findings: Vec::new(),
+            new_files: 0,
+            edits_since_snapshot: None,
         }
     }
 
@@ -122,6 +145,7 @@ impl Manifest {
             half_bytes: bytes.len() / 2,
             end: log.end,
             rollover_at: (2 * snapshot_bytes + ROOM_BYTES).min(bytes.len() / 2),
+            early_rollover_at: early_rollover_at(snapshot_bytes),
             last_tag: cipher::tag_of(log.records.last().map(|it| it.1).unwrap_or_default()),
             repairs: log.repairs.into(),
         });
@@ -199,16 +223,7 @@ impl Manifest {
         let Some(current) = &mut self.current else {
             unreachable!("a settled manifest has a file");
         };
-        let record: Cow<'_, [u8]> = match &self.keyring {
-            Some(keyring) => Cow::Owned(cipher::encrypt(
-                keyring,
-                current.end,
-                &current.last_tag,
-                edits,
-            )),
-            None => Cow::Borrowed(edits),
-        };
-        let framed = log::frame(current.end, &record);
+        let (framed, tag) = current.next_record(self.keyring.as_deref(), edits);
         assert_eq!(
             framed.len(),
             bytes,
@@ -229,8 +244,47 @@ impl Manifest {
             }
         }
         current.end += bytes;
-        current.last_tag = cipher::tag_of(&record);
+        current.last_tag = tag;
+        if let Some(kept) = &mut self.edits_since_snapshot {
+            kept.extend_from_slice(edits);
+        }
         Ok(())
+    }
+
+    pub(crate) fn is_rollover_due(&self) -> bool {
+        let is_due = |it: &Current| it.early_rollover_at.is_some_and(|at| it.end >= at);
+        self.current.as_ref().is_some_and(is_due)
+    }
+
+    /// Begins a new file if that is due. It must get the version that was last appended.
+    pub(crate) fn begin_rollover(&mut self) -> Option<Rollover> {
+        if !self.is_rollover_due() {
+            return None;
+        }
+        self.current.as_mut()?.early_rollover_at = None;
+        let rollover = self.create().ok()?;
+        self.edits_since_snapshot = Some(Vec::new());
+        Some(rollover)
+    }
+
+    /// Goes on in the new file, or else removes it. Either way nothing that was appended is lost.
+    pub(crate) fn finish_rollover(&mut self, written: WrittenSnapshot) {
+        if written.number != self.new_files {
+            return;
+        }
+        let edits = self.edits_since_snapshot.take();
+        let completed = written.file.ok().zip(edits).and_then(|(mut new, edits)| {
+            new.catch_up(self.keyring.as_deref(), &edits).ok()?;
+            Some(new)
+        });
+        // The next write settles what a failure leaves, and the next open removes the file.
+        match completed {
+            Some(new) => self.switch_to(new).ok(),
+            None => self
+                .file_system
+                .remove(&self.directory.join(NEW_MANIFEST))
+                .ok(),
+        };
     }
 
     /// Durably writes the manifest of a checkpoint, which gets no room that it may never use.
@@ -287,6 +341,7 @@ impl Manifest {
     }
 
     pub(crate) fn close(&mut self) {
+        self.edits_since_snapshot = None;
         if let Some(current) = &mut self.current {
             current.file = None;
         }
@@ -376,48 +431,122 @@ impl Manifest {
     /// Replaces the file by one that has a snapshot of `version`. With `next_bytes`, it has room for
     /// a record of that size and a log behind it.
     fn roll_over(&mut self, version: &Version, next_bytes: Option<usize>) -> io::Result<()> {
-        let mut snapshot = encode_snapshot(version);
-        if let Some(keyring) = &self.keyring {
-            snapshot = cipher::encrypt(keyring, HEADER_BYTES, &Tag::default(), &snapshot);
-        }
-        let last_tag = cipher::tag_of(&snapshot);
-        let end = HEADER_BYTES + FRAME_BYTES + snapshot.len();
-        let room = next_bytes.map_or(0, |next| snapshot.len() + next + ROOM_BYTES);
-        let half_bytes = (end + 2 * room).next_multiple_of(PAGE_BYTES);
-        let header = Header {
-            format_version: self.format_version(),
-            half_bytes: half_bytes as u64,
-        };
-        let mut half = log::frame(HEADER_BYTES, &snapshot);
-        drop(snapshot);
-        half.splice(..0, header.encode());
+        let written = self
+            .create()?
+            .write_snapshot(encode_snapshot(version), next_bytes);
+        let new = self.directory.join(NEW_MANIFEST);
+        self.switch_to(written.inspect_err(|_| drop(self.file_system.remove(&new)))?)
+    }
+
+    /// Begins a new file, which ends any rollover that is under way.
+    fn create(&mut self) -> io::Result<Rollover> {
+        self.new_files += 1;
+        self.edits_since_snapshot = None;
         let new = self.directory.join(NEW_MANIFEST);
         let created = self.file_system.create(&new).or_else(|error| {
             self.file_system.remove(&new).map_err(|_| error)?;
             self.file_system.create(&new)
         });
-        let mut file = created?;
-        let written = file.allocate(2 * header.half_bytes).and_then(|()| {
-            file.write_at(0, &half)?;
-            file.write_at(header.half_bytes, &half)?;
-            file.sync()
-        });
-        written.inspect_err(|_| drop(self.file_system.remove(&new)))?;
+        Ok(Rollover {
+            number: self.new_files,
+            file: created?,
+            keyring: self.keyring.clone(),
+            format_version: self.format_version(),
+        })
+    }
+
+    /// Gives the new file, which is durable, the name of the manifest.
+    fn switch_to(&mut self, new: Current) -> io::Result<()> {
         (self.current, self.is_name_durable) = (None, false);
-        self.file_system.rename(&new, &self.path())?;
-        self.current = Some(Current {
-            file: Some(file),
-            half_bytes,
-            end,
-            rollover_at: end + room,
-            last_tag,
-            repairs: VecDeque::new(),
-        });
+        let name = self.directory.join(NEW_MANIFEST);
+        self.file_system.rename(&name, &self.path())?;
+        self.current = Some(new);
         self.sync_names()
     }
 }
 
+impl Rollover {
+    /// Durably writes the snapshot, and does not pin the files of the version meanwhile.
+    pub(crate) fn write(self, version: Arc<Version>) -> WrittenSnapshot {
+        let snapshot = encode_snapshot(&version);
+        drop(version);
+        WrittenSnapshot {
+            number: self.number,
+            file: self.write_snapshot(snapshot, Some(0)),
+        }
+    }
+
+    fn write_snapshot(
+        self,
+        mut snapshot: Vec<u8>,
+        next_bytes: Option<usize>,
+    ) -> io::Result<Current> {
+        if let Some(keyring) = &self.keyring {
+            snapshot = cipher::encrypt(keyring, HEADER_BYTES, &Tag::default(), &snapshot);
+        }
+        let last_tag = cipher::tag_of(&snapshot);
+        let early_rollover_at = early_rollover_at(snapshot.len());
+        let end = HEADER_BYTES + FRAME_BYTES + snapshot.len();
+        let room = next_bytes.map_or(0, |next| snapshot.len() + next + ROOM_BYTES);
+        let half_bytes = (end + 2 * room).next_multiple_of(PAGE_BYTES);
+        let header = Header {
+            format_version: self.format_version,
+            half_bytes: half_bytes as u64,
+        };
+        let mut half = log::frame(HEADER_BYTES, &snapshot);
+        drop(snapshot);
+        half.splice(..0, header.encode());
+        let mut file = self.file;
+        file.allocate(2 * header.half_bytes)?;
+        file.write_at(0, &half)?;
+        file.write_at(header.half_bytes, &half)?;
+        file.sync()?;
+        Ok(Current {
+            file: Some(file),
+            half_bytes,
+            end,
+            rollover_at: end + room,
+            early_rollover_at,
+            last_tag,
+            repairs: VecDeque::new(),
+        })
+    }
+}
+
+/// Leaves an eighth of the log's room for the records that come while the next snapshot is written.
+/// A small snapshot takes no longer than a record, and so is not written ahead.
+fn early_rollover_at(snapshot_bytes: usize) -> Option<usize> {
+    let room = snapshot_bytes + ROOM_BYTES;
+    (snapshot_bytes >= ROOM_BYTES).then_some(snapshot_bytes + room - room / 8)
+}
+
 impl Current {
+    /// The bytes that store `edits` at the end of the log, and their tag.
+    fn next_record(&self, keyring: Option<&Keyring>, edits: &[u8]) -> (Vec<u8>, Tag) {
+        let record: Cow<'_, [u8]> = match keyring {
+            Some(keyring) => Cow::Owned(cipher::encrypt(keyring, self.end, &self.last_tag, edits)),
+            None => Cow::Borrowed(edits),
+        };
+        (log::frame(self.end, &record), cipher::tag_of(&record))
+    }
+
+    /// Durably appends to a new file. No open reads that yet, so both copies share a sync.
+    fn catch_up(&mut self, keyring: Option<&Keyring>, edits: &[u8]) -> io::Result<()> {
+        if edits.is_empty() {
+            return Ok(());
+        }
+        let (framed, tag) = self.next_record(keyring, edits);
+        let fits = self.end + framed.len() <= self.rollover_at;
+        let file = self.file.as_mut().filter(|_| fits);
+        let file = file.ok_or(io::ErrorKind::FileTooLarge)?;
+        for offset in [self.end, self.half_bytes + self.end] {
+            file.write_at(offset as u64, &framed)?;
+        }
+        file.sync()?;
+        (self.end, self.last_tag) = (self.end + framed.len(), tag);
+        Ok(())
+    }
+
     /// Writes and syncs bytes.
     fn write(
         &mut self,

@@ -2,8 +2,8 @@
 
 /// From this many runs in a group on, an ingest does a compaction step first.
 ///
-/// The node delays writes from half of it. That is above the 15 runs that lazy leveling keeps at most,
-/// together with a flush of each of 32 shards.
+/// The node's background jobs wait from three eighths of it, and writes are delayed from half. Both are
+/// above the 15 runs that lazy leveling keeps at most, together with a flush of each of 32 shards.
 pub(crate) const RUNS_LIMIT: u64 = 128;
 
 /// An ingest removes about this many unused files of others when it begins, and again when it ends. Compaction calls remove the rest.

@@ -4,14 +4,15 @@
 //! manifest writes all that is queued as one record, and publishes the version behind it. So
 //! concurrent installs share their syncs, and readers see only what is durable.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use backend::{Error, Health, Published, ReadOptions};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::change::{Change, Touched};
 use crate::data_files::DataFiles;
@@ -22,6 +23,13 @@ use crate::snapshot::ThreadSnapshots;
 use crate::strategy::Strategy;
 use crate::version::{Version, VirtualSstable};
 use crate::view::{Context, View};
+
+/// An install lets go of the queue so many times to read indexes. Other installs may bring it more
+/// SSTables to narrow each time, so at last it reads under the lock.
+const UNLOCKED_READS_MAX: usize = 4;
+
+/// How the commit of a batch has ended.
+type Outcome = Arc<OnceLock<Result<(), Error>>>;
 
 /// The shared state of an open engine.
 pub(crate) struct State {
@@ -34,6 +42,9 @@ pub(crate) struct State {
     manifest: Mutex<Manifest>,
     /// The manifest exists durably, and holds no record of an install that has failed.
     is_manifest_settled: AtomicBool,
+    is_rollover_due: AtomicBool,
+    /// A crowded group has gained a run, and no thread has looked for work since.
+    wants_thread: AtomicBool,
     /// The groups were rated before the hooks knew their options.
     is_unrated: AtomicBool,
     queue: Mutex<Queue>,
@@ -54,7 +65,7 @@ struct Queue {
 struct Batch {
     edits: Vec<u8>,
     touched: Vec<Touched>,
-    outcome: Arc<OnceLock<Result<(), Error>>>,
+    outcome: Outcome,
 }
 
 /// What installs have changed since [`State::take_changed`] was last called.
@@ -97,6 +108,8 @@ impl State {
             })),
             is_manifest_settled: AtomicBool::new(manifest.is_settled()),
             manifest: Mutex::new(manifest),
+            is_rollover_due: AtomicBool::new(false),
+            wants_thread: AtomicBool::new(false),
             is_unrated,
             queue: Mutex::new(Queue {
                 head: Some(version),
@@ -138,13 +151,14 @@ impl State {
     /// Makes the operations of `build` atomic, durable and visible, and returns its result.
     ///
     /// `build` runs under a lock, on the newest version. That may be newer than [`Self::version`],
-    /// so it has to check what it relies on. Without edits nothing is written.
+    /// so it has to check what it relies on. It runs again if it narrows SSTables, after their
+    /// indexes were read without the lock. Without edits nothing is written.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Closed`], or that of `build`. Nothing has changed in this process.
     pub(crate) fn install<R>(
         &self,
-        build: impl FnOnce(&mut Change<'_>) -> Result<R, Error>,
+        build: impl Fn(&mut Change<'_>) -> Result<R, Error>,
     ) -> Result<R, Error> {
         let result = self.install_and_keep_files(build);
         self.remove_unused_files();
@@ -154,21 +168,9 @@ impl State {
     /// As [`Self::install`], for an ingest, which must not wait for the removal of many files.
     pub(crate) fn install_and_keep_files<R>(
         &self,
-        build: impl FnOnce(&mut Change<'_>) -> Result<R, Error>,
+        build: impl Fn(&mut Change<'_>) -> Result<R, Error>,
     ) -> Result<R, Error> {
-        let (result, outcome) = {
-            let mut queue = self.queue.lock();
-            let mut change = Change::new(queue.head.clone().ok_or(Error::Closed)?, &estimate);
-            let result = build(&mut change)?;
-            let strategy = Strategy::new(&self.hooks, self.sizes, change.version());
-            let (head, edits, touched) = change.finish(|group| strategy.rate(group));
-            for edit in &edits {
-                manifest::encode_edit(edit, &mut queue.batch.edits);
-            }
-            queue.batch.touched.push(touched);
-            queue.head = Some(head);
-            (result, Arc::clone(&queue.batch.outcome))
-        };
+        let (result, outcome) = self.enqueue(build)?;
         {
             let mut manifest = self.manifest.lock();
             if outcome.get().is_none() {
@@ -179,6 +181,59 @@ impl State {
             Some(Ok(())) => Ok(result),
             Some(Err(error)) => Err(duplicate(error)),
             None => unreachable!("a commit decides on all that is queued"),
+        }
+    }
+
+    /// Applies `build` to the newest version, and queues its edits.
+    fn enqueue<R>(
+        &self,
+        build: impl Fn(&mut Change<'_>) -> Result<R, Error>,
+    ) -> Result<(R, Outcome), Error> {
+        let name = |part: &VirtualSstable| {
+            let (file, table) = (&part.physical.file, part.physical.table.descriptor());
+            (
+                file.number,
+                table.offset,
+                part.start.clone(),
+                part.end.clone(),
+            )
+        };
+        let (mut known, mut reads) = (BTreeMap::new(), 0);
+        loop {
+            let unknown = RefCell::new(Vec::new());
+            let look_up = |sstable: &VirtualSstable, start: &[u8], end: &[u8]| {
+                let part = VirtualSstable {
+                    start: Bytes::copy_from_slice(start),
+                    end: Bytes::copy_from_slice(end),
+                    ..sstable.clone()
+                };
+                match known.get(&name(&part)) {
+                    Some(bytes) => *bytes,
+                    None if reads == UNLOCKED_READS_MAX => estimate(sstable, start, end),
+                    None => {
+                        unknown.borrow_mut().push(part);
+                        sstable.bytes.max(1)
+                    }
+                }
+            };
+            let mut queue = self.queue.lock();
+            let mut change = Change::new(queue.head.clone().ok_or(Error::Closed)?, &look_up);
+            let result = build(&mut change)?;
+            if unknown.borrow().is_empty() {
+                let strategy = Strategy::new(&self.hooks, self.sizes, change.version());
+                let (head, edits, touched) = change.finish(|group| strategy.rate(group));
+                for edit in &edits {
+                    manifest::encode_edit(edit, &mut queue.batch.edits);
+                }
+                queue.batch.touched.push(touched);
+                queue.head = Some(head);
+                return Ok((result, Arc::clone(&queue.batch.outcome)));
+            }
+            drop((queue, change));
+            for part in unknown.take() {
+                known.insert(name(&part), estimate(&part, &part.start, &part.end));
+            }
+            reads += 1;
         }
     }
 
@@ -196,6 +251,8 @@ impl State {
             let appended = manifest.append(&view.version, &batch.edits);
             self.is_manifest_settled
                 .store(manifest.is_settled(), Ordering::SeqCst);
+            self.is_rollover_due
+                .store(manifest.is_rollover_due(), Ordering::SeqCst);
             if let Err(error) = appended {
                 // What was queued meanwhile builds on the edits that have failed.
                 let mut queue = self.queue.lock();
@@ -210,6 +267,13 @@ impl State {
         self.published.replace(Some(new.clone()));
         let mut changed = self.changed.lock();
         for touched in batch.touched {
+            let is_more_crowded = |key: &Bytes| {
+                let rating = new.version.group_of(key).rating;
+                rating.is_crowded && rating.runs > view.version.group_of(key).rating.runs
+            };
+            if touched.groups.iter().any(is_more_crowded) {
+                self.wants_thread.store(true, Ordering::SeqCst);
+            }
             changed.groups.extend(touched.groups);
             for (number, file) in touched.files {
                 match new.version.file(number) {
@@ -242,7 +306,31 @@ impl State {
 
     /// Takes the notes of what has changed. A [`Self::version`] after this call has those changes.
     pub(crate) fn take_changed(&self) -> Changed {
-        std::mem::take(&mut self.changed.lock())
+        let mut changed = self.changed.lock();
+        self.wants_thread.store(false, Ordering::SeqCst);
+        std::mem::take(&mut changed)
+    }
+
+    /// Whether a crowded group waits for a thread. Only one caller is told so, and must then look for work.
+    pub(crate) fn take_wish_for_a_thread(&self) -> bool {
+        self.wants_thread.swap(false, Ordering::SeqCst)
+    }
+
+    /// Replaces a large manifest before its log is full, and lets installs go on meanwhile. If that
+    /// fails, the install that finds the log full replaces it, and reports what is wrong.
+    pub(crate) fn roll_manifest_over(&self) {
+        if !self.is_rollover_due.swap(false, Ordering::SeqCst) {
+            return;
+        }
+        let mut manifest = self.manifest.lock();
+        let Ok(version) = self.version() else { return };
+        let Some(rollover) = manifest.begin_rollover() else {
+            return;
+        };
+        let written = MutexGuard::unlocked(&mut manifest, || rollover.write(version));
+        manifest.finish_rollover(written);
+        self.is_manifest_settled
+            .store(manifest.is_settled(), Ordering::SeqCst);
     }
 
     /// Makes the manifest if there is none yet. A data file must never exist without it.

@@ -25,7 +25,10 @@ const SLACK_GROUPS: u64 = 4;
 /// Runs below this part of a group's size count as equal.
 const FLOOR_SHARE: u64 = 4096;
 
-/// A group whose compaction is disabled gets some all the same, shortly before writes are delayed.
+/// From this many runs on a group is crowded, if its merges are below the smallest size of a step.
+const CROWDED_RUNS: u64 = RUNS_LIMIT / 4;
+
+/// A group whose compaction is disabled gets some all the same, once background jobs would wait for it.
 const DISABLED_RUNS_MAX: u64 = RUNS_LIMIT * 3 / 8;
 
 /// Adjacent sorted runs, the newest first.
@@ -36,6 +39,7 @@ pub(crate) struct Strategy<'a> {
     hooks: &'a Hooks,
     losses: Vec<Loss>,
     floor_bytes: u64,
+    crowded_bytes_max: u64,
     last_run: LastRun,
 }
 
@@ -46,6 +50,7 @@ impl<'a> Strategy<'a> {
             hooks,
             losses: version.losses().to_vec(),
             floor_bytes: sizes.group_bytes / FLOOR_SHARE,
+            crowded_bytes_max: sizes.step_bytes(0),
             last_run: LastRun {
                 percent: (slack / version.totals().live_bytes.max(1)).clamp(PERCENT, 100),
                 eager_bytes: sizes.group_bytes,
@@ -220,9 +225,13 @@ impl<'a> Strategy<'a> {
         let option = self.option(group);
         let segments = self.segments_with(group, option);
         let due = self.merges_in(group, &segments, option, |_| false);
+        let runs = counted_runs(&segments);
+        let backlog_bytes = due.into_iter().flatten().map(|run| run.bytes).sum();
         Rating {
-            runs: counted_runs(&segments),
-            backlog_bytes: due.into_iter().flatten().map(|run| run.bytes).sum(),
+            runs,
+            backlog_bytes,
+            is_crowded: runs >= CROWDED_RUNS
+                && (1..=self.crowded_bytes_max).contains(&backlog_bytes),
         }
     }
 }

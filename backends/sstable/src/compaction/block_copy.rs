@@ -6,7 +6,7 @@ use std::sync::Arc;
 use backend::Error;
 use bytes::Bytes;
 
-use super::claims::Claim;
+use super::cut::Cut;
 use crate::output::Output;
 use crate::table::BlockReader;
 use crate::version::VirtualSstable;
@@ -34,8 +34,7 @@ pub(super) fn is_worthwhile(sstables: &[VirtualSstable], bytes_max: u64) -> bool
 /// Copies the blocks of SSTables that ascend, and returns the first key that it has not reached.
 pub(super) fn copy(
     sstables: &[VirtualSstable],
-    claim: &Claim<'_>,
-    bytes_max: u64,
+    mut cut: Cut<'_>,
     output: &mut Output,
 ) -> Result<Option<Bytes>, Error> {
     let mut frames = Vec::new();
@@ -56,7 +55,7 @@ pub(super) fn copy(
                     let (frame, later) = unchecked.split_at(stored.length);
                     unchecked = later;
                     let block = reader.check((frame, stored.seed), dictionary.as_deref())?;
-                    if output.total_bytes() > bytes_max || claim.is_cancelled() {
+                    if cut.is_before(frame.len(), output) {
                         return Ok(Some(block.first_key.into()));
                     }
                     output.add_block(&block, |_, _, _| Ok(()))?;

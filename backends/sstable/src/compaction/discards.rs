@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::claims::{Area, Claims};
-use super::jobs::{Job, Jobs, Reason, Scene, Step};
+use super::jobs::{Job, Jobs, Reason, Scene, Step, has_sstable};
 use super::step::Limit;
 use crate::key_range::{KeyRange, successor};
 use crate::state::State;
@@ -31,6 +31,28 @@ struct Pending {
 impl Pending {
     fn key(&self) -> (Bytes, Option<Bytes>) {
         (self.range.start.clone(), self.range.end.clone())
+    }
+}
+
+/// An SSTable with discarded keys beyond its bounds.
+pub(super) struct Shared<'a> {
+    sstable: &'a VirtualSstable,
+    /// All that lives of its physical SSTable.
+    area: Area,
+}
+
+impl Shared<'_> {
+    /// The first step of its rewrite, unless another thread has done that since it was found.
+    pub(super) fn first_step<'c>(self, scene: &Scene<'_, 'c>, jobs: &Jobs) -> Option<Step<'c>> {
+        let (area, reason) = (self.area, Reason::DeadBytes);
+        if !has_sstable(scene.version, *area.runs.start(), self.sstable) {
+            return None;
+        }
+        let mut step = jobs.first_step(scene, &Job { area, reason }).0?;
+        if let Limit::CutAt(bytes) = step.limit {
+            step.limit = Limit::CopyUpTo(bytes);
+        }
+        Some(step)
     }
 }
 
@@ -104,25 +126,19 @@ impl Discards {
         ranges
     }
 
-    /// The next rewrite of a shared SSTable. It forgets the ranges that need none.
-    pub(super) fn next_step<'c>(&self, scene: &Scene<'_, 'c>, jobs: &Jobs) -> Option<Step<'c>> {
-        let reason = Reason::DeadBytes;
-        let mut step = self.find_shared(scene.version, |area| {
-            jobs.first_step(scene, &Job { area, reason }).0
-        })?;
-        if let Limit::CutAt(bytes) = step.limit {
-            step.limit = Limit::CopyUpTo(bytes);
-        }
-        Some(step)
+    pub(super) fn forget_finished(&self, state: &State) {
+        self.find_shared(state, |_| None::<()>);
     }
 
-    pub(super) fn forget_finished(&self, version: &Version) {
-        self.find_shared(version, |_| None::<()>);
-    }
-
-    /// Offers `take` what lives of each physical SSTable that has discarded keys.
-    fn find_shared<T>(&self, version: &Version, take: impl Fn(Area) -> Option<T>) -> Option<T> {
+    /// Offers `take` each SSTable that has discarded keys in its file. It forgets the ranges that have none.
+    pub(super) fn find_shared<T>(
+        &self,
+        state: &State,
+        take: impl Fn(Shared<'_>) -> Option<T>,
+    ) -> Option<T> {
         let removed = Vec::from_iter(self.0.lock().values().filter(|it| it.is_removed).cloned());
+        // An older version could lack the removals, and so make a range look finished.
+        let version = state.version().ok()?;
         for pending in removed {
             let (around, mut is_finished) = (&pending.around, true);
             let groups = version.groups_in(&around.start, around.end.as_deref());
@@ -134,7 +150,8 @@ impl Discards {
                     let parts = parts.filter(|it| Arc::ptr_eq(&it.physical, &sstable.physical));
                     let keys = parts.fold(sstable.range(), |all, it| all.hull(&it.range()));
                     let runs = run.id..=run.id;
-                    if let Some(taken) = take(Area { keys, runs }) {
+                    let area = Area { keys, runs };
+                    if let Some(taken) = take(Shared { sstable, area }) {
                         return Some(taken);
                     }
                 }

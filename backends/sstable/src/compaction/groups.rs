@@ -3,7 +3,7 @@
 use backend::{CompactionStrategy, Error, ReadOptions};
 use bytes::Bytes;
 
-use super::claims::Area;
+use super::claims::{Area, Claim};
 use super::jobs::{Jobs, Scene};
 use crate::key_range::{KeyRange, predecessor};
 use crate::state::State;
@@ -194,15 +194,11 @@ pub(super) struct Join {
 impl Join {
     /// Finds the small neighbours of a small group. The result is no group that would be split, so
     /// groups never flap.
-    pub(super) fn around(scene: &Scene<'_, '_>, jobs: &Jobs, group: &Group) -> Option<Self> {
+    pub(super) fn around(scene: &Scene<'_, '_>, group: &Group) -> Option<Self> {
         let (version, small_bytes) = (scene.version, scene.state.sizes.group_bytes / SMALL_SHARE);
         let is_idle = |group: &Group| {
             scene.strategy.losses_of(group).next().is_none()
                 && scene.is_free(&Area::all_runs(group.range.clone()))
-                && !jobs
-                    .open
-                    .iter()
-                    .any(|job| job.area.keys.intersects(&group.range))
         };
         let has_windows = |group: &Group| {
             matches!(
@@ -249,6 +245,19 @@ impl Join {
             aligns_runs: !has_windows(&joined),
             range: joined.range,
         })
+    }
+
+    /// Claims all runs of the range, unless its groups are busy or have other bounds by now.
+    pub(super) fn claim<'c>(&self, scene: &Scene<'_, 'c>, jobs: &Jobs) -> Option<Claim<'c>> {
+        let (version, range) = (scene.version, &self.range);
+        let first = &version.group_of(&range.start).range;
+        let last = &version.group_before(range.end.as_deref()).range;
+        let mut losses = version.losses().iter();
+        let is_possible = first != last
+            && first.hull(last) == *range
+            && !losses.any(|loss| range.overlaps(&loss.start, Some(&loss.end)))
+            && !jobs.open.iter().any(|job| job.area.keys.intersects(range));
+        is_possible.then(|| scene.claim(&Area::all_runs(range.clone()), 0))?
     }
 
     /// The caller has claimed all runs of the range.

@@ -52,12 +52,19 @@ impl<'c> Scene<'_, 'c> {
         bytes: u64,
     ) -> Option<Claim<'c>> {
         let claim = self.claim(&Area::of_sstable(run, sstable), bytes)?;
-        let version = self.state.version().ok()?;
-        let mut runs = version.group_of(&sstable.start).runs.iter();
-        let current = runs.find(|it| it.id == run)?.find(&sstable.start)?;
-        let is_same = Arc::ptr_eq(&current.physical, &sstable.physical);
-        (is_same && current.range() == sstable.range()).then_some(claim)
+        has_sstable(&*self.state.version().ok()?, run, sstable).then_some(claim)
     }
+}
+
+/// Whether a run still has an SSTable of an earlier version, with the same bounds.
+pub(super) fn has_sstable(version: &Version, run: RunId, sstable: &VirtualSstable) -> bool {
+    let mut runs = version.group_of(&sstable.start).runs.iter();
+    let current = runs
+        .find(|it| it.id == run)
+        .and_then(|it| it.find(&sstable.start));
+    current.is_some_and(|it| {
+        Arc::ptr_eq(&it.physical, &sstable.physical) && it.range() == sstable.range()
+    })
 }
 
 /// Why an area is merged.

@@ -1,4 +1,4 @@
-//! Chooses the next work, and looks at few groups to do so.
+//! What the calls of `compact` remember, so that each looks at few groups, and the next merge of a group.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,21 +8,14 @@ use bytes::Bytes;
 
 use super::claims::{Area, Claim};
 use super::dead_files::DeadFiles;
-use super::discards::Discards;
-use super::expiry;
-use super::groups::{self, Join};
+use super::groups::Join;
 use super::jobs::{Job, Jobs, Reason, Scene, Step};
 use super::plain_files::PlainFiles;
 use super::scheduled::Scheduled;
 use crate::key_range::KeyRange;
-use crate::salvage;
 use crate::state::Changed;
-use crate::strategy::{Strategy, ids};
+use crate::strategy::ids;
 use crate::version::{Group, RunId, Version, VirtualSstable};
-
-/// A call that finds nothing else sweeps this many groups, or this part of all if that is more.
-const SWEEP_MIN: usize = 256;
-const SWEEP_SHARE: usize = 12;
 
 /// An overdue window is rewritten again only if the last time has freed one such part of it, or an older one has gone.
 const WINDOW_GAIN_SHARE: u64 = 64;
@@ -41,6 +34,7 @@ pub(super) enum Work<'c> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Damage,
+    CrowdedGroups,
     Discards,
     Expiry,
     UrgentDeadFiles,
@@ -51,8 +45,8 @@ pub(super) enum Stage {
     PlainFiles,
 }
 
-/// The groups that have a merge due come first, and among them those with the most runs.
-type Priority = Reverse<(bool, u64)>;
+/// Crowded groups come first, then the others that have a merge due, and among each those with the most runs.
+type Priority = Reverse<(bool, bool, u64)>;
 
 /// What is remembered between calls.
 #[derive(Default)]
@@ -63,8 +57,8 @@ pub(super) struct Planner {
     failing: Vec<Stage>,
     /// The groups whose ratings are outdated, because their options or their surroundings changed.
     pub(super) misrated: Vec<Bytes>,
-    dead_files: DeadFiles,
-    plain_files: PlainFiles,
+    pub(super) dead_files: DeadFiles,
+    pub(super) plain_files: PlainFiles,
     /// The groups to look at, by the keys that they began with.
     queue: BTreeSet<(Priority, Bytes)>,
     queued: BTreeMap<Bytes, Priority>,
@@ -83,8 +77,8 @@ impl Planner {
     }
 
     pub(super) fn enqueue(&mut self, group: &Group) {
-        let start = &group.range.start;
-        let priority = Reverse((group.rating.backlog_bytes > 0, group.rating.runs));
+        let (start, rating) = (&group.range.start, group.rating);
+        let priority = Reverse((rating.is_crowded, rating.backlog_bytes > 0, rating.runs));
         self.dequeue(start);
         self.queued.insert(start.clone(), priority);
         self.queue.insert((priority, start.clone()));
@@ -96,14 +90,11 @@ impl Planner {
         }
     }
 
-    pub(super) fn choose<'c>(
-        &mut self,
-        scene: &Scene<'_, 'c>,
-        discards: &Discards,
-        is_frugal: bool,
-    ) -> Option<(Stage, Work<'c>)> {
+    /// The stages in the order in which a call tries them.
+    pub(super) fn stages(&self) -> impl IntoIterator<Item = Stage> + use<> {
         let mut stages = [
             Stage::Damage,
+            Stage::CrowdedGroups,
             Stage::Discards,
             Stage::Expiry,
             Stage::UrgentDeadFiles,
@@ -114,99 +105,46 @@ impl Planner {
             Stage::PlainFiles,
         ];
         stages.sort_by_key(|stage| self.failing.iter().position(|it| it == stage));
-        let are_urgent = DeadFiles::are_urgent(scene);
-        let is_ready = scene.state.hooks.are_ranges_ready();
-        let chosen = stages.into_iter().find_map(|stage| {
-            let work = match stage {
-                Stage::ChangedGroups | Stage::Scheduled | Stage::Sweep | Stage::PlainFiles
-                    if !is_ready =>
-                {
-                    None
-                }
-                Stage::Damage => claim_damaged(scene),
-                Stage::Discards => match discards.unremoved(scene.version) {
-                    ranges if !ranges.is_empty() => Some(Work::Discard(ranges)),
-                    _ => discards.next_step(scene, &self.jobs).map(Work::Step),
-                },
-                // Every call looks at one group, since a busy node never gets to the sweep.
-                Stage::Expiry => expire(scene, next_group(scene.version, &mut self.expiry_from)),
-                Stage::UrgentDeadFiles if !are_urgent => None,
-                Stage::DeadFiles if are_urgent => None,
-                Stage::UrgentDeadFiles | Stage::DeadFiles => self
-                    .dead_files
-                    .next_step(scene, &self.jobs, is_frugal)
-                    .map(Work::Step),
-                Stage::ChangedGroups => self.review_changed(scene),
-                Stage::Scheduled => self
-                    .scheduled
-                    .next_step(scene, &mut self.jobs)
-                    .map(Work::Step),
-                Stage::Sweep => self.sweep(scene),
-                Stage::PlainFiles => self
-                    .plain_files
-                    .next_step(scene, &self.jobs)
-                    .map(Work::Step),
-            };
-            Some((stage, work?))
-        });
-        if chosen.is_none() {
-            self.failing.clear();
-            self.jobs.unreadable.clear();
-            self.forget_windows(scene.version);
-        }
-        chosen
+        stages
+    }
+
+    /// Notes that a call has found no work.
+    pub(super) fn note_idle(&mut self, version: &Version) {
+        self.failing.clear();
+        self.jobs.unreadable.clear();
+        self.forget_windows(version);
     }
 
     pub(super) fn note_outcome(&mut self, stage: Stage, is_ok: bool) {
         self.failing.retain(|it| *it != stage);
         // A group whose work has failed leaves the queue instead.
-        if !is_ok && stage != Stage::ChangedGroups {
+        if !is_ok && !matches!(stage, Stage::CrowdedGroups | Stage::ChangedGroups) {
             self.failing.push(stage);
         }
     }
 
-    fn review_changed<'c>(&mut self, scene: &Scene<'_, 'c>) -> Option<Work<'c>> {
-        while let Some((_, start)) = self.queue.pop_first() {
-            self.queued.remove(&start);
-            if let Some(work) = self.review(scene, scene.version.group_of(&start)) {
-                return Some(work);
-            }
-        }
-        None
-    }
-
-    /// Looks at the next groups in turn, for what time or other options have made due.
-    fn sweep<'c>(&mut self, scene: &Scene<'_, 'c>) -> Option<Work<'c>> {
-        let groups = scene.version.group_count();
-        (0..groups.min(SWEEP_MIN.max(groups / SWEEP_SHARE))).find_map(|_| {
-            let group = next_group(scene.version, &mut self.sweep_from);
-            self.review(scene, group)
+    /// Takes the first group from the queue, and returns the key that it began with.
+    pub(super) fn next_changed(&mut self, only_crowded: bool) -> Option<Bytes> {
+        let (Reverse((is_crowded, ..)), start) = self.queue.first()?.clone();
+        (is_crowded || !only_crowded).then(|| {
+            self.dequeue(&start);
+            start
         })
     }
 
-    /// Finds work in one group. It is queued again if it has a step, so that others can take more.
-    fn review<'c>(&mut self, scene: &Scene<'_, 'c>, group: &Group) -> Option<Work<'c>> {
-        let usual = Strategy::new(&scene.state.hooks, scene.state.sizes, scene.version);
-        if usual.rate(group) != group.rating {
-            self.misrated.push(group.range.start.clone());
-        }
-        if let Some(work) = expire(scene, group) {
-            return Some(work);
-        }
-        // If a read fails, the merges report it or salvage the SSTable.
-        if let Ok(Some(key)) = groups::split_key(scene.state, scene.version, group) {
-            return Some(Work::Split(key));
-        }
-        if let Some(step) = self.next_step(scene, group) {
-            self.enqueue(group);
-            return Some(Work::Step(step));
-        }
-        let join = Join::around(scene, &self.jobs, group)?;
-        let claim = scene.claim(&Area::all_runs(join.range.clone()), 0)?;
-        Some(Work::Join(claim, join))
+    pub(super) fn next_to_expire<'v>(&mut self, version: &'v Version) -> &'v Group {
+        next_group(version, &mut self.expiry_from)
     }
 
-    fn next_step<'c>(&mut self, scene: &Scene<'_, 'c>, group: &Group) -> Option<Step<'c>> {
+    pub(super) fn next_to_sweep<'v>(&mut self, version: &'v Version) -> &'v Group {
+        next_group(version, &mut self.sweep_from)
+    }
+
+    pub(super) fn next_step<'c>(
+        &mut self,
+        scene: &Scene<'_, 'c>,
+        group: &Group,
+    ) -> Option<Step<'c>> {
         let is_here = |area: &&Area| area.keys.intersects(&group.range);
         let open = self.jobs.open.iter().map(|job| &job.area);
         let areas = open.chain(scene.running.iter().map(|held| &held.area));
@@ -281,18 +219,4 @@ fn next_group<'v>(version: &'v Version, cursor: &mut Bytes) -> &'v Group {
     let group = version.group_of(cursor);
     *cursor = group.range.end.clone().unwrap_or_default();
     group
-}
-
-fn expire<'c>(scene: &Scene<'_, 'c>, group: &Group) -> Option<Work<'c>> {
-    let expired = expiry::claim(scene, group);
-    (!expired.is_empty()).then_some(Work::Expire(expired))
-}
-
-fn claim_damaged<'c>(scene: &Scene<'_, 'c>) -> Option<Work<'c>> {
-    let damaged = salvage::damaged(scene.state, scene.version).into_iter();
-    let mut fitting = damaged.filter(|(_, sstable)| sstable.bytes <= scene.room.loan_bytes);
-    fitting.find_map(|(run, sstable)| {
-        let claim = scene.claim_sstable(run, &sstable, sstable.bytes)?;
-        Some(Work::Salvage(claim, run, sstable))
-    })
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::block_copy;
 use super::claims::{Area, Claim};
+use super::cut::Cut;
 use super::inputs::Inputs;
 use super::others::{OthersOfKey, Surroundings};
 use crate::key_range::KeyRange;
@@ -87,7 +88,7 @@ pub(super) fn run(
         let cut = if let (Limit::CopyUpTo(bytes), [(_, sstables)]) = (limit, runs.as_slice())
             && block_copy::is_worthwhile(sstables, bytes)
         {
-            let cut = block_copy::copy(sstables, claim, bytes, &mut output)?;
+            let cut = block_copy::copy(sstables, Cut::new(state, claim, bytes, true), &mut output)?;
             // They would keep their files from being removed after the install.
             drop(runs);
             cut
@@ -129,7 +130,7 @@ pub(super) fn run(
             },
         };
         let end = area.keys.end.clone();
-        let rest = cut.map(|start| KeyRange { start, end });
+        let rest = cut.clone().map(|start| KeyRange { start, end });
         Ok(Outcome::Done { progress, rest })
     })
 }
@@ -192,10 +193,11 @@ fn merge(
         Limit::CutAt(bytes) | Limit::CopyUpTo(bytes) | Limit::Whole(bytes) => bytes,
         Limit::Move => unreachable!("a move writes nothing"),
     };
+    let mut cut = Cut::new(state, claim, bytes_max, !matches!(limit, Limit::Whole(_)));
     let mut hooks = state.hooks.gc.run(is_last);
     let mut surroundings = Surroundings::new(state, area.runs.clone());
     while let Some((key, kind, value)) = inputs.next()? {
-        if output.total_bytes() > bytes_max || claim.is_cancelled() {
+        if cut.is_before(key.len() + value.len(), output) {
             return Ok(Some(Bytes::copy_from_slice(key)));
         }
         let hides_older = kind != Kind::OPERAND;

@@ -81,6 +81,7 @@ fn run(steps: &[(u8, u8, u8)]) -> (Version, Vec<u8>) {
         (version, edits, _) = change.finish(|group| Rating {
             runs: group.runs.len() as u64,
             backlog_bytes: group.bytes(),
+            is_crowded: false,
         });
         edits.iter().for_each(|edit| encode_edit(edit, &mut log));
         assert_eq!(

@@ -191,6 +191,8 @@ pub(crate) struct Rating {
     pub(crate) runs: u64,
     /// About how many bytes wait for compaction.
     pub(crate) backlog_bytes: u64,
+    /// It has many runs, and merging them costs little. That is usual where all shards write.
+    pub(crate) is_crowded: bool,
 }
 
 /// Keys of which versions were lost with damaged bytes.

@@ -13,9 +13,13 @@ use parking_lot::{Mutex, RwLock};
 /// Decides by the name of a call and of its file whether it fails.
 type Rule = Box<dyn FnMut(&str, &str) -> Option<io::ErrorKind> + Send>;
 
+/// Runs before a call, and says whether it is to run again.
+type Observer = Box<dyn FnMut() -> bool + Send>;
+
 #[derive(Default)]
 struct Shared {
     calls: Mutex<Vec<String>>,
+    observer: Mutex<Option<(&'static str, Observer)>>,
     rule: Mutex<Option<Rule>>,
     /// Syncs of the manifest wait while this is locked for writing.
     gate: RwLock<()>,
@@ -78,8 +82,27 @@ impl FaultyFiles {
         self.0.gate.write()
     }
 
+    /// Runs `observer` before each such call, or each `read`, but not for those that it causes.
+    pub(crate) fn before(
+        &self,
+        call: &'static str,
+        observer: impl FnMut() -> bool + Send + 'static,
+    ) {
+        *self.0.observer.lock() = Some((call, Box::new(observer)));
+    }
+
+    fn observe(&self, call: &str) {
+        let taken = self.0.observer.lock().take_if(|it| it.0 == call);
+        if let Some((call, mut observer)) = taken
+            && observer()
+        {
+            *self.0.observer.lock() = Some((call, observer));
+        }
+    }
+
     fn call(&self, call: &str, path: &Path) -> io::Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
+        self.observe(&format!("{call} {name}"));
         self.0.calls.lock().push(format!("{call} {name}"));
         if call == "sync" && name.starts_with("manifest") {
             drop(self.0.gate.read());
@@ -161,6 +184,7 @@ impl ReadFile for FaultyReads {
     }
 
     fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.0.observe("read");
         let (shared, read) = (&self.0.0, offset..offset + out.len() as u64);
         let is_read = |(path, at): &(PathBuf, u64)| *path == self.2 && read.contains(at);
         if shared.has_outage.load(SeqCst) || shared.bad_sector.lock().as_ref().is_some_and(is_read)
