@@ -15,7 +15,7 @@ use cql_types::{HostId, TableId, Token, WriteTime};
 use node_cluster::{ClusterState, RestoreMarker, Tablet};
 use node_env::{Deadline, NodeClock, Published, offload};
 use node_group0::Group0Handle;
-use node_storage::{ExportChunk, ImportBatch};
+use node_storage::{ExportChunk, ImportBatch, SpaceRange};
 use node_strong::{Origin, StrongHandle};
 
 use crate::chunk::Chunk;
@@ -74,9 +74,12 @@ fn check_write_times(rows: &ExportChunk, now: WriteTime) -> Result<Option<WriteT
     }
 }
 
-/// Waits until compactions have caught up, so that an import does not add to their backlog.
-pub(crate) async fn await_compactions(snapshots: &Snapshots) {
-    while snapshots.storage.is_compaction_behind() {
+/// Waits until the compactions of some ranges have caught up, so that an import does not add to their backlog.
+pub(crate) async fn await_compactions(snapshots: &Snapshots, ranges: &[SpaceRange]) {
+    while snapshots
+        .storage
+        .is_compaction_behind(ranges.iter().copied())
+    {
         tokio::time::sleep(BACKLOG_INTERVAL).await;
     }
 }
@@ -101,6 +104,25 @@ impl Target {
         let map = state.tablets.get(self.table);
         map.map(|map| Vec::from_iter(map.overlapping(chunk.first, chunk.last)))
             .unwrap_or_default()
+    }
+
+    /// Where this node would store the rows of some chunks.
+    pub(crate) fn ranges(self, state: &ClusterState, chunks: &[Chunk]) -> Vec<SpaceRange> {
+        let (spaces, mut ranges) = (state.space_assignments(self.table), Vec::new());
+        let spaces = spaces.map_or(&[][..], |spaces| spaces);
+        for chunk in chunks {
+            let below = spaces.partition_point(|one| one.last < chunk.first);
+            let rest = spaces.iter().skip(below);
+            ranges.extend(
+                rest.take_while(|one| one.first <= chunk.last)
+                    .map(|one| SpaceRange {
+                        space: one.space,
+                        first: one.first.max(chunk.first),
+                        last: one.last.min(chunk.last),
+                    }),
+            );
+        }
+        ranges
     }
 
     /// The nodes that must import a chunk; `None` if some of its rows would be stored nowhere.

@@ -375,7 +375,8 @@ impl BackupService {
         if let Some(why) = lack_of_space(snapshots, bytes).await? {
             return Ok(Some(why));
         }
-        await_compactions(snapshots).await;
+        let ranges = target.ranges(&self.states.load(), chunks);
+        await_compactions(snapshots, &ranges).await;
         let import = target.import(
             snapshots,
             (&self.states, &self.strong, &self.group0),
@@ -383,7 +384,11 @@ impl BackupService {
             columns,
             chunks,
         );
-        let is_compacting = || snapshots.storage.is_compaction_behind();
+        let is_compacting = || {
+            snapshots
+                .storage
+                .is_compaction_behind(ranges.iter().copied())
+        };
         let imported = timeout.wait_unless("an import to be written", is_compacting, import);
         // The pause follows the timed wait, so it cannot count as a stall.
         let budget = snapshots.env.background.parallel_throttle("restores");

@@ -768,10 +768,12 @@ impl Stream<'_> {
         }
     }
 
-    /// Waits for compactions, and checks that the disk has room for so many bytes.
+    /// Waits for the compactions of the tablet, and checks that the disk has room for so many bytes.
     async fn await_disk(&self, bytes: usize) -> Result<(), ReceiveError> {
         let receiver = self.receiver;
-        while receiver.storage.is_compaction_behind() {
+        let ranges = self.job.ranges.iter();
+        let written = ranges.flat_map(|range| [*range, range.companion()]);
+        while receiver.storage.is_compaction_behind(written.clone()) {
             sleep(BACKLOG_INTERVAL).await;
         }
         let free_space = Arc::clone(&receiver.free_space);

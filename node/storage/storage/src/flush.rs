@@ -61,11 +61,13 @@ use crate::disk::DiskSpace;
 use crate::disk::directories::FormatVersion;
 use crate::error::StorageError;
 use crate::layout::metadata_keys::MetadataKey;
+use crate::metrics::compaction_log::CompactionLog;
 use crate::metrics::stats::NodeCounters;
 use crate::read::row_cache::RowCache;
 use crate::scheduling::backpressure::CompactionBacklog;
 use crate::scheduling::compaction_threads::CompactionThreads;
 use crate::scheduling::cpu_priority::CpuPriority;
+use crate::space::SpaceRange;
 
 /// How many older rows, and bytes of them, may still be looked at.
 #[derive(Clone, Copy, Debug)]
@@ -115,6 +117,7 @@ pub(crate) struct FlushContext {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) row_cache: Arc<RowCache>,
     pub(crate) backlog: Arc<CompactionBacklog>,
+    pub(crate) compaction_log: Arc<CompactionLog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) catalogs: Catalogs,
     /// Of all spaces together.
@@ -139,9 +142,13 @@ pub(crate) struct FlushContext {
 }
 
 impl FlushContext {
-    /// Whether background work lets compactions go first.
-    pub(crate) fn is_compaction_behind(&self) -> bool {
-        self.backlog.is_growing()
+    /// Whether background work that writes these keys lets compactions go first. It waits for none that is paused.
+    pub(crate) fn is_compaction_behind(&self, keys: SpaceRange) -> bool {
+        if self.compaction_log.is_paused() {
+            self.backlog.delays_writes_to(keys)
+        } else {
+            self.backlog.holds_up_jobs_in(keys)
+        }
     }
 
     /// Up to where the log of the local store is durable, as an entry of the store. It goes into the engine with everything

@@ -37,6 +37,7 @@ use crate::index::layout::IndexId;
 use crate::index::mark::Mark;
 use crate::layout::key::parse_space_token;
 use crate::metrics::last_error::LastError;
+use crate::scheduling::backpressure::postings_of;
 use crate::space::SpaceRange;
 
 /// Operators know these lines by this name.
@@ -146,6 +147,12 @@ fn first_token(mark: &Mark) -> Option<Token> {
     Some(from.map_or(Token::MIN, |(_, token)| token))
 }
 
+/// Whether compactions are behind in the postings of an index or in the marks, which each slice writes too.
+fn awaits_compaction(id: IndexId, context: &FlushContext) -> bool {
+    context.is_compaction_behind(postings_of(id.space, id.number..=id.number))
+        || context.is_compaction_behind(postings_of(Space::STORE, 0..=u32::MAX))
+}
+
 impl IndexBuilder {
     pub(crate) fn new(spawn: &Arc<dyn Spawn>, shards: u32, is_concurrent: bool) -> Self {
         let (workers, readers) = if is_concurrent {
@@ -175,9 +182,6 @@ impl IndexBuilder {
         }
         if now < schedule.paused_until && !has_losses {
             return Err(Some(schedule.paused_until.saturating_sub(now)));
-        }
-        if context.is_compaction_behind() {
-            return Err(Some(RETRY));
         }
         schedule.has_passed_over = !schedule.claimed.is_empty();
         context.catalogs.indexes.take_change();
@@ -231,7 +235,7 @@ impl IndexBuilder {
         for (id, mark) in unfinished {
             let is_stored = indexes.marks().get(&id) == Some(&mark) && !indexes.must_rebuild(id);
             let is_lost = has_lost_rows(&lost, id.space);
-            if is_stored && is_lost {
+            if is_stored && is_lost || awaits_compaction(id, context) {
                 schedule.due_by(context.clock.monotonic() + RETRY);
                 continue;
             }

@@ -196,6 +196,7 @@ impl Node {
             metadata: Arc::new(StoredMetadata::new(found.numbers)),
             engine: Arc::clone(&engine),
             backlog: Arc::clone(&backlog),
+            compaction_log: Arc::clone(&hooks.log),
             catalogs: catalogs.clone(),
             dictionaries_max: options.dictionaries_max(),
             format: Arc::clone(&format),

@@ -438,10 +438,11 @@ impl Storage {
         RepairStorage(Arc::clone(&self.node))
     }
 
-    /// Whether compactions are so far behind that writes are about to be delayed.
+    /// Whether the compactions of one of these ranges, or of its postings, are so far behind that its writes are delayed.
     #[must_use]
-    pub fn is_compaction_behind(&self) -> bool {
-        self.node.backlog.delays_writes()
+    pub fn is_compaction_behind(&self, ranges: impl IntoIterator<Item = SpaceRange>) -> bool {
+        let backlog = &self.node.backlog;
+        backlog.delays_writes() && ranges.into_iter().any(|it| backlog.delays_writes_to(it))
     }
 
     /// The directory of the engine.

@@ -50,6 +50,9 @@ const ROUND_EVERY: Duration = Duration::from_secs(60);
 /// How long it waits for compactions before it looks again.
 const COMPACTION_WAIT: Duration = Duration::from_secs(1);
 
+/// The pause before the next round, if this one has passed over partitions whose compactions are behind.
+const POSTPONED_WAIT: Duration = Duration::from_secs(10);
+
 /// Fewer partitions are not worth an ingest of their own.
 const PARTITIONS_PER_WORKER_MIN: usize = 16;
 
@@ -71,6 +74,8 @@ struct Schedule {
     claimed: usize,
     /// Some partitions of this round need another visit.
     again: bool,
+    /// This round has passed over partitions whose compactions are behind.
+    has_postponed: bool,
     /// Who waits for the end of this round.
     waiting: Vec<Completion>,
 }
@@ -118,6 +123,7 @@ impl TombstoneGc {
                 plans: VecDeque::new(),
                 claimed: 0,
                 again: false,
+                has_postponed: false,
                 waiting: Vec::new(),
             }),
             requested: Mutex::default(),
@@ -152,10 +158,17 @@ impl TombstoneGc {
             {
                 return Err(early);
             }
-            if context.is_compaction_behind() {
+            // Every batch writes the index.
+            if context.is_compaction_behind(SpaceRange::whole(Space::CLEANUP)) {
                 return Err(COMPACTION_WAIT);
             }
             if let Some(mut plan) = schedule.plans.pop_front() {
+                plan.due.retain(|due| {
+                    let (space, first, last) = (due.space, due.token, due.token);
+                    let waits = context.is_compaction_behind(SpaceRange { space, first, last });
+                    schedule.has_postponed |= waits;
+                    !waits
+                });
                 schedule.claimed += 1;
                 plan.leaves_work = !schedule.plans.is_empty();
                 return Ok(plan);
@@ -166,6 +179,10 @@ impl TombstoneGc {
                 Round::After(_) | Round::Ends if schedule.claimed > 0 => return Err(ROUND_EVERY),
                 Round::Ends if !schedule.again => {
                     schedule.sleep(context);
+                    if schedule.has_postponed {
+                        schedule.round = Round::After(context.clock.monotonic() + POSTPONED_WAIT);
+                        continue;
+                    }
                     for done in schedule.waiting.drain(..) {
                         done.complete(Ok(()));
                     }
@@ -173,7 +190,7 @@ impl TombstoneGc {
                 }
                 Round::After(_) | Round::Ends => {
                     schedule.waiting.append(&mut self.requested.lock());
-                    schedule.again = false;
+                    (schedule.again, schedule.has_postponed) = (false, false);
                     context.tombstone_gc.is_due.store(false, Relaxed);
                     None
                 }

@@ -4,10 +4,10 @@
 //! smoothly to what flushes and compactions can take, instead of running into a wall. When memory is full they wait for a
 //! flush, at most [`ADMISSION_TIMEOUT`]. Without the second rule flushes would at some number of runs wait for a whole compaction,
 //! for seconds, and all writers with them. If the engine tells which key ranges are behind, only the shards that write to them
-//! are delayed.
+//! are delayed, and only the background jobs that write to them wait.
 
 use std::cell::Cell;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -16,11 +16,15 @@ use backend::{Backlog, Engine, Published};
 use cql_types::{Space, Token};
 use parking_lot::Mutex;
 
-use crate::layout::key::SpaceToken;
+use crate::layout::key::{FRONT, SpaceToken};
+use crate::space::SpaceRange;
 use crate::spaces::tablets::position_of;
 
 /// Nothing is delayed below this part of a limit, in permille.
 pub(crate) const UNTHROTTLED: u64 = 500;
+/// Index builds and tombstone GC wait from this part of the limit of runs on, in permille. With so many runs a compaction is
+/// due, even where it is disabled; and one flush of each of 32 shards stays below it.
+const JOBS_WAIT: u64 = 375;
 /// The square of how far a limit can be over [`UNTHROTTLED`].
 const OVER_MAX_SQUARED: u32 = 500 * 500;
 /// The longest delay of a write before the limit is reached.
@@ -44,7 +48,7 @@ pub(crate) enum Admission {
 pub(crate) struct CompactionBacklog {
     /// This is the backlog of the key range that is furthest behind.
     permille: AtomicU64,
-    /// The congestion is up to date only while writes are delayed.
+    /// The congestion is up to date only from [`JOBS_WAIT`] on.
     congestion: Published<Arc<Congestion>, Arc<Congestion>>,
     /// Without this lock, an older look could be stored last, and delay writes until the next flush.
     updating: Mutex<()>,
@@ -52,12 +56,12 @@ pub(crate) struct CompactionBacklog {
     has_blocked_flush: AtomicBool,
 }
 
-/// The key ranges that delay writes, each with its backlog.
+/// The key ranges that are behind, each with its backlog.
 #[derive(Debug, Default)]
 struct Congestion {
     /// The backlog of the keys that any flush may write.
     everywhere: u64,
-    /// They are disjoint, and ascend.
+    /// Their starts and their ends ascend. Neighbours share the token in which they meet.
     ranges: Vec<(Range<SpaceToken>, u64)>,
 }
 
@@ -66,23 +70,64 @@ impl Congestion {
         let mut congestion = Self::default();
         for Backlog { start, end, runs } in backlogs {
             let (start, behind) = (position_of(&start), permille(runs, runs_limit));
-            if start.space().is_for_data() {
-                let end = end.map_or(SpaceToken::after(Space::CLEANUP), |end| position_of(&end));
-                congestion.ranges.push((start..end, behind));
-            } else {
+            if !start.space().is_for_data() && start.space() != Space::POSTINGS {
                 congestion.everywhere = congestion.everywhere.max(behind);
+            }
+            let range = start..end.map_or(SpaceToken::after(Space::CLEANUP), |end| end_of(&end));
+            match congestion.ranges.last_mut() {
+                // All postings of an index have one token, and may fill hundreds of ranges.
+                Some((last, worst)) if *last == range => *worst = behind.max(*worst),
+                Some(_) | None => congestion.ranges.push((range, behind)),
             }
         }
         congestion
     }
 
+    fn overlapping(&self, keys: SpaceRange) -> impl Iterator<Item = &(Range<SpaceToken>, u64)> {
+        let [first, last] = [keys.first, keys.last].map(|at| SpaceToken::new(keys.space, at));
+        let below = self.ranges.partition_point(|(range, _)| range.end <= first);
+        let rest = self.ranges.iter().skip(below);
+        rest.take_while(move |(range, _)| range.start <= last)
+    }
+
+    /// The backlog of some keys, and of the postings that go with them if they are rows.
+    fn within(&self, keys: SpaceRange) -> u64 {
+        let postings = self.overlapping(postings_of(keys.space, 0..=u32::MAX));
+        // The last range of rows reaches over the place of all postings while there are hardly any.
+        let postings = postings.filter(|(range, _)| range.start.space() == Space::POSTINGS);
+        let all = self
+            .overlapping(keys)
+            .chain(postings.filter(|_| keys.space.is_for_data()));
+        all.map(|(_, behind)| *behind).max().unwrap_or(0)
+    }
+
+    /// The backlog of the flush of a memtable that has a row there.
     fn at(&self, position: Option<SpaceToken>) -> u64 {
-        let behind = position.and_then(|at| {
-            let index = self.ranges.partition_point(|(range, _)| range.end <= at);
-            let (range, behind) = self.ranges.get(index)?;
-            range.contains(&at).then_some(*behind)
+        let behind = position.map(|at| {
+            let (space, first, last) = (at.space(), at.token(), at.token());
+            self.within(SpaceRange { space, first, last })
         });
         self.everywhere.max(behind.unwrap_or(0))
+    }
+}
+
+/// The first position of which no key lies below `end`.
+fn end_of(end: &[u8]) -> SpaceToken {
+    let at = position_of(end);
+    match at.token().next() {
+        _ if end.len() <= FRONT => at,
+        Some(next) => SpaceToken::new(at.space(), next),
+        None => SpaceToken::after(at.space()),
+    }
+}
+
+/// The keys of some indexes of a space. Their numbers stand where a row has its token.
+pub(crate) fn postings_of(space: Space, indexes: RangeInclusive<u32>) -> SpaceRange {
+    let token = |index: &u32| Token::from_unsigned(u64::from(space.0) << 32 | u64::from(*index));
+    SpaceRange {
+        space: Space::POSTINGS,
+        first: token(indexes.start()),
+        last: token(indexes.end()),
     }
 }
 
@@ -108,15 +153,17 @@ impl CompactionBacklog {
 
     fn set(&self, runs: u64, limit: u64, above: impl FnOnce(u64) -> Option<Vec<Backlog>>) {
         let behind = permille(runs, limit);
-        if behind > UNTHROTTLED {
-            let congestion = match above(limit.saturating_mul(UNTHROTTLED) / 1000) {
-                Some(backlogs) => Congestion::of(backlogs, limit),
-                None => Congestion {
-                    everywhere: behind,
-                    ranges: Vec::new(),
-                },
-            };
-            self.congestion.replace(Arc::new(congestion));
+        if behind >= JOBS_WAIT {
+            let (start, end) = (Vec::new(), None);
+            let backlogs = above(
+                limit
+                    .saturating_mul(JOBS_WAIT)
+                    .div_ceil(1000)
+                    .saturating_sub(1),
+            );
+            let backlogs = backlogs.unwrap_or_else(|| vec![Backlog { start, end, runs }]);
+            self.congestion
+                .replace(Arc::new(Congestion::of(backlogs, limit)));
         }
         self.permille.store(behind, Ordering::Release);
     }
@@ -135,7 +182,25 @@ impl CompactionBacklog {
         is_blocked
     }
 
-    /// Whether compactions must go before other background work, or they would soon delay writes.
+    /// The backlog of the keys that a job writes, if that is enough for any job to wait.
+    fn within(&self, keys: SpaceRange) -> u64 {
+        if self.permille() < JOBS_WAIT {
+            return 0;
+        }
+        self.congestion.with(Arc::clone, |all| all.within(keys))
+    }
+
+    /// Whether these keys are so far behind that writes to them are delayed. Compactions then run even if they are paused.
+    pub(crate) fn delays_writes_to(&self, keys: SpaceRange) -> bool {
+        self.within(keys) > UNTHROTTLED
+    }
+
+    /// Whether compactions of these keys must go before background work on them, or they would soon delay writes.
+    pub(crate) fn holds_up_jobs_in(&self, keys: SpaceRange) -> bool {
+        self.within(keys) >= JOBS_WAIT
+    }
+
+    /// Whether runs pile up anywhere, so that compactions should not rest.
     pub(crate) fn is_growing(&self) -> bool {
         /// The limit is in permille of the runs that make flushes wait.
         const BACKLOG_MAX: u64 = 250;
@@ -221,6 +286,7 @@ fn permille(part: u64, whole: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::index::layout::IndexId;
     use crate::layout::key::first_key;
 
     #[test]
@@ -260,7 +326,7 @@ mod tests {
         ];
         for (congested, delays) in cases {
             let node = CompactionBacklog::default();
-            node.set(30, 40, |runs| congested.filter(|_| runs == 20));
+            node.set(30, 40, |runs| congested.filter(|_| runs == 14));
             let shards = [9, 10, 19, 20].map(|token| {
                 let shard = ShardBacklog::default();
                 shard.note_write(&node, TABLE, Token(token));
@@ -271,6 +337,25 @@ mod tests {
             node.set(20, 40, |_| None);
             assert_eq!(shards.each_ref().map(|one| one.permille(&node)), [0; 4]);
         }
+    }
+
+    #[test]
+    fn postings_that_are_behind_concern_only_their_own_table() {
+        let id = IndexId {
+            space: Space(2_000),
+            number: 7,
+        };
+        let (start, end, runs) = (id.key(&[b"a"]), Some(id.key(&[b"b"])), 30);
+        let node = CompactionBacklog::default();
+        node.set(30, 40, |_| Some(vec![Backlog { start, end, runs }]));
+        let delay = |space| {
+            let shard = ShardBacklog::default();
+            shard.note_write(&node, Space(space), Token(0));
+            shard.permille(&node)
+        };
+        assert_eq!([1_999, 2_000, 2_001].map(delay), [0, 750, 0]);
+        let waits = |number| node.holds_up_jobs_in(postings_of(id.space, number..=number));
+        assert_eq!([6, 7, 8].map(waits), [false, true, false]);
     }
 
     #[test]

@@ -177,10 +177,8 @@ impl CompactionLoop {
         if has_worked {
             node.counters.compactions.add(1);
         }
-        // A discard may have taken runs away without a step.
-        if has_worked || pool.is_concurrent {
-            node.backlog.update(&*node.engine);
-        }
+        // A discard or the engine's own threads may have taken runs away without a step.
+        node.backlog.update(&*node.engine);
         let mut schedule = pool.schedule.lock();
         let (poll, is_last) = (schedule.end(step, progress), schedule.running == 0);
         drop(schedule);

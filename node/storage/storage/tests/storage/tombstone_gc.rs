@@ -106,6 +106,23 @@ fn one_tombstone_gc_purges_tombstones_and_forgets_dropped_tables() {
     });
 }
 
+/// After a restart, nobody describes a dropped table that an automatic snapshot keeps.
+#[test]
+fn the_tombstones_of_an_unknown_table_are_looked_at_once_a_day() {
+    run(async {
+        let (_world, instance) = boot(1, 100).await;
+        let (time, writes) = (5, vec![(1, Write::DeletePartition)]);
+        let now = instance.env.clock.expiry_seconds().0;
+        let mut rows = write_batch(&instance.table, &Batch { time, writes }, now).mutations;
+        rows[0].0 = Space(1_030);
+        instance.storage.import(rows).await.unwrap();
+        let ingests = || instance.storage.engine().stats().ingests;
+        let before = ingests();
+        tokio::time::sleep(Duration::from_secs(6 * 3_600)).await;
+        assert_eq!(ingests() - before, 1);
+    });
+}
+
 #[test]
 fn a_large_partition_holds_up_no_other_and_is_cleaned_as_well() {
     run(async {

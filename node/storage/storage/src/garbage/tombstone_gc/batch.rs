@@ -32,6 +32,9 @@ const SPACES_MAX: usize = 1024;
 /// long each time: the purge watermark rises with the next flush, but it may also wait for somebody who knows the table.
 const RETRY_S: u32 = 60;
 
+/// The same for a space of no known table, once the node has started. It is mostly a dropped table that a snapshot keeps for days.
+const RETRY_UNKNOWN_S: u32 = 24 * 60 * 60;
+
 /// After so many seconds partitions with damaged blocks are tried again.
 const RETRY_DAMAGED_S: u32 = 24 * 60 * 60;
 
@@ -227,9 +230,11 @@ impl GcBatch {
                 let (deletion, tombstones) = visit.purge(due, &policy, &mut self.sink)?;
                 let grace = self.rules.gc_grace_s(due.space);
                 let next = gc_due(deletion, &tombstones, grace, self.now);
+                let is_unknown = grace.is_none() && watermark > WriteTime::MIN;
+                let retry_s = if is_unknown { RETRY_UNKNOWN_S } else { RETRY_S };
                 Next::At(next.map(|time| match self.now.0.saturating_sub(time.0) {
                     late if late >= 0 => {
-                        Seconds(self.now.0.saturating_add(late)).max(self.now.after(RETRY_S))
+                        Seconds(self.now.0.saturating_add(late)).max(self.now.after(retry_s))
                     }
                     _ => time,
                 }))

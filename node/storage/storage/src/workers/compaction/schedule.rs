@@ -150,7 +150,7 @@ impl Schedule {
         }
         // The pause of a pass stops the automatic compactions too, so it ends when they are needed.
         if let Some(pause) = self.pass.as_ref().and_then(|pass| pass.pause_left(now))
-            && !(delays_writes || backlog.is_growing() || self.node.disk.is_tight())
+            && !(delays_writes || self.is_falling_behind() || self.node.disk.is_tight())
         {
             return Err(LoopPoll::IdleFor(pause));
         }
@@ -171,6 +171,11 @@ impl Schedule {
             goal = CompactionGoal::Due;
         }
         Ok(self.step(goal, Vec::new()))
+    }
+
+    /// Whether runs pile up, other than those of a table whose compaction is disabled.
+    fn is_falling_behind(&self) -> bool {
+        self.node.backlog.is_growing() && self.node.engine.compaction_backlog_bytes() > 0
     }
 
     fn is_pass_awaited(&self) -> bool {
@@ -339,7 +344,8 @@ impl Schedule {
             || engine.compaction_backlog_bytes() > 0
     }
 
-    /// Nothing wakes a thread when rows expire, or when other programs, readers or snapshots give space back.
+    /// Nothing wakes a thread when rows expire, when other programs, readers or snapshots give space back, or when an
+    /// engine's own threads have caught up.
     fn idle(&mut self) -> LoopPoll {
         let node = &self.node;
         if self.needs_ticks == Some(false) {
@@ -350,7 +356,7 @@ impl Schedule {
         }
         if self.pass.is_some() || node.disk.state() != DiskState::Ok {
             LoopPoll::IdleFor(SHORT_TICK)
-        } else if node.disk.has_reserve() && self.has_backlog() {
+        } else if node.disk.has_reserve() && self.has_backlog() || self.is_falling_behind() {
             LoopPoll::IdleFor(RETRY)
         } else if self.needs_ticks == Some(true) {
             LoopPoll::IdleFor(IDLE_TICK)
