@@ -126,7 +126,7 @@ async fn beside_a_table(
     (world, instance)
 }
 
-/// Builds an index of the world's table and purges one of its tombstones, within minutes.
+/// Builds an index of the world's table, and has tombstone GC visit one of its partitions, within minutes.
 async fn assert_jobs_end(world: &mut World, instance: &mut Instance) {
     import(instance, SPACE, 2, Write::DeletePartition).await;
     let mut indexed = Table::clone(&instance.table);
@@ -138,7 +138,7 @@ async fn assert_jobs_end(world: &mut World, instance: &mut Instance) {
     let built = timeout(MINUTE, await_builds(instance)).await;
     assert!(built.is_ok(), "the index is not built");
     sleep(2 * MINUTE).await;
-    assert_eq!(instance.storage.counters().tombstones_purged.get(), 1);
+    assert_eq!(instance.storage.counters().tombstone_gc_rows.get(), 1);
 }
 
 #[rstest]
@@ -203,7 +203,7 @@ fn jobs_wait_only_for_the_keys_that_they_write() {
 
         sleep(COMPACTION_WAIT * 20).await;
         assert_eq!(is_behind(&instance), [false; 2]);
-        assert_eq!(instance.storage.counters().tombstones_purged.get(), 2);
+        assert_eq!(instance.storage.counters().tombstone_gc_rows.get(), 2);
     });
 }
 
