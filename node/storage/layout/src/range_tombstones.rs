@@ -1,17 +1,20 @@
 //! Range tombstones of the engine, found by position: what lies elsewhere in the partition is not read.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 use backend::Direction;
 use cql_mutation::{
-    Deletion, FirstRanges, Order, PARTITION_END, PARTITION_START, PartitionHead, RangeTombstones,
-    Slice,
+    ClusteringKey, Deletion, FirstRanges, Order, PARTITION_END, PARTITION_START, PartitionHead,
+    RangeTombstone, RangeTombstoneRef, RangeTombstones, Slice,
 };
 
 use crate::error::StorageError;
 use crate::key::{Kind, PartitionPrefix};
-use crate::long_keys::Reader;
+use crate::long_keys::{KeyScan, Reader};
 use crate::value::decode_header;
+
+/// [`read_slice`] reads about so many bytes of chunks at most.
+const SLICE_BYTES_MAX: usize = 2 << 20;
 
 /// Adds a stored header to what memtables know.
 #[inline]
@@ -28,18 +31,114 @@ pub fn add_chunk(chunk: &[u8], ranges: &mut RangeTombstones) -> Result<(), Stora
     added.map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))
 }
 
-/// All stored range tombstones of a partition.
-pub fn read_all(
-    reader: &Reader,
-    prefix: &PartitionPrefix,
-) -> Result<RangeTombstones, StorageError> {
-    let (start, end) = prefix.chunks();
-    let mut chunks = reader.scan(start, end, Direction::Forward)?;
+/// Decodes the chunk that is stored at `start`, where its first range must begin.
+pub fn decode_chunk(start: &[u8], chunk: &[u8]) -> Result<RangeTombstones, StorageError> {
     let mut ranges = RangeTombstones::new();
-    while let Some((_, chunk)) = chunks.next()? {
-        add_chunk(&chunk, &mut ranges)?;
+    add_chunk(chunk, &mut ranges)?;
+    if ranges
+        .iter()
+        .next()
+        .is_none_or(|first| first.start != start)
+    {
+        return Err(StorageError::corrupt("a chunk of range tombstones"));
     }
     Ok(ranges)
+}
+
+/// Copies a range.
+pub fn owned(range: RangeTombstoneRef<'_>) -> RangeTombstone {
+    RangeTombstone {
+        start: range.start.into(),
+        end: range.end.into(),
+        deletion: range.deletion,
+    }
+}
+
+/// The chunks of a partition from the last one before a key on.
+fn chunks_from(
+    reader: &Reader,
+    prefix: &PartitionPrefix,
+    key: Vec<u8>,
+) -> Result<KeyScan, StorageError> {
+    let (mut start, end) = prefix.chunks();
+    if key > prefix.chunk(PARTITION_START) {
+        let mut before = reader.scan(start, key.clone(), Direction::Reverse)?;
+        start = before.next()?.map_or(key, |(key, _)| key.to_vec());
+    }
+    reader.scan(start, end, Direction::Forward)
+}
+
+/// Shows `visit` the ranges of a partition from a key on, and some before it, until it breaks. They ascend, and do not
+/// depend on where chunks end.
+pub fn visit_from(
+    reader: &Reader,
+    prefix: &PartitionPrefix,
+    key: &[u8],
+    mut visit: impl FnMut(RangeTombstoneRef<'_>) -> ControlFlow<()>,
+) -> Result<(), StorageError> {
+    if *key >= *prefix.chunks().1 {
+        return Ok(());
+    }
+    let mut chunks = chunks_from(reader, prefix, key.to_vec())?;
+    let mut ranges = RangeTombstones::new();
+    while let Some((key, chunk)) = chunks.next()? {
+        let start = start_of(prefix, &key)?;
+        let is_whole = |range: &RangeTombstoneRef<'_>| range.end < &start[..];
+        let flow = ranges.iter().take_while(is_whole).try_for_each(&mut visit);
+        if flow.is_break() {
+            return Ok(());
+        }
+        ranges.retain(|range| !is_whole(&range));
+        add_chunk(&chunk, &mut ranges)?;
+    }
+    _ = ranges.iter().try_for_each(visit);
+    Ok(())
+}
+
+/// The stored ranges at the front of a slice.
+pub struct SliceRanges {
+    /// All that begin before `end`, and some around them.
+    pub ranges: RangeTombstones,
+    /// The end of the slice, or the start of the first chunk that was not read.
+    pub end: ClusteringKey,
+    /// Whether a chunk reaches into the next one, which only damage causes.
+    pub has_overlaps: bool,
+}
+
+impl SliceRanges {
+    /// For a partition without chunks.
+    pub fn none(slice: &Slice) -> Self {
+        Self {
+            ranges: RangeTombstones::new(),
+            end: slice.end.clone(),
+            has_overlaps: false,
+        }
+    }
+}
+
+/// Reads the chunks of a slice until it has about `ranges_max` ranges. The end lies behind the start of the slice.
+pub fn read_slice(
+    reader: &Reader,
+    prefix: &PartitionPrefix,
+    slice: &Slice,
+    ranges_max: usize,
+) -> Result<SliceRanges, StorageError> {
+    let mut chunks = chunks_from(reader, prefix, prefix.chunk(&slice.start))?;
+    let (mut found, mut count, mut bytes) = (SliceRanges::none(slice), 0, 0);
+    while let Some((key, chunk)) = chunks.next()? {
+        let start = ClusteringKey::from(start_of(prefix, &key)?);
+        let is_full = count >= ranges_max || bytes >= SLICE_BYTES_MAX;
+        if start >= slice.end || is_full && start > slice.start {
+            found.end = found.end.min(start);
+            break;
+        }
+        let ranges = decode_chunk(&start, &chunk)?;
+        let last = found.ranges.iter().next_back();
+        found.has_overlaps |= last.is_some_and(|last| last.end > start.as_bytes());
+        (count, bytes) = (count + ranges.len(), bytes + chunk.len());
+        found.ranges.merge(ranges);
+    }
+    Ok(found)
 }
 
 /// The stored ranges that overlap a slice, and some that lie near it; `None` if that takes more than
@@ -93,7 +192,8 @@ fn chunk_at(
     Ok(Some((start_of(prefix, &key)?, ranges)))
 }
 
-fn start_of(prefix: &PartitionPrefix, key: &[u8]) -> Result<Vec<u8>, StorageError> {
+/// The position in the key of a chunk.
+pub fn start_of(prefix: &PartitionPrefix, key: &[u8]) -> Result<Vec<u8>, StorageError> {
     match prefix.split(key) {
         Some((Kind::Chunk, start)) => Ok(start.to_vec()),
         Some((Kind::Header | Kind::Row | Kind::Part, _)) | None => Err(StorageError::corrupt(
@@ -204,7 +304,6 @@ mod tests {
 
     use backend::{Factory as _, KeepAll, OpenOptions};
     use backend_memory::{MemoryDisk, MemoryFactory};
-    use cql_mutation::{ClusteringKey, RangeTombstone};
     use cql_types::{PartitionKey, Seconds, Space, Token, WriteTime};
 
     use super::*;

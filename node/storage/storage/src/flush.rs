@@ -22,6 +22,7 @@
 //! Cost of a flush: one sorted read for each row that is flushed (a filter lookup if it is new), one write.
 //! A step handles a few hundred rows, so that other work gets its share.
 
+pub(crate) mod chunk_merge;
 pub(crate) mod completion;
 pub(crate) mod copy;
 pub(crate) mod dictionaries;
@@ -35,6 +36,7 @@ pub(crate) mod lost_metadata;
 pub(crate) mod memtable;
 pub(crate) mod metadata;
 pub(crate) mod partition;
+mod range_cursor;
 pub(crate) mod range_locks;
 pub(crate) mod received_files;
 pub(crate) mod shadow;

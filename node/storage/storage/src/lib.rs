@@ -53,7 +53,7 @@
 //! * The bytes charged to a shard's memory budget equal those of its active and sealed memtables.
 //! * Only the flush workers write the engine, and no two of their jobs write the same token at a time.
 //! * Rows and the flushed position of their log are ingested together.
-//! * A tombstone is purged only if it is older than the gc grace of its table and below the purge watermark of its space
+//! * A tombstone is purged only if it is older than the gc grace of its table and below the purge watermark of its partition
 //!   ([`watermark`]); range and partition tombstones also need a scan that finds nothing older. In an operand it must also be
 //!   older than all that other SSTables have for its key.
 //!

@@ -44,6 +44,7 @@ use crate::layout::key::SpaceToken;
 use crate::memtable::cache_lines::{prefetch, touch};
 use crate::scheduling::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::space::SpaceRange;
+use crate::spaces::partition_times::PartitionTimes;
 use crate::spaces::watermark::{PurgeWatermarks, WatermarkPin};
 
 /// A flush touches the rows of this many partitions before it reads any of them.
@@ -72,6 +73,8 @@ pub(crate) struct Memtable {
     assigned: WriteTime,
     watermarks: Arc<PurgeWatermarks>,
     pins: BTreeMap<Space, WatermarkPin>,
+    /// All pins share them; they are made for the first one.
+    partition_times: Option<Arc<PartitionTimes>>,
     postings: MemtablePostings,
     heavy: HeavyPartitions,
     spaces: SpaceUsage,
@@ -120,6 +123,7 @@ impl Memtable {
             assigned: WriteTime::MIN,
             watermarks,
             pins: BTreeMap::new(),
+            partition_times: None,
             postings: MemtablePostings::default(),
             heavy: HeavyPartitions::default(),
             spaces: SpaceUsage::default(),
@@ -165,13 +169,12 @@ impl Memtable {
         // The watermark comes down before anything can be read or flushed.
         let of_long = long.iter().filter_map(LongCell::timestamp);
         if let Some(oldest) = update.min_timestamp().into_iter().chain(of_long).min() {
-            match self.pins.get(&space) {
-                Some(pin) => pin.lower(oldest),
-                None => {
-                    self.pins.insert(space, self.watermarks.pin(space, oldest));
-                    self.postings.begin_space(space);
-                }
-            }
+            let pin = self.pins.entry(space).or_insert_with(|| {
+                self.postings.begin_space(space);
+                let times = self.partition_times.get_or_insert_default();
+                self.watermarks.pin_partitions(space, times)
+            });
+            pin.lower(token, oldest);
         } else if !self.pins.contains_key(&space) {
             // An empty update leaves a partition too.
             self.postings.begin_space(space);
@@ -206,7 +209,7 @@ impl Memtable {
             } = mutation.to_mutation();
             return self.merge(space, token, key, update, Vec::new(), position);
         };
-        pin.lower(mutation.min_timestamp());
+        pin.lower(mutation.header().token, mutation.min_timestamp());
         self.spaces.enter(space, self.usage());
         let space_token = SpaceToken::new(space, mutation.header().token);
         let (key, part_bytes) = (mutation.partition_key(), self.part_bytes);
@@ -229,7 +232,7 @@ impl Memtable {
             } = mutation.to_mutation();
             return self.merge(space, token, key, update, Vec::new(), position);
         };
-        pin.lower(mutation.min_timestamp());
+        pin.lower(mutation.header().token, mutation.min_timestamp());
         self.spaces.enter(space, self.usage());
         let space_token = SpaceToken::new(space, mutation.header().token);
         let (key, part_bytes) = (mutation.partition_key(), self.part_bytes);
@@ -506,7 +509,8 @@ impl Memtable {
         }
     }
 
-    /// The purge watermark of a space once this memtable is flushed.
+    /// The purge watermark of a whole space once this memtable is flushed. With those of its partitions, a flush would purge
+    /// beside a trickle of old writes, and mostly have to begin again because one of them has arrived meanwhile.
     pub(crate) fn watermark_after_flush(&self, space: Space) -> WriteTime {
         let own = match self.origin {
             Origin::Log(_) | Origin::Import => self.pins.get(&space).map(WatermarkPin::id),
@@ -516,10 +520,11 @@ impl Memtable {
         self.watermarks.watermark_without(space, own)
     }
 
-    /// Whether it may hold something of the space that is not younger than `time`.
-    pub(crate) fn may_hold_older(&self, space: Space, time: WriteTime) -> bool {
+    /// A write time that nothing of a partition in it is below.
+    pub(crate) fn oldest(&self, space: Space, token: Token) -> WriteTime {
         // Without a pin nobody knows.
-        self.pins.get(&space).is_none_or(|pin| pin.time() <= time)
+        let pin = self.pins.get(&space);
+        pin.map_or(WriteTime::MIN, |pin| pin.time_at(token))
     }
 
     /// Takes the pins out, to be held longer than the rows.
@@ -660,7 +665,7 @@ mod tests {
             owned.apply(SPACE, token, key.clone(), update, position);
             let summary = |memtable: &Memtable| {
                 let partition = memtable.partition(SPACE, token, &key).unwrap();
-                let pin = memtable.pins[&SPACE].time();
+                let pin = memtable.oldest(SPACE, token);
                 format!("{partition:?} {pin:?} {:?}", memtable.usage_by_space())
             };
             assert_eq!(summary(&borrowed), summary(&owned));
@@ -694,7 +699,7 @@ mod tests {
             owned.apply(SPACE, token, key.clone(), update, position);
             let summary = |memtable: &Memtable| {
                 let partition = memtable.partition(SPACE, token, &key).unwrap();
-                let pin = memtable.pins[&SPACE].time();
+                let pin = memtable.oldest(SPACE, token);
                 format!("{partition:?} {pin:?} {:?}", memtable.usage_by_space())
             };
             assert_eq!(summary(&borrowed), summary(&owned));

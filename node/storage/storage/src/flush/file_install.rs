@@ -8,7 +8,6 @@
 use std::sync::Arc;
 
 use backend::Snapshot;
-use cql_mutation::RangeTombstones;
 use cql_types::{Space, TableId, Uuid};
 use node_env::injected_bug;
 use tokio::sync::oneshot;
@@ -110,9 +109,8 @@ impl FileJob {
             context.clock.purge_seconds(),
         );
         for (prefix, earliest) in tombstones {
-            if let Some(due) = gc_due(Some(earliest), &RangeTombstones::new(), grace_s, now)
-                && !injected_bug!(context.bugs, FilesWithoutTombstoneIndex)
-            {
+            if !injected_bug!(context.bugs, FilesWithoutTombstoneIndex) {
+                let due = gc_due(earliest.deleted_at, grace_s, now);
                 sink.put_index(encode_gc_index_key(due, &prefix));
             }
         }

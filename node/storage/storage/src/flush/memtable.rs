@@ -7,7 +7,7 @@ use cql_types::{Seconds, Space, WriteTime};
 use node_env::injected_bug;
 
 use super::large_row::is_large;
-use super::partition::{OpenPartition, PartitionStep};
+use super::partition::{OpenPartition, PartitionStep, gc_due};
 use super::sink::{RowChange, Sink};
 use super::{FlushContext, FlushJob, Step, WorkBudget};
 use crate::commitlog::LogId;
@@ -259,10 +259,14 @@ impl MemtableFlush {
                     // Reads pass these rows until they are gone.
                     Some(self.now)
                 } else {
-                    open.gc_due(self.rules.gc_grace_s(space_token.space()), self.now)
+                    let grace_s = self.rules.gc_grace_s(space_token.space());
+                    let earliest = open.earliest_deletion();
+                    earliest.map(|second| gc_due(second, grace_s, self.now))
                 };
                 if let Some(due) = due {
                     self.sink.put_index(encode_gc_index_key(due, &open.prefix));
+                    let cursors = &context.tombstone_gc.cursors;
+                    cursors.lock().indexed(&open.prefix, due, cut_short);
                 }
             }
         }

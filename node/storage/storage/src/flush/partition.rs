@@ -1,136 +1,31 @@
 //! The flush of a partition that has more than small rows: a static row, a deletion, range tombstones or large rows.
 //!
-//! First the header and the chunks, merged with the older ones; then the rows, and then the parts of large ones, side by side
+//! First the header, and the chunks that new ranges touch; then the rows, and then the parts of large ones, side by side
 //! with what is stored under the new deletions, since that must go too.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use backend::Direction;
 use bytes::Bytes;
 use cql_mutation::{
-    ClusteringKey, Deletion, PartitionHeader, PurgePolicy, Purged, RangeChunks, RangeTombstones,
-    RowBuf, RowRef, merge,
+    ClusteringKey, Deletion, PartitionHeader, PurgePolicy, Purged, RangeChunks, RangeTombstone,
+    RangeTombstones, RowBuf, RowRef, Slice, merge,
 };
 use cql_types::{PartitionKey, Seconds};
 
 use super::WorkBudget;
+use super::chunk_merge::ChunkMerge;
 use super::large_row::{LargeRows, PartChange, is_large};
 use super::shadow::{ShadowWalk, remaining, shadow_entry};
 use super::sink::{RowChange, Sink};
 use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, STATIC_ROW, SpaceToken};
-use crate::layout::long_keys::Reader;
-use crate::layout::value::{CHUNK_BYTES, decode_header};
+use crate::layout::range_tombstones::{StoredRanges, read_slice};
+use crate::layout::value::decode_header;
 use crate::memtable::{Partition, Row};
 
-/// The older and the newer value of a chunk.
-type BeforeAndAfter<'a> = (Option<&'a [u8]>, Option<Vec<u8>>);
-
-/// Header and deletions of a partition in the engine.
-#[derive(Debug, Default)]
-pub(crate) struct StoredHead {
-    header: Option<Bytes>,
-    chunks: BTreeMap<Vec<u8>, Bytes>,
-    pub(crate) tombstones: RangeTombstones,
-}
-
-/// Hears of a key whose value is damaged, with the bytes if they could be read. An error of its own ends the reading.
-pub(crate) type OnDamage<'a> =
-    &'a mut dyn FnMut(&[u8], Option<&Bytes>, StorageError) -> Result<(), StorageError>;
-
-impl StoredHead {
-    /// Reads header and chunks; what is damaged counts as absent if `on_damage` wants to go on.
-    pub(crate) fn read(
-        reader: &Reader,
-        prefix: &PartitionPrefix,
-        on_damage: OnDamage<'_>,
-    ) -> Result<Self, StorageError> {
-        let key = prefix.header();
-        let header = match reader.get(&key) {
-            Ok(None) => return Ok(Self::default()),
-            Ok(Some(bytes)) => match decode_header(&bytes).map(drop) {
-                Ok(()) => Some(bytes),
-                Err(error) => on_damage(&key, Some(&bytes), error).map(|()| None)?,
-            },
-            Err(error) => on_damage(&key, None, error).map(|()| None)?,
-        };
-        let mut head = Self {
-            header,
-            ..Self::default()
-        };
-        // Nobody knows what a damaged header said of ranges.
-        if head.header.is_none() || head.header()?.ranges == RangeChunks::Present {
-            head.read_chunks(reader, prefix, on_damage)?;
-        }
-        Ok(head)
-    }
-
-    fn read_chunks(
-        &mut self,
-        reader: &Reader,
-        prefix: &PartitionPrefix,
-        on_damage: OnDamage<'_>,
-    ) -> Result<(), StorageError> {
-        let (start, end) = prefix.chunks();
-        let mut scan = reader.scan(start.clone(), end, Direction::Forward)?;
-        loop {
-            match scan.next() {
-                Ok(Some((key, chunk))) => {
-                    if let Err(why) = self.tombstones.add_chunk(&chunk) {
-                        let error = StorageError::undecodable("a chunk of range tombstones", why);
-                        on_damage(&key, Some(&chunk), error)?;
-                    }
-                    self.chunks.insert(key.to_vec(), chunk);
-                }
-                Ok(None) => return Ok(()),
-                Err(error) => return on_damage(&start, None, error),
-            }
-        }
-    }
-
-    pub(crate) fn header(&self) -> Result<PartitionHeader<'_>, StorageError> {
-        self.header
-            .as_ref()
-            .map_or(Ok(PartitionHeader::default()), |bytes| decode_header(bytes))
-    }
-
-    /// Writes what the partition has from now on, touching only what changes.
-    pub(crate) fn replace(
-        &self,
-        prefix: &PartitionPrefix,
-        deletion: Option<Deletion>,
-        static_row: Option<RowRef<'_>>,
-        tombstones: &RangeTombstones,
-        sink: &mut Sink,
-    ) -> Result<(), StorageError> {
-        let ranges = if tombstones.is_empty() {
-            RangeChunks::Absent
-        } else {
-            RangeChunks::Present
-        };
-        let header = PartitionHeader {
-            deletion,
-            static_row,
-            ranges,
-        };
-        let mut bytes = Vec::new();
-        header.encode(&mut bytes);
-        let newer = (!header.is_empty()).then_some(bytes.as_slice());
-        sink.replace(&prefix.header(), self.header.as_deref(), newer)?;
-        let mut chunks: BTreeMap<Vec<u8>, BeforeAndAfter<'_>> = self
-            .chunks
-            .iter()
-            .map(|(key, old)| (key.clone(), (Some(&old[..]), None)))
-            .collect();
-        for (start, value) in tombstones.to_chunks(CHUNK_BYTES) {
-            chunks.entry(prefix.chunk(&start)).or_default().1 = Some(value);
-        }
-        for (key, (older, newer)) in chunks {
-            sink.replace(&key, older, newer.as_deref())?;
-        }
-        Ok(())
-    }
-}
+/// The flush of a partition's deletion looks at so many of its stored ranges; the rest is left to tombstone GC.
+const SHADOWED_RANGES_MAX: usize = 4_096;
 
 /// A partition with more than small rows, being flushed.
 pub(super) struct OpenPartition {
@@ -139,8 +34,11 @@ pub(super) struct OpenPartition {
     pub(super) prefix: PartitionPrefix,
     /// Of the whole partition, merged with the older one.
     deletion: Option<Deletion>,
-    /// Merged with the older ones.
-    tombstones: RangeTombstones,
+    /// Those of the memtable.
+    tombstones: Arc<RangeTombstones>,
+    /// The older ones, if there are any.
+    stored: Option<StoredRanges>,
+    chunks: Option<ChunkMerge>,
     walk: ShadowWalk,
     after: Option<ClusteringKey>,
     cut_short: bool,
@@ -169,13 +67,15 @@ impl OpenPartition {
     ) -> Self {
         let prefix =
             PartitionPrefix::new(space_token.space(), space_token.token(), partition.key());
-        let tombstones = RangeTombstones::new();
+        let tombstones = Arc::default();
         Self {
             space_token,
             key: partition.key().clone(),
             deletion: None,
-            walk: ShadowWalk::new(&prefix, None, &tombstones),
+            walk: ShadowWalk::of_ranges(&prefix, Arc::clone(&tombstones)),
             tombstones,
+            stored: None,
+            chunks: None,
             after,
             cut_short: false,
             part_bytes,
@@ -185,7 +85,7 @@ impl OpenPartition {
         }
     }
 
-    /// Writes header and chunks.
+    /// Writes the header.
     pub(super) fn open(
         space_token: SpaceToken,
         partition: &Partition,
@@ -195,15 +95,8 @@ impl OpenPartition {
     ) -> Result<Self, StorageError> {
         let prefix =
             PartitionPrefix::new(space_token.space(), space_token.token(), partition.key());
-        let reader = sink.reader.clone();
-        let mut stored = StoredHead::read(&reader, &prefix, &mut |key, bytes, error| {
-            if !error.is_damage() {
-                return Err(error);
-            }
-            sink.damaged(key, bytes, &error);
-            Ok(())
-        })?;
-        let (new_deletion, new_static, new_tombstones) = match partition.extras() {
+        let (stored, has_chunks) = read_header(&prefix, sink)?;
+        let (new_deletion, new_static, mut tombstones) = match partition.extras() {
             Some(extras) => (
                 extras.deletion,
                 extras.static_row.as_ref(),
@@ -211,7 +104,8 @@ impl OpenPartition {
             ),
             None => (None, None, RangeTombstones::new()),
         };
-        let older = stored.header()?;
+        let older = stored.as_deref().map(decode_header).transpose()?;
+        let older = older.unwrap_or_default();
         let deletion = older.deletion.max(new_deletion);
         let mut large = LargeRows::new(space_token.space(), &prefix, part_bytes);
         let static_row = match new_static {
@@ -230,40 +124,74 @@ impl OpenPartition {
                     Purged::Nothing => None,
                 },
             );
-        let mut tombstones = std::mem::take(&mut stored.tombstones);
-        tombstones.merge(new_tombstones.clone());
         if let Some(deletion) = deletion {
             tombstones.shadow(deletion);
         }
-        stored.replace(
-            &prefix,
+        let shadowed = match deletion.filter(|_| has_chunks && deletion > older.deletion) {
+            Some(deletion) => ShadowedRanges::find(&prefix, deletion, sink)?,
+            None => ShadowedRanges {
+                may_leave_any: has_chunks,
+                ..ShadowedRanges::default()
+            },
+        };
+        let header = PartitionHeader {
             deletion,
-            static_row.as_ref().map(RowBuf::as_ref),
-            &tombstones,
-            sink,
-        )?;
-        let walk = ShadowWalk::new(&prefix, new_deletion, &new_tombstones);
-        let key = partition.key().clone();
+            static_row: static_row.as_ref().map(RowBuf::as_ref),
+            ranges: if shadowed.may_leave_any || !tombstones.is_empty() {
+                RangeChunks::Present
+            } else {
+                RangeChunks::Absent
+            },
+        };
+        replace_header(&prefix, stored.as_ref(), &header, sink)?;
+        let tombstones = Arc::new(tombstones);
+        let chunks = (!tombstones.is_empty() || !shadowed.removed.is_empty()).then(|| {
+            ChunkMerge::new(
+                &prefix,
+                has_chunks,
+                Arc::clone(&tombstones),
+                shadowed.removed,
+            )
+        });
         Ok(Self {
             space_token,
-            key,
-            prefix,
+            key: partition.key().clone(),
             deletion,
+            stored: has_chunks.then(|| StoredRanges::new(sink.reader.clone(), prefix.clone())),
+            chunks,
+            walk: match new_deletion {
+                Some(deletion) => ShadowWalk::of_slice(&prefix, &Slice::all(), deletion),
+                None => ShadowWalk::of_ranges(&prefix, Arc::clone(&tombstones)),
+            },
             tombstones,
-            walk,
+            prefix,
             after: None,
-            cut_short: false,
+            cut_short: shadowed.is_cut_short,
             part_bytes,
             large,
             part: None,
         })
     }
 
-    fn deletion_at(&self, clustering: &[u8]) -> Option<Deletion> {
-        self.deletion.max(self.tombstones.covering(clustering))
+    fn deletion_at(
+        &mut self,
+        clustering: &[u8],
+        sink: &mut Sink,
+    ) -> Result<Option<Deletion>, StorageError> {
+        let stored = match self.stored.as_mut().map(|all| all.covering(clustering)) {
+            Some(Err(error)) if error.is_damage() => {
+                // Reads and tombstone GC apply the stored ranges too, so rows may be written without them.
+                sink.damaged(&self.prefix.chunks().0, None, &error);
+                self.stored = None;
+                None
+            }
+            stored => stored.transpose()?.flatten(),
+        };
+        let new = self.tombstones.covering(clustering);
+        Ok(self.deletion.max(new).max(stored))
     }
 
-    /// Handles some rows. The walk over older rows may take what `shadowing` allows in all.
+    /// Handles some chunks or rows. The walk over older rows may take what `shadowing` allows in all.
     pub(super) fn step(
         &mut self,
         partition: &Partition,
@@ -272,6 +200,11 @@ impl OpenPartition {
         shadowing: &mut WorkBudget,
     ) -> Result<PartitionStep, StorageError> {
         let mut step_budget = WorkBudget::STEP;
+        if let Some(chunks) = &mut self.chunks
+            && !chunks.step(sink, &mut step_budget)?
+        {
+            return Ok(PartitionStep::More);
+        }
         let after = self.after.take();
         let mut last: Option<&ClusteringKey> = None;
         let mut is_over = false;
@@ -283,14 +216,19 @@ impl OpenPartition {
                 break;
             }
             // Under a deletion the older row must be read, to take away what that shadows.
-            if self.deletion_at(clustering).is_none()
-                && sink.try_operand(&key, row.as_ref(), false)?
-            {
+            let deletion = self.deletion_at(clustering, sink)?;
+            if deletion.is_none() && sink.try_operand(&key, row.as_ref(), false)? {
                 step_budget.spend(0);
             } else {
                 let older = sink.older(&key)?;
                 step_budget.spend(older.as_ref().map_or(0, |older| older.len()));
-                self.row(clustering, &key, older.as_ref(), row, policy, sink)?;
+                let change = RowChange {
+                    key: &key,
+                    older: older.as_ref(),
+                    newer: row.as_ref(),
+                    deletion,
+                };
+                self.row(clustering, change, row, policy, sink)?;
             }
             last = Some(clustering);
         }
@@ -313,26 +251,18 @@ impl OpenPartition {
     fn row(
         &mut self,
         clustering: &ClusteringKey,
-        key: &[u8],
-        older: Option<&Bytes>,
+        change: RowChange<'_>,
         row: &Row,
         policy: &PurgePolicy,
         sink: &mut Sink,
     ) -> Result<(), StorageError> {
         let space = self.space_token.space();
-        let deletion = self.deletion_at(clustering);
-        let change = RowChange {
-            key,
-            older,
-            newer: row.as_ref(),
-            deletion,
-        };
-        let old = older.map(|older| RowRef::trusted(older));
+        let old = change.older.map(|older| RowRef::trusted(older));
         if !is_large(old, row, self.part_bytes) {
             return sink.row(space, policy, change);
         }
         let large = &mut self.large;
-        let merged = large.merge(clustering, old, row, deletion, policy, sink)?;
+        let merged = large.merge(clustering, old, row, change.deletion, policy, sink)?;
         let newer = merged.as_ref();
         sink.merged_row(space, policy, RowChange { newer, ..change })
     }
@@ -415,9 +345,90 @@ impl OpenPartition {
         Reached::Goal
     }
 
-    /// From which second on the tombstones of this partition may be purged; `None` if it has none.
-    pub(super) fn gc_due(&self, gc_grace_s: Option<u32>, now: Seconds) -> Option<Seconds> {
-        gc_due(self.deletion, &self.tombstones, gc_grace_s, now)
+    /// When the first of the tombstones that it has written was made. The index has an entry for the others already.
+    pub(super) fn earliest_deletion(&self) -> Option<Seconds> {
+        let of_ranges = self.chunks.as_ref().and_then(|chunks| chunks.earliest);
+        let whole = self.deletion.map(|deletion| deletion.deleted_at);
+        whole.into_iter().chain(of_ranges).min()
+    }
+}
+
+/// The stored header, unless it is damaged, and whether the partition may have chunks.
+fn read_header(
+    prefix: &PartitionPrefix,
+    sink: &mut Sink,
+) -> Result<(Option<Bytes>, bool), StorageError> {
+    let key = prefix.header();
+    match sink.reader.get(&key) {
+        Ok(None) => return Ok((None, false)),
+        Ok(Some(bytes)) => match decode_header(&bytes).map(|header| header.ranges) {
+            Ok(ranges) => return Ok((Some(bytes), ranges == RangeChunks::Present)),
+            Err(error) => sink.damaged(&key, Some(&bytes), &error),
+        },
+        Err(error) if error.is_damage() => sink.damaged(&key, None, &error),
+        Err(error) => return Err(error),
+    }
+    // Nobody knows what a damaged header said of ranges.
+    let (start, end) = prefix.chunks();
+    let scan = sink.reader.scan(start, end, Direction::Forward);
+    match scan.and_then(|mut scan| scan.next()) {
+        Err(error) if error.is_damage() => Ok((None, true)),
+        first => Ok((None, first?.is_some())),
+    }
+}
+
+/// Writes the header of a partition if it has changed, or deletes it if it says nothing.
+pub(crate) fn replace_header(
+    prefix: &PartitionPrefix,
+    stored: Option<&Bytes>,
+    header: &PartitionHeader<'_>,
+    sink: &mut Sink,
+) -> Result<(), StorageError> {
+    let mut bytes = Vec::new();
+    header.encode(&mut bytes);
+    let newer = (!header.is_empty()).then_some(bytes.as_slice());
+    sink.replace(&prefix.header(), stored.map(|bytes| &bytes[..]), newer)
+}
+
+/// What a new deletion of a partition does to its stored ranges.
+#[derive(Default)]
+struct ShadowedRanges {
+    /// For [`ChunkMerge::new`].
+    removed: RangeTombstones,
+    may_leave_any: bool,
+    is_cut_short: bool,
+}
+
+impl ShadowedRanges {
+    fn find(
+        prefix: &PartitionPrefix,
+        deletion: Deletion,
+        sink: &Sink,
+    ) -> Result<Self, StorageError> {
+        let all = Slice::all();
+        let (end, has_newer) = match read_slice(&sink.reader, prefix, &all, SHADOWED_RANGES_MAX) {
+            Ok(mut found) => {
+                found.ranges.shadow(deletion);
+                (found.end, !found.ranges.is_empty())
+            }
+            // The merge sets aside what makes no sense, so that the deletion makes the partition readable again.
+            Err(error) if error.is_damage() => (all.end.clone(), true),
+            Err(error) => return Err(error),
+        };
+        let is_cut_short = end != all.end;
+        let removed = RangeTombstone {
+            start: all.start,
+            end,
+            deletion: Deletion {
+                deleted_at: Seconds::MAX,
+                ..deletion
+            },
+        };
+        Ok(Self {
+            removed: removed.into(),
+            may_leave_any: has_newer || is_cut_short,
+            is_cut_short,
+        })
     }
 }
 
@@ -428,27 +439,14 @@ enum Reached {
     EndOfStep,
 }
 
-/// From which second on the first of some deletions may be purged.
-pub(crate) fn gc_due(
-    deletion: Option<Deletion>,
-    tombstones: &RangeTombstones,
-    gc_grace_s: Option<u32>,
-    now: Seconds,
-) -> Option<Seconds> {
+/// From which second on a deletion may be purged.
+pub(crate) fn gc_due(deleted_at: Seconds, gc_grace_s: Option<u32>, now: Seconds) -> Seconds {
     /// However long the grace is: it may be shortened, or purging enabled again.
     const WAIT_MAX_S: u32 = 14 * 86_400;
-    let ranges = tombstones.iter().map(|range| range.deletion.deleted_at);
-    let first = deletion
-        .map(|deletion| deletion.deleted_at)
-        .into_iter()
-        .chain(ranges)
-        .min()?;
-    // While nobody has said how long they are to stay, it is tried ever more seldom, and nothing goes.
-    Some(
-        first
-            .after(gc_grace_s.unwrap_or(0))
-            .min(now.max(first).after(WAIT_MAX_S)),
-    )
+    // While nobody has said how long it is to stay, it is tried ever more seldom, and nothing goes.
+    deleted_at
+        .after(gc_grace_s.unwrap_or(0))
+        .min(now.max(deleted_at).after(WAIT_MAX_S))
 }
 
 /// Two versions of a row that lie in one piece.

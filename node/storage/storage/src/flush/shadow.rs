@@ -1,10 +1,13 @@
 //! Shadowing of already stored rows by partition and range deletions.
 
-use std::collections::VecDeque;
+use std::sync::Arc;
 
 use backend::{Direction, Entry};
-use cql_mutation::{Deletion, RangeTombstones, RowBuf, RowRef, Shadowed, shadow};
+use cql_mutation::{
+    Deletion, RangeTombstone, RangeTombstones, RowBuf, RowRef, Shadowed, Slice, shadow,
+};
 
+use super::range_cursor::RangeCursor;
 use super::sink::Sink;
 use crate::error::StorageError;
 use crate::layout::key::{Kind, PartitionPrefix, STATIC_ROW};
@@ -13,47 +16,58 @@ use crate::layout::parts::StoredParts;
 
 /// A walk over stored rows, and parts of large ones, in ranges of one partition, for what a deletion shadows there.
 pub(crate) struct ShadowWalk {
-    ranges: VecDeque<(Vec<u8>, Vec<u8>)>,
-    /// All parts of the partition, until it is known whether there is any.
-    parts: Option<(Vec<u8>, Vec<u8>)>,
+    prefix: PartitionPrefix,
+    ranges: RangeCursor,
+    stage: Stage,
+    /// Keys before it are left out.
+    from: Vec<u8>,
     scan: Option<KeyScan>,
     peeked: Option<Entry>,
 }
 
+/// What a walk scans next.
+#[derive(Clone, Copy)]
+enum Stage {
+    /// All rows and parts at once.
+    Partition,
+    Rows,
+    Parts,
+    Done,
+}
+
 impl ShadowWalk {
-    pub(crate) fn new(
-        prefix: &PartitionPrefix,
-        deletion: Option<Deletion>,
-        tombstones: &RangeTombstones,
-    ) -> Self {
-        let ranges = match deletion {
-            Some(_) => VecDeque::from([(prefix.rows().0, prefix.end())]),
-            None => {
-                let rows = tombstones
-                    .iter()
-                    .map(|range| prefix.rows_between(range.start, Some(range.end)));
-                let parts = tombstones
-                    .iter()
-                    .map(|range| prefix.parts_between(range.start, range.end));
-                rows.chain(parts).collect()
-            }
-        };
+    pub(crate) fn of_ranges(prefix: &PartitionPrefix, ranges: Arc<RangeTombstones>) -> Self {
         Self {
-            ranges,
-            parts: Some(prefix.parts()),
+            prefix: prefix.clone(),
+            stage: if ranges.is_empty() {
+                Stage::Done
+            } else {
+                Stage::Rows
+            },
+            ranges: RangeCursor::new(ranges),
+            from: Vec::new(),
             scan: None,
             peeked: None,
         }
     }
 
+    /// For the deletion of a whole partition.
+    pub(crate) fn of_slice(prefix: &PartitionPrefix, slice: &Slice, deletion: Deletion) -> Self {
+        let range = RangeTombstone {
+            start: slice.start.clone(),
+            end: slice.end.clone(),
+            deletion,
+        };
+        let mut walk = Self::of_ranges(prefix, Arc::new(range.into()));
+        if *slice == Slice::all() {
+            walk.stage = Stage::Partition;
+        }
+        walk
+    }
+
     /// Leaves out what lies before a key.
     pub(crate) fn starting_at(mut self, position: &[u8]) -> Self {
-        self.ranges.retain(|(_, end)| end.as_slice() > position);
-        if let Some((start, _)) = self.ranges.front_mut()
-            && start.as_slice() < position
-        {
-            *start = position.to_vec();
-        }
+        self.from = position.to_vec();
         self
     }
 
@@ -65,20 +79,31 @@ impl ShadowWalk {
                 self.peeked = Some(entry);
                 break;
             }
-            let Some((start, end)) = self.ranges.pop_front() else {
-                return Ok(None);
+            self.scan = None;
+            let (start, end) = match (self.stage, self.ranges.peek()) {
+                (Stage::Partition, _) => {
+                    self.stage = Stage::Done;
+                    (self.prefix.rows().0, self.prefix.end())
+                }
+                (Stage::Rows, Some(range)) => {
+                    self.prefix.rows_between(range.start, Some(range.end))
+                }
+                (Stage::Rows, None) => {
+                    // Few partitions have large rows, and some have very many ranges.
+                    let (first, end) = self.prefix.parts();
+                    let part = reader.scan(first, end, Direction::Forward)?.next()?;
+                    self.stage = part.map_or(Stage::Done, |_| Stage::Parts);
+                    self.ranges.rewind();
+                    continue;
+                }
+                (Stage::Parts, Some(range)) => self.prefix.parts_between(range.start, range.end),
+                (Stage::Parts, None) | (Stage::Done, _) => return Ok(None),
             };
-            // Few partitions have large rows, and some have very many ranges.
-            if let Some((first, end)) = self.parts.take_if(|(first, _)| *first <= start)
-                && reader
-                    .scan(first, end, Direction::Forward)?
-                    .next()?
-                    .is_none()
-            {
-                self.ranges.clear();
-                return Ok(None);
+            self.ranges.advance();
+            if end > self.from {
+                let start = start.max(self.from.clone());
+                self.scan = Some(reader.scan(start, end, Direction::Forward)?);
             }
-            self.scan = Some(reader.scan(start, end, Direction::Forward)?);
         }
         Ok(self.peeked.as_ref())
     }
@@ -88,12 +113,7 @@ impl ShadowWalk {
     }
 
     pub(crate) fn stop(&mut self) {
-        *self = Self {
-            ranges: VecDeque::new(),
-            parts: None,
-            scan: None,
-            peeked: None,
-        };
+        (self.stage, self.scan, self.peeked) = (Stage::Done, None, None);
     }
 }
 

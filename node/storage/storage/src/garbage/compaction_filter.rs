@@ -245,6 +245,7 @@ impl Run {
                     .note_undescribed(space);
             }
         }
+        self.purger.token = token;
         let is_cut_list = key.len() >= CUT_KEY_BYTES && value.first() == Some(&CUT_LIST);
         if is_cut_list || !self.purger.is_described {
             return Gc::Keep;

@@ -11,13 +11,14 @@
 use backend::{Age, OtherVersions};
 use cql_mutation::{PurgePolicy, Purged, RowRef, purge, purge_dropped};
 use cql_schema::ColumnNumber;
-use cql_types::{Seconds, Space, WriteTime};
+use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::injected_bug;
 
 use super::context::FilterContext;
 use crate::engine::properties::format::Properties;
 use crate::layout::key::Kind;
 use crate::spaces::rules::SpaceRules;
+use crate::spaces::watermark::SpaceWatermark;
 
 /// The watermark is read again after so many rows, because writes may have come since.
 const ROWS_PER_WATERMARK: u32 = 256;
@@ -32,7 +33,9 @@ pub(super) struct RowPurger {
     policy: PurgePolicy,
     dropped: Vec<(ColumnNumber, WriteTime)>,
     paxos_settled_before: Option<WriteTime>,
-    watermark: WriteTime,
+    watermark: SpaceWatermark,
+    /// That of the partition whose rows come next.
+    pub(super) token: Token,
     /// For so many more rows the watermark is fresh.
     rows_left: u32,
     has_noted_loss: bool,
@@ -48,7 +51,8 @@ impl RowPurger {
             policy: rules.policy(space, now, WriteTime::MAX),
             dropped: rules.dropped_columns(space).to_vec(),
             paxos_settled_before: rules.paxos_settled_before(space),
-            watermark: WriteTime::MIN,
+            watermark: SpaceWatermark::nothing(space),
+            token: Token::MIN,
             rows_left: 0,
             has_noted_loss: false,
         }
@@ -72,10 +76,10 @@ impl RowPurger {
             return purged;
         };
         if self.rows_left == 0 {
-            self.watermark = context.catalogs.watermarks.watermark(self.space);
+            self.watermark = context.catalogs.watermarks.of_space(self.space);
             self.rows_left = ROWS_PER_WATERMARK;
         }
-        let mut floor = self.watermark;
+        let mut floor = self.watermark.at(self.token, newest);
         if let Some(others) = others
             && let Some(timestamp) = self.newest_below(floor, kind, row)
             && self.may_shadow(others, timestamp, context)

@@ -9,7 +9,8 @@
 //! that nothing older remains, since the batch locks the partition and all memtables are above the purge watermark.
 //!
 //! A batch shares its rows and bytes among the partitions of its page, and a partition that needs more goes on in the
-//! next round where it stopped: none holds up the others. Rounds follow each other until nothing is due.
+//! next round where it stopped: none holds up the others. Rounds follow each other until nothing is due. A partition that
+//! keeps very many range tombstones then pauses in proportion to them.
 //!
 //! A page is divided among the flush workers, whose batches run side by side.
 //!

@@ -1,6 +1,6 @@
 //! The statistics, as writers, readers and the worker share them.
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ pub(crate) struct Statistics {
     pub(crate) worker: OnceLock<Waker>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
+    /// A flush has not freed the purge watermark, so writes with old timestamps keep coming.
+    pub(crate) has_steady_old_writes: AtomicBool,
     pub(crate) clock: Arc<NodeClock>,
     /// The engine takes operands, and its table properties stand in for the histogram of the reclaimer.
     pub(crate) supports_merge: bool,
@@ -78,6 +80,7 @@ impl Statistics {
             worker: OnceLock::new(),
             spaces: Arc::clone(spaces),
             watermarks: Arc::clone(watermarks),
+            has_steady_old_writes: AtomicBool::new(false),
             clock: Arc::clone(&env.clock),
             supports_merge,
             has_new_sstables: AtomicBool::new(supports_merge),
@@ -130,6 +133,16 @@ impl Statistics {
         let _ = tokio::time::timeout(REFRESH_TIMEOUT, idle).await;
     }
 
+    /// The purge watermark for estimates. An old write may hold back the very partition that has the garbage, so it counts for
+    /// its whole space until a flush has shown that waiting does not help.
+    pub(crate) fn expected_watermark(&self, space: Space) -> WriteTime {
+        if self.has_steady_old_writes.load(Ordering::Relaxed) {
+            self.watermarks.of_space(space).typical()
+        } else {
+            self.watermarks.watermark(space)
+        }
+    }
+
     /// What the compaction filter would remove now, under such purge watermarks.
     pub(crate) fn purgeable_of(
         &self,
@@ -156,7 +169,7 @@ impl Statistics {
         if goal == CompactionGoal::Everything {
             let mut reclaimer = self.reclaimer.lock();
             let purgeable =
-                self.purgeable_of(&reclaimer.stored, |space| self.watermarks.watermark(space));
+                self.purgeable_of(&reclaimer.stored, |space| self.expected_watermark(space));
             reclaimer.begin_major(purgeable, self.clock.monotonic());
         }
     }

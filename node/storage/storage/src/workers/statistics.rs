@@ -67,6 +67,8 @@ pub(crate) struct StatisticsWorker {
     measurement: Option<Measurement>,
     next_tick: Duration,
     next_flush: Duration,
+    /// It has asked for a flush, and the garbage that it was meant to free is still there.
+    has_flushed_in_vain: bool,
     last_steady_flush: Duration,
     next_expiry_check: Duration,
     wakes_compactor_until: Duration,
@@ -94,6 +96,7 @@ impl StatisticsWorker {
             measurement: None,
             next_tick: Duration::ZERO,
             next_flush: Duration::ZERO,
+            has_flushed_in_vain: false,
             last_steady_flush: Duration::ZERO,
             next_expiry_check: Duration::ZERO,
             wakes_compactor_until: Duration::ZERO,
@@ -192,7 +195,7 @@ impl StatisticsWorker {
                 estimate::disk_bytes(&*self.engine, space)
             })
         };
-        let freed = freed_under(&|space| statistics.watermarks.watermark(space));
+        let freed = freed_under(&|space| statistics.expected_watermark(space));
         let freed_after_flush = freed_under(&|_| WriteTime::MAX);
         self.next_expiry_check =
             now + self.env.clock.monotonic().saturating_sub(now) * CHECK_PAUSE_FACTOR;
@@ -206,13 +209,14 @@ impl StatisticsWorker {
             reclaimer.is_due = false;
         } else if !reclaimer.is_major_running() {
             let output = reclaimer.output_if_due(freed, disk_bytes, now);
-            if output.is_none()
-                && now >= self.next_flush
-                && reclaimer
-                    .output_if_due(freed_after_flush, disk_bytes, now)
-                    .is_some()
-            {
-                self.next_flush = now + FLUSH_EVERY;
+            let after_flush = reclaimer.output_if_due(freed_after_flush, disk_bytes, now);
+            let has_steady_old_writes = &statistics.has_steady_old_writes;
+            if after_flush.is_none() {
+                self.has_flushed_in_vain = false;
+                has_steady_old_writes.store(false, Ordering::Relaxed);
+            } else if output.is_none() && now >= self.next_flush {
+                has_steady_old_writes.store(self.has_flushed_in_vain, Ordering::Relaxed);
+                (self.next_flush, self.has_flushed_in_vain) = (now + FLUSH_EVERY, true);
                 statistics.flush_wanted.notify_waiters();
             }
             // A compaction that fills the disk makes the node reject writes.

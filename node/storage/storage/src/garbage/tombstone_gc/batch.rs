@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use backend::Direction;
-use cql_types::{Seconds, Space, WriteTime};
+use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::injected_bug;
 
 use super::index::DuePartition;
 use super::partition::{GcProgress, PartitionGc};
 use crate::engine::compression::stored;
 use crate::error::StorageError;
-use crate::flush::gc_cursor::GcCursor;
+use crate::flush::gc_cursor::{GcCursor, GcState};
 use crate::flush::partition::gc_due;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, Step, WorkBudget};
@@ -59,7 +59,9 @@ pub(super) struct GcBatch {
     share: WorkBudget,
     visit: Option<(DuePartition, PartitionGc)>,
     /// How far walks will be when the batch is installed.
-    cursors: Vec<(PartitionPrefix, Option<GcCursor>)>,
+    cursors: Vec<(PartitionPrefix, Option<GcState>)>,
+    /// The partitions in which it has purged, with the largest write time that went.
+    purged: Vec<(Space, Token, WriteTime)>,
     /// Dead spaces of which nothing is left.
     forgotten: BTreeSet<Space>,
     /// Something that is due needs another batch.
@@ -77,6 +79,7 @@ impl GcBatch {
             share: SHARE_MIN,
             visit: None,
             cursors: Vec::new(),
+            purged: Vec::new(),
             forgotten: BTreeSet::new(),
             again: false,
         }
@@ -181,14 +184,18 @@ impl GcBatch {
             Ok(Next::PartitionGc(visit)) => self.visit = Some((due, *visit)),
             Ok(Next::Again(cursor)) => {
                 self.again = true;
-                self.cursors.push((due.prefix, Some(cursor)));
+                self.cursors
+                    .push((due.prefix, Some(GcState::Walking(cursor))));
             }
-            Ok(Next::At(time)) => self.reschedule(due, time),
+            Ok(Next::At(time)) => self.reschedule(due, time, None),
+            Ok(Next::Paused { next, until }) => {
+                self.reschedule(due, Some(next.max(until)), Some(until));
+            }
             Err(error) if error.is_damage() => {
                 let (space, token, key) = (due.space, due.token, &due.key);
                 tracing::error!(target: LOGGER, %space, ?token, ?key, error = %error, "keeping the tombstones of a partition that cannot be read completely");
                 context.counters.damaged.add(1);
-                self.reschedule(due, Some(self.now.after(RETRY_DAMAGED_S)));
+                self.reschedule(due, Some(self.now.after(RETRY_DAMAGED_S)), None);
             }
             Err(error) => return Err(error),
         }
@@ -206,8 +213,17 @@ impl GcBatch {
             return Ok(Next::At(None));
         }
         let cursors = &context.tombstone_gc.cursors;
-        let cursor = cursors.lock().get(&due.prefix).cloned();
-        let visit = PartitionGc::open(due, cursor.as_ref(), self.share, &self.sink.reader)?;
+        let state = cursors.lock().get(&due.prefix);
+        let cursor = match state {
+            Some(GcState::Walking(cursor)) => cursor,
+            Some(GcState::PausedUntil(until)) if self.now < until => {
+                return Ok(Next::Paused { next: until, until });
+            }
+            Some(GcState::PausedUntil(_)) | None => {
+                GcCursor::new(due.space, due.token, due.key.clone(), self.now)
+            }
+        };
+        let visit = PartitionGc::open(due, cursor, self.share, &self.sink.reader, &mut self.left)?;
         Ok(visit.map_or(Next::At(None), |visit| Next::PartitionGc(Box::new(visit))))
     }
 
@@ -220,37 +236,49 @@ impl GcBatch {
         Ok(match visit.step(due, &mut self.sink, &mut self.left)? {
             GcProgress::Pending => Next::PartitionGc(Box::new(visit)),
             GcProgress::Again => Next::Again(visit.cursor),
-            GcProgress::Complete => {
-                let watermark = if injected_bug!(context.bugs, IgnorePurgeWatermark) {
-                    WriteTime::MAX
-                } else {
-                    context.catalogs.watermarks.watermark(due.space)
-                };
-                let policy = self.rules.policy(due.space, self.now, watermark);
-                let (deletion, tombstones) = visit.purge(due, &policy, &mut self.sink)?;
-                let grace = self.rules.gc_grace_s(due.space);
-                let next = gc_due(deletion, &tombstones, grace, self.now);
-                let is_unknown = grace.is_none() && watermark > WriteTime::MIN;
-                let retry_s = if is_unknown { RETRY_UNKNOWN_S } else { RETRY_S };
-                Next::At(next.map(|time| match self.now.0.saturating_sub(time.0) {
-                    late if late >= 0 => {
-                        Seconds(self.now.0.saturating_add(late)).max(self.now.after(retry_s))
-                    }
-                    _ => time,
-                }))
-            }
+            GcProgress::Complete => self.purge(context, due, visit)?,
+        })
+    }
+
+    fn purge(
+        &mut self,
+        context: &FlushContext,
+        due: &DuePartition,
+        visit: PartitionGc,
+    ) -> Result<Next, StorageError> {
+        let (space, now, is_last) = (due.space, self.now, visit.is_last_slice());
+        let watermark = watermark(context, space, due.token);
+        let policy = self.rules.policy(space, now, watermark);
+        let grace_s = self.rules.gc_grace_s(space);
+        let due_of = |deleted_at| gc_due(deleted_at, grace_s, now);
+        let (cursor, newest) = visit.purge(due, &policy, due_of, &mut self.sink)?;
+        self.purged
+            .extend(newest.map(|time| (space, due.token, time)));
+        if !is_last {
+            return Ok(Next::Again(cursor));
+        }
+        let is_unknown = grace_s.is_none() && watermark > WriteTime::MIN;
+        let retry_s = if is_unknown { RETRY_UNKNOWN_S } else { RETRY_S };
+        let next = cursor.due.map(|time| match now.0.saturating_sub(time.0) {
+            late if late >= 0 => Seconds(now.0.saturating_add(late)).max(now.after(retry_s)),
+            _ => time,
+        });
+        Ok(match next.zip(cursor.pause(now)) {
+            Some((next, until)) => Next::Paused { next, until },
+            None => Next::At(next),
         })
     }
 
     /// The partition is done with until that second, or for good.
-    fn reschedule(&mut self, due: DuePartition, next: Option<Seconds>) {
+    fn reschedule(&mut self, due: DuePartition, next: Option<Seconds>, pause: Option<Seconds>) {
         for entry in due.entries {
             self.sink.delete_last(entry);
         }
         if let Some(next) = next {
             self.sink.put_index(encode_gc_index_key(next, &due.prefix));
         }
-        self.cursors.push((due.prefix, None));
+        self.cursors
+            .push((due.prefix, pause.map(GcState::PausedUntil)));
     }
 
     fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
@@ -260,11 +288,8 @@ impl GcBatch {
         let merged_rows = &context.tombstone_gc.merged_rows;
         let _always_ok = merged_rows.fetch_update(Relaxed, Relaxed, unmatched);
         context.counters.tombstone_gc_rows.add(looked_at);
-        if !injected_bug!(context.bugs, IgnorePurgeWatermark)
-            && self
-                .sink
-                .purged_above_watermark(|space| context.catalogs.watermarks.watermark(space))
-        {
+        let mut purged = self.purged.iter();
+        if purged.any(|(space, token, newest)| watermark(context, *space, *token) <= *newest) {
             // Older writes have just arrived. The next batch knows of them, and nothing of this one has happened.
             self.again = true;
             return Ok(());
@@ -282,6 +307,13 @@ impl GcBatch {
     }
 }
 
+fn watermark(context: &FlushContext, space: Space, token: Token) -> WriteTime {
+    if injected_bug!(context.bugs, IgnorePurgeWatermark) {
+        return WriteTime::MAX;
+    }
+    context.catalogs.watermarks.of_partition(space, token)
+}
+
 /// The next step of a partition.
 enum Next {
     /// The visit goes on.
@@ -290,4 +322,6 @@ enum Next {
     Again(GcCursor),
     /// It is due again at a second, or not at all.
     At(Option<Seconds>),
+    /// It is due at `next`, but waits `until` a second, also if it gets tombstones that are due sooner.
+    Paused { next: Seconds, until: Seconds },
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use cql_mutation::{
-    Deletion, PART_BYTES, PartitionUpdate, PurgePolicy, Purged, RangeTombstone, RowBuf, RowRef,
-    Shadowed, WHOLE_ROW_PARTS_MAX, purge, purge_dropped, row_of_head, shadow, single_cells,
+    Deletion, PART_BYTES, PartitionUpdate, PurgePolicy, Purged, RowBuf, RowRef, Shadowed,
+    WHOLE_ROW_PARTS_MAX, purge, purge_dropped, row_of_head, shadow, single_cells,
 };
 use cql_schema::ColumnNumber;
 use cql_types::{TableId, WriteTime};
@@ -20,7 +20,7 @@ use crate::layout::key::{FRONT, Kind, PartitionPrefix, parse_space_token};
 use crate::layout::large_row::LargeRow;
 use crate::layout::long_keys::Reader;
 use crate::layout::range_scan::{Content, Header, Item, RangeScan, StaticRow, StoredPartition};
-use crate::layout::range_tombstones;
+use crate::layout::range_tombstones::{StoredRanges, owned, visit_from};
 use crate::read::export::{ExportCursor, entry_key};
 use crate::scheduling::cpu_priority::YIELD_BYTES;
 use crate::space::{SpaceRange, key_bounds};
@@ -52,8 +52,37 @@ struct ChunkScan<'s> {
     start: Vec<u8>,
     bytes_left: usize,
     /// The last partition with a header, and its tombstones.
-    deletions: Option<(PartitionPrefix, PartitionUpdate)>,
+    deletions: Option<Deletions>,
     chunk: RepairChunk,
+}
+
+/// The tombstones of a partition. Its ranges are read where rows need them.
+struct Deletions {
+    prefix: PartitionPrefix,
+    whole: Option<Deletion>,
+    ranges: Option<StoredRanges>,
+}
+
+impl Deletions {
+    fn new(reader: &Reader, prefix: &PartitionPrefix, header: &Header<'_>) -> Self {
+        let ranges = || StoredRanges::new(reader.clone(), prefix.clone());
+        Self {
+            prefix: prefix.clone(),
+            whole: header.deletion,
+            ranges: header.has_range_tombstones.then(ranges),
+        }
+    }
+
+    /// The deletion around the row or the static row with this key.
+    fn at(&mut self, key: &[u8]) -> Result<Option<Deletion>, StorageError> {
+        Ok(match (self.prefix.split(key), &mut self.ranges) {
+            (Some((Kind::Row, position)), Some(ranges)) => {
+                self.whole.max(ranges.covering(position)?)
+            }
+            (Some(_), _) => self.whole,
+            (None, _) => None,
+        })
+    }
 }
 
 pub(super) fn read_chunk(
@@ -163,7 +192,7 @@ impl<'s> ChunkScan<'s> {
         let mut items = RangeScan::new(self.reader, start, end)?;
         while !self.is_full()
             && let Some(item) = items.next_item(|key, row| {
-                self.add_row(key, row);
+                self.add_row(key, row)?;
                 Ok(self.flow())
             })?
         {
@@ -180,18 +209,7 @@ impl<'s> ChunkScan<'s> {
         let Content::Header(header) = item.content(self.reader)? else {
             unreachable!("the key of a header holds a header")
         };
-        let prefix = item.partition.prefix.clone();
-        let mut deletions = PartitionUpdate {
-            deletion: header.deletion,
-            ..PartitionUpdate::default()
-        };
-        if header.has_range_tombstones {
-            deletions.tombstones = range_tombstones::read_all(self.reader, &prefix)?;
-            if let Some(deletion) = header.deletion {
-                deletions.tombstones.shadow(deletion);
-            }
-        }
-        self.deletions = Some((prefix, deletions));
+        self.deletions = Some(Deletions::new(self.reader, &item.partition.prefix, &header));
         Ok(())
     }
 
@@ -207,8 +225,7 @@ impl<'s> ChunkScan<'s> {
         };
         let head = RowRef::trusted(&value);
         if !head.is_head() {
-            self.add_row(key, head);
-            return Ok(());
+            return self.add_row(key, head);
         }
         self.add_large_row(key, LargeRow::new(head, self.reader, prefix, clustering))
     }
@@ -245,7 +262,7 @@ impl<'s> ChunkScan<'s> {
 
     fn add_item(&mut self, item: &Item) -> Result<(), StorageError> {
         match item.content(self.reader)? {
-            Content::Header(header) => self.add_header(item.partition.prefix.clone(), header),
+            Content::Header(header) => self.add_header(&item.partition.prefix, header),
             Content::LargeRow(_, row) => self.add_large_row(&item.key, row),
             // They were read with their header.
             Content::Tombstones(_) => Ok(()),
@@ -254,50 +271,38 @@ impl<'s> ChunkScan<'s> {
 
     fn add_header(
         &mut self,
-        prefix: PartitionPrefix,
+        prefix: &PartitionPrefix,
         header: Header<'_>,
     ) -> Result<(), StorageError> {
         let key = prefix.header();
-        let mut deletions = PartitionUpdate {
-            deletion: header.deletion,
-            ..PartitionUpdate::default()
-        };
         if let Some(deletion) = header.deletion {
-            self.add_tombstone(&key, deletion, &deletions);
+            let update = PartitionUpdate {
+                deletion: header.deletion,
+                ..PartitionUpdate::default()
+            };
+            self.add_tombstone(&key, deletion, &update);
         }
-        self.deletions = Some((prefix.clone(), deletions.clone()));
+        self.deletions = Some(Deletions::new(self.reader, prefix, &header));
         match header.static_row.filter(|_| key[..] >= self.start[..]) {
             Some(StaticRow::Large(row)) => self.add_large_row(&key, row)?,
-            Some(StaticRow::Small(row)) => self.add_row(&key, row),
+            Some(StaticRow::Small(row)) => self.add_row(&key, row)?,
             None => {}
         }
-        if !header.has_range_tombstones {
+        if !header.has_range_tombstones || self.is_full() {
             return Ok(());
         }
-        deletions.tombstones = range_tombstones::read_all(self.reader, &prefix)?;
-        if let Some(deletion) = header.deletion {
-            deletions.tombstones.shadow(deletion);
-        }
-        for range in deletions.tombstones.iter() {
+        let (whole, start) = (header.deletion, self.start.clone());
+        visit_from(self.reader, prefix, &start, |range| {
             let key = prefix.chunk(range.start);
-            if key >= self.start && !self.is_full() {
-                let one = RangeTombstone {
-                    start: range.start.into(),
-                    end: range.end.into(),
-                    deletion: range.deletion,
+            if key >= start && !whole.is_some_and(|whole| whole.shadows(range.deletion.timestamp)) {
+                let update = PartitionUpdate {
+                    tombstones: owned(range).into(),
+                    ..PartitionUpdate::default()
                 };
-                self.add_tombstone(
-                    &key,
-                    range.deletion,
-                    &PartitionUpdate {
-                        tombstones: one.into(),
-                        ..PartitionUpdate::default()
-                    },
-                );
+                self.add_tombstone(&key, range.deletion, &update);
             }
-        }
-        self.deletions = Some((prefix, deletions));
-        Ok(())
+            self.flow()
+        })
     }
 
     fn add_tombstone(&mut self, key: &[u8], deletion: Deletion, update: &PartitionUpdate) {
@@ -310,15 +315,15 @@ impl<'s> ChunkScan<'s> {
         }
     }
 
-    fn add_row(&mut self, key: &[u8], row: RowRef<'_>) {
+    fn add_row(&mut self, key: &[u8], row: RowRef<'_>) -> Result<(), StorageError> {
         // A row may have shrunk since the last chunk ended among its cells. As a whole it would lie
         // before the cursor, and its other cells would be skipped.
         let is_resumed = RepairChunk::splits_row(&self.read.from) && key == self.start;
         if row.as_bytes().len() <= WHOLE_ROW_BYTES_MAX && !is_resumed {
-            self.add_fragment(key, WHOLE_ROW, row);
+            self.add_fragment(key, WHOLE_ROW, row)
         } else {
-            self.add_fragment(key, CELL, row_of_head(row).as_ref());
-            self.add_cells(key, row, None);
+            self.add_fragment(key, CELL, row_of_head(row).as_ref())?;
+            self.add_cells(key, row, None)
         }
     }
 
@@ -333,45 +338,55 @@ impl<'s> ChunkScan<'s> {
         if resumed.is_none()
             && let Some(row) = row.whole(WHOLE_ROW_BYTES_MAX)?
         {
-            self.add_row(key, row.as_ref());
-            return Ok(());
+            return self.add_row(key, row.as_ref());
         }
-        self.add_fragment(key, CELL, row.head().as_ref());
+        self.add_fragment(key, CELL, row.head().as_ref())?;
         let liveness = row.liveness()?;
         if !self.is_full() {
             row.visit(resumed.unwrap_or_default(), |cells| {
-                self.add_cells(key, RowRef::trusted(cells), liveness.as_ref());
+                self.add_cells(key, RowRef::trusted(cells), liveness.as_ref())?;
                 Ok(self.flow())
             })?;
         }
         Ok(())
     }
 
-    fn add_cells(&mut self, key: &[u8], cells: RowRef<'_>, liveness: Option<&RowBuf>) {
+    fn add_cells(
+        &mut self,
+        key: &[u8],
+        cells: RowRef<'_>,
+        liveness: Option<&RowBuf>,
+    ) -> Result<(), StorageError> {
         for (position, mut cell) in single_cells(cells) {
             if let Some(liveness) = liveness {
                 cell = cell.merged(liveness);
             }
-            self.add_fragment(key, &[CELL, &position].concat(), cell.as_ref());
+            self.add_fragment(key, &[CELL, &position].concat(), cell.as_ref())?;
         }
+        Ok(())
     }
 
-    fn add_fragment(&mut self, key: &[u8], position: &[u8], row: RowRef<'_>) {
+    fn add_fragment(
+        &mut self,
+        key: &[u8],
+        position: &[u8],
+        row: RowRef<'_>,
+    ) -> Result<(), StorageError> {
         if !self.admit(key, position, row.as_bytes().len()) {
-            return;
+            return Ok(());
         }
-        let deletion = self
-            .deletions
-            .as_ref()
-            .and_then(|(prefix, deletions)| deletions.deletion_at(prefix.split(key)?.1));
+        let deletion = match &mut self.deletions {
+            Some(deletions) => deletions.at(key)?,
+            None => None,
+        };
         let mut changed = match deletion.map(|deletion| shadow(row, deletion)) {
-            Some(Shadowed::Gone) => return,
+            Some(Shadowed::Gone) => return Ok(()),
             Some(Shadowed::Partly(rest)) => Some(rest),
             Some(Shadowed::Untouched) | None => None,
         };
         let visible = changed.as_ref().map_or(row, RowBuf::as_ref);
         match normalize(visible, self.dropped, &self.read.policy) {
-            Purged::Nothing => return,
+            Purged::Nothing => return Ok(()),
             Purged::Changed(rest) => changed = Some(rest),
             Purged::Unchanged => {}
         }
@@ -381,5 +396,6 @@ impl<'s> ChunkScan<'s> {
             changed.as_ref().map_or(row.as_bytes(), RowBuf::as_bytes),
             self.bytes_left,
         );
+        Ok(())
     }
 }
