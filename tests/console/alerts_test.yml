@@ -52,6 +52,22 @@ tests:
           - { labels: '{alertname="MessinaSelfHealingBlocked", job="stuck"}', value: 1 }
           - { labels: '{alertname="MessinaRetainedRowsTooOld", job="late"}', value: 1 }
 
+  - name: verification alerts when it stays behind, and when it finds damage
+    interval: 5m
+    input_series:
+      - { series: 'messina_unverified_age_seconds{instance="behind"}', values: 700x80 }
+      - { series: 'messina_verify_interval_seconds{instance="behind"}', values: 600x80 }
+      - { series: 'messina_unverified_age_seconds{instance="caught up"}', values: 700x60 500x20 }
+      - { series: 'messina_verify_interval_seconds{instance="caught up"}', values: 600x80 }
+      - { series: 'messina_verify_interval_seconds{instance="off"}', values: 0x80 }
+      - { series: 'messina_verify_failures_total{instance="damaged"}', values: 0x75 1x5 }
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 400m
+        exp_samples:
+          - { labels: '{alertname="MessinaVerificationOverdue", instance="behind"}', value: 1 }
+          - { labels: '{alertname="MessinaDamagedFile", instance="damaged"}', value: 1 }
+
   - name: a held upgrade alerts after a week
     interval: 5m
     input_series:

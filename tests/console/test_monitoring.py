@@ -54,8 +54,9 @@ def missing_from(scraped):
 @pytest.fixture
 def unrepaired():
     """A node and its session. Its tables are soon overdue for repair, and only then have all their metrics."""
+    intervals = {"auto_repair_interval_in_seconds": 1, "verify_interval_in_seconds": 1}
     with (
-        start(2, auto_repair_enabled=False, auto_repair_interval_in_seconds=1) as cluster,
+        start(2, auto_repair_enabled=False, **intervals) as cluster,
         connect(cluster.nodes[1]) as session,
     ):
         create_keyspace(session, factor=2)

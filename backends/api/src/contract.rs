@@ -67,7 +67,8 @@
 //!   change or damage the other.
 //! - **C25 verify**: finds any changed byte of stored keys and values (engines with checksums); bytes that hold nothing may be
 //!   anything. It counts each living key, and may count older versions that are still stored.
-//!   If it reports its progress, that adds up to the bytes of its report.
+//!   If it reports its progress, that adds up to the bytes of its report. `verify_file` for each of `live_files` finds
+//!   the same changes.
 //! - **C26 no wrong answers**: damaged bytes are an error, never a wrong value or a silently missing key; undamaged keys stay readable
 //!   (engines with checksums).
 //! - **C27 open**: makes the directory when it is missing, refuses it while it is open elsewhere, and finds what was there.

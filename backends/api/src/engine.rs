@@ -4,6 +4,7 @@
 //! The clause numbers refer to [`contract`](crate::contract).
 
 pub(crate) mod files;
+pub(crate) mod live_file;
 pub(crate) mod pieces;
 
 use std::ops::{Bound, ControlFlow, Range};
@@ -14,6 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 
 use self::files::{Export, FileRange, Import};
+use self::live_file::LiveFile;
 use self::pieces::Piece;
 use crate::budget::DiskBudget;
 use crate::capability::Capability;
@@ -216,6 +218,32 @@ pub trait Engine: Send + Sync {
         _on_read: &mut dyn FnMut(u64),
     ) -> Result<VerifyReport, Error> {
         self.verify(cancel)
+    }
+
+    /// All that is stored, as files that can be [verified](Self::verify_file) one by one (C25). It does not touch the disk.
+    ///
+    /// The default is one file that stands for everything.
+    ///
+    /// # Errors
+    /// [`Error::Closed`].
+    fn live_files(&self) -> Result<Vec<LiveFile>, Error> {
+        Ok(vec![LiveFile::rest(self.stats().disk_bytes)])
+    }
+
+    /// As [`verify_with_progress`](Self::verify_with_progress), for one of the [live files](Self::live_files). Calls run side by
+    /// side. They should read the disk itself, and leave the caches as they are.
+    ///
+    /// A file that is gone has no damage. The report need not repeat [`Damage::lost`]. The default verifies everything.
+    ///
+    /// # Errors
+    /// As [`verify`](Self::verify).
+    fn verify_file(
+        &self,
+        _number: u64,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        self.verify_with_progress(cancel, on_read)
     }
 
     /// Counters and sizes, cheap enough for every second.

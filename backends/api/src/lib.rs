@@ -46,6 +46,7 @@ pub use capability::Capability;
 pub use changes::{ChangeVisitor, Changes, Visited};
 pub use encryption::Keyring;
 pub use engine::files::{EntryCheck, Export, FileRange, Import};
+pub use engine::live_file::LiveFile;
 pub use engine::pieces::{Piece, PieceChunk};
 pub use engine::{
     Backlog, CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health,

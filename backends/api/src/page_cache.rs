@@ -1,8 +1,80 @@
-//! Reads of a file that do not wait for the disk, for an engine's
-//! snapshots with `ReadOptions::nonblocking`.
+//! Reads of only the page cache, for an engine's snapshots with `ReadOptions::nonblocking`, and
+//! reads past it, for its verification.
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+/// Direct reads begin and end at multiples of this, in the file and in memory.
+const ALIGNMENT: usize = 4 << 10;
+
+/// A file whose reads come from the disk, and neither use nor fill the page cache. On a file
+/// system that cannot do that, they are ordinary reads.
+#[derive(Debug)]
+pub struct DirectFile(File);
+
+impl DirectFile {
+    /// Opens a file for reading.
+    ///
+    /// # Errors
+    /// Those of [`File::open`].
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        set_direct(&file, true);
+        Ok(Self(file))
+    }
+
+    /// Its length in bytes.
+    ///
+    /// # Errors
+    /// Those of [`File::metadata`].
+    pub fn size(&self) -> io::Result<u64> {
+        Ok(self.0.metadata()?.len())
+    }
+
+    /// Fills `out`.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::UnexpectedEof`] beyond the end of the file, or the error of the disk.
+    pub fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let start = offset - offset % ALIGNMENT as u64;
+        let skipped = usize::try_from(offset - start).map_err(io::Error::other)?;
+        let wanted = skipped..skipped + out.len();
+        let length = wanted.end.next_multiple_of(ALIGNMENT);
+        let mut buffer = vec![0; length + ALIGNMENT];
+        let address = buffer.as_ptr().addr();
+        let padding = address.next_multiple_of(ALIGNMENT) - address;
+        let aligned = buffer.split_at_mut(padding).1.split_at_mut(length).0;
+        let read = match self.0.read_at(aligned, start) {
+            Ok(read) => read,
+            Err(error) => match error.kind() {
+                io::ErrorKind::InvalidInput | io::ErrorKind::Interrupted => 0,
+                _ => return Err(error),
+            },
+        };
+        if let Some(bytes) = aligned.split_at(read).0.get(wanted) {
+            out.copy_from_slice(bytes);
+            return Ok(());
+        }
+        // The file may be too short, or its file system may need another alignment.
+        set_direct(&self.0, false);
+        self.0.read_exact_at(out, offset)
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn set_direct(file: &File, is_direct: bool) {
+    use rustix::fs::{OFlags, fcntl_setfl};
+
+    let mut flags = OFlags::empty();
+    flags.set(OFlags::DIRECT, is_direct);
+    // A file system without direct reads refuses the flag.
+    let _ = fcntl_setfl(file, flags);
+}
+
+#[cfg(not(target_os = "linux"))]
+fn set_direct(_: &File, _: bool) {}
 
 /// Fills `out` from the operating system's page cache.
 ///
@@ -11,8 +83,6 @@ use std::io;
 /// the file system cannot tell what is cached. A blocking read then finds out which it is.
 #[cfg(target_os = "linux")]
 pub fn read_at(file: &File, offset: u64, out: &mut [u8]) -> io::Result<()> {
-    use std::os::unix::fs::FileExt as _;
-
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
     let length = out.len();
@@ -59,6 +129,27 @@ mod tests {
         let mut bytes = [0; 3];
         read_at(&file, 1, &mut bytes).unwrap();
         assert_eq!(&bytes, b"bcd");
+    }
+
+    #[test]
+    fn a_file_stays_direct_for_reads_of_any_range() {
+        let content = Vec::from_iter((0..=250_u8).cycle().take(3 * ALIGNMENT + 17));
+        let mut stored = tempfile::NamedTempFile::new().unwrap();
+        stored.write_all(&content).unwrap();
+        let direct = DirectFile::open(stored.path()).unwrap();
+        let is_direct = || {
+            let flags = rustix::fs::fcntl_getfl(&direct.0).unwrap();
+            flags.contains(rustix::fs::OFlags::DIRECT)
+        };
+        let was_direct = is_direct();
+        for range in [0..0, 0..1, 4095..4097, 5..content.len(), 4096..8192] {
+            let mut bytes = vec![0; range.len()];
+            direct.read_at(range.start as u64, &mut bytes).unwrap();
+            assert_eq!(bytes, content[range]);
+        }
+        assert_eq!(is_direct(), was_direct);
+        let beyond = direct.read_at(content.len() as u64 - 1, &mut [0; 2]);
+        assert_eq!(beyond.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 
     #[test]

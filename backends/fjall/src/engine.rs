@@ -10,7 +10,8 @@ use backend::{
     Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
 };
 use backend_lsm::in_place::bytes_between;
-use backend_lsm::salvage::{Loss, verify_tables_with_progress};
+use backend_lsm::salvage::Loss;
+use backend_lsm::verify;
 use fjall::AbstractTree as _;
 
 use crate::checkpoint::checkpoint;
@@ -181,19 +182,38 @@ impl Engine for FjallEngine {
         self.verify_with_progress(cancel, &mut |_| {})
     }
 
+    fn live_files(&self) -> Result<Vec<backend::LiveFile>, Error> {
+        let version = self.state.map()?.keyspace.tree.current_version();
+        Ok(verify::live_files(version.iter_tables()))
+    }
+
+    fn verify_file(
+        &self,
+        number: u64,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        let check = {
+            let map = self.state.map()?;
+            let (tree, directory) = (&map.keyspace.tree, map.folder.path());
+            let (version, paths) = (
+                tree.current_version(),
+                (directory, &*tree.tree_config().path),
+            );
+            verify::FileCheck::open(paths, version.iter_tables(), number)?
+        };
+        check.run(self.state.losses(), cancel, on_read)
+    }
+
     fn verify_with_progress(
         &self,
         cancel: &AtomicBool,
         on_read: &mut dyn FnMut(u64),
     ) -> Result<VerifyReport, Error> {
         let (map, losses) = (self.state.map()?, self.state.losses());
-        let (version, lost) = (map.keyspace.tree.current_version(), losses.list());
-        let (path, tables) = (map.folder.path(), version.iter_tables());
-        let report = verify_tables_with_progress(path, tables, &lost, cancel, on_read)?;
-        // So that the next compaction isolates it, and repair can restore it.
-        let is_new = report.damage.len() > lost.len();
-        losses.damaged.fetch_or(is_new, Ordering::Release);
-        Ok(report)
+        let version = map.keyspace.tree.current_version();
+        let paths = (map.folder.path(), &*map.keyspace.tree.tree_config().path);
+        verify::verify(paths, version.iter_tables(), losses, cancel, on_read)
     }
 
     fn stats(&self) -> Stats {

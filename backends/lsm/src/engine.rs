@@ -198,20 +198,30 @@ impl Engine for LsmEngine {
         self.verify_with_progress(cancel, &mut |_| {})
     }
 
+    fn live_files(&self) -> Result<Vec<backend::LiveFile>, Error> {
+        Ok(verify::live_files(self.state.view()?.tables()))
+    }
+
+    fn verify_file(
+        &self,
+        number: u64,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        let path = self.state.open()?.directory.path.clone();
+        let check = verify::FileCheck::open((&path, &path), self.state.view()?.tables(), number)?;
+        check.run(&self.state.opener.losses, cancel, on_read)
+    }
+
     fn verify_with_progress(
         &self,
         cancel: &AtomicBool,
         on_read: &mut dyn FnMut(u64),
     ) -> Result<VerifyReport, Error> {
         let directory = self.state.open()?.directory.clone();
-        let report = verify::verify(&directory, &*self.state.view()?, cancel, on_read)?;
-        // So that the next compaction isolates it, and repair can restore it.
-        self.state
-            .opener
-            .losses
-            .damaged
-            .fetch_or(!report.damage.is_empty(), Ordering::Release);
-        Ok(report)
+        let (view, losses) = (self.state.view()?, &self.state.opener.losses);
+        let paths = (&*directory.path, &*directory.path);
+        verify::verify(paths, view.tables(), losses, cancel, on_read)
     }
 
     fn stats(&self) -> Stats {

@@ -54,7 +54,7 @@ mod state;
 mod strategy;
 mod table;
 pub mod tree_views;
-mod verify;
+pub mod verify;
 mod view;
 
 pub use engine::LsmEngine;

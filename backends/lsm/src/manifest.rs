@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use backend::Error;
 use backend::directory::sync_directory;
+use backend::page_cache::DirectFile;
 
 use crate::directory::CURRENT_FILE;
 
@@ -26,10 +27,14 @@ pub(crate) struct Current {
 impl Current {
     pub(crate) fn of(directory: &Path, version: u64) -> io::Result<Self> {
         let bytes = fs::read(version_file(directory, version))?;
-        Ok(Self {
+        Ok(Self::of_bytes(version, &bytes))
+    }
+
+    fn of_bytes(version: u64, bytes: &[u8]) -> Self {
+        Self {
             version,
-            checksum: xxhash_rust::xxh3::xxh3_128(&bytes),
-        })
+            checksum: xxhash_rust::xxh3::xxh3_128(bytes),
+        }
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {
@@ -59,7 +64,30 @@ pub(crate) fn version_file(directory: &Path, version: u64) -> PathBuf {
 
 /// Reads `current` and checks the manifest that it names; `None` in a new directory.
 pub(crate) fn read(directory: &Path) -> Result<Option<Current>, Error> {
-    let bytes = match fs::read(directory.join(CURRENT_FILE)) {
+    read_with(directory, |path| fs::read(path))
+}
+
+/// As [`read`], from the disk itself, while installs go on.
+pub(crate) fn verify(directory: &Path) -> Result<(), Error> {
+    let read_direct = |path: &Path| {
+        let file = DirectFile::open(path)?;
+        let mut bytes = vec![0; usize::try_from(file.size()?).map_err(io::Error::other)?];
+        file.read_at(0, &mut bytes).map(|()| bytes)
+    };
+    let current = || fs::read(directory.join(CURRENT_FILE)).ok();
+    let before = current();
+    match read_with(directory, read_direct) {
+        // An install has written a new manifest meanwhile, and may have removed the old one.
+        Err(_) if current() != before => Ok(()),
+        read => read.map(drop),
+    }
+}
+
+fn read_with(
+    directory: &Path,
+    read: impl Fn(&Path) -> io::Result<Vec<u8>>,
+) -> Result<Option<Current>, Error> {
+    let bytes = match read(&directory.join(CURRENT_FILE)) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(Error::io("read the manifest", error)),
@@ -69,8 +97,8 @@ pub(crate) fn read(directory: &Path) -> Result<Option<Current>, Error> {
             what: format!("{} does not name a manifest", CURRENT_FILE),
         });
     };
-    match Current::of(directory, current.version) {
-        Ok(found) if found == current => Ok(Some(current)),
+    match read(&version_file(directory, current.version)) {
+        Ok(bytes) if Current::of_bytes(current.version, &bytes) == current => Ok(Some(current)),
         Ok(_) => Err(Error::Corrupt {
             what: format!("manifest v{} has a checksum mismatch", current.version),
         }),

@@ -23,7 +23,6 @@ pub use crate::losses::{Loss, Losses};
 use crate::opener::OpenTree;
 use crate::state::LsmState;
 use crate::table::BlockCache;
-pub use crate::verify::{verify_tables, verify_tables_with_progress};
 use crate::view::find;
 
 /// Where damaged files are kept.

@@ -1,106 +1,206 @@
 //! Verification: every byte of every file against the checksum that the manifest keeps.
+//!
+//! The `fjall` engine has the same files, and uses this too.
 
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use backend::{Error, VerifyReport};
+use backend::page_cache::DirectFile;
+use backend::{Bytes, Error, LiveFile, VerifyReport};
 use lsm_tree::Table;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::directory::Directory;
-use crate::losses::Loss;
+use crate::losses::Losses;
 use crate::manifest;
 use crate::salvage::is_salvaged;
-use crate::view::View;
+use crate::view::{is_unreadable, table_bytes};
 
 /// How much is read before looking whether to stop.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Checks the manifest and all files of a view.
-pub(crate) fn verify(
-    directory: &Directory,
-    view: &View,
-    cancel: &AtomicBool,
-    on_read: &mut dyn FnMut(u64),
-) -> Result<VerifyReport, Error> {
-    let (path, tables) = (&directory.path, view.tables());
-    let mut report = verify_tables_with_progress(path, tables, view.losses(), cancel, on_read)?;
-    match manifest::read(&directory.path) {
-        Err(Error::Corrupt { what }) => report.damage.insert(0, what),
-        read => drop(read?),
-    }
-    Ok(report)
+/// The directory of an engine, and that of its tree.
+pub type Directories<'a> = (&'a Path, &'a Path);
+
+/// The tree numbers its tables from 0, which stands for the manifest.
+fn number_of(table: &Table) -> u64 {
+    table.id() + 1
 }
 
-/// Checks the files of tables, past the block cache, and reports the known losses too.
+/// As [`backend::Engine::live_files`].
+pub fn live_files<'a>(tables: impl Iterator<Item = &'a Table>) -> Vec<LiveFile> {
+    let files = tables.map(|table| {
+        let keys = &table.metadata.key_range;
+        let keys = Bytes::copy_from_slice(keys.min())..[keys.max(), &[0][..]].concat().into();
+        LiveFile::new(number_of(table), table_bytes(table), keys)
+    });
+    files.chain([LiveFile::rest(0)]).collect()
+}
+
+/// Checks the manifest and all tables, and reports the known losses too.
 ///
 /// # Errors
 /// [`Error::Io`] if a file cannot be read.
-pub fn verify_tables<'a>(
-    directory: &Path,
+pub fn verify<'a>(
+    directories: Directories<'_>,
     tables: impl Iterator<Item = &'a Table>,
-    losses: &[Loss],
-    cancel: &AtomicBool,
-) -> Result<VerifyReport, Error> {
-    verify_tables_with_progress(directory, tables, losses, cancel, &mut |_| {})
-}
-
-/// As [`verify_tables`], and calls `on_read` with the length of each chunk that it has read.
-///
-/// # Errors
-/// [`Error::Io`] if a file cannot be read.
-pub fn verify_tables_with_progress<'a>(
-    directory: &Path,
-    tables: impl Iterator<Item = &'a Table>,
-    losses: &[Loss],
+    losses: &Losses,
     cancel: &AtomicBool,
     on_read: &mut dyn FnMut(u64),
 ) -> Result<VerifyReport, Error> {
-    let mut report = VerifyReport::default();
-    report.damage.extend(losses.iter().map(ToString::to_string));
-    for table in tables {
-        let checked = checksum(&table.path, cancel, on_read)
-            .map_err(|error| Error::io("verify a table", error))?;
-        let Some((checksum, bytes)) = checked else {
-            return Ok(report);
-        };
-        report.bytes += bytes;
-        if checksum == table.checksum().into_u128() || is_salvaged(directory, checksum) {
-            report.entries += table.metadata.item_count;
-        } else {
-            let keys = &table.metadata.key_range;
-            report.damage.push(format!(
-                "file {} with keys {} to {} has a checksum mismatch",
-                table.path.display(),
-                keys.min().escape_ascii(),
-                keys.max().escape_ascii()
-            ));
-        }
+    let mut report = verify_manifest(directories.1)?;
+    let lost = losses.list();
+    report.damage.extend(lost.iter().map(ToString::to_string));
+    for table in tables.take_while(|_| !cancel.load(Ordering::Relaxed)) {
+        let found = TableCheck::open(directories.0, table)?.run(losses, cancel, on_read)?;
+        report.entries += found.entries;
+        report.bytes += found.bytes;
+        report.damage.extend(found.damage);
     }
     report.complete = !cancel.load(Ordering::Relaxed);
     Ok(report)
 }
 
-/// The checksum and length of a file; `None` when cancelled.
-fn checksum(
-    path: &Path,
-    cancel: &AtomicBool,
-    on_read: &mut dyn FnMut(u64),
-) -> io::Result<Option<(u128, u64)>> {
-    let mut file = File::open(path)?;
-    let mut chunk = vec![0; CHUNK_BYTES];
-    let mut hash = Xxh3::new();
-    let mut bytes = 0;
-    while !cancel.load(Ordering::Relaxed) {
-        let read = file.read(&mut chunk)?;
-        if read == 0 {
-            return Ok(Some((hash.digest128(), bytes)));
-        }
-        hash.update(chunk.get(..read).unwrap_or_default());
-        bytes += read as u64;
-        on_read(read as u64);
+fn verify_manifest(tree_directory: &Path) -> Result<VerifyReport, Error> {
+    let damage = match manifest::verify(tree_directory) {
+        Err(Error::Corrupt { what }) => vec![what],
+        verified => verified.map(|()| Vec::new())?,
+    };
+    Ok(VerifyReport {
+        damage,
+        complete: true,
+        ..VerifyReport::default()
+    })
+}
+
+/// The verification of one live file. It holds no part of the tree, so its pauses delay neither a salvage nor the removal
+/// of other files.
+pub struct FileCheck(Subject);
+
+enum Subject {
+    Manifest { tree_directory: PathBuf },
+    Table(TableCheck),
+    Gone,
+}
+
+impl FileCheck {
+    /// Begins [`backend::Engine::verify_file`].
+    ///
+    /// # Errors
+    /// [`Error::Io`] if the file cannot be opened.
+    pub fn open<'a>(
+        (directory, tree_directory): Directories<'_>,
+        mut tables: impl Iterator<Item = &'a Table>,
+        number: u64,
+    ) -> Result<Self, Error> {
+        let subject = match tables.find(|table| number_of(table) == number) {
+            Some(table) => Subject::Table(TableCheck::open(directory, table)?),
+            None if number == LiveFile::REST => Subject::Manifest {
+                tree_directory: tree_directory.to_owned(),
+            },
+            None => Subject::Gone,
+        };
+        Ok(Self(subject))
     }
-    Ok(None)
+
+    /// Reads the file.
+    ///
+    /// # Errors
+    /// [`Error::Io`] if it cannot be read.
+    pub fn run(
+        self,
+        losses: &Losses,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        match self.0 {
+            Subject::Manifest { tree_directory } => verify_manifest(&tree_directory),
+            Subject::Table(table) => table.run(losses, cancel, on_read),
+            Subject::Gone => Ok(VerifyReport {
+                complete: true,
+                ..VerifyReport::default()
+            }),
+        }
+    }
+}
+
+struct TableCheck {
+    file: DirectFile,
+    /// The engine's.
+    directory: PathBuf,
+    /// Names the file and its keys.
+    name: String,
+    checksum: u128,
+    entries: u64,
+}
+
+impl TableCheck {
+    fn open(directory: &Path, table: &Table) -> Result<Self, Error> {
+        let keys = &table.metadata.key_range;
+        Ok(Self {
+            file: DirectFile::open(&table.path).map_err(verifying)?,
+            directory: directory.to_owned(),
+            name: format!(
+                "file {} with keys {} to {}",
+                table.path.display(),
+                keys.min().escape_ascii(),
+                keys.max().escape_ascii()
+            ),
+            checksum: table.checksum().into_u128(),
+            entries: table.metadata.item_count,
+        })
+    }
+
+    fn run(
+        &self,
+        losses: &Losses,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        let mut report = VerifyReport::default();
+        let found = self.checksum(cancel, &mut |bytes| {
+            report.bytes += bytes;
+            on_read(bytes);
+        });
+        let fault = match found {
+            Ok(None) => return Ok(report),
+            Ok(Some(sum)) if sum == self.checksum || is_salvaged(&self.directory, sum) => None,
+            Ok(Some(_)) => Some("has a checksum mismatch"),
+            Err(error) if is_unreadable(&error) => Some("cannot be read from the disk"),
+            Err(error) => return Err(verifying(error)),
+        };
+        if let Some(fault) = fault {
+            // So that the next compaction isolates it, and repair can restore it.
+            losses.damaged.store(true, Ordering::Release);
+            report.damage.push(format!("{} {fault}", self.name));
+        } else {
+            report.entries = self.entries;
+        }
+        report.complete = true;
+        Ok(report)
+    }
+
+    /// `None` when cancelled.
+    fn checksum(
+        &self,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> io::Result<Option<u128>> {
+        let (size, mut chunk, mut hash) = (self.file.size()?, Vec::new(), Xxh3::new());
+        for offset in (0..size).step_by(CHUNK_BYTES) {
+            if cancel.load(Ordering::Relaxed) {
+                return Ok(None);
+            }
+            let rest = usize::try_from(size - offset).unwrap_or(CHUNK_BYTES);
+            chunk.resize(rest.min(CHUNK_BYTES), 0);
+            self.file.read_at(offset, &mut chunk)?;
+            hash.update(&chunk);
+            on_read(chunk.len() as u64);
+        }
+        Ok(Some(hash.digest128()))
+    }
+}
+
+fn verifying(error: io::Error) -> Error {
+    Error::io("verify a table", error)
 }

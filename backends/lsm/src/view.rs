@@ -313,7 +313,7 @@ impl View {
 }
 
 /// Whether an error is that of a bad sector or of a truncated file.
-fn is_unreadable(error: &io::Error) -> bool {
+pub(crate) fn is_unreadable(error: &io::Error) -> bool {
     Errno::from_io_error(error) == Some(Errno::IO) || error.kind() == io::ErrorKind::UnexpectedEof
 }
 

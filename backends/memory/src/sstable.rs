@@ -249,6 +249,21 @@ impl Engine for SimulatedEngine {
         while_alive(&self.files, || self.engine.verify(cancel))
     }
 
+    fn live_files(&self) -> Result<Vec<backend::LiveFile>, Error> {
+        self.engine.live_files()
+    }
+
+    fn verify_file(
+        &self,
+        number: u64,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        while_alive(&self.files, || {
+            self.engine.verify_file(number, cancel, on_read)
+        })
+    }
+
     fn verify_with_progress(
         &self,
         cancel: &AtomicBool,

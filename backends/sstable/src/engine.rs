@@ -48,6 +48,7 @@ impl SstableEngine {
         // The directory stays locked while the step writes to it, also after a close.
         let _context = self.state.context()?;
         self.state.remove_unused_files();
+        self.state.files.cache.filters.review();
         let progress = step();
         self.state.remove_unused_files();
         match &progress {
@@ -209,6 +210,19 @@ impl Engine for SstableEngine {
 
     fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
         self.verify_with_progress(cancel, &mut |_| {})
+    }
+
+    fn live_files(&self) -> Result<Vec<backend::LiveFile>, Error> {
+        Ok(verify::live_files(&*self.state.version()?))
+    }
+
+    fn verify_file(
+        &self,
+        number: u64,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        verify::verify_file(&self.state, number, cancel, on_read)
     }
 
     fn verify_with_progress(

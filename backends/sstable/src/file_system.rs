@@ -33,6 +33,11 @@ pub trait FileSystem: Debug + Send + Sync {
     /// Opens a file for reading. It stays readable after its removal.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>>;
 
+    /// As [`open`](Self::open), for reads that come from the disk itself, and leave its caches as they are.
+    fn open_direct(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
+        self.open(path)
+    }
+
     /// Renames a file within its directory, and replaces what had that name.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 

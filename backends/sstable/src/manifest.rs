@@ -110,7 +110,7 @@ impl Manifest {
     pub(crate) fn open(files: &DataFiles) -> Result<(Self, Version), Error> {
         let mut manifest = Self::absent(files, &files.directory);
         let path = manifest.path();
-        let (bytes, header) = manifest.read()?;
+        let (bytes, header) = manifest.read(files.file_system.open(&path))?;
         let log = log::parse(&bytes, header).map_err(|offset| damaged_twice(&path, offset))?;
         let mut replay = Replay::new(files);
         let mut apply = |offset: usize, edits: &[u8]| {
@@ -300,7 +300,8 @@ impl Manifest {
         };
         self.repair().map_err(writing)?;
         let path = self.path();
-        let found = self.read().and_then(|(bytes, header)| {
+        let file = self.file_system.open_direct(&path);
+        let found = self.read(file).and_then(|(bytes, header)| {
             let log = log::parse(&bytes, header).map_err(|offset| damaged_twice(&path, offset))?;
             if log.end != end {
                 return Err(damaged_twice(&path, log.end));
@@ -360,13 +361,13 @@ impl Manifest {
     }
 
     /// Reads the file, once a header has vouched for its size.
-    fn read(&self) -> Result<(Vec<u8>, Header), Error> {
+    fn read(&self, file: io::Result<Arc<dyn ReadFile>>) -> Result<(Vec<u8>, Header), Error> {
         let path = self.path();
         let reading = |error| Error::io("read the manifest", error);
         let corrupt = |why: &str| Error::Corrupt {
             what: format!("{} {why}", path.display()),
         };
-        let file = self.file_system.open(&path).map_err(reading)?;
+        let file = file.map_err(reading)?;
         let size = file.size().map_err(reading)?;
         let header_at = |offset| {
             let mut bytes = [0; HEADER_BYTES];

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use backend::directory::{DatabaseDirectory, sync_directory};
+use backend::page_cache::DirectFile;
 use backend::{Error, page_cache};
 
 use crate::file_system::{FileSystem, ReadFile, WriteFile};
@@ -53,6 +54,10 @@ impl FileSystem for RealFileSystem {
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
         Ok(Arc::new(RealReadFile(File::open(path)?)))
+    }
+
+    fn open_direct(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
+        Ok(Arc::new(DirectFile::open(path)?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -169,6 +174,20 @@ impl ReadFile for RealReadFile {
 
     fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         page_cache::read_at(&self.0, offset, out)
+    }
+}
+
+impl ReadFile for DirectFile {
+    fn size(&self) -> io::Result<u64> {
+        Self::size(self)
+    }
+
+    fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        Self::read_at(self, offset, out)
+    }
+
+    fn read_cached_at(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
+        Err(io::ErrorKind::WouldBlock.into())
     }
 }
 

@@ -1,5 +1,7 @@
 //! Passes the live options of storage on to it.
 
+use std::time::Duration;
+
 use node_config::{Config, Options};
 use node_storage::{LargeThresholds, Storage};
 
@@ -14,6 +16,8 @@ pub(crate) fn apply(storage: &Storage, config: &Config) {
         cell_bytes: bytes(options.compaction_large_cell_warning_threshold_mb),
         elements: count(options.compaction_collection_elements_count_warning_threshold),
     });
+    let interval = Duration::from_secs(options.verify_interval_in_seconds.into());
+    storage.verifier().set_interval(interval);
     let share = options.components_memory_reclaim_threshold;
     let is_supported = storage.set_filter_memory_limit(share.of(config.memory().0));
     if !is_supported && share != Options::default().components_memory_reclaim_threshold {

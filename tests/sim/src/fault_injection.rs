@@ -280,6 +280,20 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
         self.fault_plan.call(|| self.inner.verify(cancel))
     }
 
+    fn live_files(&self) -> Result<Vec<backend::LiveFile>, Error> {
+        self.inner.live_files()
+    }
+
+    fn verify_file(
+        &self,
+        number: u64,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        self.fault_plan
+            .call(|| self.inner.verify_file(number, cancel, on_read))
+    }
+
     fn verify_with_progress(
         &self,
         cancel: &AtomicBool,

@@ -81,12 +81,27 @@ pub(super) fn verify_accepts_good_data(under_test: &dyn EngineUnderTest) -> Chec
         report.complete && (read == 0 || read == report.bytes),
         "the progress adds up to {read} bytes, but the report is {report:?}"
     );
+    let damage = damage_by_file(&*engine)?;
+    ensure!(damage.is_empty(), "good files were refused: {damage:?}");
     let cancelled = engine.verify(&AtomicBool::new(true))?;
     ensure!(
         !cancelled.complete,
         "a cancelled verification says that it is complete"
     );
     Ok(())
+}
+
+/// What the verifications of all live files find.
+fn damage_by_file(engine: &dyn crate::Engine) -> Result<Vec<String>, Error> {
+    let mut damage = Vec::new();
+    for file in engine.live_files()? {
+        let report = engine.verify_file(file.number, &AtomicBool::new(false), &mut |_| {})?;
+        if !report.complete {
+            damage.push(format!("file {} was not read to its end", file.number));
+        }
+        damage.extend(report.damage);
+    }
+    Ok(damage)
 }
 
 pub(super) fn damage_is_found(under_test: &dyn EngineUnderTest) -> Checked {
@@ -131,6 +146,10 @@ pub(super) fn damage_is_found(under_test: &dyn EngineUnderTest) -> Checked {
         ensure!(
             damaged == 0 || !report.damage.is_empty(),
             "seed {seed}: {damaged} keys are damaged, and the verification found nothing"
+        );
+        ensure!(
+            damaged == 0 || !damage_by_file(&*engine)?.is_empty(),
+            "seed {seed}: {damaged} keys are damaged, and no file is"
         );
         found += report.damage.len();
     }

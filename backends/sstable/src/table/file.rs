@@ -10,6 +10,7 @@ use encryption::{KeyHeader, ReadKey};
 use crate::block::cipher::PURPOSE;
 use crate::cache::TableCache;
 use crate::cache::open_files::PinnedFile;
+use crate::file_system::ReadFile;
 
 /// A file of SSTables, which is opened on demand and closed when this is dropped.
 ///
@@ -21,6 +22,8 @@ pub(crate) struct TableFile {
     number: u64,
     path: PathBuf,
     pinned: PinnedFile,
+    /// It takes all reads if it is there.
+    direct: Option<Arc<dyn ReadFile>>,
     /// The first read of an encrypted file derives it. All its SSTables share it, since it takes 600 bytes.
     key: OnceLock<Box<ReadKey>>,
 }
@@ -33,8 +36,26 @@ impl TableFile {
             number,
             path,
             pinned: PinnedFile::new(),
+            direct: None,
             key: OnceLock::new(),
         })
+    }
+
+    /// Another handle, whose reads go to `direct`. It does not keep the file from being removed.
+    pub(crate) fn read_through(&self, direct: Arc<dyn ReadFile>) -> Arc<Self> {
+        Arc::new(Self {
+            cache: Arc::clone(&self.cache),
+            id: self.cache.new_id(),
+            number: self.number,
+            path: self.path.clone(),
+            pinned: PinnedFile::new(),
+            direct: Some(direct),
+            key: OnceLock::new(),
+        })
+    }
+
+    pub(super) fn is_direct(&self) -> bool {
+        self.direct.is_some()
     }
 
     pub(crate) fn number(&self) -> u64 {
@@ -70,6 +91,8 @@ impl TableFile {
         let cached;
         let file = if let Some(pinned) = self.pinned.get() {
             pinned
+        } else if let Some(direct) = &self.direct {
+            direct
         } else {
             cached = self.cache.files.get(self.id, &self.path, nonblocking)?;
             self.cache.files.pin(self.id, &cached, &self.pinned);

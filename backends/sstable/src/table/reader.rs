@@ -11,7 +11,7 @@ use crate::block::data::{DataBlock, Kind};
 use crate::block::frame::{HEADER_BYTES, Handle, Part};
 use crate::block::index::TopIndex;
 use crate::block::input::{Malformed, compare};
-use crate::cache::filter_memory::{Filters, Partitions, Rank};
+use crate::cache::filter_memory::{FilterBudget, Filters, Partitions};
 use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::descriptor::Descriptor;
 use crate::table::file::TableFile;
@@ -36,14 +36,6 @@ fn offset_bit(offset: u64) -> u64 {
     1 << ((offset >> 12) % 64)
 }
 
-fn rank(source: &Source) -> Rank {
-    Rank {
-        is_last_run: source.descriptor.is_last_run,
-        bytes: source.descriptor.filter_bytes,
-        table: source.id,
-    }
-}
-
 impl Table {
     /// It reads nothing.
     pub(crate) fn new(file: Arc<TableFile>, descriptor: Descriptor) -> Arc<Self> {
@@ -51,7 +43,18 @@ impl Table {
     }
 
     fn of(source: Source) -> Arc<Self> {
-        let filters = source.cache().filters.add(rank(&source));
+        let (table, budget) = (&source.descriptor, &source.cache().filters);
+        let filters = budget.add(source.id, table.filter_bytes, table.is_last_run);
+        Self::with_filters(source, filters)
+    }
+
+    /// A reader that takes nothing of the filters' memory from the others.
+    pub(super) fn without_filters(source: Source) -> Arc<Self> {
+        let filters = Filters::new(source.id, 0, false);
+        Self::with_filters(source, filters)
+    }
+
+    fn with_filters(source: Source, filters: Arc<Filters>) -> Arc<Self> {
         Arc::new(Self {
             source,
             indexes: Indexes::default(),
@@ -269,6 +272,9 @@ impl Table {
     /// Asks the filter partition that covers `key`.
     #[inline]
     fn passes_filter(&self, key: &[u8], hash: u64, options: ReadOptions) -> Result<bool, Error> {
+        if FilterBudget::is_sampled(hash) {
+            self.source.cache().filters.count_use(&self.filters);
+        }
         let filters = self.filters.load();
         let Some(loaded) = filters.as_ref() else {
             return Ok(true);
@@ -342,7 +348,7 @@ impl Table {
 
 impl Drop for Table {
     fn drop(&mut self) {
-        self.source.cache().filters.remove(rank(&self.source));
+        self.source.cache().filters.remove(&self.filters);
         self.indexes.release(&self.source);
     }
 }

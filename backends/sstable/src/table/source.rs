@@ -31,6 +31,8 @@ pub(super) struct Source {
     /// go on without what is damaged.
     pub(super) gives_up_bad_sectors: bool,
     damage: OnceLock<String>,
+    /// The reader of a direct file keeps its dictionary out of the block cache.
+    own_dictionary: OnceLock<Arc<LoadedDictionary>>,
 }
 
 impl Source {
@@ -41,6 +43,7 @@ impl Source {
             descriptor,
             gives_up_bad_sectors: false,
             damage: OnceLock::new(),
+            own_dictionary: OnceLock::new(),
         }
     }
 
@@ -51,6 +54,13 @@ impl Source {
 
     pub(super) fn damage(&self) -> Option<&str> {
         self.damage.get().map(String::as_str)
+    }
+
+    pub(super) fn mark_damaged(&self, what: &str) {
+        if self.damage.set(what.to_owned()).is_ok() {
+            let place = (self.file.number(), self.descriptor.offset);
+            self.cache().damaged.lock().insert(self.id, place);
+        }
     }
 
     pub(super) fn seed(&self, offset: u64) -> Seed {
@@ -100,10 +110,7 @@ impl Source {
         match fault.into() {
             Fault::Damaged(how) => {
                 let what = format!("{name} {how}");
-                if self.damage.set(what.clone()).is_ok() {
-                    let place = (self.file.number(), self.descriptor.offset);
-                    self.cache().damaged.lock().insert(self.id, place);
-                }
+                self.mark_damaged(&what);
                 Error::Corrupt { what }
             }
             Fault::Unsupported(how) => Error::Format {
@@ -288,7 +295,8 @@ impl Source {
             return Ok(None);
         };
         let cache = &self.cache().blocks;
-        if let Some(dictionary) = cache.dictionary(self.id, first.offset) {
+        let own = || self.own_dictionary.get().cloned();
+        if let Some(dictionary) = cache.dictionary(self.id, first.offset).or_else(own) {
             return Ok(Some(dictionary));
         }
         let read = |copy| unless_damaged(self.read(Part::Dictionary, copy, nonblocking));
@@ -299,6 +307,9 @@ impl Source {
             Ok(found) => found,
         };
         let loaded = dictionary.map(|bytes| Arc::new(LoadedDictionary::new(bytes)));
+        if self.file.is_direct() {
+            return Ok(loaded.map(|it| Arc::clone(self.own_dictionary.get_or_init(|| it))));
+        }
         Ok(loaded.inspect(|it| cache.insert_dictionary(self.id, first.offset, Arc::clone(it))))
     }
 }

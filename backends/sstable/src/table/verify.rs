@@ -12,6 +12,7 @@ use crate::block::data::{DataBlock, Kind};
 use crate::block::filter::Filter;
 use crate::block::frame::{Fault, HEADER_BYTES, Handle, Part};
 use crate::block::index::Index;
+use crate::table::file::TableFile;
 use crate::table::indexes::{Access, parse_top};
 use crate::table::lookup::Lookup;
 use crate::table::position::Position;
@@ -36,8 +37,26 @@ struct Verifier<'a> {
 }
 
 impl Table {
-    /// Reads and checks every byte, past the cache. Damage is in the report, and marks the SSTable.
-    pub(crate) fn verify(
+    /// Reads and checks every byte in `file`, another handle of its own. It trusts nothing that is cached, and caches nothing.
+    /// Damage is in the report, and marks the SSTable.
+    pub(crate) fn verify_in(
+        &self,
+        file: &Arc<TableFile>,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        let mut source = Source::new(Arc::clone(file), self.descriptor().clone());
+        // A bad sector is a finding like any other. Only the salvage decides that its keys are lost.
+        source.gives_up_bad_sectors = true;
+        let copy = Self::without_filters(source);
+        let report = copy.verify(cancel, on_read);
+        if let Some(what) = copy.damage() {
+            self.source.mark_damaged(what);
+        }
+        report
+    }
+
+    pub(super) fn verify(
         self: &Arc<Self>,
         cancel: &AtomicBool,
         on_read: &mut dyn FnMut(u64),

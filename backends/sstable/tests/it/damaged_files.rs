@@ -25,6 +25,32 @@ fn findings(engine: &dyn Engine) -> Vec<String> {
         .damage
 }
 
+#[test]
+fn a_file_is_verified_by_itself_and_past_the_cache() {
+    let (database, content) = written();
+    let engine = database.open();
+    assert_eq!(contents(&*engine.snapshot()).unwrap(), content);
+    let (cached, filters) = (engine.cache_bytes(), engine.filter_memory());
+    let path = &database.data_files()[1];
+    let mut bytes = fs::read(path).unwrap();
+    bytes[20] ^= 1;
+    fs::write(path, bytes).unwrap();
+    let is_damaged = |number| {
+        let report = engine.verify_file(number, &AtomicBool::new(false), &mut |_| {});
+        let report = report.unwrap();
+        assert!(report.complete);
+        (!report.damage.is_empty(), engine.damage().awaits_compaction)
+    };
+    let numbers = Vec::from_iter(engine.live_files().unwrap().iter().map(|it| it.number));
+    assert_eq!(numbers, [0, 1, 2, 3]);
+    assert_eq!([0, 1, 3, 99].map(is_damaged), [(false, false); 4]);
+    assert_eq!(is_damaged(2), (true, true));
+    assert_eq!(
+        (engine.cache_bytes(), engine.filter_memory()),
+        (cached, filters)
+    );
+}
+
 /// The error of an open that must not remove anything.
 fn refusal(database: &Database) -> String {
     let files = database.data_files();

@@ -11,6 +11,7 @@ mod damaged_files;
 mod encrypted;
 mod failed_writes;
 mod faulty_files;
+mod filter_memory;
 mod golden;
 mod model;
 mod restricted;

@@ -207,7 +207,7 @@ options! {
         encryption_key_file: Option<PathBuf> = None, AtStart, default "no encryption";
         /// As `encryption_key_file`, with a shell command that prints the keys within 30 s.
         encryption_key_command: Option<Secret> = None, AtStart, default "no encryption";
-        /// Share of `memory` for Bloom filters. Above it, the largest filters are dropped, and reads do without them.
+        /// Share of `memory` for Bloom filters. Above it, the filters that are used least for their size are dropped, and reads do without them.
         /// Only the engines `sstable` and `lsm` support it.
         components_memory_reclaim_threshold: Fraction = Fraction(0.2), Yes;
         /// Data center of this node.
@@ -570,6 +570,9 @@ options! {
         auto_repair_interval_in_seconds: u32 = 0, Yes, in 0..=31_536_000;
         /// Time after the last full repair of a tablet from which an incremental one compares all its data again; 0 makes every repair a full one.
         full_repair_interval_in_seconds: u32 = 2_592_000, Yes, in 0..=31_536_000;
+        /// Time within which the node checks every block of its data files for damage; 0 turns that off.
+        /// See `docs/operations/repair.md`.
+        verify_interval_in_seconds: u32 = 604_800, Yes, in 0..=31_536_000;
     }
     "Per-row TTL" {
         /// Lets this node delete the expired rows of tables with a TTL column. Other nodes do not take over its share, so set it on all nodes.

@@ -353,6 +353,21 @@ groups:
           summary: "{{ $labels.instance }} has found corrupt data"
           description: "The log says where. Replace the node, or rewrite the rows."
 
+      - alert: MessinaDamagedFile
+        expr: increase(messina_verify_failures_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found a damaged or unreadable data file"
+          description: "Check its disk. The log names the file, and /health says whether the node has repaired it."
+
+      - alert: MessinaVerificationOverdue
+        expr: messina_unverified_age_seconds > messina_verify_interval_seconds
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not verify its data within its interval"
+          description: "Raise verify_interval_in_seconds or background_work_limit_percent. After a long stop it catches up by itself."
+
       - alert: MessinaRepairOverdue
         expr: messina_repair_overdue_age_seconds > 0
         for: 1h

@@ -121,7 +121,6 @@ fn storage_admin(node: &NodeShared, engine: &dyn Factory, task_log: TaskLog) -> 
         recall: node.recall.clone(),
         has_compaction_steps: engine.capabilities().contains(&Capability::CompactionSteps),
         task_log,
-        verifying: Arc::default(),
         encryption: node.encryption_monitor(),
         key_source: key_source(&node.config.load()),
         backup_keys: backup_keys(node),

@@ -17,7 +17,6 @@ use node_monitor::tasks::{CompactionJob, TaskLog};
 use node_monitor::{EncryptionMonitor, compactions};
 use node_replica::ShardHandle;
 use node_storage::Storage;
-use tokio::sync::Mutex;
 
 use crate::backup_keys::BackupKeys;
 use crate::verify::verify;
@@ -42,8 +41,6 @@ pub struct StorageAdmin {
     pub has_compaction_steps: bool,
     /// The list in which major compactions and verifications appear.
     pub task_log: TaskLog,
-    /// The lock that lets one verification run at a time.
-    pub verifying: Arc<Mutex<()>>,
     /// The keyring, and what is still in the clear.
     pub encryption: EncryptionMonitor,
     /// Where the master keys come from, if the node encrypts.
@@ -132,8 +129,7 @@ impl StorageApi for StorageAdmin {
                 read_bytes: Arc::clone(&read_bytes),
                 total_bytes: node.storage.engine().cached_stats().disk_bytes,
             };
-            let (env, states) = (&node.env, &node.published);
-            let verifying = verify(env, states, &node.storage, node.verifying, read_bytes);
+            let verifying = verify(&node.published, &node.storage, read_bytes);
             node.task_log.run(job, verifying).await
         })
     }

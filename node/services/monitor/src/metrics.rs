@@ -6,6 +6,7 @@ mod healing;
 mod maintenance;
 mod process;
 mod strong;
+mod verification;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -221,6 +222,7 @@ fn notices(
     problems.extend(maintenance::notices(node));
     problems.extend(backups::notices(node));
     problems.extend(node.archive.problem());
+    problems.extend(verification::problem(node));
     problems
 }
 

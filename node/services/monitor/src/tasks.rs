@@ -294,6 +294,7 @@ impl TaskLog {
                 let tasks = self.compactions.list().into_iter();
                 tasks
                     .map(|one| compactions::describe(&self.node, &one))
+                    .chain(compactions::background_verifications(&self.node))
                     .collect()
             }
         };

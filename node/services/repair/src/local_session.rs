@@ -451,9 +451,14 @@ impl LocalSession {
         let (last, snapshot) = (self.current.take(), self.snapshot());
         let last = last.filter(|_| injected_bug!(self.node.env.bugs, CompareOnlyOwnChanges));
         let changes = self.marks.changes_of(tokens);
+        let verifier = self.node.storage.verifier().clone();
         let work = move || -> Result<RepairChunk, NodeError> {
             Ok(match (selection, changes) {
-                (Selection::All, _) => snapshot.read_chunk(&read)?,
+                (Selection::All, _) => {
+                    let chunk = snapshot.read_chunk(&read)?;
+                    verifier.note_repaired(&read, &chunk);
+                    chunk
+                }
                 (Selection::Changes, Some((_, changes))) => changes.read_chunk(&read)?,
                 (Selection::Changes, None) => {
                     let why = "it has no repair mark for the tablet";

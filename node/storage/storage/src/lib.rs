@@ -18,6 +18,7 @@
 //! | where | what |
 //! |---|---|
 //! | `storage` | the storage of a node: opens, replays, hands out stores, and looks after spaces |
+//! | `verification` | verifies the data files, in the background and on request |
 //! | `transfer` | data that leaves or arrives in bulk: imports, files, repair, and the frames for the archive of writes |
 //! | `store` | the store of one shard: applies writes, serves reads, seals memtables; replay of the commit logs |
 //! | `node` | what the stores of a node share, and its wiring |
@@ -81,6 +82,7 @@ mod storage;
 mod store;
 mod system_losses;
 mod transfer;
+mod verification;
 mod workers;
 
 // The modules of this crate reach the crates below as `crate::commitlog`, `crate::index` and so on.
@@ -141,3 +143,4 @@ pub use transfer::pieces::{Pieces, import_pieces, imported_rows, list_pieces, pi
 pub use transfer::repair::{
     LostRange, RepairChanges, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch,
 };
+pub use verification::{Findings, Verifier, VerifyCounters, VerifyError, VerifyProblem};

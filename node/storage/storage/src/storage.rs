@@ -39,6 +39,7 @@ use crate::transfer::import::ImportBatch;
 use crate::transfer::log_capture::ShardLogs;
 use crate::transfer::passed_deletions::add_passed_deletions;
 use crate::transfer::repair::RepairStorage;
+use crate::verification::Verifier;
 
 /// The storage of a node. Cloning shares it; it may be used from any thread.
 ///
@@ -48,6 +49,7 @@ use crate::transfer::repair::RepairStorage;
 #[derive(Clone)]
 pub struct Storage {
     node: Arc<Node>,
+    verifier: Verifier,
 }
 
 impl Storage {
@@ -64,6 +66,7 @@ impl Storage {
     ) -> Result<Self, StorageError> {
         let node = Node::open(env, options, factory)?;
         Ok(Self {
+            verifier: Verifier::new(&node),
             node: Arc::new(node),
         })
     }
@@ -475,6 +478,12 @@ impl Storage {
         Ok(damaged.map(|one| directory.join(&one.name)).collect())
     }
 
+    /// What verifies the data files.
+    #[must_use]
+    pub const fn verifier(&self) -> &Verifier {
+        &self.verifier
+    }
+
     /// The free space of the node's disks, and its reserve.
     #[must_use]
     pub fn disk(&self) -> &DiskSpace {
@@ -560,6 +569,7 @@ impl Storage {
             engine_metrics(&*self.node.engine),
             pending,
             self.counters().counts(),
+            self.verifier.metrics(),
         ]
         .concat()
     }
@@ -656,8 +666,9 @@ impl Storage {
             // Without them, the next repairs are merely full ones.
             drop(deadline.run(self.node.save_repair_marks()).await);
         }
-        let flush_workers = self.node.flush_workers.stop();
-        for worker in flush_workers.chain(self.node.workers().inspect(|worker| worker.stop())) {
+        let (verifiers, flush_workers) = (self.verifier.stop(), self.node.flush_workers.stop());
+        let workers = self.node.workers().inspect(|worker| worker.stop());
+        for worker in flush_workers.chain(workers).chain(&verifiers) {
             match deadline.run(worker.ended()).await {
                 Ok(LoopEnd::Done | LoopEnd::Killed) => {}
                 Ok(LoopEnd::Panicked(text)) => {

@@ -285,7 +285,7 @@ fn abort(services: &Services, arguments: &Arguments) -> Result<Operation, ApiErr
             "a build ends when it is complete, or when its view or index is dropped"
         }
         TaskModule::Compaction => {
-            "a verification can while it runs, but a major compaction, a cleanup or an encryption always runs to its end"
+            "a verification can while it runs, but a major compaction, a cleanup or an encryption always runs to its end; to stop the background verification, set verify_interval_in_seconds to 0"
         }
         TaskModule::Hints => "a replay ends when the other node has the writes that it has missed",
         TaskModule::RowTtl => {

@@ -1,4 +1,4 @@
-//! The work on the data files that an operator asks for, as tasks.
+//! The long work on the data files, as tasks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,6 +59,14 @@ pub(super) fn describe(node: &MonitorContext, task: &task_manager::Task<Compacti
         description: description.to_owned(),
         ..shown
     }
+}
+
+pub(super) fn background_verifications(node: &MonitorContext) -> impl Iterator<Item = Task> {
+    let tasks = node.storage.verifier().tasks().into_iter();
+    tasks.map(|task| Task {
+        description: "the data files that are due are checked for damage".to_owned(),
+        ..Task::of(&task, "background verify")
+    })
 }
 
 pub(super) fn update_progress(node: &MonitorContext, task: &task_manager::Task<CompactionJob>) {

@@ -148,6 +148,20 @@ impl Engine for PanicSafeEngine {
         catch_panic(|| self.0.verify(cancel))
     }
 
+    fn live_files(&self) -> Result<Vec<backend::LiveFile>, Error> {
+        catch_panic(|| self.0.live_files())
+    }
+
+    fn verify_file(
+        &self,
+        number: u64,
+        cancel: &AtomicBool,
+        on_read: &mut dyn FnMut(u64),
+    ) -> Result<VerifyReport, Error> {
+        ShardScope::check_may_block("verify a file");
+        catch_panic(|| self.0.verify_file(number, cancel, on_read))
+    }
+
     fn verify_with_progress(
         &self,
         cancel: &AtomicBool,

@@ -55,4 +55,5 @@ mod syncs;
 mod table_options;
 mod tombstone_gc;
 mod vectors;
+mod verification;
 mod world;
