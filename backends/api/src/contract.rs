@@ -20,7 +20,8 @@
 //! - **C7 batched reads**: `multi_get` equals one `get` for each key in the same snapshot, in the order asked; `visit` equals one
 //!   `next` for each entry.
 //! - **C33 read options change no value**: a snapshot with [`ReadOptions`](crate::ReadOptions) gives what one without them
-//!   gives. A nonblocking one may fail a read as `would_block` instead, which ends a scan like any error.
+//!   gives. A nonblocking one may fail a read as `would_block` instead, which ends a scan like any error. So may a
+//!   scan that has passed very many deletes.
 //!
 //! # Writing
 //!

@@ -182,6 +182,14 @@ pub trait Engine: Send + Sync {
         None
     }
 
+    /// Says that reads have passed about `passed` entries in `start..end` which the hooks would remove. The engine may have
+    /// [`compact`](Self::compact) show them that range soon, if it finds that worth the cost. Does not wait.
+    fn suggest_compaction(&self, _start: &[u8], _end: &[u8], _passed: u64) {}
+
+    /// Rewrites the engine's own records if they may still name keys of files that are gone, for the sake of erasure. It
+    /// writes nothing if no file has changed since the last call, and the next call repeats one that has failed.
+    fn compact_metadata(&self) {}
+
     /// Makes `directory`, which must not exist or be empty, a database of its own with the content of this moment (C24).
     ///
     /// # Errors

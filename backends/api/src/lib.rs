@@ -39,6 +39,8 @@ pub mod page_cache;
 mod properties;
 mod published;
 mod range_options;
+#[doc(hidden)]
+pub mod suggestions;
 
 pub use budget::DiskBudget;
 pub use bytes::Bytes;

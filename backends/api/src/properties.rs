@@ -39,6 +39,49 @@ pub trait PropertyHooks: Send + Sync {
         false
     }
 
+    /// At most how many bytes the deletions in these SSTables hide in the older ones among them. They are all that a key
+    /// range has, newest first. If that is much, the engine reads samples to learn how many it is.
+    fn hidden_bytes_max(&self, _sstables: &[Sstable<'_>]) -> u64 {
+        0
+    }
+
+    /// As [`is_worth_compacting`](Self::is_worth_compacting), where newer versions hide about `hidden_bytes` on disk.
+    /// `window_seconds` is given if the SSTables lie in several time windows, which the merge keeps apart.
+    fn is_worth_merging(
+        &self,
+        sstables: &[Sstable<'_>],
+        _hidden_bytes: u64,
+        window_seconds: Option<u64>,
+    ) -> bool {
+        window_seconds.is_none() && self.is_worth_compacting(sstables)
+    }
+
+    /// Whether an SSTable must now be merged with all that overlap it, however little that frees. It must not say so again
+    /// of the result (C19).
+    ///
+    /// `older` are the older SSTables that overlap it, and `may_hide` says that its puts or deletes may hide entries of
+    /// those. `range_start` is the same for all SSTables that the engine compacts together.
+    fn is_past_deadline(
+        &self,
+        _range_start: &[u8],
+        _sstable: Sstable<'_>,
+        _older: &[Sstable<'_>],
+        _may_hide: bool,
+    ) -> bool {
+        false
+    }
+
+    /// Whether an SSTable must now be rewritten so that its file can go, which also has entries that no longer exist.
+    /// Their keys lie between `first_key` and `last_key`.
+    fn is_file_past_deadline(
+        &self,
+        _sstable: Sstable<'_>,
+        _first_key: &[u8],
+        _last_key: &[u8],
+    ) -> bool {
+        false
+    }
+
     /// Whether the SSTables of one closed time window hold much that should have gone as whole files by now. The engine then
     /// rewrites them by themselves, and stops asking if that frees nothing.
     fn is_overdue(&self, _sstables: &[Sstable<'_>], _window_seconds: u64) -> bool {

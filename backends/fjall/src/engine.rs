@@ -9,7 +9,7 @@ use backend::{
     Bytes, CacheLookups, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health,
     Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
 };
-use backend_lsm::in_place::bytes_between;
+use backend_lsm::in_place::{Unlimited, bytes_between};
 use backend_lsm::salvage::Loss;
 use backend_lsm::verify;
 use fjall::AbstractTree as _;
@@ -139,7 +139,15 @@ impl Engine for FjallEngine {
         match goal {
             // A flush cannot reopen the files, since it reads them. And a reader may have kept the last rewrite from deleting its
             // old ones.
-            CompactionGoal::Due => self.salvage_and_recover().map(|()| Progress::Idle),
+            CompactionGoal::Due => {
+                self.salvage_and_recover()?;
+                let in_place = &self.state.in_place;
+                in_place.schedule_suggested(&self.state.map()?.keyspace.tree);
+                if in_place.has_work(false) || !self.state.has_worker() {
+                    return self.compact_within(&Unlimited);
+                }
+                Ok(Progress::Idle)
+            }
             CompactionGoal::Everything => {
                 let done = self.salvage_and_recover().and_then(|()| self.rewrite());
                 let done = done.and_then(|progress| self.state.recover().map(|()| progress));
@@ -166,6 +174,11 @@ impl Engine for FjallEngine {
 
     fn rewrite_backlog_bytes(&self) -> Option<u64> {
         Some(self.state.in_place.backlog_bytes())
+    }
+
+    fn suggest_compaction(&self, start: &[u8], end: &[u8], passed: u64) {
+        let suggestions = self.state.in_place.suggestions();
+        suggestions.add(start.to_vec()..end.to_vec(), passed);
     }
 
     /// Only a note for when space is short: otherwise the hooks drop these keys.

@@ -17,6 +17,7 @@ impl FjallState {
     /// [`Error::IngestInProgress`] while somebody uses the files: try again later.
     pub(crate) fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
         let _maintenance = self.maintenance.lock();
+        self.in_place.schedule_suggested(&self.map()?.keyspace.tree);
         let merge_bytes = self.in_place.merge_bytes_max(&self.map()?.keyspace.tree);
         // Each change costs a reopen, so the worker comes back only when there is clearly room.
         let needed_bytes = if self.has_worker() {

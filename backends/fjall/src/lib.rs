@@ -6,7 +6,7 @@
 //! ```text
 //!   ingest ──► Keyspace::start_ingestion ──► table files, manifest, all synced       the journal stays empty
 //!   readers ─► a published view of the tables, with the reader of `lsm`              they wait for no install
-//!   fjall's worker ──► compactions, when it likes ──► hooks                          `compact(Due)` is always idle
+//!   fjall's worker ──► compactions, when it likes ──► hooks                          `compact(Due)` is mostly idle
 //! ```
 //!
 //! What fjall does not do, and this crate does:

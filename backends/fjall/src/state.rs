@@ -120,6 +120,7 @@ impl FjallState {
         Source {
             tree: &map.keyspace.tree,
             losses: self.losses(),
+            suggestions: self.in_place.suggestions(),
             directory: &map.folder,
         }
     }

@@ -13,7 +13,7 @@ use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::discards::KeyRange;
 use crate::error::translate;
-use crate::in_place::{Step, is_dead};
+use crate::in_place::{Step, Unlimited, is_dead};
 use crate::opener::OpenTree;
 use crate::space_amplification::Levels;
 use crate::state::{EVERY_OLD_VERSION, LsmState};
@@ -39,9 +39,10 @@ impl LsmState {
     ) -> Result<Progress, Error> {
         let _maintenance = self.maintenance.lock();
         let open = self.open()?;
-        if open.tree().is_none() {
+        let Some(tree) = open.tree() else {
             return Ok(Progress::Idle);
-        }
+        };
+        self.in_place.schedule_suggested(tree);
         self.recover_and_clean(&open)?;
         self.salvage(&open)?;
         let open = self.open()?;
@@ -57,6 +58,9 @@ impl LsmState {
         let dropped = self.drop_discarded()?;
         let worked = match (goal, budget) {
             (CompactionGoal::Due, Some(budget)) => self.run_within(&open, budget)?,
+            (CompactionGoal::Due, None) if self.in_place.has_work(false) => {
+                self.run_within(&open, &Unlimited)?
+            }
             (CompactionGoal::Due, None) => {
                 self.run_due(&open)? || self.rewrite_for_discards(&open)?
             }

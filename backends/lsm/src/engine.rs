@@ -190,6 +190,11 @@ impl Engine for LsmEngine {
         Some(self.state.in_place.backlog_bytes())
     }
 
+    fn suggest_compaction(&self, start: &[u8], end: &[u8], passed: u64) {
+        let suggestions = self.state.in_place.suggestions();
+        suggestions.add(start.to_vec()..end.to_vec(), passed);
+    }
+
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
         self.state.checkpoint(directory)
     }

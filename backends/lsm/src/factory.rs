@@ -93,6 +93,7 @@ impl LsmFactory {
             filters: Arc::new(Filters::new(hooks, discards.clone(), self.faults.clone())),
             block_bytes: self.block_bytes,
             losses: Losses::read(&directory.path)?,
+            suggestions: Arc::clone(in_place.suggestions()),
             sequence_floor: 0.into(),
         };
         // The engine trusts the manifest; a changed byte in it must not get that far. Without one nothing was ever written,

@@ -6,7 +6,7 @@
 //! 1. drop the files that hold only discarded keys,
 //! 2. rewrite those that hold some, the largest share of them first,
 //! 3. merge neighbouring runs of the first level, so that flushes can go on,
-//! 4. rewrite the files of a scheduled rewrite, the oldest first.
+//! 4. rewrite the files of a scheduled rewrite, and those in which reads pass many dead entries, the oldest first.
 //!
 //! A file that a checkpoint links is left alone, since its space would not come back.
 //!
@@ -22,6 +22,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use backend::suggestions::Suggestions;
 use backend::{DiskBudget, Error, GcHooks};
 use lsm_tree::{AbstractTree, AnyTree, Table, TableId};
 use parking_lot::Mutex;
@@ -39,6 +40,32 @@ use rewrite::{Rewrite, Rewritten};
 /// With so many runs in the first level, neighbouring ones are merged.
 const FIRST_LEVEL_RUNS_MAX: usize = 12;
 
+/// Files are rewritten for the sake of reads once those have passed a dead entry for every so many of their bytes. The
+/// rewrite then costs a few times as much as the reads have.
+const BYTES_PER_PASSED_ENTRY: u64 = 64;
+
+/// An install costs as much as rewriting so many bytes.
+const INSTALL_BYTES: u64 = 4 << 20;
+
+/// The budget of a caller that has none.
+pub struct Unlimited;
+
+impl DiskBudget for Unlimited {
+    fn is_short(&self) -> bool {
+        false
+    }
+
+    fn spare_bytes(&self) -> u64 {
+        u64::MAX
+    }
+
+    fn loan_bytes_max(&self) -> u64 {
+        u64::MAX
+    }
+
+    fn borrow(&self, _bytes: u64) {}
+}
+
 /// The steps of one engine. The caller runs one at a time.
 pub struct InPlace {
     hooks: Arc<dyn GcHooks>,
@@ -51,6 +78,7 @@ pub struct InPlace {
     outgrown: Mutex<BTreeMap<TableId, u64>>,
     /// The last look found nothing that could be done, and nothing was asked for since.
     is_stalled: AtomicBool,
+    suggestions: Arc<Suggestions>,
 }
 
 impl InPlace {
@@ -79,6 +107,7 @@ impl InPlace {
             scheduled: Mutex::default(),
             outgrown: Mutex::default(),
             is_stalled: AtomicBool::new(false),
+            suggestions: Arc::default(),
         }
     }
 
@@ -110,6 +139,38 @@ impl InPlace {
         *self.scheduled.lock() = sizes.collect();
         self.outgrown.lock().clear();
         self.is_stalled.store(false, Ordering::Release);
+    }
+
+    /// The ranges in which reads have passed many dead entries.
+    #[must_use]
+    pub fn suggestions(&self) -> &Arc<Suggestions> {
+        &self.suggestions
+    }
+
+    /// Schedules the files of the suggested ranges whose reads have cost enough, unless others are still being rewritten.
+    pub fn schedule_suggested(&self, tree: &AnyTree) {
+        if self.has_work(false) {
+            return;
+        }
+        let (version, mut due) = (tree.current_version(), Vec::new());
+        self.suggestions.take(|suggestion| {
+            let ranges = [KeyRange::new(
+                &suggestion.keys.start,
+                Some(&suggestion.keys.end),
+            )];
+            let touched = |table: &&Table| overlapping(table, &ranges).next().is_some();
+            let tables = Vec::from_iter(version.iter_tables().filter(touched));
+            let cost = bytes_of(tables.iter().copied()) + INSTALL_BYTES;
+            let is_due = suggestion.passed >= cost / BYTES_PER_PASSED_ENTRY;
+            due.extend(is_due.then_some(tables));
+            is_due
+        });
+        // What a checkpoint links is not rewritten, and then the deletes above it have to stay.
+        due.retain(|tables| !tables.iter().any(|table| is_linked(table)));
+        for table in due.into_iter().flatten() {
+            self.scheduled.lock().insert(table.id(), table_bytes(table));
+            self.is_stalled.store(false, Ordering::Release);
+        }
     }
 
     /// See [`Engine::rewrite_backlog_bytes`](backend::Engine::rewrite_backlog_bytes).

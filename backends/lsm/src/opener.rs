@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use backend::Error;
 use backend::directory::{cached_files, create_durably, sync_directory};
+use backend::suggestions::Suggestions;
 use lsm_tree::config::{BlockSizePolicy, PinningPolicy};
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter};
 use parking_lot::Mutex;
@@ -64,6 +65,7 @@ pub(crate) struct Opener {
     pub(crate) filters: Arc<Filters>,
     pub(crate) block_bytes: u32,
     pub(crate) losses: Losses,
+    pub(crate) suggestions: Arc<Suggestions>,
     /// The highest sequence number that a caller has got. A reopened tree goes on from there, also if
     /// its newest entries are gone.
     pub(crate) sequence_floor: AtomicU64,

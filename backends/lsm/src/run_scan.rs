@@ -16,7 +16,7 @@ pub(crate) struct Bounds {
     start: Bound<UserKey>,
     end: Bound<UserKey>,
     pub(crate) direction: Direction,
-    options: ReadOptions,
+    pub(crate) options: ReadOptions,
 }
 
 impl Bounds {

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use backend::suggestions::DeleteCounter;
 use backend::{Direction, Entry, Error, Scan, Visitor};
 
 use crate::losses::Loss;
@@ -20,6 +21,7 @@ pub(crate) struct ViewScan {
     taken: Option<usize>,
     /// The first place of the range where something is lost.
     loss: Option<Loss>,
+    deletes: DeleteCounter,
 }
 
 impl ViewScan {
@@ -44,6 +46,7 @@ impl ViewScan {
             runs,
             taken: None,
             loss,
+            deletes: DeleteCounter::default(),
         })
     }
 
@@ -102,6 +105,22 @@ impl ViewScan {
         self.runs.get(run).map(RunScan::key)
     }
 
+    /// Counts the taken entry. A shard cannot serve others while its scan passes deletes.
+    #[inline]
+    fn count_taken(&mut self) -> Result<(), Error> {
+        let Some(run) = self.taken.and_then(|taken| self.runs.get(taken)) else {
+            return Ok(());
+        };
+        if run.value().is_none() {
+            if self.deletes.count_delete(run.key()) && self.bounds.options.nonblocking {
+                return Err(Error::would_block());
+            }
+        } else if self.deletes.is_in_stretch() {
+            self.deletes.count_live(&self.view.suggestions);
+        }
+        Ok(())
+    }
+
     /// The run that has the next key, with a value or a tombstone.
     #[inline]
     fn step(&mut self) -> Result<Option<&RunScan>, Error> {
@@ -110,10 +129,19 @@ impl ViewScan {
             Ok(()) => self.check_loss(),
             Err(error) => Err(self.view.failed("read a range", error)),
         };
+        let stepped = stepped.and_then(|()| self.count_taken());
         if stepped.is_err() {
             (self.runs, self.loss) = (Vec::new(), None);
         }
         stepped.map(|()| self.runs.get(self.taken?))
+    }
+}
+
+impl Drop for ViewScan {
+    fn drop(&mut self) {
+        if self.deletes.is_in_stretch() {
+            self.deletes.end_stretch(&self.view.suggestions);
+        }
     }
 }
 
@@ -134,10 +162,14 @@ impl Scan for ViewScan {
             }
             // Most ranges lie in one table, and need no merging.
             if let ([only], None) = (&mut self.runs[..], &self.loss)
+                && !self.deletes.is_in_stretch()
                 && let Some(has_more) = only.visit_table(self.view.runs(), &self.bounds, visitor)
             {
                 if !matches!(has_more, Ok(true)) {
                     self.runs.clear();
+                } else if only.value().is_none() {
+                    self.deletes.count_delete(only.key());
+                    continue;
                 }
                 return has_more
                     .map(drop)

@@ -8,6 +8,7 @@ use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use backend::directory::DatabaseDirectory;
+use backend::suggestions::Suggestions;
 use backend::{
     Bytes, ChangeVisitor, Changes, Direction, Error, Published, ReadOptions, Scan, Snapshot,
 };
@@ -27,6 +28,8 @@ pub struct Source<'a> {
     pub tree: &'a AnyTree,
     /// The keys that it has lost.
     pub losses: &'a Losses,
+    /// Where scans note the ranges in which they pass many deletes.
+    pub suggestions: &'a Arc<Suggestions>,
     /// The directory, which each view keeps in use.
     pub directory: &'a Arc<DatabaseDirectory>,
 }
@@ -79,6 +82,7 @@ impl Publisher {
             tree,
             cache,
             source.losses,
+            source.suggestions,
             directory,
             previous,
         ))

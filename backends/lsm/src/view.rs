@@ -6,6 +6,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use backend::suggestions::Suggestions;
 use backend::{Bytes, Error, FilterMemory, ReadOptions};
 use lsm_tree::table::filter::standard_bloom::Builder as BloomBuilder;
 use lsm_tree::{AbstractTree, AnyTree, InternalValue, SeqNo, Table};
@@ -41,6 +42,7 @@ pub(crate) struct View {
     losses: Arc<[Loss]>,
     /// Set by whoever meets a damaged block.
     damaged: Arc<AtomicBool>,
+    pub(crate) suggestions: Arc<Suggestions>,
     _directory: Arc<dyn Send + Sync>,
 }
 
@@ -69,7 +71,8 @@ impl View {
     /// The tables of the tree's newest version; those of `previous` keep what is pinned. Waits for an install that is in progress.
     pub(crate) fn of(open: &OpenTree, opener: &Opener, previous: Option<&Self>) -> Self {
         let (cache, directory) = (&opener.cache, Arc::clone(&open.directory));
-        Self::of_tree(open.tree(), cache, &opener.losses, directory, previous)
+        let (losses, suggestions) = (&opener.losses, &opener.suggestions);
+        Self::of_tree(open.tree(), cache, losses, suggestions, directory, previous)
     }
 
     /// As [`View::of`], also for a tree that another engine drives. `directory` keeps its directory in use.
@@ -77,6 +80,7 @@ impl View {
         tree: Option<&AnyTree>,
         cache: &Arc<BlockCache>,
         losses: &Losses,
+        suggestions: &Arc<Suggestions>,
         directory: Arc<dyn Send + Sync>,
         previous: Option<&Self>,
     ) -> Self {
@@ -103,6 +107,7 @@ impl View {
             filter_memory: FilterMemory::default(),
             losses: losses.list(),
             damaged: losses.damaged.clone(),
+            suggestions: Arc::clone(suggestions),
             _directory: directory,
         }
         .with_filter_limit(filter_limit_bytes)

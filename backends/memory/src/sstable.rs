@@ -233,6 +233,14 @@ impl Engine for SimulatedEngine {
         install(&self.files, Operation::Compact, None, step)
     }
 
+    fn suggest_compaction(&self, start: &[u8], end: &[u8], passed: u64) {
+        self.engine.suggest_compaction(start, end, passed);
+    }
+
+    fn compact_metadata(&self) {
+        self.engine.compact_metadata();
+    }
+
     fn schedule_rewrite(&self) {
         self.engine.schedule_rewrite();
     }

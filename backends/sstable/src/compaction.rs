@@ -12,16 +12,20 @@ mod dead_files;
 mod discards;
 mod everything;
 mod expiry;
+mod garbage;
 mod groups;
+mod hidden;
 mod inputs;
 mod jobs;
 mod others;
+mod outputs;
 mod piece;
 mod plain_files;
 mod planner;
 mod room;
 mod scheduled;
 mod step;
+mod suggested;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -121,7 +125,15 @@ impl Compactor {
     fn work(&self, state: &Arc<State>, budget: Option<&dyn DiskBudget>) -> Result<Progress, Error> {
         state.rate_once_ready()?;
         state.roll_manifest_over();
-        let Some((stage, work)) = self.choose(state, budget)? else {
+        suggested::open_jobs(state, &self.claims, &self.planner)?;
+        let mut chosen = self.choose(state, budget)?;
+        if chosen.is_none() && self.measure(state)? {
+            chosen = self.choose(state, budget)?;
+            if chosen.is_none() && self.measure(state)? {
+                return Ok(EDITED);
+            }
+        }
+        let Some((stage, work)) = chosen else {
             return Ok(Progress::Idle);
         };
         if let Some(budget) = budget {
@@ -179,6 +191,20 @@ impl Compactor {
         Ok(chosen)
     }
 
+    /// Measures the hidden bytes of some groups that wait for it, and returns whether there were any.
+    fn measure(&self, state: &State) -> Result<bool, Error> {
+        let version = state.version()?;
+        let groups = self.planner.lock().measurements.take_wanted(&version);
+        drop(version);
+        for group in &groups {
+            let measurement = hidden::measure(&state.hooks, group);
+            let mut planner = self.planner.lock();
+            planner.measurements.insert(measurement);
+            planner.enqueue(group);
+        }
+        Ok(!groups.is_empty())
+    }
+
     /// Runs a step, and gives what is left of it back to the planner before its claim ends.
     fn run(&self, state: &Arc<State>, step: Step<'_>) -> Result<Progress, Error> {
         let Job { area, reason } = step.job;
@@ -187,6 +213,9 @@ impl Compactor {
             Err(Error::Corrupt { .. }) if salvage::is_due(state, &area) => Ok(Outcome::Outdated),
             outcome => outcome,
         };
+        if reason == Reason::Garbage {
+            suggested::forget(state, &area.keys);
+        }
         let unreadable = outcome
             .is_err()
             .then(|| step::unreadable_files(state, &area));

@@ -204,6 +204,20 @@ impl Engine for SstableEngine {
         self.compactor.rewrite_backlog_bytes(&self.state)
     }
 
+    fn suggest_compaction(&self, start: &[u8], end: &[u8], passed: u64) {
+        if let Ok(context) = self.state.context() {
+            let keys = start.to_vec()..end.to_vec();
+            context.suggestions.add(keys, passed);
+        }
+    }
+
+    fn compact_metadata(&self) {
+        // The directory stays locked while the manifest is written, also after a close.
+        if let Ok(_context) = self.state.context() {
+            self.state.drop_manifest_history();
+        }
+    }
+
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
         checkpoint::checkpoint(&self.state, directory)
     }

@@ -60,6 +60,8 @@ pub(crate) struct Manifest {
     new_files: u64,
     /// The edits that were appended since the snapshot of a [`Rollover`] that is under way.
     edits_since_snapshot: Option<Vec<u8>>,
+    /// Whether the file may have records of SSTables that are gone, and so their first and last keys.
+    has_history: bool,
 }
 
 /// A new file, whose snapshot can be written without access to the [`Manifest`].
@@ -103,6 +105,7 @@ impl Manifest {
             findings: Vec::new(),
             new_files: 0,
             edits_since_snapshot: None,
+            has_history: true,
         }
     }
 
@@ -245,6 +248,7 @@ impl Manifest {
         }
         current.end += bytes;
         current.last_tag = tag;
+        self.has_history = true;
         if let Some(kept) = &mut self.edits_since_snapshot {
             kept.extend_from_slice(edits);
         }
@@ -254,6 +258,14 @@ impl Manifest {
     pub(crate) fn is_rollover_due(&self) -> bool {
         let is_due = |it: &Current| it.early_rollover_at.is_some_and(|at| it.end >= at);
         self.current.as_ref().is_some_and(is_due)
+    }
+
+    /// Makes a new file due if the present one has history.
+    pub(crate) fn drop_history(&mut self) {
+        let is_wanted = self.has_history && self.edits_since_snapshot.is_none();
+        if let Some(current) = self.current.as_mut().filter(|_| is_wanted) {
+            current.early_rollover_at = Some(0);
+        }
     }
 
     /// Begins a new file if that is due. It must get the version that was last appended.
@@ -273,13 +285,14 @@ impl Manifest {
             return;
         }
         let edits = self.edits_since_snapshot.take();
+        let has_no_edits = edits.as_ref().is_some_and(Vec::is_empty);
         let completed = written.file.ok().zip(edits).and_then(|(mut new, edits)| {
             new.catch_up(self.keyring.as_deref(), &edits).ok()?;
             Some(new)
         });
         // The next write settles what a failure leaves, and the next open removes the file.
         match completed {
-            Some(new) => self.switch_to(new).ok(),
+            Some(new) => (self.switch_to(new).ok()).inspect(|()| self.has_history = !has_no_edits),
             None => self
                 .file_system
                 .remove(&self.directory.join(NEW_MANIFEST))

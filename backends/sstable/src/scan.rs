@@ -7,6 +7,7 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use backend::suggestions::DeleteCounter;
 use backend::{Direction, Entry, Error, Merged, ReadOptions, Scan, Visitor};
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -40,6 +41,7 @@ pub(crate) struct MergingScan {
     merged: Vec<u8>,
     is_merged: bool,
     spare: Vec<u8>,
+    deletes: DeleteCounter,
 }
 
 impl MergingScan {
@@ -66,6 +68,7 @@ impl MergingScan {
             merged: Vec::new(),
             is_merged: false,
             spare: Vec::new(),
+            deletes: DeleteCounter::default(),
         }
     }
 
@@ -78,8 +81,22 @@ impl MergingScan {
             if let (Some(loss), Ok(_)) = (self.loss.take(), &found) {
                 return Err(loss);
             }
+        } else if self.deletes.is_in_stretch() {
+            self.deletes.count_live(&self.view.0.context.suggestions);
         }
         found
+    }
+
+    /// Counts the delete that the scan is on. A shard cannot serve others while its scan passes deletes.
+    #[inline(never)]
+    fn pass_delete(&mut self) -> Result<(), Error> {
+        let mut deletes = std::mem::take(&mut self.deletes);
+        let is_long = deletes.count_delete(self.cursor(0).key());
+        self.deletes = deletes;
+        if is_long && self.options.nonblocking {
+            return Err(Error::would_block());
+        }
+        Ok(())
     }
 
     fn end(&mut self) {
@@ -128,7 +145,7 @@ impl MergingScan {
             }
             self.is_merged = false;
             match self.cursor(0).kind() {
-                Kind::DELETE => {}
+                Kind::DELETE => self.pass_delete()?,
                 Kind::PUT => return Ok(true),
                 Kind::OPERAND if self.taken == 1 => return Ok(true),
                 Kind::OPERAND => return self.merge_operands().map(|()| true),
@@ -289,6 +306,14 @@ impl MergingScan {
     }
 }
 
+impl Drop for MergingScan {
+    fn drop(&mut self) {
+        if self.deletes.is_in_stretch() {
+            self.deletes.end_stretch(&self.view.0.context.suggestions);
+        }
+    }
+}
+
 impl Scan for MergingScan {
     fn next(&mut self) -> Result<Option<Entry>, Error> {
         Ok(self.step()?.then(|| {
@@ -310,7 +335,9 @@ impl Scan for MergingScan {
             } else {
                 cursor.value()
             };
-            if visitor(cursor.key(), value).is_break() || self.visit_unmerged(visitor)?.is_break() {
+            if visitor(cursor.key(), value).is_break()
+                || !self.deletes.is_in_stretch() && self.visit_unmerged(visitor)?.is_break()
+            {
                 break;
             }
         }

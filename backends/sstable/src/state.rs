@@ -333,6 +333,13 @@ impl State {
             .store(manifest.is_settled(), Ordering::SeqCst);
     }
 
+    /// Replaces the manifest if it may have records of SSTables that are gone.
+    pub(crate) fn drop_manifest_history(&self) {
+        self.manifest.lock().drop_history();
+        self.is_rollover_due.store(true, Ordering::SeqCst);
+        self.roll_manifest_over();
+    }
+
     /// Makes the manifest if there is none yet. A data file must never exist without it.
     pub(crate) fn ensure_manifest(&self) -> Result<(), Error> {
         if self.is_manifest_settled.load(Ordering::SeqCst) {

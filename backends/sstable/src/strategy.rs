@@ -5,7 +5,7 @@ mod tiers;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use backend::{CompactionStrategy, RangeOptions};
+use backend::{CompactionStrategy, PropertyHooks, RangeOptions};
 
 use self::tiers::{LastRun, Tiers};
 use crate::hooks::Hooks;
@@ -182,20 +182,18 @@ impl<'a> Strategy<'a> {
         })
     }
 
-    /// Whether the hooks find that merging all runs of a group would free much.
-    pub(crate) fn is_worth_compacting(&self, group: &Group) -> bool {
-        let is_possible = !group.runs.is_empty() && self.losses_of(group).next().is_none();
-        let hooks = self.hooks.properties.as_ref().filter(|_| is_possible);
-        hooks.is_some_and(|hooks| {
-            hooks.is_worth_compacting(&Vec::from_iter(group.sstables().map(|it| it.summary())))
-        })
-    }
-
-    /// The merges of a major compaction. Time windows stay apart, so that they still expire as whole
-    /// files, unless that would keep much that was deleted.
+    /// The merges of a major compaction. Time windows are merged one by one, unless deletions reach across them.
     pub(crate) fn major_merges<'g>(&self, group: &'g Group) -> Vec<Runs<'g>> {
         let segments = self.segments(group);
-        if segments.len() > 1 && self.is_worth_compacting(group) {
+        let is_possible = segments.len() > 1 && self.losses_of(group).next().is_none();
+        let has_deletions = |hooks: &Arc<dyn PropertyHooks>| {
+            let sstables = group.summaries();
+            hooks.hidden_bytes_max(&sstables) > 0
+                || hooks.is_worth_compacting(&sstables)
+                || (group.runs.iter())
+                    .any(|run| run.sstables.iter().any(|it| group.may_hide(run.id, it)))
+        };
+        if is_possible && self.hooks.properties.as_ref().is_some_and(has_deletions) {
             return vec![&group.runs];
         }
         segments

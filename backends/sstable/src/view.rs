@@ -4,6 +4,7 @@ use std::any::Any;
 use std::ops::Range;
 use std::sync::Arc;
 
+use backend::suggestions::Suggestions;
 use backend::{Error, MergeOperator};
 
 use crate::hooks::Hooks;
@@ -13,12 +14,18 @@ use crate::version::Version;
 /// What does not change while an engine is open. The directory is locked while this lives.
 pub(crate) struct Context {
     pub(crate) hooks: Hooks,
+    /// The ranges in which reads have passed many dead entries.
+    pub(crate) suggestions: Suggestions,
     _lock: Box<dyn Any + Send + Sync>,
 }
 
 impl Context {
     pub(crate) fn new(hooks: Hooks, lock: Box<dyn Any + Send + Sync>) -> Arc<Self> {
-        Arc::new(Self { hooks, _lock: lock })
+        Arc::new(Self {
+            hooks,
+            suggestions: Suggestions::default(),
+            _lock: lock,
+        })
     }
 
     #[inline]

@@ -304,14 +304,12 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombs
 -- warning: the sub-option 'tombstone_threshold' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 0};
 -- updated table $KS.t
--- warning: the sub-option 'tombstone_compaction_interval' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': -1};
 -- error CONFIG_ERROR: Invalid value '-1' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 5};
 -- updated table $KS.t
--- warning: the sub-option 'tombstone_compaction_interval' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'unchecked_tombstone_compaction': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'unchecked_tombstone_compaction' of compaction (line 1:19 'compaction'); expected true or false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'unchecked_tombstone_compaction': 'TRUE'};

@@ -264,6 +264,14 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
         self.fault_plan.call(|| self.inner.compact_within(budget))
     }
 
+    fn suggest_compaction(&self, start: &[u8], end: &[u8], passed: u64) {
+        self.inner.suggest_compaction(start, end, passed);
+    }
+
+    fn compact_metadata(&self) {
+        self.inner.compact_metadata();
+    }
+
     fn schedule_rewrite(&self) {
         self.inner.schedule_rewrite();
     }

@@ -135,7 +135,7 @@ impl TableCursor {
         }
     }
 
-    /// Lends the values behind the current one to `visitor` until it breaks; `false` if they end before.
+    /// Lends the values behind the current one to `visitor` until it breaks, or up to a delete; `false` if they end before.
     pub(crate) fn visit(
         &mut self,
         reader: &TableReader,
@@ -145,7 +145,7 @@ impl TableCursor {
         while self.advance(reader, end)? {
             if self
                 .value()
-                .is_some_and(|value| visitor(&self.key, value).is_break())
+                .is_none_or(|value| visitor(&self.key, value).is_break())
             {
                 return Ok(true);
             }

@@ -55,7 +55,7 @@ pub(super) fn copy(
                     let (frame, later) = unchecked.split_at(stored.length);
                     unchecked = later;
                     let block = reader.check((frame, stored.seed), dictionary.as_deref())?;
-                    if cut.is_before(frame.len(), output) {
+                    if cut.is_before(frame.len(), output.total_bytes()) {
                         return Ok(Some(block.first_key.into()));
                     }
                     output.add_block(&block, |_, _, _| Ok(()))?;

@@ -1,7 +1,6 @@
 //! Where a step ends before the end of its keys.
 
 use super::claims::Claim;
-use crate::output::Output;
 use crate::state::State;
 
 /// A step asks whether its thread is wanted each time that it has read this part of a file.
@@ -34,7 +33,7 @@ impl<'a> Cut<'a> {
     /// Whether the step ends before an entry or a block of so many bytes: it has written enough, it is
     /// cancelled, or a crowded group needs its thread.
     #[inline]
-    pub(super) fn is_before(&mut self, bytes: usize, output: &Output) -> bool {
+    pub(super) fn is_before(&mut self, bytes: usize, written_bytes: u64) -> bool {
         if let Some(read_bytes) = &mut self.read_bytes {
             if *read_bytes > self.state.sizes.file_bytes / LOOK_SHARE {
                 if self.state.take_wish_for_a_thread() {
@@ -44,6 +43,6 @@ impl<'a> Cut<'a> {
             }
             *read_bytes += bytes as u64;
         }
-        output.total_bytes() > self.bytes_max || self.claim.is_cancelled()
+        written_bytes > self.bytes_max || self.claim.is_cancelled()
     }
 }

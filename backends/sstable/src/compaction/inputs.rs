@@ -65,8 +65,8 @@ pub(super) struct Inputs {
     scratch: Vec<u8>,
 }
 
-/// A key, and the merge of its versions.
-pub(super) type MergedEntry<'a> = (&'a [u8], Kind, &'a [u8]);
+/// A key, the merge of its versions, and the run of the newest one.
+pub(super) type MergedEntry<'a> = (&'a [u8], Kind, &'a [u8], RunId);
 
 impl Inputs {
     pub(super) fn new(
@@ -153,6 +153,6 @@ impl Inputs {
         } else {
             newest.cursor.value()
         };
-        Ok(Some((key, kind, value)))
+        Ok(Some((key, kind, value, newest.run)))
     }
 }

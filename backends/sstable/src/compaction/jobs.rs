@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::claims::{Area, Claim, Claims, Held};
+use super::outputs::oldest_runs;
 use super::piece::{Action, Piece};
 use super::room::{Request, Room};
 use super::step::Limit;
@@ -18,6 +19,9 @@ use crate::version::{RunId, Version, VirtualSstable};
 
 /// From this many runs on, a merge is worth its space even if a checkpoint keeps its inputs.
 const URGENT_RUNS: u64 = RUNS_LIMIT / 4;
+
+/// A step that keeps time windows apart is longer by their number, up to this one, so that its files are not tiny.
+const STEP_FILES_MAX: usize = 16;
 
 /// At most this many refusals are remembered.
 const REFUSALS_MAX: usize = 4096;
@@ -36,6 +40,16 @@ pub(super) struct Scene<'s, 'c> {
 impl<'c> Scene<'_, 'c> {
     pub(super) fn is_free(&self, area: &Area) -> bool {
         !self.running.iter().any(|it| it.area.overlaps(area))
+    }
+
+    /// About how many bytes a step in an area writes.
+    fn step_bytes(&self, area: &Area) -> u64 {
+        let windows = oldest_runs(&self.strategy, self.version, area).len();
+        let file_bytes = self
+            .state
+            .sizes
+            .step_bytes(self.version.totals().live_bytes);
+        file_bytes.saturating_mul(windows.min(STEP_FILES_MAX) as u64)
     }
 
     pub(super) fn claim(&self, area: &Area, bytes: u64) -> Option<Claim<'c>> {
@@ -72,7 +86,7 @@ pub(super) fn has_sstable(version: &Version, run: RunId, sstable: &VirtualSstabl
 pub(super) enum Reason {
     /// It has too many runs.
     Runs,
-    /// The hooks have much to remove.
+    /// It has much garbage, or some that slows reads or is past its deadline.
     Garbage,
     /// Its files have dead bytes.
     DeadBytes,
@@ -158,11 +172,7 @@ impl Jobs {
             area: job.area.with_keys(keys),
             reason: job.reason,
         };
-        let step_bytes = scene
-            .state
-            .sizes
-            .step_bytes(scene.version.totals().live_bytes);
-        let target_bytes = step_bytes.min(scene.room.loan_bytes);
+        let target_bytes = scene.step_bytes(&job.area).min(scene.room.loan_bytes);
         let may_move = job.reason == Reason::Runs;
         let mut left: Vec<Job> = Vec::new();
         let mut rest = Some(job.area.keys.clone());
@@ -207,6 +217,7 @@ impl Jobs {
             });
             let runs = scene.version.group_of(&job.area.keys.start).rating.runs;
             let request = Request {
+                step_bytes: scene.step_bytes(&job.area),
                 may_borrow: !is_refused,
                 frees_files: job.reason.frees_files(),
                 is_urgent: job.reason == Reason::Runs && runs >= URGENT_RUNS,

@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use backend::CompactionStrategy;
 use bytes::Bytes;
 
 use super::claims::{Area, Claim};
 use super::dead_files::DeadFiles;
+use super::garbage;
 use super::groups::Join;
+use super::hidden::Measurements;
 use super::jobs::{Job, Jobs, Reason, Scene, Step};
 use super::plain_files::PlainFiles;
 use super::scheduled::Scheduled;
@@ -53,6 +54,7 @@ type Priority = Reverse<(bool, bool, u64)>;
 pub(super) struct Planner {
     pub(super) jobs: Jobs,
     pub(super) scheduled: Scheduled,
+    pub(super) measurements: Measurements,
     /// The stages whose last work has failed. They come last, so that the others go on.
     failing: Vec<Stage>,
     /// The groups whose ratings are outdated, because their options or their surroundings changed.
@@ -157,6 +159,14 @@ impl Planner {
                 reason,
             }
         };
+        // Another merge would give the garbage a new SSTable, and so put off its deadline.
+        let overdue = is_idle.then(|| garbage::past_deadline(scene, group));
+        if let Some(step) = overdue
+            .flatten()
+            .and_then(|job| self.jobs.begin(scene, &job))
+        {
+            return Some(step);
+        }
         // New merges are among newer and smaller runs, so they go before those that are open.
         loop {
             let is_busy = |id| busy.iter().any(|runs| runs.contains(&id));
@@ -173,14 +183,18 @@ impl Planner {
         if !is_idle {
             return self.jobs.resume(scene, |job| is_here(&&job.area));
         }
-        let is_allowed = || {
-            scene.strategy.option(group) != CompactionStrategy::Disabled
-                && scene.strategy.segments(group).len() == 1
-        };
-        let is_due = scene.strategy.is_worth_compacting(group) && is_allowed();
-        if is_due {
-            return self.jobs.begin(scene, &job(&group.runs, Reason::Garbage));
+        if let Some(step) = self.rewrite_window(scene, group) {
+            return Some(step);
         }
+        let worthwhile = garbage::worthwhile(scene, group, &mut self.measurements);
+        if let Some(job) = worthwhile {
+            return self.jobs.begin(scene, &job);
+        }
+        self.jobs.begin(scene, &garbage::in_old_file(scene, group)?)
+    }
+
+    /// Rewrites a time window by itself, if much of it should have expired as whole files by now.
+    fn rewrite_window<'c>(&mut self, scene: &Scene<'_, 'c>, group: &Group) -> Option<Step<'c>> {
         let mut overdue = scene.strategy.overdue_windows(group).into_iter();
         overdue.find_map(|runs| {
             let window = (group.range.start.clone(), *ids(runs).start());
@@ -193,7 +207,9 @@ impl Planner {
             {
                 return None;
             }
-            let step = self.jobs.begin(scene, &job(runs, Reason::Garbage))?;
+            let (keys, runs, reason) = (group.range.clone(), ids(runs), Reason::Garbage);
+            let area = Area { keys, runs };
+            let step = self.jobs.begin(scene, &Job { area, reason })?;
             self.rewritten_windows.insert(window, (bytes, oldest));
             Some(step)
         })

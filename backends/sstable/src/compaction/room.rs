@@ -65,7 +65,7 @@ impl Room {
         if self.is_short && !request.is_urgent && is_linked() {
             return None;
         }
-        let file_bytes = state.sizes.step_bytes(version.totals().live_bytes);
+        let file_bytes = request.step_bytes;
         // The index and the filter are written after the cut.
         let usable = self.spare_bytes - self.spare_bytes / 8;
         let cut = piece.cut_bytes(file_bytes).min(usable);
@@ -123,6 +123,7 @@ impl Room {
 /// What [`Room::fit`] needs to know of a step.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Request {
+    pub(super) step_bytes: u64,
     pub(super) may_borrow: bool,
     pub(super) frees_files: bool,
     pub(super) is_urgent: bool,

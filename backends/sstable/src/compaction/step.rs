@@ -1,4 +1,4 @@
-//! Carries out one step of a merge: it replaces an area by its merge, in the oldest of its runs.
+//! Carries out one step of a merge: it replaces an area by its merge, in the oldest run of each of its time windows.
 
 use std::sync::Arc;
 
@@ -10,10 +10,11 @@ use super::claims::{Area, Claim};
 use super::cut::Cut;
 use super::inputs::Inputs;
 use super::others::{OthersOfKey, Surroundings};
+use super::outputs::{Outputs, oldest_runs};
 use crate::key_range::KeyRange;
-use crate::output::Output;
 use crate::state::State;
-use crate::table::{Kind, Purpose};
+use crate::strategy::Strategy;
+use crate::table::Kind;
 use crate::version::{RunId, Version, VirtualSstable};
 
 /// The progress of a step that changes only the manifest.
@@ -56,7 +57,7 @@ pub(super) fn run(
     limit: Limit,
 ) -> Result<Outcome, Error> {
     // It is dropped last, and then removes the files of the inputs.
-    let mut output = Output::new(state, Purpose::Compaction);
+    let mut outputs = Outputs::default();
     let version = state.version()?;
     let (oldest, newest) = (*area.runs.start(), *area.runs.end());
     let losses = version.losses().iter();
@@ -73,6 +74,11 @@ pub(super) fn run(
         .filter(|run| run.id < oldest);
     let is_last = !has_losses && older.all(|run| run.within(&area.keys).is_empty());
     let runs = sstables_of(&version, area);
+    let windows = oldest_runs(
+        &Strategy::new(&state.hooks, state.sizes, &version),
+        &version,
+        area,
+    );
     drop((older, losses));
     drop(version);
     let (sstables, cut) = if limit == Limit::Move {
@@ -80,21 +86,26 @@ pub(super) fn run(
         if !are_disjoint(&sstables) {
             return Ok(Outcome::Outdated);
         }
-        (sstables, None)
+        (
+            Vec::from_iter(sstables.into_iter().map(|it| (oldest, it))),
+            None,
+        )
     } else {
-        let sources = runs.iter().flat_map(|(_, sstables)| sstables);
-        let sequence = sources.map(|it| it.sequence).max().unwrap_or(0);
-        output.set_last_run(is_last);
-        let cut = if let (Limit::CopyUpTo(bytes), [(_, sstables)]) = (limit, runs.as_slice())
+        outputs.begin(state, &windows, &runs, is_last);
+        let cut = if let (Limit::CopyUpTo(bytes), [(run, sstables)]) = (limit, runs.as_slice())
             && block_copy::is_worthwhile(sstables, bytes)
         {
-            let cut = block_copy::copy(sstables, Cut::new(state, claim, bytes, true), &mut output)?;
+            let cut = block_copy::copy(
+                sstables,
+                Cut::new(state, claim, bytes, true),
+                outputs.of(*run)?,
+            )?;
             // They would keep their files from being removed after the install.
             drop(runs);
             cut
         } else {
             let inputs = Inputs::new(runs, state.hooks.merge.clone())?;
-            merge(state, claim, area, is_last, limit, inputs, &mut output)?
+            merge(state, claim, area, is_last, limit, inputs, &mut outputs)?
         };
         if claim.is_cancelled() {
             return Ok(Outcome::Outdated);
@@ -102,11 +113,9 @@ pub(super) fn run(
         if cut.is_some() && matches!(limit, Limit::Whole(_)) {
             return Ok(Outcome::TooLarge);
         }
-        let written = output.finish()?.iter().cloned();
-        let written = written.map(|it| it.with_sequence(sequence));
-        (Vec::from_iter(written), cut)
+        (outputs.finish()?, cut)
     };
-    let bytes: u64 = sstables.iter().map(|it| it.bytes).sum();
+    let bytes: u64 = sstables.iter().map(|(_, it)| it.bytes).sum();
     if matches!(limit, Limit::Whole(max) if bytes > max) {
         return Ok(Outcome::TooLarge);
     }
@@ -121,7 +130,7 @@ pub(super) fn run(
         let read_bytes = change.remove(&done, area.runs.clone());
         sstables
             .iter()
-            .for_each(|sstable| change.add(oldest, sstable));
+            .for_each(|(run, sstable)| change.add(*run, sstable));
         let progress = match limit {
             Limit::Move => EDITED,
             Limit::CutAt(_) | Limit::CopyUpTo(_) | Limit::Whole(_) => Progress::Worked {
@@ -187,7 +196,7 @@ fn merge(
     is_last: bool,
     limit: Limit,
     mut inputs: Inputs,
-    output: &mut Output,
+    outputs: &mut Outputs,
 ) -> Result<Option<Bytes>, Error> {
     let bytes_max = match limit {
         Limit::CutAt(bytes) | Limit::CopyUpTo(bytes) | Limit::Whole(bytes) => bytes,
@@ -196,8 +205,8 @@ fn merge(
     let mut cut = Cut::new(state, claim, bytes_max, !matches!(limit, Limit::Whole(_)));
     let mut hooks = state.hooks.gc.run(is_last);
     let mut surroundings = Surroundings::new(state, area.runs.clone());
-    while let Some((key, kind, value)) = inputs.next()? {
-        if cut.is_before(key.len() + value.len(), output) {
+    while let Some((key, kind, value, run)) = inputs.next()? {
+        if cut.is_before(key.len() + value.len(), outputs.total_bytes()) {
             return Ok(Some(Bytes::copy_from_slice(key)));
         }
         let hides_older = kind != Kind::OPERAND;
@@ -217,10 +226,10 @@ fn merge(
             Gc::Keep
         };
         match verdict {
-            Gc::Keep => output.add(key, kind, value)?,
-            Gc::Replace(value) => output.add(key, kind, &value)?,
+            Gc::Keep => outputs.of(run)?.add(key, kind, value)?,
+            Gc::Replace(value) => outputs.of(run)?.add(key, kind, &value)?,
             Gc::Remove if hides_older && !is_last && surroundings.has_older(key) => {
-                output.add(key, Kind::DELETE, &[])?;
+                outputs.of(run)?.add(key, Kind::DELETE, &[])?;
             }
             Gc::Remove => {}
         }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::block::input::compare;
 use crate::key_range::{KeyRange, successor};
-use crate::table::{Lookup, LossFilter, Table, TableFile};
+use crate::table::{Kind, Lookup, LossFilter, Table, TableFile};
 
 /// Orders the sorted runs of a group: a newer run has a higher one.
 ///
@@ -181,6 +181,29 @@ impl Group {
     /// All its SSTables, from the newest run down.
     pub(crate) fn sstables(&self) -> impl Iterator<Item = &VirtualSstable> {
         self.runs.iter().flat_map(|run| &run.sstables)
+    }
+
+    /// Describes all its SSTables to the hooks, from the newest run down.
+    pub(crate) fn summaries(&self) -> Vec<backend::Sstable<'_>> {
+        self.sstables().map(VirtualSstable::summary).collect()
+    }
+
+    /// The SSTables below one of the run `run` that overlap it, from the newest run down.
+    pub(crate) fn below<'a>(
+        &'a self,
+        run: RunId,
+        sstable: &'a VirtualSstable,
+    ) -> impl Iterator<Item = &'a VirtualSstable> {
+        let older = self.runs.iter().filter(move |it| it.id < run);
+        older.flat_map(|it| it.overlapping(&sstable.start, Some(&sstable.end)))
+    }
+
+    /// Whether the puts or deletes of an SSTable of the run `run` may hide older entries.
+    pub(crate) fn may_hide(&self, run: RunId, sstable: &VirtualSstable) -> bool {
+        let written = sstable.physical.table.descriptor();
+        !written.is_last_run
+            && written.count(Kind::OPERAND) < written.entries()
+            && self.below(run, sstable).next().is_some()
     }
 }
 

@@ -6,6 +6,7 @@ mod discards;
 mod groups;
 mod merges;
 mod random;
+mod suggested;
 mod waits;
 mod watched;
 mod windows;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, Token};
 
-use super::emit::{RowFilterView, write_visible};
+use super::emit::{RowFilterView, gc_before, write_visible};
 use super::remaining::RemainingPartitions;
 use super::{
     ColumnSet, Narrowing, Order, PartitionRows, ReadCommand, Reconciled, ReplicaRows, RowName,
@@ -41,6 +41,7 @@ pub fn reconcile_narrowed(
     let wanted = known.intersection(&command.columns);
     let view = RowFilterView {
         now: command.now,
+        gc_before: gc_before(table, command.now),
         known: &known,
         wanted: &wanted,
         wants_all: false,

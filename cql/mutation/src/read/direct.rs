@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token, length_usize};
 
-use super::emit::{RowFilterView, write_visible};
+use super::emit::{RowFilterView, gc_before, write_visible};
 use super::partition_state::slices_after;
 use super::plain_rows::work_of;
 use super::result::{partition_item_len, put_partition, put_row, row_item_len};
@@ -307,6 +307,7 @@ impl<'c> DirectRead<'c> {
         self.range_deletion = of_range;
         let view = RowFilterView {
             now: self.command.now,
+            gc_before: gc_before(self.table, self.command.now),
             known: &self.known,
             wanted: &self.wanted,
             wants_all: self.wanted.has_columns_of(&self.known),

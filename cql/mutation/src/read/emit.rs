@@ -1,11 +1,11 @@
 //! One row from its stored form to what a reader sees of it.
 
-use cql_schema::ColumnNumber;
+use cql_schema::{ColumnNumber, Table, TombstoneGcMode};
 use cql_types::{Seconds, WriteTime};
 
 use super::ColumnSet;
 use crate::large::cells;
-use crate::row::{CellRef, CellValue, Front, Header, RowRef, RowWriter, WantedCells};
+use crate::row::{CellRef, CellValue, ColumnRef, Front, Header, RowRef, RowWriter, WantedCells};
 use crate::view::liveness;
 
 /// The columns, time and filter through which a reader looks at rows.
@@ -13,6 +13,8 @@ use crate::view::liveness;
 pub(super) struct RowFilterView<'a> {
     /// The second at which expiry is judged.
     pub(super) now: Seconds,
+    /// Tombstones from before this second do not count for the thresholds; see [`gc_before`].
+    pub(super) gc_before: Seconds,
     /// The columns that exist; others were dropped, or are newer than the reader's schema.
     pub(super) known: &'a ColumnSet,
     /// The columns wanted.
@@ -57,24 +59,99 @@ pub(super) struct RowVisibility {
     /// Its deleted and expired cells, as Cassandra counts them for its thresholds. What a deletion around the row shadows
     /// is not counted, and neither is the deletion that comes before every whole collection that is written.
     pub(super) tombstones: u64,
+    /// Those that are left out of `tombstones`, because they are old enough to be purged.
+    pub(super) purgeable: u64,
 }
 
 impl RowVisibility {
+    /// A row that exists, and has no tombstone.
+    pub(super) const LIVE: Self = Self {
+        live: true,
+        tombstones: 0,
+        purgeable: 0,
+    };
+
+    /// Counts a cell, and returns whether it is live.
     #[inline]
-    pub(super) fn count(&mut self, cell_is_live: bool) {
-        self.live |= cell_is_live;
-        self.tombstones += u64::from(!cell_is_live);
+    pub(super) fn count(&mut self, cell: &CellRef<'_>, view: &RowFilterView<'_>) -> bool {
+        let is_live = cell.is_live(view.now);
+        if is_live {
+            self.live = true;
+        } else {
+            self.count_tombstone(Some(deleted_at(cell)), view);
+        }
+        is_live
     }
 
-    /// All cells were counted. A row that is gone without a dead cell counts as one.
-    #[inline]
-    pub(super) fn end(self, is_deleted: bool) -> Self {
-        let is_tombstone = is_deleted && !self.live && self.tombstones == 0;
-        Self {
-            tombstones: self.tombstones + u64::from(is_tombstone),
-            ..self
+    fn count_tombstone(&mut self, deleted_at: Option<Seconds>, view: &RowFilterView<'_>) {
+        if deleted_at.is_some_and(|second| second < view.gc_before) {
+            self.purgeable += 1;
+        } else {
+            self.tombstones += 1;
         }
     }
+
+    /// All cells of `row` were counted. A row that is gone without a dead cell counts as one.
+    #[inline]
+    pub(super) fn end(
+        mut self,
+        is_deleted: bool,
+        row: RowRef<'_>,
+        view: &RowFilterView<'_>,
+    ) -> Self {
+        if is_deleted && self == Self::default() {
+            self.count_tombstone(latest_deletion(row, view.now), view);
+        }
+        self
+    }
+}
+
+/// The second before which the tombstones of a table are old enough to be purged. As in Cassandra, reads go by age alone, so
+/// that all replicas and the coordinator count alike.
+#[inline]
+pub(super) const fn gc_before(table: &Table, now: Seconds) -> Seconds {
+    let gc = table.options.tombstone_gc;
+    let age_s = match gc.mode {
+        TombstoneGcMode::Disabled => return Seconds::MIN,
+        TombstoneGcMode::Immediate => 0,
+        TombstoneGcMode::Repair => gc.propagation_delay_s,
+        TombstoneGcMode::Timeout | TombstoneGcMode::TimeoutAndRepair => {
+            table.options.gc_grace_seconds
+        }
+    };
+    if age_s == 0 {
+        Seconds::MAX
+    } else {
+        now.before(age_s)
+    }
+}
+
+/// The second from which the grace of a dead cell counts.
+fn deleted_at(cell: &CellRef<'_>) -> Seconds {
+    match cell.value {
+        CellValue::Tombstone { deleted_at } => deleted_at,
+        CellValue::Live(_) | CellValue::Expired => cell.expires_at.before(cell.ttl),
+    }
+}
+
+/// The latest such second of all that is dead in a row.
+fn latest_deletion(row: RowRef<'_>, now: Seconds) -> Option<Seconds> {
+    let of_cell = |cell: CellRef<'_>| (!cell.is_live(now)).then(|| deleted_at(&cell));
+    let of_columns = row.cells().filter_map(|(_, column)| match column {
+        ColumnRef::Simple(cell) => of_cell(cell),
+        ColumnRef::Complex(complex) => {
+            let elements = complex.elements().filter_map(|(_, cell)| of_cell(cell));
+            elements
+                .chain(complex.deletion.map(|it| it.deleted_at))
+                .max()
+        }
+    });
+    let marker = row.liveness().filter(|marker| !marker.is_live(now));
+    let of_marker = marker.map(|marker| marker.expires_at.before(marker.ttl));
+    of_columns
+        .chain(of_marker)
+        .chain(row.deletion().map(|it| it.deleted_at))
+        .max()
 }
 
 /// Appends what a reader sees of `row`. If the row does not exist, what was appended is to be cut off.
@@ -96,10 +173,7 @@ pub(super) fn write_visible(
         None => row.write_plain(is_wanted, out),
     };
     if view.hides_nothing() && write_plain() {
-        return RowVisibility {
-            live: true,
-            tombstones: 0,
-        };
+        return RowVisibility::LIVE;
     }
     write_cell_by_cell(row, view, out)
 }
@@ -115,7 +189,7 @@ fn write_cell_by_cell(
     if view.needs_liveness {
         front.liveness = liveness::marker(row, view.now);
         if front.liveness.is_none() {
-            return RowVisibility::default().end(true);
+            return RowVisibility::default().end(true, row, view);
         }
     }
     if view.wants_all
@@ -127,7 +201,7 @@ fn write_cell_by_cell(
         let live = front.liveness.is_some() || !front.columns.is_empty();
         return RowVisibility {
             live,
-            tombstones: 0,
+            ..RowVisibility::LIVE
         };
     }
     let is_newer = |timestamp: WriteTime| view.bound.is_none_or(|bound| timestamp > bound);
@@ -135,7 +209,7 @@ fn write_cell_by_cell(
     let liveness = marker.filter(|marker| is_newer(marker.timestamp) && marker.is_live(view.now));
     let mut seen = RowVisibility {
         live: liveness.is_some(),
-        tombstones: 0,
+        ..RowVisibility::LIVE
     };
     let own = front.deletion.map(|deletion| deletion.timestamp);
     let expired = marker.filter(|_| liveness.is_none());
@@ -164,8 +238,8 @@ fn write_cell_by_cell(
                 continue;
             }
             let live = column.is_non_expiring()
-                || column.cell().is_some_and(|cell| cell.is_live(view.now));
-            seen.count(live);
+                || column.cell().is_some_and(|cell| seen.count(&cell, view));
+            seen.live |= live;
             if live && wanted {
                 writer.copy(&column, out);
             }
@@ -181,8 +255,7 @@ fn write_cell_by_cell(
             if !is_newer(cell.timestamp) {
                 continue;
             }
-            let live = cell.is_live(view.now);
-            seen.count(live);
+            let live = seen.count(&cell, view);
             if live && wanted {
                 if !writer.is_open() {
                     writer.open_complex(number, None, cell.timestamp, out);
@@ -196,7 +269,7 @@ fn write_cell_by_cell(
         write_reason(row, view, &mut writer, out);
     }
     writer.finish(out);
-    seen.end(is_deleted)
+    seen.end(is_deleted, row, view)
 }
 
 /// A row that exists only by columns that are not wanted has the first live cell of them, without its value.
@@ -270,6 +343,7 @@ mod tests {
             let wanted = cells.iter().filter(|(_, cell)| cell.2).map(|(number, _)| ColumnNumber(*number));
             let view = RowFilterView {
                 now: Seconds(0),
+                gc_before: Seconds::MIN,
                 known: &(0..80).map(ColumnNumber).collect(),
                 wanted: &wanted.collect(),
                 wants_all: false,
@@ -305,6 +379,7 @@ mod tests {
             let row = row.finish();
             let view = RowFilterView {
                 now: Seconds(now),
+                gc_before: Seconds::MIN,
                 known: &(0..80).map(ColumnNumber).collect(),
                 wanted: &wanted,
                 wants_all: false,
@@ -320,7 +395,7 @@ mod tests {
             if let Some(found) = found {
                 let mut by_cell = Vec::new();
                 let seen = write_cell_by_cell(row.as_ref(), &view, &mut by_cell);
-                prop_assert_eq!(seen, RowVisibility { live: true, tombstones: 0 });
+                prop_assert_eq!(seen, RowVisibility::LIVE);
                 prop_assert_eq!(found.bytes, by_cell.len());
                 prop_assert!(found.prefix(row.as_ref()).is_none_or(|prefix| prefix == by_cell));
                 let mut values = found.row.values();

@@ -107,7 +107,7 @@ impl LargeRead {
             most_bytes,
             seen: RowVisibility {
                 live,
-                tombstones: 0,
+                ..RowVisibility::LIVE
             },
             is_deleted,
             liveness: view
@@ -154,8 +154,7 @@ impl LargeRead {
             if !view.known.contains(number) || is_void || self.deletions.shadow(&cell) {
                 continue;
             }
-            let live = value.is_live(view.now);
-            self.seen.count(live);
+            let live = self.seen.count(&value, view);
             match &mut self.narrowed {
                 Some(row) if self.wanted.is_empty() => row.add_other(cell, live, view.wanted),
                 Some(row) => row.add_wanted(cell),
@@ -222,7 +221,7 @@ impl LargeRead {
         view: &RowFilterView<'_>,
     ) -> (ClusteringKey, Vec<u8>, RowVisibility) {
         let front = front(&self.head, &self.deletions, view);
-        let seen = self.seen.end(self.is_deleted);
+        let seen = self.seen.end(self.is_deleted, self.head.as_ref(), view);
         (self.key, self.row.finish(front), seen)
     }
 }

@@ -24,9 +24,9 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use cql_schema::Table;
-use cql_types::{PartitionKey, Token, length_u32};
+use cql_types::{PartitionKey, Seconds, Token, length_u32};
 
-use super::emit::{RowFilterView, RowVisibility, write_visible};
+use super::emit::{RowFilterView, RowVisibility, gc_before, write_visible};
 use super::large::{LargeRead, LargeStep, outdated_sources};
 use super::next_source::{Head, NextSource, first_source};
 use super::partition_state::{PartitionState, SlicePosition, slices_after};
@@ -144,6 +144,9 @@ pub struct Reconciler<'c> {
     rows: u64,
     rows_left: u64,
     stats: ReadStats,
+    gc_before: Seconds,
+    /// See [`Reconciler::garbage`].
+    garbage: u64,
     work: u64,
     /// Work that the filter adds for each row.
     filter_work: u64,
@@ -185,6 +188,8 @@ impl<'c> Reconciler<'c> {
             rows: 0,
             rows_left: command.rows_left(),
             stats: ReadStats::default(),
+            gc_before: gc_before(table, command.now),
+            garbage: 0,
             work: 0,
             filter_work: command.filter.work(),
             current: None,
@@ -347,6 +352,21 @@ impl<'c> Reconciler<'c> {
     #[must_use]
     pub const fn work(&self) -> u64 {
         self.work
+    }
+
+    /// What it has passed that a flush or a compaction may remove: tombstones that are old enough to be purged, and rows
+    /// under a partition or range deletion.
+    #[must_use]
+    pub const fn garbage(&self) -> u64 {
+        self.garbage
+    }
+
+    /// The clustering key of the last row that it has looked at in the current partition.
+    #[must_use]
+    pub fn last_row(&self) -> &[u8] {
+        self.current
+            .as_ref()
+            .map_or(&[], |current| current.last.as_bytes())
     }
 
     /// Reads rows of the current partition until it has done that much work, see [`Reconciler::work`].
@@ -674,6 +694,7 @@ impl<'c> Reconciler<'c> {
     fn view(&self, deletion: Option<Deletion>) -> RowFilterView<'_> {
         RowFilterView {
             now: self.command.now,
+            gc_before: self.gc_before,
             known: &self.known,
             wanted: &self.wanted,
             wants_all: self.wants_all,
@@ -746,11 +767,19 @@ impl<'c> Reconciler<'c> {
             len_at,
             was_announced,
         } = begun;
-        let RowVisibility { live, tombstones } = seen;
+        let RowVisibility {
+            live,
+            tombstones,
+            purgeable,
+        } = seen;
         let Some(current) = &mut self.current else {
             unreachable!("a row outside of a partition")
         };
         self.stats.tombstones += tombstones;
+        self.garbage += purgeable;
+        if seen == RowVisibility::default() {
+            self.garbage += u64::from(current.deletion.or(current.range_deletion).is_some());
+        }
         self.work += self.filter_work;
         current.has_rows |= live;
         let visible = self.out.get(len_at + 4..).unwrap_or_default();

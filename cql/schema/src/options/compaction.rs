@@ -11,6 +11,9 @@ use crate::options::property::Reader;
 use crate::options::rule::{check_all, number, size};
 use crate::options::{OptionMap, TableOptions};
 
+/// The one sub-option that every engine follows.
+pub(super) const TOMBSTONE_INTERVAL: &str = "tombstone_compaction_interval";
+
 const FANOUT_DEFAULT: u8 = 4;
 
 /// More runs would make reads slow, and delay writes.
@@ -80,11 +83,24 @@ impl TableOptions {
             .then(|| unit * u64::from(size.max(1)))
     }
 
+    /// Within how many seconds deleted data is to leave the disk once it may be purged, if the table says so.
+    #[must_use]
+    pub fn tombstone_compaction_interval_s(&self) -> Option<u32> {
+        let seconds: u64 = self
+            .compaction
+            .get(TOMBSTONE_INTERVAL)?
+            .trim()
+            .parse()
+            .ok()?;
+        Some(u32::try_from(seconds).unwrap_or(u32::MAX))
+    }
+
     /// Why a sub-option changes nothing even with an engine that follows `compaction`, unless it has its default.
     pub(super) fn why_compaction_ignores(&self, key: &str, value: &str) -> Option<String> {
         let fanout = self.compaction_fanout();
         let is_followed = match key {
             "class" | "enabled" | "compaction_window_size" | "compaction_window_unit" => true,
+            TOMBSTONE_INTERVAL => true,
             "min_threshold" => {
                 value == defaults::MIN_THRESHOLD.to_string() || value == fanout.to_string()
             }

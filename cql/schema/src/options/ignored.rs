@@ -1,5 +1,6 @@
 //! Warnings for table options that are stored and shown, but change nothing.
 
+use crate::options::compaction::TOMBSTONE_INTERVAL;
 use crate::options::{OptionMap, TableOptions, TransactionalMode};
 
 /// The warnings for the option `name`. With `is_supported`, the engine follows `compaction`, `compression` and
@@ -45,6 +46,14 @@ fn warning(name: &str, options: &TableOptions) -> Option<String> {
         })?;
         return Some(format!(
             "the sub-option '{key}' is accepted but has no effect: rows are compressed one by one"
+        ));
+    }
+    if name == "compaction" && options.compaction.contains_key(TOMBSTONE_INTERVAL) {
+        let (key, _) = options.compaction.iter().find(|(key, value)| {
+            key.as_str() != TOMBSTONE_INTERVAL && defaults.compaction.get(*key) != Some(*value)
+        })?;
+        return Some(format!(
+            "the sub-option '{key}' is accepted but has no effect: all tables are compacted together"
         ));
     }
     macro_rules! reason {

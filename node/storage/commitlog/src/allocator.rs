@@ -216,7 +216,9 @@ impl SharedLog {
                 let Some(length) = state.missing(&self.options) else {
                     break;
                 };
-                let fits = |segment: &Arc<Segment>| segment.length == length;
+                let fits = |segment: &Arc<Segment>| {
+                    segment.length == length && segment.number >= state.stale_below
+                };
                 let free = state.free.iter().position(fits);
                 let free = free.map(|at| state.free.swap_remove(at));
                 let number = state.next_number;
@@ -279,10 +281,11 @@ impl SharedLog {
     fn remove_free(&self, kept: usize) -> Result<(), FileError> {
         loop {
             let free = {
-                let free = &mut self.lock().free;
-                let odd = free
-                    .iter()
-                    .position(|one| one.length != self.options.segment_bytes);
+                let state = &mut *self.lock();
+                let (free, stale_below) = (&mut state.free, state.stale_below);
+                let odd = free.iter().position(|one| {
+                    one.length != self.options.segment_bytes || one.number < stale_below
+                });
                 match odd.or(free.len().checked_sub(kept + 1)) {
                     Some(at) => free.swap_remove(at),
                     None => return Ok(()),

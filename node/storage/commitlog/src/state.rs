@@ -126,6 +126,10 @@ pub(super) struct State {
     requested: usize,
     /// Not before the first segment is half full: in a log that is hardly used it lasts for long.
     pub(super) wants_spares: bool,
+    /// Segments with a lower number are never recycled, because their old frames are to leave the disk.
+    pub(super) stale_below: u64,
+    /// Whether it waits for a segment that is not stale, to leave the others behind.
+    is_renewing: bool,
     pub(super) rng: SeededRng,
     /// Set while the operating system refuses space.
     pub(super) allocation_error: Option<FileError>,
@@ -196,6 +200,8 @@ impl SharedLog {
                 next_number: FIRST_NUMBER,
                 requested: 0,
                 wants_spares: false,
+                stale_below: FIRST_NUMBER,
+                is_renewing: false,
                 current: None,
                 spares: VecDeque::new(),
                 used: VecDeque::new(),
@@ -397,6 +403,33 @@ impl SharedLog {
         if !state.free.is_empty() {
             self.allocator.wake();
         }
+    }
+
+    /// Asks for a new file for [`Self::switch_segment`]. No file that the log has now is recycled afterwards.
+    pub fn begin_renewal(&self) {
+        let state = &mut *self.lock();
+        (state.stale_below, state.is_renewing) = (state.next_number, true);
+        self.allocator.wake();
+    }
+
+    /// Goes on in the new file, and returns whether that exists yet. The older files are removed once a later frame is flushed.
+    pub fn switch_segment(&self) -> bool {
+        let state = &mut *self.lock();
+        let stale_below = state.stale_below;
+        let is_new = |segment: &Arc<Segment>| segment.number >= stale_below;
+        if !state
+            .current
+            .as_ref()
+            .is_some_and(|open| is_new(&open.segment))
+        {
+            let Some(at) = state.spares.iter().position(is_new) else {
+                return false;
+            };
+            state.open_spare(at);
+        }
+        state.is_renewing = false;
+        self.allocator.wake();
+        true
     }
 
     /// Begins or ends the capture of later frames, and returns the sequence before them.
@@ -645,6 +678,13 @@ impl State {
             });
         }
         self.requested = 0;
+        if self.is_renewing && self.next_number <= self.stale_below {
+            return Some(if self.wants_spares {
+                options.segment_bytes
+            } else {
+                options.first_segment_bytes
+            });
+        }
         let wants_spare = self.wants_spares && self.spares.len() < options.spares;
         wants_spare.then_some(options.segment_bytes)
     }
@@ -668,18 +708,21 @@ impl State {
         let Some(at) = self.spares.iter().position(|spare| fits(spare, size)) else {
             return Err(self.request_space(size));
         };
+        self.wants_spares |= self.current.is_some();
+        self.open_spare(at);
+        Ok(())
+    }
+
+    /// Opens the spare at a position, and skips those before it.
+    fn open_spare(&mut self, at: usize) {
         let last = self.next_sequence - 1;
         let mut opened = self.spares.drain(..=at).collect::<Vec<_>>();
         if let Some(segment) = opened.pop() {
-            if self.current.is_some() {
-                self.wants_spares = true;
-            }
             self.open(segment, last);
         }
         // Skipped spares stay until they are released in order: replay takes a missing number for damage.
         self.used
             .extend(opened.into_iter().map(|segment| Used { segment, last }));
-        Ok(())
     }
 
     /// Appends one frame, written by `write`, at the place where the current segment goes on.

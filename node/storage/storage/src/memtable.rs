@@ -444,6 +444,11 @@ impl Memtable {
         self.last
     }
 
+    /// Notes a frame of its log that has no mutation.
+    pub(crate) fn note_empty_frame(&mut self, position: LogPosition) {
+        self.last = self.last.max(position);
+    }
+
     /// Notes up to where its log is durable. The flush stores it, so that a replay knows what it must find.
     pub(crate) fn set_durable(&self, position: LogPosition) {
         debug_assert!(

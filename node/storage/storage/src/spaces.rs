@@ -6,6 +6,7 @@
 //!  watermark  what a log can still bring back ──┘
 //! ```
 
+pub(crate) mod deadlines;
 pub(crate) mod partition_times;
 pub(crate) mod range_options;
 pub(crate) mod repair_marks;

@@ -3,8 +3,11 @@
 //! Ingests and compactions report through an `observer`. The `statistics` thread in `workers` acts on the reports, and saves
 //! them in a `file`.
 
+pub(crate) mod earliest;
+pub(crate) mod erasure;
 pub(crate) mod estimate;
 pub(crate) mod file;
+pub(crate) mod garbage_reads;
 pub(crate) mod histogram;
 pub(crate) mod large_data;
 pub(crate) mod observer;

@@ -270,6 +270,7 @@ impl Storage {
                 .large_data
                 .lock()
                 .define_table(*space, table);
+            (self.node.catalogs.statistics).define_deadline(*space, &table.options);
             if self.node.compresses_rows {
                 self.node.catalogs.compression.define(*space, table);
             }

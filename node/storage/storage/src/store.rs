@@ -188,12 +188,13 @@ impl ShardStore {
     /// Safe; a flush that was begun ends by itself.
     pub fn run(&self) -> impl Future<Output = ()> + 'static {
         type Task = Pin<Box<dyn Future<Output = ()>>>;
-        let mut tasks: [Task; 7] = [
+        let mut tasks: [Task; 8] = [
             Box::pin(Rc::clone(&self.shard).wake_sync_thread()),
             Box::pin(Rc::clone(&self.shard).wake_waiters()),
             Box::pin(Rc::clone(&self.shard).limit_log_size()),
             Box::pin(Rc::clone(&self.shard).seal_for_new_indexes()),
             Box::pin(Rc::clone(&self.shard).seal_for_purging()),
+            Box::pin(Rc::clone(&self.shard).renew_log()),
             Box::pin(Rc::clone(&self.shard).size_caches_once_full()),
             Box::pin(Rc::clone(&self.shard).flush_sealed()),
         ];

@@ -6,4 +6,5 @@ pub(crate) mod compaction;
 pub(crate) mod flush;
 mod flush_job;
 mod flush_loop;
+mod garbage;
 pub(crate) mod statistics;

@@ -217,3 +217,16 @@ fn a_file_that_cannot_be_opened_costs_no_key_and_stops_no_other_merge() {
     rig.settle();
     rig.check();
 }
+
+#[test]
+fn no_suggested_merge_crosses_a_loss() {
+    let (rig, file, _) = with_two_runs();
+    damage_the_middle(&file);
+    rig.engine.verify(&AtomicBool::new(false)).unwrap();
+    rig.settle();
+    let lost = lost_keys(&rig);
+    assert!(!lost.is_empty());
+    rig.engine.suggest_compaction(&[1], &[2], u64::MAX);
+    rig.settle();
+    assert_eq!(lost_keys(&rig), lost);
+}

@@ -100,7 +100,7 @@ fn an_expired_sstable_stays_while_it_hides_older_versions() {
 }
 
 #[test]
-fn a_major_compaction_crosses_windows_if_the_hooks_ask_for_it() {
+fn a_major_compaction_applies_deletes_to_older_windows_and_keeps_them_apart() {
     let mut rig = with_windows();
     rig.write(Write::Delete, &rows(1, 0, [10, 20, 30]));
     *rig.hooks.0.minds_deletes.lock() = true;
@@ -108,5 +108,10 @@ fn a_major_compaction_crosses_windows_if_the_hooks_ask_for_it() {
     rig.engine.schedule_rewrite();
     rig.settle();
     assert_eq!(rig.engine.stats().entries, rig.model.len() as u64);
+    rig.check();
+    // The windows are still apart, so the first two go unread.
+    rig.hooks.0.expired_below.store(30, SeqCst);
+    assert_eq!(rig.settle(), 0);
+    rig.model.retain(|_, value| value.first() >= Some(&30));
     rig.check();
 }

@@ -124,6 +124,18 @@ impl Engine for PanicSafeEngine {
         catch_panic(|| self.0.compact_within(budget))
     }
 
+    fn suggest_compaction(&self, start: &[u8], end: &[u8], passed: u64) {
+        // The hook has logged a panic.
+        drop(catch_unwind(AssertUnwindSafe(|| {
+            self.0.suggest_compaction(start, end, passed)
+        })));
+    }
+
+    fn compact_metadata(&self) {
+        // The hook has logged a panic.
+        drop(catch_unwind(AssertUnwindSafe(|| self.0.compact_metadata())));
+    }
+
     fn schedule_rewrite(&self) {
         // The hook has logged a panic.
         let scheduled = catch_unwind(AssertUnwindSafe(|| self.0.schedule_rewrite()));

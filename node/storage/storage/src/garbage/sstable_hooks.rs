@@ -8,7 +8,8 @@ use cql_types::{Seconds, WriteTime};
 use node_env::injected_bug;
 
 use super::context::FilterContext;
-use super::expiry::estimate::GarbageEstimate;
+use super::deadline::DeadlineCheck;
+use super::expiry::estimate::{GarbageEstimate, hidden_bytes_max};
 use crate::engine::properties::collector::Collector;
 use crate::engine::properties::format::{Properties, SpaceRecord, key_at, position_of, spaces_of};
 use crate::layout::key::{SpaceToken, parse_space_token};
@@ -19,6 +20,16 @@ pub(crate) struct SstableHooks(pub(crate) Arc<OnceLock<FilterContext>>);
 impl SstableHooks {
     fn now(&self) -> Option<Seconds> {
         Some(self.0.get()?.clock.expiry_seconds())
+    }
+
+    fn check_deadline(&self, is_past: impl FnOnce(&DeadlineCheck<'_>) -> bool) -> bool {
+        self.0.get().is_some_and(|context| {
+            is_past(&DeadlineCheck {
+                deadlines: &context.catalogs.statistics.deadlines,
+                rules: &context.catalogs.spaces.rules(),
+                now: context.clock.purge_seconds(),
+            })
+        })
     }
 }
 
@@ -91,19 +102,50 @@ impl PropertyHooks for SstableHooks {
     }
 
     fn is_worth_compacting(&self, sstables: &[Sstable<'_>]) -> bool {
+        self.is_worth_merging(sstables, 0, None)
+    }
+
+    fn hidden_bytes_max(&self, sstables: &[Sstable<'_>]) -> u64 {
+        hidden_bytes_max(sstables)
+    }
+
+    /// The rows of a window expire within its length, so only after two of them does something keep its files.
+    fn is_worth_merging(
+        &self,
+        sstables: &[Sstable<'_>],
+        hidden_bytes: u64,
+        window_seconds: Option<u64>,
+    ) -> bool {
+        let delay_s = u32::try_from(window_seconds.unwrap_or(0).saturating_mul(2));
         self.0.get().is_some_and(|context| {
-            GarbageEstimate::new(&context.catalogs.statistics).is_worth_compacting(sstables)
+            let estimate = GarbageEstimate::new(&context.catalogs.statistics);
+            let mut estimate = estimate.earlier_by(delay_s.unwrap_or(u32::MAX));
+            estimate.is_worth_merging(sstables, hidden_bytes)
         })
     }
 
-    /// The rows of a window expire within its length, so after two of them something keeps its files.
     fn is_overdue(&self, sstables: &[Sstable<'_>], window_seconds: u64) -> bool {
-        let delay_s = u32::try_from(window_seconds.saturating_mul(2)).unwrap_or(u32::MAX);
-        self.0.get().is_some_and(|context| {
-            let mut estimate =
-                GarbageEstimate::new(&context.catalogs.statistics).earlier_by(delay_s);
-            estimate.is_worth_compacting(sstables)
-        })
+        self.is_worth_merging(sstables, 0, Some(window_seconds))
+    }
+
+    fn is_past_deadline(
+        &self,
+        range_start: &[u8],
+        sstable: Sstable<'_>,
+        older: &[Sstable<'_>],
+        may_hide: bool,
+    ) -> bool {
+        let phase = crc32fast::hash(range_start);
+        self.check_deadline(|check| check.of_sstable(phase, &sstable, older, may_hide))
+    }
+
+    fn is_file_past_deadline(
+        &self,
+        sstable: Sstable<'_>,
+        first_key: &[u8],
+        last_key: &[u8],
+    ) -> bool {
+        self.check_deadline(|check| check.of_file(&sstable, first_key, last_key))
     }
 }
 

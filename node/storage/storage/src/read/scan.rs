@@ -25,11 +25,15 @@ use crate::layout::key::{
 use crate::layout::long_keys::Reader;
 use crate::layout::parts::StoredParts;
 use crate::layout::range_tombstones::{StoredRanges, add_header};
+use crate::statistics::shared::Statistics;
 
 /// A read's budget for one turn of its shard: this many rows, or equivalent work.
 const WORK_PER_POLL: u64 = 128;
 /// Opening a partition is as much work as so many rows.
 const WORK_PER_PARTITION: u64 = 4;
+
+/// A read reports its place whenever it has passed so much more garbage.
+const GARBAGE_PER_REPORT: u64 = 256;
 
 /// A read in progress.
 pub(crate) struct MergeScan<'c> {
@@ -49,6 +53,8 @@ pub(crate) struct MergeScan<'c> {
     partitions_opened: u64,
     /// Set when the copies end early: where the read may go on, in another turn.
     horizon: Option<Box<Position>>,
+    statistics: &'c Statistics,
+    reported_garbage: u64,
 }
 
 /// A partition on its way to being read.
@@ -86,6 +92,7 @@ impl<'c> MergeScan<'c> {
         reconciler: Reconciler<'c>,
         copied: Copied,
         reader: Reader,
+        statistics: &'c Statistics,
     ) -> Self {
         let horizon = match copied.extent {
             Extent::All => None,
@@ -136,6 +143,8 @@ impl<'c> MergeScan<'c> {
             open: None,
             partitions_opened: 0,
             horizon,
+            statistics,
+            reported_garbage: 0,
         }
     }
 
@@ -168,7 +177,14 @@ impl<'c> MergeScan<'c> {
             self.take_single_row_partitions(work)?;
             return self.next_partition(work);
         };
-        match self.reconciler.run(&mut open.sources, work)? {
+        let progress = self.reconciler.run(&mut open.sources, work)?;
+        report_garbage(
+            &self.reconciler,
+            &open.prefix,
+            self.statistics,
+            &mut self.reported_garbage,
+        );
+        match progress {
             Progress::Budget => Ok(ScanPoll::Pending),
             Progress::Partition => {
                 self.leave_partition()?;
@@ -356,6 +372,12 @@ impl<'c> MergeScan<'c> {
             return Ok(None);
         }
         let is_full = offer(&mut self.reconciler, &[], row);
+        report_garbage(
+            &self.reconciler,
+            prefix,
+            self.statistics,
+            &mut self.reported_garbage,
+        );
         if !is_full {
             cursor.advance()?;
             if cursor
@@ -524,6 +546,21 @@ impl<'c> MergeScan<'c> {
                 cursor.seek(&prefix.end())?;
             }
         }
+    }
+}
+
+/// Says where a read is if it has passed much garbage since it had `reported` so much, so that a merge can remove that.
+#[inline]
+fn report_garbage(
+    reconciler: &Reconciler<'_>,
+    prefix: &PartitionPrefix,
+    statistics: &Statistics,
+    reported: &mut u64,
+) {
+    let passed = reconciler.garbage() - *reported;
+    if passed >= GARBAGE_PER_REPORT {
+        *reported += passed;
+        statistics.note_garbage_read(&prefix.row(reconciler.last_row()), passed);
     }
 }
 

@@ -6,6 +6,7 @@ use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::files::{SyncPoint, read_optional, replace_file};
 use node_env::{Env, FileError};
 
+use super::erasure::Erasure;
 use super::histogram::{Bucket, ExpiryHistogram};
 use super::large_data::record::{LargeKind, LargeRecord};
 use crate::commitlog::frame::u64_at;
@@ -30,6 +31,7 @@ const KINDS: [LargeKind; 4] = [
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Saved {
     pub(crate) expiry: ExpiryHistogram,
+    pub(crate) erasure: Erasure,
     pub(crate) records: Vec<(SpaceToken, LargeRecord)>,
 }
 
@@ -78,8 +80,9 @@ impl Saved {
             out.extend(numbers.iter().flat_map(|number| number.to_le_bytes()))
         };
         let mut out = MAGIC.to_vec();
-        put(&[self.expiry.buckets().count() as u64], &mut out);
-        for (space, bucket) in self.expiry.buckets() {
+        let buckets = Vec::from_iter(self.expiry.buckets().chain(self.erasure.to_buckets()));
+        put(&[buckets.len() as u64], &mut out);
+        for (space, bucket) in buckets {
             put(
                 &[space.0.into(), bucket.value_bytes, bucket.tombstone_bytes],
                 &mut out,
@@ -147,6 +150,7 @@ impl Saved {
                 written_at: Seconds(input.number()?.cast_signed()),
                 timestamp: WriteTime(input.number()?.cast_signed()),
             };
+            saved.erasure.add_stored(space, &bucket);
             saved.expiry.add_bucket(space, bucket);
         }
         while input.at < bytes.len() {

@@ -104,7 +104,7 @@ impl Bucket {
         self.expires_at.0.saturating_sub(self.written_at.0).max(1)
     }
 
-    const fn total_bytes(&self) -> u64 {
+    pub(crate) const fn total_bytes(&self) -> u64 {
         self.value_bytes.saturating_add(self.tombstone_bytes)
     }
 }

@@ -1,14 +1,17 @@
 //! Gathers the statistics of one ingest or compaction, without a lock, and reports them at its end.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cql_mutation::{PartitionHeader, RowRef};
-use cql_types::Space;
+use cql_types::{Seconds, Space};
 
+use super::earliest::Earliest;
 use super::histogram::{Bucket, ExpiryHistogram};
 use super::large_data::detector::{Detector, EntryChange, Writer};
 use super::shared::Statistics;
+use crate::engine::properties::summary::RowSummary;
 use crate::layout::key::{Kind, SpaceToken, parse_space_token, prefix_len};
 
 pub(crate) struct Observer {
@@ -19,6 +22,8 @@ pub(crate) struct Observer {
     detector: Option<Detector>,
     added: ExpiryHistogram,
     removed: ExpiryHistogram,
+    /// The current second and what is left to remove in each space, if a deadline needs to know.
+    erasure: Option<(Seconds, BTreeMap<Space, Earliest>)>,
 }
 
 impl Observer {
@@ -31,7 +36,13 @@ impl Observer {
     }
 
     fn new(statistics: &Arc<Statistics>, writer: Writer, frees_keys: bool) -> Self {
+        let notes_erasure = !statistics.supports_merge && {
+            let reclaimer = statistics.reclaimer.lock();
+            !reclaimer.erasure.pending.is_empty()
+                && (writer == Writer::Ingest || reclaimer.is_major_running())
+        };
         Self {
+            erasure: notes_erasure.then(|| (statistics.clock.expiry_seconds(), BTreeMap::new())),
             statistics: Arc::clone(statistics),
             writer,
             frees_keys,
@@ -70,17 +81,23 @@ impl Observer {
             detector.observe(change);
         }
         let is_ingest = self.writer == Writer::Ingest;
+        if let Some((now, spaces)) = &mut self.erasure {
+            let earliest = spaces.entry(space.primary()).or_insert(Earliest::NONE);
+            if let Some(row) = newer.and_then(|value| row_of(change.kind, value)) {
+                earliest.add(Earliest::of_row(row, &RowSummary::of(row), *now));
+            }
+            // The version that an ingest replaces stays in an older file.
+            if is_ingest && older.is_some() {
+                earliest.add(Earliest::expiring_at(*now));
+            }
+        }
         let is_same = !is_ingest && older.map(<[u8]>::len) == newer.map(<[u8]>::len);
         if is_same || self.statistics.supports_merge {
             return;
         }
         let counts_tombstones = is_ingest || newer.is_none() && self.frees_keys;
         for (histogram, value) in [(&mut self.added, newer), (&mut self.removed, older)] {
-            let row = value.and_then(|value| match change.kind {
-                Kind::Row | Kind::Part => Some(RowRef::trusted(value)),
-                Kind::Header => PartitionHeader::decode(value).ok()?.static_row,
-                Kind::Chunk => None,
-            });
+            let row = value.and_then(|value| row_of(change.kind, value));
             let Some(row) = row else { continue };
             Bucket::of_row(row, change.key_bytes, |mut bucket| {
                 if !counts_tombstones {
@@ -103,6 +120,12 @@ impl Observer {
             std::mem::take(&mut self.added),
             std::mem::take(&mut self.removed),
         );
+        if let Some((_, spaces)) = self.erasure.take() {
+            let reclaimer = &mut *self.statistics.reclaimer.lock();
+            for (space, earliest) in spaces {
+                reclaimer.is_unsaved |= reclaimer.erasure.add(space, earliest);
+            }
+        }
         match self.writer {
             Writer::Ingest => self.statistics.reclaimer.lock().ingested(&added, &removed),
             Writer::Compaction => {
@@ -116,6 +139,14 @@ impl Observer {
                 .store(true, Ordering::Release);
         }
         self.statistics.wake_worker();
+    }
+}
+
+fn row_of(kind: Kind, value: &[u8]) -> Option<RowRef<'_>> {
+    match kind {
+        Kind::Row | Kind::Part => Some(RowRef::trusted(value)),
+        Kind::Header => PartitionHeader::decode(value).ok()?.static_row,
+        Kind::Chunk => None,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::erasure::Erasure;
 use super::histogram::ExpiryHistogram;
 
 /// Less is worth no compaction.
@@ -37,7 +38,10 @@ pub(crate) fn is_expiring_steadily(soon_bytes: u64, disk_bytes: u64) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct Reclaimer {
     pub(crate) stored: ExpiryHistogram,
-    /// `stored` differs from what is saved.
+    pub(crate) erasure: Erasure,
+    /// A deadline needs a major compaction.
+    pub(crate) is_past_deadline: bool,
+    /// `stored` or `erasure` differs from what is saved.
     pub(crate) is_unsaved: bool,
     /// A table was dropped, and the engine does not reclaim it by itself.
     pub(crate) has_dropped: bool,
@@ -62,9 +66,10 @@ struct Major {
 }
 
 impl Reclaimer {
-    pub(crate) fn new(stored: ExpiryHistogram, now: Duration) -> Self {
+    pub(crate) fn new(stored: ExpiryHistogram, erasure: Erasure, now: Duration) -> Self {
         Self {
             stored,
+            erasure,
             last_major_ended: now,
             ..Self::default()
         }
@@ -94,6 +99,9 @@ impl Reclaimer {
             // Also what was only estimated to be there, or it would cause one compaction after another.
             removed = major.purgeable;
             self.has_dropped |= major.has_dropped && !has_succeeded;
+            self.is_unsaved |= !self.erasure.pending.is_empty();
+            self.erasure.end_major(has_succeeded);
+            self.is_past_deadline &= !has_succeeded;
             (self.is_due, self.last_major_ended) = (false, now);
             self.paused_until = now + now.saturating_sub(major.began);
             if !has_succeeded {
@@ -116,14 +124,18 @@ impl Reclaimer {
         let reaches = |share| purgeable_bytes >= PURGEABLE_MIN_BYTES.max(disk_bytes / share);
         let has_waited = !self.is_incremental
             && now.saturating_sub(self.last_major_ended).as_secs() >= patient_pause_s(disk_bytes);
-        let pays =
-            reaches(URGENT_SHARE) || has_waited && (self.has_dropped || reaches(PATIENT_SHARE));
+        let pays = self.is_past_deadline
+            || reaches(URGENT_SHARE)
+            || has_waited && (self.has_dropped || reaches(PATIENT_SHARE));
         (pays && now >= self.paused_until).then(|| disk_bytes.saturating_sub(purgeable_bytes))
     }
 
     /// Whether time alone can make a compaction due.
     pub(crate) fn may_become_due(&self) -> bool {
-        self.has_dropped || self.is_incremental || self.stored.total_bytes() >= PURGEABLE_MIN_BYTES
+        self.is_past_deadline
+            || self.has_dropped
+            || self.is_incremental
+            || self.stored.total_bytes() >= PURGEABLE_MIN_BYTES
     }
 
     pub(crate) const fn is_major_running(&self) -> bool {

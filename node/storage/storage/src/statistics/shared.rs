@@ -6,18 +6,22 @@ use std::time::Duration;
 
 use backend::{Capability, CompactionGoal, Factory, Progress};
 use cql_mutation::PurgePolicy;
+use cql_schema::TableOptions;
 use cql_types::{Space, WriteTime};
 use node_env::{Env, NodeClock, Waker};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use super::erasure::{ANY_TABLE, Erasure};
 use super::file::Saved;
+use super::garbage_reads::GarbageReads;
 use super::histogram::ExpiryHistogram;
 use super::large_data::tracker::Tracker;
 use super::reclaimer::Reclaimer;
 use super::unpurged::UnpurgedSpaces;
 use crate::options::StorageOptions;
 use crate::space::SpaceRange;
+use crate::spaces::deadlines::Deadlines;
 use crate::spaces::rules::PurgeRules;
 use crate::spaces::watermark::PurgeWatermarks;
 
@@ -35,6 +39,10 @@ pub(crate) struct Statistics {
     pub(crate) flush_wanted: Notify,
     /// Memtables that were sealed for that.
     pub(crate) requested_flushes: AtomicU64,
+    /// A period of the shortest deadline has passed.
+    pub(crate) log_renewal_wanted: Notify,
+    pub(crate) deadlines: Deadlines,
+    pub(crate) garbage_reads: GarbageReads,
     pub(crate) worker: OnceLock<Waker>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
@@ -68,15 +76,22 @@ impl Statistics {
         };
         if supports_merge {
             // It may have been counted before a conversion.
-            saved.expiry = ExpiryHistogram::default();
+            (saved.expiry, saved.erasure) = (ExpiryHistogram::default(), Erasure::default());
         }
         let statistics = Self {
             large_data: Mutex::new(Tracker::new(saved.records, env.rng("large data"))),
-            reclaimer: Mutex::new(Reclaimer::new(saved.expiry, env.clock.monotonic())),
+            reclaimer: Mutex::new(Reclaimer::new(
+                saved.expiry,
+                saved.erasure,
+                env.clock.monotonic(),
+            )),
             filter_limit_bytes: Mutex::default(),
             waiters: Mutex::default(),
             flush_wanted: Notify::new(),
             requested_flushes: AtomicU64::new(0),
+            log_renewal_wanted: Notify::new(),
+            deadlines: Deadlines::new(supports_merge),
+            garbage_reads: GarbageReads::default(),
             worker: OnceLock::new(),
             spaces: Arc::clone(spaces),
             watermarks: Arc::clone(watermarks),
@@ -89,7 +104,7 @@ impl Statistics {
             engine_limits_filters: factory.limits_filter_memory(),
         };
         for range in spaces.rules().dead_ranges() {
-            statistics.range_died(range);
+            statistics.forget_range(range);
         }
         Arc::new(statistics)
     }
@@ -100,11 +115,46 @@ impl Statistics {
         }
     }
 
+    /// Takes the deadline of a space from its table.
+    pub(crate) fn define_deadline(&self, space: Space, table: &TableOptions) {
+        let is_tracked = self.deadlines.define(space, table) && !self.supports_merge;
+        let reclaimer = &mut *self.reclaimer.lock();
+        if !is_tracked {
+            reclaimer.is_unsaved |= reclaimer.erasure.pending.remove(&space).is_some();
+        } else if !reclaimer.erasure.pending.contains_key(&space) {
+            reclaimer
+                .erasure
+                .add_unknown(space, self.clock.purge_seconds());
+            reclaimer.is_unsaved = true;
+        }
+    }
+
+    /// Notes that a read has passed so much garbage, up to the row with this key.
+    pub(crate) fn note_garbage_read(&self, key: &[u8], passed: u64) {
+        if self.garbage_reads.add(key, passed) {
+            self.wake_worker();
+        }
+    }
+
     pub(crate) fn range_died(&self, range: SpaceRange) {
+        if !self.engine_discards && self.deadlines.period_s(range.space).is_some() {
+            let reclaimer = &mut *self.reclaimer.lock();
+            reclaimer
+                .erasure
+                .add_unknown(ANY_TABLE, self.clock.purge_seconds());
+            reclaimer.is_unsaved = true;
+        }
+        self.forget_range(range);
+    }
+
+    fn forget_range(&self, range: SpaceRange) {
         self.large_data.lock().forget_range(range);
         if range == SpaceRange::whole(range.space) {
             self.unpurged.forget(range.space);
+            self.deadlines
+                .forget(range.space, self.clock.expiry_seconds());
             let reclaimer = &mut *self.reclaimer.lock();
+            reclaimer.is_unsaved |= reclaimer.erasure.pending.remove(&range.space).is_some();
             reclaimer.is_unsaved |= reclaimer.stored.forget_space(range.space);
             reclaimer.has_dropped |= !self.engine_discards;
         }
@@ -171,6 +221,7 @@ impl Statistics {
             let purgeable =
                 self.purgeable_of(&reclaimer.stored, |space| self.expected_watermark(space));
             reclaimer.begin_major(purgeable, self.clock.monotonic());
+            reclaimer.erasure.begin_major(self.clock.purge_seconds());
         }
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use node_env::FileError;
 
+use super::batch::WriteBatch;
 use super::shard::Shard;
 use crate::commitlog::{LogId, LogPosition};
 use crate::layout::metadata_keys::MetadataKey;
@@ -14,6 +15,9 @@ use crate::space::SpaceRange;
 
 /// How long a store without a log may take to flush.
 const SAVE_MAX: Duration = Duration::from_secs(5);
+
+/// How often a log that is being renewed looks for its new segment.
+const RENEWAL_POLL: Duration = Duration::from_millis(500);
 
 impl Shard {
     /// Runs after the tasks that were ready with the first writer, so that their frames share a sync. Woken at once, the thread
@@ -106,6 +110,37 @@ impl Shard {
                 .requested_flushes
                 .fetch_add(has_rows.into(), Ordering::Relaxed);
             self.seal();
+        }
+    }
+
+    /// Flushes the memtable and replaces all files of the log, whenever the deadline for deleted data asks for it. The open
+    /// segment and the recycled ones would otherwise keep old writes for as long as few new ones come.
+    pub(super) async fn renew_log(self: Rc<Self>) {
+        let mut renewed = LogPosition(0);
+        loop {
+            self.node
+                .catalogs
+                .statistics
+                .log_renewal_wanted
+                .notified()
+                .await;
+            self.seal();
+            if self.log.last() == renewed || self.node.disk.is_tight() {
+                continue;
+            }
+            self.log.begin_renewal();
+            while !self.log.switch_segment() {
+                tokio::time::sleep(RENEWAL_POLL).await;
+            }
+            // Only the flush of a frame in the new segment releases the older ones.
+            let empty = WriteBatch::default();
+            let write = |out: &mut Vec<u8>| empty.encode(out);
+            if let Ok((position, _)) = self.log.append(empty.encoded_len(), Vec::new(), write) {
+                self.to_sync.notify_one();
+                self.active.borrow_mut().note_empty_frame(position);
+                self.seal_even_if_empty();
+                renewed = position;
+            }
         }
     }
 

@@ -19,6 +19,7 @@ use crate::read::{
     ScanPoll,
 };
 use crate::space::{SpaceRange, space_of};
+use crate::statistics::shared::Statistics;
 use crate::yield_now::yield_now;
 
 /// One round of a read: it copies from memtables once, and merges that with one snapshot.
@@ -202,7 +203,8 @@ impl Shard {
             })?;
         let depends_on = copied.depends_on;
         let reconciler = T::reconciler(round.command, round.table);
-        let mut scan = MergeScan::new(round.command, reconciler, copied, reader);
+        let statistics = &self.node.catalogs.statistics;
+        let mut scan = MergeScan::new(round.command, reconciler, copied, reader, statistics);
         while scan.poll()? == ScanPoll::Pending {
             if T::POLLS_SOCKETS {
                 tokio::task::yield_now().await;
@@ -217,7 +219,8 @@ impl Shard {
         &self,
         round: &Round<'_>,
     ) -> Result<(T, LogPosition), StorageError> {
-        let input = (Arc::clone(round.table), round.command.clone());
+        let statistics = Arc::clone(&self.node.catalogs.statistics);
+        let input = (Arc::clone(round.table), round.command.clone(), statistics);
         let take = |memtables: &[&Memtable]| round.copy(memtables);
         on_thread(self, round.command.bypass_cache, input, take, merge::<T>).await
     }
@@ -225,12 +228,18 @@ impl Shard {
 
 /// Merges copies of the memtables with their snapshot, on a read thread.
 async fn merge<T: RoundOutput>(
-    (table, command): &(Arc<Table>, ReadCommand),
+    (table, command, statistics): &(Arc<Table>, ReadCommand, Arc<Statistics>),
     copied: Copied,
     reader: Reader,
 ) -> Result<(T, LogPosition), StorageError> {
     let depends_on = copied.depends_on;
-    let mut scan = MergeScan::new(command, T::reconciler(command, table), copied, reader);
+    let mut scan = MergeScan::new(
+        command,
+        T::reconciler(command, table),
+        copied,
+        reader,
+        statistics,
+    );
     while scan.poll()? == ScanPoll::Pending {
         yield_now().await;
     }

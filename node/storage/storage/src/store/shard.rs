@@ -255,10 +255,13 @@ impl Shard {
 
     /// Puts the active memtable behind the sealed ones and begins a new one.
     pub(super) fn seal(&self) {
-        let mut active = self.active.borrow_mut();
-        if active.is_empty() {
-            return;
+        if !self.active.borrow().is_empty() {
+            self.seal_even_if_empty();
         }
+    }
+
+    pub(super) fn seal_even_if_empty(&self) {
+        let mut active = self.active.borrow_mut();
         let new = self.node.memtable(active.origin());
         let memtable = Arc::new(std::mem::replace(&mut *active, new));
         self.sealed_bytes

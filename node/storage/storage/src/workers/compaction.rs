@@ -54,7 +54,10 @@ impl Compactor {
         node: CompactionContext,
     ) -> Self {
         let is_concurrent = factory.supports_concurrency();
-        let works_by_time = is_concurrent || factory.supports_merge();
+        // Scans suggest merges to an engine that rewrites single files, and wake nobody.
+        let works_by_time = is_concurrent
+            || factory.supports_merge()
+            || node.engine.rewrite_backlog_bytes().is_some();
         let count = if is_concurrent { options.shards } else { 1 };
         let background = env.background.clone();
         let schedule = Schedule::new(node.clone(), background, is_concurrent, works_by_time);

@@ -10,6 +10,7 @@ use backend::{Engine, Stats};
 use cql_types::WriteTime;
 use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority};
 
+use super::garbage::GarbageWorker;
 use crate::flush::FlushContext;
 use crate::garbage::expiry::estimate::{GarbageEstimate, NodeGarbage};
 use crate::garbage::expiry::headroom::{FlushRate, freed_bytes};
@@ -73,6 +74,7 @@ pub(crate) struct StatisticsWorker {
     next_expiry_check: Duration,
     wakes_compactor_until: Duration,
     garbage: NodeGarbage,
+    garbage_worker: GarbageWorker,
     next_garbage_check: Duration,
     next_garbage_wake: Duration,
     reclaimed_filter_bytes: u64,
@@ -101,6 +103,12 @@ impl StatisticsWorker {
             next_expiry_check: Duration::ZERO,
             wakes_compactor_until: Duration::ZERO,
             garbage: NodeGarbage::default(),
+            garbage_worker: GarbageWorker::new(
+                env,
+                &context.catalogs.statistics,
+                &context.engine,
+                context.compactor.clone(),
+            ),
             next_garbage_check: Duration::ZERO,
             next_garbage_wake: Duration::ZERO,
             reclaimed_filter_bytes: 0,
@@ -302,7 +310,12 @@ impl StatisticsWorker {
             .records()
             .map(|(partition, record)| (partition, record.clone()))
             .collect();
-        let saved = Saved { expiry, records };
+        let erasure = reclaimer.lock().erasure.clone();
+        let saved = Saved {
+            expiry,
+            erasure,
+            records,
+        };
         if let Err(error) = saved.save(&self.env, &self.directory) {
             reclaimer.lock().is_unsaved = true;
             if self.save_error.record(&error) {
@@ -319,6 +332,7 @@ impl Loop for StatisticsWorker {
         if phase == Phase::Stopping {
             let _is_cut_short = (0..STOPPING_STEPS).all(|_| self.measure());
             self.measurement = None;
+            self.garbage_worker.stop();
             self.save_changes();
             return LoopPoll::Done;
         }
@@ -326,9 +340,11 @@ impl Loop for StatisticsWorker {
         let mut waiters = take(&mut *self.statistics.waiters.lock());
         self.check_filters();
         let is_busy = self.measure();
+        let next_garbage_work = self.garbage_worker.poll();
         let now = self.env.clock.monotonic();
         if now >= self.next_tick {
             self.next_tick = now + TICK;
+            self.garbage_worker.note_size();
             if now >= self.next_expiry_check && self.awaits_expiry(now) {
                 self.check_expiry(now);
             }
@@ -347,10 +363,13 @@ impl Loop for StatisticsWorker {
         drop(waiters);
         let awaits_expiry = self.awaits_expiry(now) || self.awaits_garbage();
         let large_data = self.statistics.large_data.lock();
-        if awaits_expiry || large_data.is_unsaved || large_data.has_refreshes() {
-            LoopPoll::IdleFor(self.next_tick.saturating_sub(now))
-        } else {
-            LoopPoll::Idle
-        }
+        let needs_tick = awaits_expiry || large_data.is_unsaved || large_data.has_refreshes();
+        let next = next_garbage_work
+            .into_iter()
+            .chain(needs_tick.then_some(self.next_tick))
+            .min();
+        next.map_or(LoopPoll::Idle, |time| {
+            LoopPoll::IdleFor(time.saturating_sub(now))
+        })
     }
 }

@@ -172,6 +172,14 @@ impl Engine for CompressingEngine {
         self.engine.compact_within(budget)
     }
 
+    fn suggest_compaction(&self, start: &[u8], end: &[u8], passed: u64) {
+        self.engine.suggest_compaction(start, end, passed);
+    }
+
+    fn compact_metadata(&self) {
+        self.engine.compact_metadata();
+    }
+
     fn schedule_rewrite(&self) {
         self.engine.schedule_rewrite();
     }

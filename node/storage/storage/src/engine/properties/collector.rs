@@ -13,8 +13,10 @@ use super::format::{
     SpaceRecord, encode, position_of, space_of,
 };
 use super::summary::{RowSummary, RowsSummary};
+use crate::index::layout::StoredPosting;
 use crate::layout::key::{Kind, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
+use crate::statistics::earliest::Earliest;
 use crate::statistics::histogram::{Bucket, add_to_buckets, join_buckets};
 
 /// A longer row is recorded with its position, so that it does not stand for all rows of its table.
@@ -34,7 +36,8 @@ struct OpenRecord {
     record: SpaceRecord,
     /// They ascend by expiry.
     buckets: Vec<Bucket>,
-    /// The spaces that have added to the buckets.
+    earliest: Earliest,
+    /// The spaces that have added to the buckets, or to `earliest`.
     bucket_spaces: Option<RangeInclusive<Space>>,
 }
 
@@ -52,6 +55,7 @@ impl OpenRecord {
                 bytes: 0,
             },
             buckets: Vec::new(),
+            earliest: Earliest::NONE,
             bucket_spaces: None,
         }
     }
@@ -70,20 +74,33 @@ impl OpenRecord {
             let first = *self.bucket_spaces.as_ref().unwrap_or(&spaces).start();
             self.bucket_spaces = Some(first..=*spaces.end());
         }
+        self.earliest.add(next.earliest);
         for bucket in next.buckets {
             add_to_buckets(&mut self.buckets, bucket, OPEN_BUCKETS_MAX);
         }
     }
 
+    fn add_earliest(&mut self, earliest: Earliest) {
+        if earliest != Earliest::NONE {
+            let space = *self.record.spaces.end();
+            self.bucket_spaces = Some(space..=space);
+            self.earliest.add(earliest);
+        }
+    }
+
     /// Counts what a compaction will purge from a row some day. The node's own tables start no compaction.
     fn add_garbage(&mut self, key: &[u8], row: RowRef<'_>, summary: &RowSummary, now: Seconds) {
-        let space = *self.record.spaces.end();
-        if row.is_head() || space.primary() < Space::FIRST_DYNAMIC {
+        if self.record.spaces.end().primary() < Space::FIRST_DYNAMIC {
             return;
         }
-        let mut add = |bucket| {
-            self.bucket_spaces = Some(space..=space);
-            add_to_buckets(&mut self.buckets, bucket, OPEN_BUCKETS_MAX);
+        self.add_earliest(Earliest::of_row(row, summary, now));
+        if row.is_head() {
+            return;
+        }
+        let mut add = |bucket: Bucket| {
+            if bucket.total_bytes() > 0 {
+                add_to_buckets(&mut self.buckets, bucket, OPEN_BUCKETS_MAX);
+            }
         };
         if summary.has_ttl {
             Bucket::of_row(row, key.len(), &mut add);
@@ -233,6 +250,11 @@ impl Collector {
             record.deletions += u64::from(kind.is_some());
             return;
         };
+        if space == Space::POSTINGS
+            && let Some(stored) = StoredPosting::parse(key, value)
+        {
+            open.add_earliest(Earliest::expiring_at(stored.posting.expires_at));
+        }
         let row = match kind {
             Some(Kind::Row | Kind::Part) => Some(RowRef::trusted(value)),
             Some(Kind::Header) => PartitionHeader::decode(value)
@@ -277,13 +299,18 @@ impl PropertyCollector for Collector {
 
     fn finish(mut self: Box<Self>) -> Vec<u8> {
         self.close_record();
-        let with_buckets = self.closed.iter().filter(|open| !open.buckets.is_empty());
-        let share = (BUCKET_RECORDS_MAX / with_buckets.count().max(1)).min(BUCKETS_MAX);
+        let with_buckets = self
+            .closed
+            .iter()
+            .filter(|open| open.bucket_spaces.is_some());
+        // One of each record's share is its `earliest`.
+        let share = (BUCKET_RECORDS_MAX / with_buckets.count().max(1) - 1).min(BUCKETS_MAX);
         let (mut spaces, mut buckets) = (Vec::new(), Vec::new());
         for mut open in self.closed {
             spaces.push(open.record);
             join_buckets(&mut open.buckets, share);
             if let Some(spaces) = open.bucket_spaces {
+                open.buckets.push(open.earliest.to_bucket());
                 buckets.extend(open.buckets.into_iter().map(|bucket| BucketRecord {
                     spaces: spaces.clone(),
                     bucket,

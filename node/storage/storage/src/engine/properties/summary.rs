@@ -89,6 +89,10 @@ pub(crate) struct RowSummary {
     pub(crate) tombstones: Option<Deletion>,
     /// About the bytes of its deleted cells.
     pub(crate) tombstone_bytes: u64,
+    /// The earliest second at which a value expires.
+    pub(crate) first_expiry: Seconds,
+    /// The earliest second from which the grace of a tombstone, or of a cell without its expired value, counts.
+    pub(crate) first_deletion: Seconds,
 }
 
 impl RowSummary {
@@ -100,6 +104,8 @@ impl RowSummary {
         has_ttl: false,
         tombstones: None,
         tombstone_bytes: 0,
+        first_expiry: NEVER,
+        first_deletion: NEVER,
     };
 
     #[inline]
@@ -124,6 +130,8 @@ impl RowSummary {
             summary.rows.flags |= HAS_MARKER;
             let cell = CellRef::expiring(marker.timestamp, marker.ttl, marker.expires_at, &[]);
             summary.add_cell(cell, &[]);
+            // A marker has no value to lose.
+            summary.first_expiry = NEVER;
         }
         if let Some(deletion) = row.deletion() {
             summary.rows.flags |= HAS_DELETION;
@@ -168,6 +176,7 @@ impl RowSummary {
     fn add_tombstone(&mut self, deletion: Deletion) {
         self.add_timestamp(deletion.timestamp);
         self.rows.latest_deletion = self.rows.latest_deletion.max(deletion.deleted_at);
+        self.first_deletion = self.first_deletion.min(deletion.deleted_at);
         let latest = self.tombstones.get_or_insert(deletion);
         latest.timestamp = latest.timestamp.max(deletion.timestamp);
         latest.deleted_at = latest.deleted_at.max(deletion.deleted_at);
@@ -189,6 +198,11 @@ impl RowSummary {
                 rows.latest_expiry = rows.latest_expiry.max(cell.expires_at);
                 rows.latest_deletion = rows.latest_deletion.max(cell.expires_at.before(cell.ttl));
                 self.has_ttl = true;
+                if matches!(cell.value, CellValue::Expired) {
+                    self.first_deletion = self.first_deletion.min(cell.expires_at.before(cell.ttl));
+                } else {
+                    self.first_expiry = self.first_expiry.min(cell.expires_at);
+                }
             }
         }
     }

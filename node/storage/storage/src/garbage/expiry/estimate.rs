@@ -1,7 +1,7 @@
 //! Estimates from table properties how much a compaction would free, for engines that keep them.
 //!
 //! Compaction must end, so tombstones and expired cells count only if a merge of all their SSTables is sure to purge them, and
-//! deleted rows only while they lie in another SSTable than their tombstones.
+//! deleted data only as far as the engine has measured it under newer versions.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use cql_types::{Seconds, Space, WriteTime};
 use crate::engine::properties::format::{BucketRecord, Properties, SpaceRecord, spaces_of};
 use crate::layout::long_keys::Reader;
 use crate::spaces::rules::SpaceRules;
+use crate::statistics::earliest::Earliest;
 use crate::statistics::reclaimer::{
     PATIENT_SHARE, PURGEABLE_MIN_BYTES, is_urgent, patient_pause_s,
 };
@@ -20,6 +21,9 @@ use crate::statistics::shared::Statistics;
 
 /// Less is not worth a compaction, however long it has waited.
 const PATIENT_MIN_BYTES: u64 = 4 << 10;
+
+/// The properties do not say how large the parts of a large row are.
+const ENTRY_BYTES_MAX: u64 = 256 << 10;
 
 /// Bytes before compression, and about as much on disk.
 #[derive(Clone, Copy, Debug, Default)]
@@ -84,25 +88,45 @@ impl<'a> Known<'a> {
         self.size.share(bytes, self.size.bytes)
     }
 
-    /// What its deletions hide in the `older` SSTables, if each hides one row of average size.
-    fn deleted_in(&self, older: &[Self]) -> Size {
-        let overlaps = |other: &&Self| {
-            other.sstable.first_key <= self.sstable.last_key
-                && self.sstable.first_key <= other.sstable.last_key
-        };
-        let of_record = |record: SpaceRecord| {
-            let (mut rows, mut size) = (0_u64, Size::default());
-            for other in older.iter().filter(overlaps) {
-                for found in other.properties.spaces(record.spaces.clone()) {
-                    let live = found.entries.saturating_sub(found.deletions);
-                    rows = rows.saturating_add(live);
-                    size = size.plus(other.share(found.bytes).share(live, found.entries));
-                }
-            }
-            size.share(record.deletions, rows)
-        };
-        let records = self.records().filter(has_deletions);
-        records.map(of_record).fold(Size::default(), Size::plus)
+    /// At least as many as its entries that delete something.
+    fn deletions(&self) -> u64 {
+        let whole = self
+            .records()
+            .filter(has_deletions)
+            .map(|record| record.deletions);
+        let earliest = self
+            .buckets()
+            .filter_map(|it| Earliest::of_bucket(&it.bucket));
+        whole
+            .chain(earliest.map(|it| it.rows_with_tombstones))
+            .fold(0, u64::saturating_add)
+    }
+
+    /// About the bytes of its largest entry.
+    fn largest_entry(&self) -> u64 {
+        let usual =
+            (self.records()).map(|it| u64::from(it.largest_row) + it.bytes / it.entries.max(1));
+        let large = self
+            .properties
+            .large()
+            .map(|it| u64::from(it.largest_row).min(ENTRY_BYTES_MAX));
+        usual.chain(large).max().unwrap_or(0)
+    }
+}
+
+/// At most how many bytes the deletions in the SSTables of a key range hide. They come newest first.
+pub(crate) fn hidden_bytes_max(sstables: &[Sstable<'_>]) -> u64 {
+    let known = Vec::from_iter(sstables.iter().copied().filter_map(Known::new));
+    let newer = known.split_last().map_or(&[][..], |(_, newer)| newer);
+    match newer
+        .iter()
+        .map(Known::deletions)
+        .fold(0, u64::saturating_add)
+    {
+        0 => 0,
+        deletions => {
+            deletions.saturating_mul(known.iter().map(Known::largest_entry).max().unwrap_or(0))
+        }
     }
 }
 
@@ -168,7 +192,7 @@ impl<'a> GarbageEstimate<'a> {
     fn purgeable_bytes(&mut self, known: &Known<'_>) -> (u64, u64) {
         let (mut now, mut unpinned) = (0_u64, 0_u64);
         for BucketRecord { spaces, bucket } in known.buckets() {
-            if bucket.expires_at <= self.now {
+            if bucket.expires_at <= self.now && bucket.total_bytes() > 0 {
                 let mut policy = self.policy(&spaces);
                 now = now.saturating_add(bucket.purgeable_bytes(&policy));
                 policy.floor = WriteTime::MAX;
@@ -178,14 +202,16 @@ impl<'a> GarbageEstimate<'a> {
         (now, unpinned)
     }
 
-    /// Whether a merge of all SSTables of a key range pays. They come newest first.
-    pub(crate) fn is_worth_compacting(&mut self, sstables: &[Sstable<'_>]) -> bool {
+    /// Whether a merge of all SSTables of a key range pays, where newer versions hide so many bytes on disk.
+    pub(crate) fn is_worth_merging(&mut self, sstables: &[Sstable<'_>], hidden_bytes: u64) -> bool {
         let known = Vec::from_iter(sstables.iter().copied().filter_map(Known::new));
-        let mut freed = Size::default();
-        let mut older = known.as_slice();
-        while let Some(one) = older.split_off_first() {
-            let purgeable = one.share(self.purgeable_bytes(one).0);
-            freed = freed.plus(purgeable).plus(one.deleted_in(older));
+        let all = known
+            .iter()
+            .map(|one| one.size)
+            .fold(Size::default(), Size::plus);
+        let mut freed = all.share(hidden_bytes, all.disk_bytes);
+        for one in &known {
+            freed = freed.plus(one.share(self.purgeable_bytes(one).0));
         }
         let disk_bytes = sstables.iter().map(|sstable| sstable.disk_bytes).sum();
         let oldest = known.iter().map(|one| one.properties.written_at).min();
@@ -206,7 +232,7 @@ impl<'a> GarbageEstimate<'a> {
             let Some(known) = Known::new(sstable) else {
                 return;
             };
-            garbage.exists |= known.buckets().next().is_some()
+            garbage.exists |= known.buckets().any(|it| it.bucket.total_bytes() > 0)
                 || known.records().any(|record| has_deletions(&record));
             let (now, unpinned) = self.purgeable_bytes(&known);
             garbage.purgeable_bytes = garbage.purgeable_bytes.saturating_add(now);

@@ -259,8 +259,12 @@ impl GcBatch {
         }
         let is_unknown = grace_s.is_none() && watermark > WriteTime::MIN;
         let retry_s = if is_unknown { RETRY_UNKNOWN_S } else { RETRY_S };
+        let period_s = context.catalogs.statistics.deadlines.period_s(space);
+        let wait_max_s = period_s.map_or(i64::MAX, i64::from);
         let next = cursor.due.map(|time| match now.0.saturating_sub(time.0) {
-            late if late >= 0 => Seconds(now.0.saturating_add(late)).max(now.after(retry_s)),
+            late if late >= 0 => {
+                Seconds(now.0.saturating_add(late.min(wait_max_s))).max(now.after(retry_s))
+            }
             _ => time,
         });
         Ok(match next.zip(cursor.pause(now)) {
