@@ -309,7 +309,8 @@ fn procedures_lose_only_what_they_may(#[values("restore", "undo", "full-disk")] 
 /// The seeds that detect the bugs of damaged blocks have the other circumstances.
 #[rstest]
 fn damage_ends_beside_another_fault(#[values("dead-replica", "damaged-replica")] word: &str) {
-    let runs = seeds_of(BAD_BLOCKS, 0, 8, &[word]).map(|seed| (BAD_BLOCKS, seed));
+    let words = [word];
+    let runs = seeds_of(BAD_BLOCKS, 0, 8, &words).map(|seed| (BAD_BLOCKS, seed));
     assert_covers(runs, |counts, _| count(counts, remedies::FOUND) > 0);
 }
 
