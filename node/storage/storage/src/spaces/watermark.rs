@@ -11,7 +11,7 @@
 //!
 //! Cost: a write loads two times, and seldom stores one; a watermark is the minimum over the memtables of a node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -169,6 +169,18 @@ impl PurgeWatermarks {
         self.lowest_without(spaces, None)
     }
 
+    /// A time that the watermarks of most partitions reach in each of some spaces. It serves estimates, and allows no purge.
+    pub(crate) fn typical(&self, spaces: &RangeInclusive<Space>) -> WriteTime {
+        if self.are_all_pinned() {
+            return WriteTime::MIN;
+        }
+        let keys = (*spaces.start(), 0)..=(*spaces.end(), u64::MAX);
+        let mut pinned = BTreeSet::new();
+        pinned.extend(self.lock().range(keys).map(|((space, _), _)| *space));
+        let times = pinned.into_iter().map(|one| self.of_space(one).typical());
+        times.min().unwrap_or(WriteTime::MAX)
+    }
+
     /// Whether anything of the space waits for a flush, or may.
     pub(crate) fn is_pinned(&self, space: Space) -> bool {
         self.are_all_pinned()
@@ -216,8 +228,7 @@ impl SpaceWatermark {
         lowest
     }
 
-    /// A time that the watermarks of most partitions reach. It serves estimates, and allows no purge.
-    pub(crate) fn typical(&self) -> WriteTime {
+    fn typical(&self) -> WriteTime {
         let mut times: [WriteTime; SAMPLED_TOKENS] =
             std::array::from_fn(|at| self.at(Token::from_unsigned(at as u64), WriteTime::MAX));
         *times.select_nth_unstable(SAMPLED_TOKENS / 4).1

@@ -187,7 +187,7 @@ impl Statistics {
     /// its whole space until a flush has shown that waiting does not help.
     pub(crate) fn expected_watermark(&self, space: Space) -> WriteTime {
         if self.has_steady_old_writes.load(Ordering::Relaxed) {
-            self.watermarks.of_space(space).typical()
+            self.watermarks.typical(&(space..=space))
         } else {
             self.watermarks.watermark(space)
         }

@@ -97,6 +97,7 @@ fn expired_rows_go_by_themselves_beside_steady_old_writes() {
 }
 
 also_on_sstable!(
+    expired_rows_go_by_themselves_beside_steady_old_writes,
     of_rows =
         only_the_partitions_of_old_writes_keep_their_tombstones(crate::model::Write::DeleteRow {
             ck: 0

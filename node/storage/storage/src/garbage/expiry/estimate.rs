@@ -1,7 +1,8 @@
 //! Estimates from table properties how much a compaction would free, for engines that keep them.
 //!
 //! Compaction must end, so tombstones and expired cells count only if a merge of all their SSTables is sure to purge them, and
-//! deleted data only as far as the engine has measured it under newer versions.
+//! deleted data only as far as the engine has measured it under newer versions. SSTables that have waited for long are
+//! the exception: old writes to a few partitions may never pause, so their merge counts on the watermark of the others.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -151,6 +152,8 @@ pub(crate) struct GarbageEstimate<'a> {
     statistics: &'a Statistics,
     rules: Arc<SpaceRules>,
     now: Seconds,
+    /// Whether the watermark of most partitions counts, and not the lowest one.
+    has_waited: bool,
     /// Neighbouring buckets and SSTables mostly have the same spaces.
     last_policy: Option<(RangeInclusive<Space>, PurgePolicy)>,
 }
@@ -161,6 +164,7 @@ impl<'a> GarbageEstimate<'a> {
             statistics,
             rules: statistics.spaces.rules(),
             now: statistics.clock.purge_seconds(),
+            has_waited: false,
             last_policy: None,
         }
     }
@@ -182,7 +186,11 @@ impl<'a> GarbageEstimate<'a> {
         {
             PurgePolicy::NOTHING
         } else {
-            let watermark = self.statistics.watermarks.lowest(spaces);
+            let watermark = if self.has_waited {
+                self.statistics.watermarks.typical(spaces)
+            } else {
+                self.statistics.watermarks.lowest(spaces)
+            };
             self.rules.strictest_policy(spaces, self.now, watermark)
         };
         self.last_policy.insert((spaces.clone(), policy)).1
@@ -210,14 +218,15 @@ impl<'a> GarbageEstimate<'a> {
             .map(|one| one.size)
             .fold(Size::default(), Size::plus);
         let mut freed = all.share(hidden_bytes, all.disk_bytes);
-        for one in &known {
-            freed = freed.plus(one.share(self.purgeable_bytes(one).0));
-        }
         let disk_bytes = sstables.iter().map(|sstable| sstable.disk_bytes).sum();
         let oldest = known.iter().map(|one| one.properties.written_at).min();
         let age_s =
             oldest.and_then(|second| u64::try_from(self.now.0.saturating_sub(second.0)).ok());
         let has_waited = age_s >= Some(patient_pause_s(disk_bytes));
+        (self.has_waited, self.last_policy) = (has_waited, None);
+        for one in &known {
+            freed = freed.plus(one.share(self.purgeable_bytes(one).0));
+        }
         freed.bytes >= PURGEABLE_MIN_BYTES && is_urgent(freed.disk_bytes, disk_bytes)
             || has_waited
                 && freed.bytes >= PATIENT_MIN_BYTES
