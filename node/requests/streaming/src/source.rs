@@ -292,7 +292,7 @@ impl StreamSource {
     }
 }
 
-/// If a stream reads every replica that is neither out nor excluded: the others. It then passes by lost Paxos state, because
+/// If a stream reads every replica that is neither bypassed nor excluded: the others. It then passes by lost Paxos state, because
 /// the repairs that settle it would wait for those.
 fn absent_replicas(state: &ClusterState, job: &StreamJob) -> Option<Vec<HostId>> {
     let (topology, tablet) = (
@@ -302,7 +302,7 @@ fn absent_replicas(state: &ClusterState, job: &StreamJob) -> Option<Vec<HostId>>
     let sources = tablet.stream_plan(topology).sources;
     let hosts = tablet.replicas.iter().map(|replica| replica.host);
     let unread = Vec::from_iter(hosts.filter(|host| !sources.contains(host)));
-    let is_absent = |host: &HostId| topology.is_out(*host) || topology.is_excluded(*host);
+    let is_absent = |host: &HostId| tablet.bypasses(*host, topology) || topology.is_excluded(*host);
     let reads_all = tablet.replicas.len() > 1 && unread.iter().all(is_absent);
     (reads_all && !injected_bug!(state.local.bugs, RebuildWaitsForPaxosState)).then_some(unread)
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use cql_types::{HostId, Seconds, TableId, Token, Uuid};
 use node_cluster::{ClusterState, PurgeHold};
-use node_env::files::{Access, read_all};
-use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint, offload};
+use node_env::files::{read_optional, replace_file};
+use node_env::{Env, FileError, Files, SyncPoint, offload};
 use node_rpc::body;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -177,23 +177,15 @@ fn read(
     files: &dyn Files,
     directory: &Path,
 ) -> Result<Vec<IncompleteRange>, Box<dyn std::error::Error>> {
-    let file = match files.open(&directory.join(FILE), Access::Read) {
-        Err(error) if error.kind == FileErrorKind::NotFound => return Ok(Vec::new()),
-        opened => opened?,
+    let Some(bytes) = read_optional(files, &directory.join(FILE), FILE_BYTES_MAX)? else {
+        return Ok(Vec::new());
     };
-    Ok(decode(&read_all(&*file, FILE_BYTES_MAX)?).ok_or("it is damaged")?)
+    Ok(decode(&bytes).ok_or("it is damaged")?)
 }
 
 fn write(files: &dyn Files, directory: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    let new = directory.join(NEW_FILE);
-    if files.entry(&new)?.is_some() {
-        files.remove(&new)?;
-    }
-    let file = files.create(&new, 0, SYNC)?;
-    file.write_at(0, bytes)?;
-    file.sync_data(SYNC)?;
-    files.rename(&new, &directory.join(FILE))?;
-    files.sync_dir(directory, SYNC)
+    let (new, path) = (directory.join(NEW_FILE), directory.join(FILE));
+    replace_file(files, &new, &path, bytes, SYNC, SYNC)
 }
 
 #[cfg(test)]

@@ -193,6 +193,19 @@ impl Snapshot for SinceLoss {
     fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
         self.survivors.visit_sstables(start, end, visitor)
     }
+
+    fn restricted_to(&self, ranges: &[Range<Vec<u8>>]) -> Option<Arc<dyn Snapshot>> {
+        let mut restricted = self.clone();
+        restricted.survivors = self.survivors.restricted_to(ranges)?;
+        if let Some(losses) = &self.losses {
+            restricted.losses = Some(Arc::new(Losses {
+                ranges: losses.ranges.clone(),
+                strict: losses.strict.restricted_to(ranges)?,
+                rules: Arc::clone(&losses.rules),
+            }));
+        }
+        Some(Arc::new(restricted))
+    }
 }
 
 struct ScanSinceLoss {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::{Space, Token};
+use messina_sim::tablets::tablet;
 use node_api::RepairRequest;
 use node_env::injection::Action;
 use node_env::{Deadline, InjectedBugs};
@@ -240,7 +241,8 @@ fn a_strongly_consistent_tablet_is_restored_while_its_new_voter_waits_for_the_co
         cluster.node(1).run(Quorum, UPDATE).await;
         let [dead, damaged, intact] = roles(&cluster);
         // Whichever of the two leads, it cannot send the tablet.
-        for (number, token) in [(damaged, 1 << 40), (intact, 1 << 50)] {
+        let Token(last) = tablet(&cluster.node(1).state(), 0).last_token;
+        for (number, token) in [(damaged, last - 100), (intact, last - 50)] {
             let member = cluster.node(number);
             lose(member, between(member, Token(token), Token(token + 9))).await;
         }
