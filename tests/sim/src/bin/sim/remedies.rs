@@ -45,6 +45,12 @@ const EXITS_MAX: usize = 4;
 /// Health may name a remedy for the case that a problem lasts, so the operator waits so long before each command.
 const PATIENCE: Duration = Duration::from_secs(15);
 
+/// Health begins so while a node writes its metadata or system tables again.
+const REWRITING: &str = "Do not stop this node";
+
+/// With a working disk that takes seconds, so the replacement that health names as a last resort is a failure.
+const REWRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// After a workload's own faults, the generator has so many more attempts at damage that can lose data.
@@ -239,6 +245,14 @@ impl<'a> Case<'a> {
         drop(node);
         let has_lasted = self.remedy_since.is_some_and(|at| at.elapsed() >= PATIENCE);
         match remedy.filter(|_| has_lasted) {
+            Some((Remedy::Replace, why)) if why.starts_with(REWRITING) => {
+                let since = self.remedy_since.filter(|_| self.have_faults_ended.get());
+                assert!(
+                    since.is_none_or(|at| at.elapsed() < REWRITE_TIMEOUT),
+                    "{address} does not write again what it has in memory: {why}"
+                );
+                return false;
+            }
             Some((Remedy::Replace, why)) => return self.replace(why, rng).await,
             Some((Remedy::Restart, _)) => self.host.kill(),
             Some((Remedy::Repair { is_full }, _)) => {

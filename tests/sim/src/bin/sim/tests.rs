@@ -306,6 +306,20 @@ fn procedures_lose_only_what_they_may(#[values("restore", "undo", "full-disk")] 
     assert!(counts[STATEMENTS] > 50, "{counts:?}");
 }
 
+#[rstest]
+fn a_workload_keeps_its_guarantees_under_damage(
+    #[values("register", "strong-counter", STORAGE)] workload: &str,
+) {
+    for seed in 3..by_length(4, 12) {
+        let config = ScenarioConfig {
+            has_damage: true,
+            ..config_of(workload, seed)
+        };
+        let counts = run(workload, &config).unwrap_or_else(|why| panic!("{why}"));
+        assert!(count(&counts, damage::STRUCK) > 0, "{counts:?}");
+    }
+}
+
 /// The seeds that detect the bugs of damaged blocks have the other circumstances.
 #[rstest]
 fn damage_ends_beside_another_fault(#[values("dead-replica", "damaged-replica")] word: &str) {
