@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use node_env::Files;
-use node_env::files::{Fault, SyncFault, WriteFault};
+use node_env::files::{Crash, Fault, SyncFault, WriteFault};
 use node_env::simulation::run;
 use node_storage::{
     LogError, LogPosition, ReplayError, SYNC_LOG_FRAMES, StorageError, WriteBatch, WriteError,
@@ -269,7 +269,9 @@ fn a_log_of_another_node_is_refused() {
         }
         // By now there are segments in reserve; nobody misses the last one.
         tokio::time::sleep(Duration::from_millis(100)).await;
-        world.cut_power(Some(instance));
+        // A power cut could take its header, which is not synced.
+        drop(instance);
+        world.machine.crash(Crash::Process);
         let from = segments(&world).pop().unwrap();
         world
             .machine
