@@ -186,16 +186,14 @@ fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// Ends the losses in the spaces that no system table has.
+/// Ends the losses in the spaces that no system table has, and those that lie between the keys of two tables.
 async fn release_unused(losses: SystemLosses) -> Result<(), String> {
     let used = remedies();
     let spaces = (Space::STORE.0 + 1..Space::FIRST_DYNAMIC.0).map(Space);
-    let unused = spaces.filter(|space| used.iter().all(|(one, ..)| one != space));
-    let lost = Vec::from_iter(unused.filter(|space| losses.touches(*space)));
-    if lost.is_empty() {
-        return Ok(());
-    }
-    losses.end(&lost).await.map_err(text)
+    let needs_remedy =
+        |space: Space| losses.touches(space) && used.iter().any(|(one, ..)| *one == space);
+    let others = Vec::from_iter(spaces.filter(|space| !needs_remedy(*space)));
+    losses.end(&others).await.map_err(text)
 }
 
 /// What the node has lost of all that it cannot start without.

@@ -3,15 +3,26 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use cql_types::Space;
+use cql_types::{Space, Token};
 use node_env::offload;
 
 use crate::error::StorageError;
+use crate::layout::key::{SpaceToken, first_key};
 use crate::node::Node;
 
 /// The keys of some spaces.
 pub(crate) fn keys_of(spaces: Range<u32>) -> Range<Vec<u8>> {
     spaces.start.to_be_bytes().to_vec()..spaces.end.to_be_bytes().to_vec()
+}
+
+/// Those that entries of these spaces can have. A loss of one space may also cover the shorter keys at the front of its
+/// own or the next one, because ranges of tokens end at the first token of the next space.
+fn entry_keys(spaces: Range<u32>) -> Range<Vec<u8>> {
+    first_key_of(spaces.start)..keys_of(spaces).end
+}
+
+fn first_key_of(space: u32) -> Vec<u8> {
+    first_key(SpaceToken::new(Space(space), Token::MIN))
 }
 
 /// The parts of losses that lie within some keys, ascending.
@@ -46,7 +57,7 @@ impl SystemLosses {
     }
 
     fn within(&self, space: Space) -> Vec<Range<Vec<u8>>> {
-        cut(&self.lost, &keys_of(space.0..space.0 + 1))
+        cut(&self.lost, &entry_keys(space.0..space.0 + 1))
     }
 
     /// Whether a space has lost keys.
@@ -79,15 +90,16 @@ impl SystemLosses {
     /// Safe; it goes on.
     pub async fn end(&self, spaces: &[Space]) -> Result<(), StorageError> {
         let neighbours = spaces.chunk_by(|a, b| a.0 + 1 == b.0);
-        let ranges = neighbours.filter_map(|all| Some(keys_of(all.first()?.0..all.last()?.0 + 1)));
+        let ranges = neighbours.filter_map(|all| Some(all.first()?.0..all.last()?.0 + 1));
         let (ranges, known) = (Vec::from_iter(ranges), self.lost.clone());
         let engine = Arc::clone(&self.node.engine);
         let end = move || {
-            for keys in ranges {
-                let now = engine.damage().lost;
-                if cut(&now, &keys) != cut(&known, &keys) {
+            for spaces in ranges {
+                let (now, entries) = (engine.damage().lost, entry_keys(spaces.clone()));
+                if cut(&now, &entries) != cut(&known, &entries) {
                     continue;
                 }
+                let keys = keys_of(spaces.clone()).start..first_key_of(spaces.end);
                 let overlaps = |lost: &&Range<_>| lost.start < keys.end && keys.start < lost.end;
                 for lost in now.iter().filter(overlaps) {
                     engine.mark_restored(lost, &keys)?;

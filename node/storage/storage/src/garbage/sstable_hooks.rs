@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use backend::{OverlappingSstables, PropertyCollector, PropertyHooks, Sstable};
-use cql_types::{Seconds, WriteTime};
+use cql_types::{Seconds, Token, WriteTime};
 use node_env::injected_bug;
 
 use super::context::FilterContext;
@@ -12,7 +12,7 @@ use super::deadline::DeadlineCheck;
 use super::expiry::estimate::{GarbageEstimate, hidden_bytes_max};
 use crate::engine::properties::collector::Collector;
 use crate::engine::properties::format::{Properties, SpaceRecord, key_at, position_of, spaces_of};
-use crate::layout::key::{SpaceToken, parse_space_token};
+use crate::layout::key::{SpaceToken, first_key, parse_space_token};
 
 /// Until the storage is set up, it collects properties and lets nothing go.
 pub(crate) struct SstableHooks(pub(crate) Arc<OnceLock<FilterContext>>);
@@ -49,7 +49,8 @@ impl PropertyHooks for SstableHooks {
                 Some(next) => next.to_be_bytes().to_vec(),
                 None => [sstable.last_key, &[0]].concat(),
             };
-            spaces.start().0.to_be_bytes().to_vec()..end
+            // The token ranges of the space before end there, so a shorter key would put that space into the loss.
+            first_key(SpaceToken::new(*spaces.start(), Token::MIN))..end
         });
         Some(ranges.collect())
     }

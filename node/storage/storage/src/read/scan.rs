@@ -118,10 +118,11 @@ impl<'c> MergeScan<'c> {
         let mut ranges = VecDeque::new();
         for range in copied.ranges.iter().flatten() {
             let start = first_key(SpaceToken::new(range.space, range.first));
-            let end = first_key(match range.last.next() {
-                Some(next) => SpaceToken::new(range.space, next),
-                None => SpaceToken::after(range.space),
-            });
+            let end = match range.last.next() {
+                Some(next) => first_key(SpaceToken::new(range.space, next)),
+                // A loss of the next space may begin before that space's first token.
+                None => range.space.0.saturating_add(1).to_be_bytes().to_vec(),
+            };
             match &end_at {
                 Some(cut) if start < *cut && *cut <= end => {
                     ranges.push_back((start, cut.clone()));

@@ -94,7 +94,8 @@ async fn starts_without(cluster: &mut Cluster, number: u8, lost: &[Range<Vec<u8>
     flush(cluster.node(number)).await;
     let mut machine = cluster.kill(number).await;
     lost.iter().for_each(|keys| lose(&machine, keys.clone()));
-    let Ok(node) = machine.boot(1 + u32::from(number) % 2).await else {
+    let booted = machine.boot(1 + u32::from(number) % 2).await;
+    let Ok(node) = booted.inspect_err(|error| eprintln!("{error}")) else {
         return false;
     };
     cluster.members.push(Member {
