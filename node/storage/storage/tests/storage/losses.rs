@@ -241,7 +241,7 @@ fn a_loss_covers_only_what_its_block_may_have_had(#[values(false, true)] is_encr
     );
 }
 
-/// Whether a node starts again after it has lost some of its metadata; `None` without such a loss.
+/// Whether a node has all its metadata back after a loss, and starts again; `None` without such a loss.
 async fn starts_again(engine: EngineKind, seed: u64, bugs: InjectedBugs) -> Option<bool> {
     let mut world = World::on(engine, seed);
     world.bugs = bugs;
@@ -269,12 +269,14 @@ async fn starts_again(engine: EngineKind, seed: u64, bugs: InjectedBugs) -> Opti
     }
     count(&instance, metadata.clone()).err()?;
     instance.storage.for_repair().restore_marks().await.unwrap();
-    let restored = count(&instance, metadata).ok();
+    // A start would get over some of these losses by itself.
+    if count(&instance, metadata).ok() != Some(entries) {
+        return Some(false);
+    }
     world.cut_power(Some(instance));
     let Ok(instance) = world.boot(1).await else {
         return Some(false);
     };
-    assert_eq!(restored, Some(entries), "seed {seed}");
     assert!(instance.storage.is_dead(dropped, token(0)), "seed {seed}");
     assert!(instance.storage.new_space().await.unwrap() > dropped);
     Some(true)
