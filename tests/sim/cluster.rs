@@ -19,6 +19,7 @@ mod full_disk;
 mod hanging_replica;
 mod health;
 mod hints;
+mod idle;
 mod joins;
 mod large_rows;
 mod membership;
