@@ -197,6 +197,34 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     }
 }
 
+/// No client reads the block, and nobody asks for a verification or a repair.
+#[rstest]
+#[case("sstable", "")]
+#[case("lsm", "tables")]
+#[case("fjall", "database/keyspaces/1/tables")]
+#[tokio::test]
+async fn the_background_verification_finds_a_cold_block_and_repair_restores_it(
+    #[case] engine: &str,
+    #[case] tables: &str,
+) {
+    let mut nodes = cluster(&[1; 3], &["--num-tokens=1", "--backend", engine]).await;
+    let table = "CREATE TABLE k.r (p int, c int, v text, w int, PRIMARY KEY (p, c))";
+    request(&nodes[0], One, table).await.unwrap();
+    write(&nodes[0], All, 0..ROWS, 0).await;
+    nodes[2].nodetool(&["compact"]).await.unwrap();
+    nodes[2].kill();
+    damage(&newest_large_file(&nodes[2], tables).unwrap());
+    nodes[2].start_again(1).await;
+    let node = &nodes[2];
+    post(node, "/v2/config/verify_interval_in_seconds?value=1").await;
+    // A request for the metrics would make the node sample the table, and so meet the block.
+    until(async || node.log().contains("restored a damaged range")).await;
+    let tasks = async || node.nodetool(&["tasks", "list", "compaction"]).await;
+    until(async || tasks().await.unwrap().contains("background verify")).await;
+    until(async || node.nodetool(&["verify"]).await.is_ok()).await;
+    assert_eq!(request(node, One, SELECT).await, Ok(ROWS));
+}
+
 /// Nothing but the stream reads the block, and nobody asks for a repair.
 #[tokio::test]
 async fn a_decommission_ends_although_it_meets_a_damaged_block() {

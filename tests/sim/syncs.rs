@@ -65,6 +65,7 @@ fn every_sync_of_a_node_is_known() {
         SYNC_LOG_SEGMENT,
         SyncPoint("ballot_floor.file"),
         SyncPoint("storage.statistics"),
+        SyncPoint("storage.verified"),
     ];
     let known: BTreeSet<&str> = known.iter().map(|point| point.0).collect();
     let mut used = BTreeSet::new();

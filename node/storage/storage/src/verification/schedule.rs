@@ -316,6 +316,8 @@ impl Schedule {
             return 0;
         };
         file.stage = Stage::Waiting;
+        let interval = self.interval.unwrap_or_default();
+        let first = RETRY_DELAY_MAX.min(interval / LISTINGS);
         match outcome {
             Outcome::Intact { began } => {
                 (file.verified, file.intact) = (began, began);
@@ -325,14 +327,17 @@ impl Schedule {
             Outcome::Failed { is_known } => {
                 let before = self.failures.get(&number).map(|failure| failure.count);
                 let count = before.map_or(1, |count| count + u32::from(!is_known));
-                let interval = self.interval.unwrap_or_default();
-                let first = RETRY_DELAY_MAX.min(interval / LISTINGS);
                 let delay = first.saturating_mul(2_u32.saturating_pow(count - 1));
                 let retry = now + delay.min(interval / 4);
                 self.failures.insert(number, Failure { count, retry });
                 self.next_listing = self.next_listing.min(now + first);
             }
-            Outcome::Cancelled => {}
+            // A closed engine ends each retry at once, so the next one has to wait too.
+            Outcome::Cancelled => {
+                if let Some(failure) = self.failures.get_mut(&number) {
+                    failure.retry = now + first;
+                }
+            }
         }
         file.bytes
     }

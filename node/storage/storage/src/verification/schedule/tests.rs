@@ -212,3 +212,16 @@ fn a_clock_that_was_ahead_puts_nothing_off() {
     }
     assert!(node.longest_gap() <= WEEK);
 }
+
+#[test]
+fn a_retry_that_is_cut_short_is_not_repeated_at_once() {
+    let mut node = Node::new(2);
+    node.run(HOUR);
+    let failed = Outcome::Failed { is_known: false };
+    node.schedule.end(1, failed, node.now);
+    let later = node.now + RETRY_DELAY_MAX;
+    node.schedule.update(&node.files, later);
+    assert_eq!(node.schedule.next(later, false), Ok(Step::Verify(1)));
+    node.schedule.end(1, Outcome::Cancelled, later);
+    assert!(node.schedule.next(later, false).is_err());
+}
