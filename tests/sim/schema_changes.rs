@@ -22,6 +22,9 @@ use crate::world::{KEYSPACE, TRANSIENT_KEYSPACE, TableChange, World};
 /// Steps of a change that are cut, at most.
 const STEPS: u64 = 40;
 
+/// The writes of the engine count as steps too, so a change that waits for an ingest may need more.
+const STEPS_MAX: u64 = 400;
+
 /// A kind of change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -145,7 +148,10 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
         let mut rng = SeededRng::new(seed).fork("cuts");
         let mut is_first = true;
         let mut whole = 0;
-        for step in 0..STEPS {
+        for step in 0..STEPS_MAX {
+            if step >= STEPS && whole > 0 {
+                break;
+            }
             let shards = u32::try_from(1 + rng.below(3)).unwrap();
             let describe = |why: String| panic!("{kind:?} cut at step {step}, seed {seed}: {why}");
             let node = match machine.boot(shards).await {
@@ -185,7 +191,7 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
             machine.crash(Some(node), how, power).await;
             world.borrow_mut().node_down(now.0);
         }
-        assert!(whole > 0, "{STEPS} steps were not enough for {kind:?}");
+        assert!(whole > 0, "{STEPS_MAX} steps were not enough for {kind:?}");
         let coverage = world.borrow().coverage;
         let cut = coverage.changes_not_made;
         assert!(
