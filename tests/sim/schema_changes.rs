@@ -19,7 +19,7 @@ use crate::partition_model::Column;
 use crate::verify::{verify_group0_log, verify_rows, verify_schema};
 use crate::world::{KEYSPACE, TRANSIENT_KEYSPACE, TableChange, World};
 
-/// Steps of a change that are cut, at most.
+/// Steps of a change that are cut, at least.
 const STEPS: u64 = 40;
 
 /// The writes of the engine count as steps too, so a change that waits for an ingest may need more.
