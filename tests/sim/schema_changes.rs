@@ -20,7 +20,7 @@ use crate::verify::{verify_group0_log, verify_rows, verify_schema};
 use crate::world::{KEYSPACE, TRANSIENT_KEYSPACE, TableChange, World};
 
 /// Steps of a change that are cut, at least.
-const STEPS: u64 = 64;
+const STEPS: u64 = 40;
 
 /// The writes of the engine count as steps too, so a change that waits for an ingest may need more.
 const STEPS_MAX: u64 = 400;

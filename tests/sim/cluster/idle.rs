@@ -64,13 +64,13 @@ fn an_idle_node_writes_nothing(#[values(false, true)] auto_snapshot: bool) {
     });
 }
 
-/// Each generation is one write and one sync. It lets the peers recognize an older copy of the directory.
+/// Each generation is two writes and one sync. It lets the peers recognize an older copy of the directory.
 #[test]
 fn an_idle_member_writes_only_a_generation_every_ten_seconds() {
     run(1, async {
         let members = after_drops(3, true).await;
         for (changes, last) in changes_in(2 * MINUTE, &members).await {
-            assert!((1..=2 * 13).contains(&changes), "{changes}: {last:#?}");
+            assert!((1..=3 * 13).contains(&changes), "{changes}: {last:#?}");
         }
     });
 }

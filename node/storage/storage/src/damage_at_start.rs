@@ -23,8 +23,8 @@ use crate::error::StorageError;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::{MetadataKey, RETIRED};
 use crate::layout::value::{decode_number, encode_number};
+use crate::losses::{cut, keys_of};
 use crate::options::StorageOptions;
-use crate::system_losses::{cut, keys_of};
 
 /// An engine may isolate one file in each step.
 const STEPS_MAX: usize = 64;

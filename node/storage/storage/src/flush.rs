@@ -48,7 +48,6 @@ use gc_notes::GcNotes;
 pub(crate) use metadata::MetadataChange;
 pub use received_files::FileImportError;
 pub(crate) use received_files::{FileEntries, ReceivedFiles};
-use stored_metadata::StoredMetadata;
 
 use std::sync::{Arc, OnceLock};
 
@@ -62,6 +61,7 @@ use crate::commitlog::{LogPosition, SharedLog};
 use crate::disk::DiskSpace;
 use crate::disk::directories::FormatVersion;
 use crate::error::StorageError;
+use crate::flush::stored_metadata::StoredMetadata;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::metrics::compaction_log::CompactionLog;
 use crate::metrics::stats::NodeCounters;

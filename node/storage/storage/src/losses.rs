@@ -21,6 +21,21 @@ use crate::layout::key::{Kind, STATIC_ROW, parse_front, parse_space_token};
 use crate::layout::long_keys::{CUT_KEY_BYTES, Reader};
 use crate::spaces::rules::{PurgeRules, SpaceRules};
 
+/// The keys of some spaces.
+pub(crate) fn keys_of(spaces: Range<u32>) -> Range<Vec<u8>> {
+    spaces.start.to_be_bytes().to_vec()..spaces.end.to_be_bytes().to_vec()
+}
+
+/// The parts of losses that lie within some keys, ascending.
+pub(crate) fn cut(lost: &[Range<Vec<u8>>], keys: &Range<Vec<u8>>) -> Vec<Range<Vec<u8>>> {
+    let parts = lost
+        .iter()
+        .map(|lost| (&lost.start).max(&keys.start).clone()..(&lost.end).min(&keys.end).clone());
+    let mut parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
+    parts.sort_unstable_by(|a, b| (&a.start, &a.end).cmp(&(&b.start, &b.end)));
+    parts
+}
+
 /// The engine at one moment, without the versions that a loss may have superseded. Cloning shares it.
 #[derive(Clone)]
 pub(crate) struct SinceLoss {

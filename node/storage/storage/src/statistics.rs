@@ -12,5 +12,6 @@ pub(crate) mod histogram;
 pub(crate) mod large_data;
 pub(crate) mod observer;
 pub(crate) mod reclaimer;
+pub(crate) mod row_summary;
 pub(crate) mod shared;
 mod unpurged;

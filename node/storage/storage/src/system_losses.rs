@@ -8,14 +8,10 @@ use node_env::offload;
 
 use crate::error::StorageError;
 use crate::layout::key::{SpaceToken, first_key};
+use crate::losses::{cut, keys_of};
 use crate::node::Node;
 
-/// The keys of some spaces.
-pub(crate) fn keys_of(spaces: Range<u32>) -> Range<Vec<u8>> {
-    spaces.start.to_be_bytes().to_vec()..spaces.end.to_be_bytes().to_vec()
-}
-
-/// Those that entries of these spaces can have. A loss of one space may also cover the shorter keys at the front of its
+/// The keys that entries of these spaces can have. A loss of one space may also cover the shorter keys at the front of its
 /// own or the next one, because ranges of tokens end at the first token of the next space.
 fn entry_keys(spaces: Range<u32>) -> Range<Vec<u8>> {
     first_key_of(spaces.start)..keys_of(spaces).end
@@ -23,16 +19,6 @@ fn entry_keys(spaces: Range<u32>) -> Range<Vec<u8>> {
 
 fn first_key_of(space: u32) -> Vec<u8> {
     first_key(SpaceToken::new(Space(space), Token::MIN))
-}
-
-/// The parts of losses that lie within some keys, ascending.
-pub(crate) fn cut(lost: &[Range<Vec<u8>>], keys: &Range<Vec<u8>>) -> Vec<Range<Vec<u8>>> {
-    let parts = lost
-        .iter()
-        .map(|lost| (&lost.start).max(&keys.start).clone()..(&lost.end).min(&keys.end).clone());
-    let mut parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
-    parts.sort_unstable_by(|a, b| (&a.start, &a.end).cmp(&(&b.start, &b.end)));
-    parts
 }
 
 /// What was lost below [`Space::FIRST_DYNAMIC`] at one moment.

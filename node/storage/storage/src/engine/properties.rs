@@ -11,6 +11,5 @@
 
 pub(crate) mod collector;
 pub(crate) mod format;
-pub(crate) mod summary;
 #[cfg(test)]
 mod tests;

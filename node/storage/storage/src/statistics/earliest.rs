@@ -6,7 +6,7 @@ use cql_mutation::{PurgePolicy, RowRef};
 use cql_types::{Seconds, WriteTime};
 
 use super::histogram::Bucket;
-use crate::engine::properties::summary::{NEVER, RowSummary};
+use super::row_summary::{NEVER, RowSummary};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Earliest {

@@ -10,8 +10,8 @@ use cql_types::{Seconds, Space};
 use super::earliest::Earliest;
 use super::histogram::{Bucket, ExpiryHistogram};
 use super::large_data::detector::{Detector, EntryChange, Writer};
+use super::row_summary::RowSummary;
 use super::shared::Statistics;
-use crate::engine::properties::summary::RowSummary;
 use crate::layout::key::{Kind, SpaceToken, parse_space_token, prefix_len};
 
 pub(crate) struct Observer {

@@ -5,11 +5,11 @@ use cql_mutation::{RowRef, merge, replaces};
 use cql_types::Space;
 
 use crate::engine::properties::format::{Properties, space_of};
-use crate::engine::properties::summary::RowSummary;
 use crate::layout::key::{parse_space_token, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::layout::value::decode_number;
+use crate::statistics::row_summary::RowSummary;
 
 /// Space, token and partition key. Filters are stored, so another rule needs another id.
 pub(crate) const PARTITION_PREFIX: PrefixExtractor = PrefixExtractor {

@@ -12,11 +12,11 @@ use cql_types::Space;
 use node_env::{InjectedBugs, injected_bug};
 
 use crate::engine::properties::format::{Properties, key_at, position_of, space_of};
-use crate::engine::properties::summary::RowSummary;
 use crate::index::catalog::{Indexes, attached};
 use crate::layout::long_keys::{CUT_KEY_BYTES, Reader};
 use crate::memtable::large_row_bytes;
 use crate::statistics::large_data::record::LargeThresholds;
+use crate::statistics::row_summary::RowSummary;
 
 /// A stretch is a 64th of the tokens of a space, so that a shard hardly looks at the SSTables of others.
 const STRETCH_MASK: u128 = (1 << 58) - 1;

@@ -12,12 +12,12 @@ use super::format::{
     BUCKET_RECORDS_MAX, BucketRecord, LARGE_RECORDS_MAX, LargeRecord, SPACE_RECORDS_MAX,
     SpaceRecord, encode, position_of, space_of,
 };
-use super::summary::{RowSummary, RowsSummary};
 use crate::index::layout::StoredPosting;
 use crate::layout::key::{Kind, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::statistics::earliest::Earliest;
 use crate::statistics::histogram::{Bucket, add_to_buckets, join_buckets};
+use crate::statistics::row_summary::{RowSummary, RowsSummary};
 
 /// A longer row is recorded with its position, so that it does not stand for all rows of its table.
 const USUAL_ROW_BYTES_MAX: u32 = 4 << 10;

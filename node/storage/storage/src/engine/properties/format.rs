@@ -7,9 +7,9 @@ use std::ops::RangeInclusive;
 use backend::{MAX_PROPERTIES_BYTES, Sstable};
 use cql_types::{Seconds, Space, WriteTime};
 
-use super::summary::RowsSummary;
 use crate::layout::key::FRONT;
 use crate::statistics::histogram::Bucket;
+use crate::statistics::row_summary::RowsSummary;
 
 const VERSION: u8 = 1;
 

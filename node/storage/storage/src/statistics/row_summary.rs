@@ -45,7 +45,7 @@ impl RowsSummary {
 
     /// The summary of a row for which [`RowRef::plain_columns`] has returned these.
     #[inline]
-    pub(super) fn of_plain_row(timestamp: WriteTime, simple_columns: u64) -> Self {
+    pub(crate) fn of_plain_row(timestamp: WriteTime, simple_columns: u64) -> Self {
         Self {
             min_timestamp: timestamp,
             max_timestamp: timestamp,
