@@ -38,6 +38,7 @@ pub(crate) use crate::cache::TableCache;
 #[doc(hidden)]
 pub fn fuzz_table(bytes: &[u8]) {
     crate::block::fuzz::blocks(bytes);
+    _ = Descriptor::parse_trailer(bytes);
     if let Some(descriptor) = Descriptor::decode(&mut &*bytes) {
         let mut encoded = Vec::new();
         descriptor.encode(&mut encoded);

@@ -7,11 +7,11 @@ use backend::{Error, Keyring, ReadOptions};
 use rstest::rstest;
 
 use super::support::{
-    BLOCKING, Disk, EXTRACTOR, Row, documents, frames, get, index, open, options, random_rows,
-    scan, series, verify,
+    BLOCKING, Disk, EXTRACTOR, Row, documents, finish, frames, get, index, open, options,
+    random_rows, scan, series, verify,
 };
 use crate::block::frame::{Part, Seed, seal, seal_header};
-use crate::table::{Descriptor, Lookup, Salvaged, Table};
+use crate::table::{Descriptor, Lookup, Purpose, Salvaged, Table, TableFile};
 
 /// Checks that each row is either salvaged or reported as lost, and returns the lost ones.
 fn salvage<'a>(table: &Arc<Table>, rows: &'a [Row]) -> Vec<&'a Row> {
@@ -92,6 +92,31 @@ fn each_flipped_byte_is_detected_and_costs_at_most_its_data_block(
             "at {at}"
         );
         disk.0.lock().bytes[at] ^= 1 << (at % 8);
+    }
+}
+
+/// A wrong descriptor would give a loss the filter of other keys.
+#[rstest]
+fn the_footers_of_a_damaged_file_give_the_right_sstables_or_fewer(
+    #[values(Disk::default(), Disk::encrypted())] disk: Disk,
+) {
+    let (rows, mut writer) = (series(2, 2), disk.writer(EXTRACTOR, Purpose::Compaction));
+    writer.add(&rows[0].0, rows[0].1, &rows[0].2).unwrap();
+    let first = writer.finish_table().unwrap().unwrap();
+    let second = finish(writer, &rows[1..]);
+    let length = second.offset + second.length;
+    let describe = |it: &Descriptor| (it.offset, it.length, it.footer());
+    let (written, cache) = ([&second, &first].map(describe), disk.cache(4 << 20));
+    let list = || {
+        let file = TableFile::new(&cache, 7, "7.damaged".into());
+        let tables = Table::list_by_footers(&file, length);
+        Vec::from_iter(tables.iter().map(|table| describe(table.descriptor())))
+    };
+    assert_eq!(list(), written);
+    for bit in 0..8 * index(length) {
+        disk.0.lock().bytes[bit / 8] ^= 1 << (bit % 8);
+        assert!(written.starts_with(&list()), "at bit {bit}");
+        disk.0.lock().bytes[bit / 8] ^= 1 << (bit % 8);
     }
 }
 
