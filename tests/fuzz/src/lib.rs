@@ -56,7 +56,10 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "java" => java::body(bytes),
         "keys" => keys::keys(bytes),
         "commitlog" => commitlog::segment(bytes),
-        "statistics" => node_storage::fuzz_statistics(bytes),
+        "statistics" => {
+            node_storage::fuzz_statistics(bytes);
+            node_storage::fuzz_verified(bytes);
+        }
         "properties" => node_storage::fuzz_properties(bytes),
         "compression" => node_storage::fuzz_compression(bytes),
         "manifest" => backend_sstable::fuzz_manifest(bytes),
@@ -106,6 +109,7 @@ mod tests {
             "backup_manifests",
             "credentials",
             "view_check",
+            "repair",
             "http",
             "ldap",
             "oidc",

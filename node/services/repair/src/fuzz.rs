@@ -13,7 +13,7 @@ use crate::relay::batches;
 use crate::retained::message as delivery;
 use crate::sketch;
 
-/// Reads any bytes as a request, as responses, as a sketch, as a set of hashes and as stored marks.
+/// Reads any bytes as a request, as responses, as a sketch, as a set of hashes, as stored marks and as incomplete ranges.
 ///
 /// # Panics
 /// A request does not survive another encoding, or a sketch gives a wrong difference.
@@ -42,6 +42,7 @@ pub fn repair(bytes: &[u8]) {
     drop(body::from_bytes::<Vec<Option<Mark>>>(bytes));
     drop(body::from_bytes::<Vec<(u64, Cursor)>>(bytes));
     node_storage::fuzz_repair_marks(bytes);
+    crate::incomplete::fuzz(bytes);
     let fragments =
         body::from_bytes::<Fragments>(bytes).unwrap_or_else(|_| vec![(1, bytes.to_vec().into())]);
     let fold = Fold {

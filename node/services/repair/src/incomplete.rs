@@ -173,6 +173,15 @@ fn decode(bytes: &[u8]) -> Option<Vec<IncompleteRange>> {
     (ranges.iter().all(|one| one.first <= one.last)).then_some(ranges)
 }
 
+/// Parses any bytes as a file whose checksum is right.
+pub(crate) fn fuzz(bytes: &[u8]) {
+    let mut file = bytes.to_vec();
+    file.extend(crc32fast::hash(bytes).to_le_bytes());
+    if let Some(ranges) = decode(&file) {
+        assert_eq!(decode(&encode(&ranges)), Some(ranges));
+    }
+}
+
 fn read(
     files: &dyn Files,
     directory: &Path,
@@ -190,7 +199,31 @@ fn write(files: &dyn Files, directory: &Path, bytes: &[u8]) -> Result<(), FileEr
 
 #[cfg(test)]
 mod tests {
+    use node_env::{Rng as _, SeededRng};
+
     use super::*;
+
+    #[test]
+    fn any_range_comes_back_and_changed_bytes_cause_no_panic() {
+        let mut rng = SeededRng::new(1);
+        for _ in 0..500 {
+            let [table, host] = [(); 2].map(|()| u128::from_le_bytes(rng.uuid_bytes()));
+            let [truncation, first, last, since] = [(); 4].map(|()| rng.next_u64().cast_signed());
+            let ranges = vec![IncompleteRange {
+                table,
+                truncation,
+                host: rng.one_in(2).then_some(host),
+                first,
+                last,
+                since,
+            }];
+            let mut bytes = body::to_bytes(&ranges);
+            assert_eq!(decode(&encode(&ranges)), (first <= last).then_some(ranges));
+            let at = rng.index(bytes.len());
+            rng.fill(&mut bytes[at..=at]);
+            fuzz(&bytes);
+        }
+    }
 
     #[test]
     fn every_flipped_bit_of_the_file_is_noticed() {

@@ -143,4 +143,6 @@ pub use transfer::pieces::{Pieces, import_pieces, imported_rows, list_pieces, pi
 pub use transfer::repair::{
     LostRange, RepairChanges, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch,
 };
-pub use verification::{Findings, Verifier, VerifyCounters, VerifyError, VerifyProblem};
+pub use verification::{
+    Findings, Verifier, VerifyCounters, VerifyError, VerifyProblem, fuzz_verified,
+};

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 
 use self::pacer::{Cancellation, Pacer};
 use self::record::Record;
+pub use self::record::fuzz_verified;
 use self::schedule::Outcome;
 pub use self::schedule::VerifyProblem;
 pub use self::state::{Findings, VerifyError};

@@ -99,9 +99,39 @@ impl Record {
     }
 }
 
+/// Parses any bytes as a file `VERIFIED` whose checksum is right.
+///
+/// # Panics
+/// The parser has a bug.
+#[doc(hidden)]
+pub fn fuzz_verified(bytes: &[u8]) {
+    let mut file = [MAGIC, bytes].concat();
+    file.extend(crc32fast::hash(&file).to_le_bytes());
+    if let Some(record) = Record::decode(&file) {
+        assert_eq!(Record::decode(&record.encode()), Some(record));
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use node_env::{Rng as _, SeededRng};
+
     use super::*;
+
+    #[test]
+    fn any_times_come_back_and_any_bytes_cause_no_panic() {
+        let mut rng = SeededRng::new(1);
+        for count in 0..100 {
+            let mut time = || Duration::from_millis(rng.next_u64());
+            let files = Vec::from_iter((0..count).map(|number| (number, time())));
+            let record = Record::new(files.clone(), time(), Duration::ZERO);
+            let stored = Record::decode(&record.encode()).unwrap();
+            assert!(files.iter().all(|it| stored.time_of(it.0) == it.1));
+            let mut bytes = vec![0; rng.index(64)];
+            rng.fill(&mut bytes);
+            fuzz_verified(&bytes);
+        }
+    }
 
     #[test]
     fn neighbours_share_the_earlier_time_and_any_damage_is_refused() {
