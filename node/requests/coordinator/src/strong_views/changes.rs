@@ -280,7 +280,7 @@ impl<'v> ViewChanges<'v> {
                     return Err(Violation::Duplicate(changes.view.name().into(), entry));
                 }
                 // One tombstone replaces those of all former owners, which would stay until a repair.
-                if stored.stats.tombstones > 0 {
+                if stored.stats.rows_scanned > stored.row_count() {
                     update.delete_partition(deletion);
                 }
             }

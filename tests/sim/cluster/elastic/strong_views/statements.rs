@@ -1,10 +1,13 @@
 //! What statements do and refuse.
 
+use std::time::Duration;
+
 use cql_types::Consistency::Quorum;
 use node_storage::LogOptions;
+use tokio::time::sleep;
 
 use super::super::strong::answer;
-use super::{DUPLICATE, UNIQUE, VIEW, cluster_with};
+use super::{DUPLICATE, UNIQUE, VIEW, cluster_with, set};
 use crate::machine::run;
 
 /// Runs lines on one node. `=> rows` gives the sorted numbers of a result, `~> text` a part of it, and `!> text` of an error.
@@ -212,4 +215,24 @@ fn a_write_beyond_the_limits_of_a_transaction_changes_nothing() {
         DELETE FROM k.r WHERE p = 0 AND c > 2
         SELECT c FROM k.by_c => [0, 1, 2]");
     check(&[], &script);
+}
+
+#[test]
+fn a_claim_replaces_the_old_tombstones_of_former_owners() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &[UNIQUE]).await;
+        let node = cluster.node(1);
+        node.run(Quorum, &set(1, 5)).await;
+        node.run(Quorum, "DELETE FROM k.t WHERE p = 1").await;
+        // Reads no longer count a tombstone after the propagation delay.
+        sleep(Duration::from_secs(3700)).await;
+        node.run(Quorum, &set(2, 5)).await;
+        let fragments = "SELECT * FROM MUTATION_FRAGMENTS(k.one_v_index)";
+        let found = answer(node, fragments).await.unwrap();
+        assert_eq!(
+            found.len(),
+            3,
+            "only the partition's bounds and the new entry are left"
+        );
+    });
 }
