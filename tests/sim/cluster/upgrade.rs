@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use backend_memory::EngineKind;
 use cql_types::Consistency::All;
+use cql_types::Space;
 use node_api::UpgradeStage::{EarlierRelease, Finalized, Held, Unreachable, Upgraded};
 use node_api::{AdminError, Downgrade, UpgradeStage};
 use node_cluster::ClusterFeature;
@@ -16,6 +18,8 @@ use node_env::{Clock as _, Deadline, Files as _, SyncPoint};
 use node_rpc::simulation::{SimLink, SimNetwork};
 use node_storage::{SYNC_FORMAT, SYNC_FORMAT_NAME};
 use rstest::rstest;
+use system_tables::AnyTable as _;
+use system_tables::system::raft_groups;
 use tokio::time::sleep;
 
 use super::membership::kill;
@@ -435,5 +439,25 @@ fn a_new_cluster_begins_finalized_in_spite_of_a_hold() {
     run(1, async {
         let member = start(1, Machine::new(1), Release::Holding).await;
         until_finalized(&[member], Duration::ZERO).await;
+    });
+}
+
+#[test]
+fn lost_raft_state_is_not_recorded_for_a_release_that_would_take_it_as_accepted() {
+    run(1, async {
+        let previous = |_: u8, machine: &mut Machine| {
+            machine.engine = EngineKind::Memory;
+            install(machine, Release::Previous);
+        };
+        let (_network, mut members) = cluster_with(1, 1, &[TABLE], previous).await;
+        restart(&mut members, 0, Release::Holding).await;
+        let space = raft_groups::TABLE.declaration().space.unwrap();
+        let first_key = |space| Space(space).0.to_be_bytes().to_vec();
+        let mut machine = kill(members.remove(0)).await;
+        let lost = first_key(space)..first_key(space + 1);
+        machine.disk.lose(Path::new("/node/engine"), lost);
+        let why = rejection(&mut machine).await;
+        let parts = ["raft_groups", "finalized", "replace this node"];
+        assert!(parts.iter().all(|part| why.contains(part)), "{why}");
     });
 }

@@ -60,11 +60,23 @@ pub(super) fn find(storage: &Storage) -> Result<(), BootError> {
     isolated.map_err(|error| refusal(ACTION, &error))?;
     let is_final = |remedy| remedy == Remedy::RewriteOrReplace;
     let lost = LostTables::of(&storage.system_losses(), is_final);
-    if lost.is_empty() {
-        Ok(())
-    } else {
-        Err(without_copy(&lost))
+    if !lost.is_empty() {
+        return Err(without_copy(&lost));
     }
+    // The previous release would take a recorded loss of Raft state as accepted, and might give up acknowledged writes.
+    let is_rebuilt = |remedy| remedy == Remedy::RewriteOrRebuild;
+    let lost = LostTables::of(&storage.system_losses(), is_rebuilt);
+    if lost.is_empty() || storage.is_finalized() {
+        return Ok(());
+    }
+    let why = format!(
+        "stored data is damaged: a block held rows of {}, which are not rebuilt before the upgrade is finalized; {REPLACE_NODE}",
+        lost.names()
+    );
+    Err(BootError {
+        action: ACTION,
+        why,
+    })
 }
 
 /// Ends the losses in the tables that the start reads. What makes up for one is durable first, so a crash forgets nothing.

@@ -197,10 +197,13 @@ async fn release_unused(losses: SystemLosses) -> Result<(), String> {
 }
 
 /// What the node has lost of all that it cannot start without.
-fn lacking_at_start(state: &ClusterState, losses: &SystemLosses) -> Option<String> {
+fn lacking_at_start(state: &ClusterState, storage: &Storage) -> Option<String> {
+    let losses = storage.system_losses();
     let is_alone = state.topology.present().nth(1).is_none();
-    let lost = LostTables::of(losses, |remedy| {
-        remedy == Remedy::RewriteOrReplace || remedy == Remedy::RewriteOrFetch && is_alone
+    let lost = LostTables::of(&losses, |remedy| {
+        remedy == Remedy::RewriteOrReplace
+            || remedy == Remedy::RewriteOrFetch && is_alone
+            || remedy == Remedy::RewriteOrRebuild && !storage.is_finalized()
     });
     if lost.is_empty() {
         (losses.touches(Space::STORE)).then(|| "storage metadata".to_owned())
@@ -213,7 +216,7 @@ fn lacking_at_start(state: &ClusterState, losses: &SystemLosses) -> Option<Strin
 #[must_use]
 pub fn problems(state: &ClusterState, storage: &Storage) -> Vec<String> {
     let losses = storage.system_losses();
-    let lacking = lacking_at_start(state, &losses).map(|what| {
+    let lacking = lacking_at_start(state, storage).map(|what| {
         format!(
             "Do not stop this node, because it could not start again until it has written the {what} that a damaged block held. \
              That takes seconds. If it lasts, free disk space and look for errors in the log, and failing that, {REPLACE_NODE}"
@@ -231,7 +234,7 @@ pub fn problems(state: &ClusterState, storage: &Storage) -> Vec<String> {
 /// Why a node must not be stopped now, as the rest of a sentence about it.
 #[must_use]
 pub fn stop_obstacle(state: &ClusterState, storage: &Storage) -> Option<String> {
-    if let Some(what) = lacking_at_start(state, &storage.system_losses()) {
+    if let Some(what) = lacking_at_start(state, storage) {
         return Some(format!(
             "could not start again, because a damaged block held {what}; wait until it has written them again, and if that \
              lasts, see `messina nodetool health` on it, or replace this node"
@@ -269,7 +272,7 @@ pub async fn prepare_stop(
         }
     };
     if deadline.run(prepared).await.is_err()
-        && let Some(table) = lacking_at_start(&states.load(), &storage.system_losses())
+        && let Some(table) = lacking_at_start(&states.load(), storage)
     {
         tracing::error!(target: LOGGER, table, "stopping with a loss that may keep the node from starting again");
     }
