@@ -73,7 +73,7 @@ async fn release(node: &DamageContext) -> Result<(), StorageError> {
     let storage = node.storage.for_repair();
     let saved = storage.save_marks().await;
     // No other failure may keep the metadata lost, because the next start needs it.
-    storage.restore_marks().await.and(released).and(saved)
+    storage.restore_metadata().await.and(released).and(saved)
 }
 
 /// The tables that have lost keys, such as "k.a, k.b"; `None` if those are only in snapshots or system tables.

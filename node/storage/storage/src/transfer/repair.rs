@@ -251,7 +251,7 @@ impl RepairStorage {
     ///
     /// # Cancel safety
     /// Safe; the next call goes on.
-    pub async fn restore_marks(&self) -> Result<(), StorageError> {
+    pub async fn restore_metadata(&self) -> Result<(), StorageError> {
         let marks = RepairMarks::keys();
         let mut first = Vec::new();
         if injected_bug!(self.0.env.bugs, MetadataLossStays) {

@@ -268,7 +268,12 @@ async fn starts_again(engine: EngineKind, seed: u64, bugs: InjectedBugs) -> Opti
             .lose(Path::new(ENGINE), vec![0]..metadata.1.clone()),
     }
     count(&instance, metadata.clone()).err()?;
-    instance.storage.for_repair().restore_marks().await.unwrap();
+    instance
+        .storage
+        .for_repair()
+        .restore_metadata()
+        .await
+        .unwrap();
     // A start would get over some of these losses by itself.
     if count(&instance, metadata).ok() != Some(entries) {
         return Some(false);
