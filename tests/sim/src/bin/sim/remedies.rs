@@ -45,6 +45,9 @@ const EXITS_MAX: usize = 4;
 /// Health may name a remedy for the case that a problem lasts, so the operator waits so long before each command.
 const PATIENCE: Duration = Duration::from_secs(15);
 
+/// Health asks for up to so many restarts or repairs before a replacement.
+const MILDER_ATTEMPTS: usize = 2;
+
 /// Health begins so while a node writes its metadata or system tables again.
 const REWRITING: &str = "Do not stop this node";
 
@@ -128,7 +131,11 @@ pub(crate) enum Remedy {
 pub(crate) fn remedy_in(message: &str) -> Option<Remedy> {
     let message = message.to_lowercase();
     let has = |words| message.contains(words);
-    if has("replace this node") || has("replace the node") {
+    let is_about_others =
+        has("replace the nodes") || has("--replace-node-first-boot") && !has("replace this node");
+    if is_about_others {
+        None
+    } else if has("replace this node") || has("replace the node") {
         Some(Remedy::Replace)
     } else if has("is restarted") || has("restart the node") {
         Some(Remedy::Restart)
@@ -138,6 +145,15 @@ pub(crate) fn remedy_in(message: &str) -> Option<Remedy> {
     } else {
         None
     }
+}
+
+/// What a message tells the operator to try before the replacement that it names.
+fn milder_remedy_in(message: &str) -> Option<Remedy> {
+    if message.contains("restart or replace") {
+        return Some(Remedy::Restart);
+    }
+    let names_repair = message.contains("nodetool repair");
+    names_repair.then_some(Remedy::Repair { is_full: false })
 }
 
 /// One damaged node.
@@ -154,6 +170,7 @@ struct Case<'a> {
     is_found: bool,
     /// Since when its health names a remedy, without a command of the operator.
     remedy_since: Option<Instant>,
+    milder_attempts: usize,
     is_remedied: bool,
 }
 
@@ -174,6 +191,7 @@ impl<'a> Case<'a> {
             was_restarted: false,
             is_found: false,
             remedy_since: None,
+            milder_attempts: 0,
             is_remedied: false,
         }
     }
@@ -185,6 +203,10 @@ impl<'a> Case<'a> {
         }
         tracing::info!(node = %self.host.address, self.is_found, "damage is over");
         self.host.set_damage(None);
+        // A node that has left or died meanwhile has not shown that it heals.
+        if !self.world.has(&self.host) && !self.is_remedied {
+            return self.host;
+        }
         if self.is_found {
             self.world.count(FOUND);
         }
@@ -221,7 +243,7 @@ impl<'a> Case<'a> {
                 "{address} keeps stopping, and names no remedy: {why}"
             );
         }
-        let Some((mut problems, node)) = problems.zip(self.host.shared()) else {
+        let Some((problems, node)) = problems.zip(self.host.shared()) else {
             self.clean_since = None;
             return false;
         };
@@ -230,8 +252,6 @@ impl<'a> Case<'a> {
             let problems = problems.clone();
             self.host.set_damage(Some(HostDamage { problems, ..known }));
         }
-        // These are about other nodes.
-        problems.retain(|text| !text.contains("--replace-node-first-boot"));
         let remedy = problems.iter().find_map(|it| Some((remedy_in(it)?, it)));
         let is_damaged = remedy.is_some()
             || problems.iter().any(|text| text.contains("damage"))
@@ -244,7 +264,15 @@ impl<'a> Case<'a> {
         (self.is_found, self.clean_since, self.was_restarted) = (true, None, false);
         drop(node);
         let has_lasted = self.remedy_since.is_some_and(|at| at.elapsed() >= PATIENCE);
-        match remedy.filter(|_| has_lasted) {
+        let mut remedy = remedy.filter(|_| has_lasted);
+        if let Some((Remedy::Replace, why)) = remedy
+            && let Some(milder) = milder_remedy_in(why)
+            && self.milder_attempts < MILDER_ATTEMPTS
+        {
+            self.milder_attempts += 1;
+            remedy = Some((milder, why));
+        }
+        match remedy {
             Some((Remedy::Replace, why)) if why.starts_with(REWRITING) => {
                 let since = self.remedy_since.filter(|_| self.have_faults_ended.get());
                 assert!(

@@ -320,6 +320,17 @@ fn a_workload_keeps_its_guarantees_under_damage(
     }
 }
 
+#[rstest]
+#[case::itself(node_cluster::REPLACE_NODE, Some(remedies::Remedy::Replace))]
+#[case::gone("remove or replace the nodes that are gone", None)]
+#[case::down("if it is lost, replace it with `--replace-node-first-boot`", None)]
+fn the_operator_replaces_only_the_node_that_asks_for_it(
+    #[case] message: &str,
+    #[case] remedy: Option<remedies::Remedy>,
+) {
+    assert_eq!(remedies::remedy_in(message), remedy);
+}
+
 /// The seeds that detect the bugs of damaged blocks have the other circumstances.
 #[rstest]
 fn damage_ends_beside_another_fault(#[values("dead-replica", "damaged-replica")] word: &str) {
