@@ -24,7 +24,7 @@ use node_rpc::verb;
 use system_tables::types::{NodeRequest, NodeState, TabletStage};
 use tokio::time::{sleep, timeout};
 
-use crate::world::{Host, HostDamage, TIMEOUT, Variant, World, random_duration, voters};
+use crate::world::{Host, TIMEOUT, Variant, World, random_duration, voters};
 use crate::{damage, faults, healing, strong, update};
 
 const ROUNDS: usize = 4;
@@ -190,7 +190,7 @@ impl<'a> Operator<'a> {
         }
         let mut deadline = Deadline::after(TIMEOUT);
         loop {
-            self.extend_while_damaged(&mut deadline);
+            damage::extend_deadline(self.world, &mut deadline);
             let before = self.world.state();
             sleep(Duration::from_secs(3)).await;
             let state = self.world.state();
@@ -239,18 +239,10 @@ impl<'a> Operator<'a> {
         obstacles + &String::from_iter(damage)
     }
 
-    /// A tablet may wait for the healing of its replica, which has a bound of its own.
-    fn extend_while_damaged(&self, deadline: &mut Deadline) {
-        let is_healing = |known: HostDamage| known.struck_at.elapsed() < damage::HEALING_TIMEOUT;
-        if (self.world.hosts().iter()).any(|host| host.damage().is_some_and(is_healing)) {
-            *deadline = Deadline::after(TIMEOUT);
-        }
-    }
-
     async fn wait(&self, what: &str, mut holds: impl AsyncFnMut() -> bool) {
         let mut deadline = Deadline::after(TIMEOUT);
         while !holds().await {
-            self.extend_while_damaged(&mut deadline);
+            damage::extend_deadline(self.world, &mut deadline);
             assert!(
                 !deadline.has_passed(),
                 "timed out waiting until {what}{}",

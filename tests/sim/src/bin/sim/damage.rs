@@ -22,7 +22,7 @@ use node_env::{Deadline, Rng as _, SeededRng};
 use tokio::time::{Instant, sleep};
 
 use crate::nodetool;
-use crate::world::{Host, HostDamage, World, random_duration};
+use crate::world::{Host, HostDamage, TIMEOUT, World, random_duration};
 use disk::{Disk, Reach};
 use intact_copies::{Replicas, leaves_a_copy};
 
@@ -209,6 +209,21 @@ pub(crate) fn strike(world: &World, host: &Host, reach: &Reach, rng: &mut Seeded
     // Its caches are cold afterwards, and it reads the files that only a start reads.
     if rng.one_in(4) && !matches!(reach, Reach::Files(_)) {
         host.kill();
+    }
+}
+
+/// An operation may wait for the healing of a replica, which has a bound of its own.
+pub(crate) fn extend_deadline(world: &World, deadline: &mut Deadline) {
+    let is_healing = |known: HostDamage| known.struck_at.elapsed() < HEALING_TIMEOUT;
+    if (world.hosts().iter()).any(|host| host.damage().is_some_and(is_healing)) {
+        *deadline = Deadline::after(TIMEOUT);
+    }
+}
+
+/// Waits until no node is being replaced for its damage.
+pub(crate) async fn until_replaced(world: &World) {
+    while !world.replacements_for_damage.is_zero() {
+        sleep(POLL).await;
     }
 }
 

@@ -112,6 +112,7 @@ async fn drive(cluster: &Cluster<'_>, damage_seed: u64) {
     let rounds = async {
         for (number, round) in plan.rounds.iter().enumerate() {
             tracing::info!(number, ?round, "round");
+            damage::until_replaced(world).await;
             // It takes three nodes to outvote a clock, or to survive the loss of two.
             while world.hosts().len() < 3 {
                 cluster

@@ -279,6 +279,8 @@ impl Host {
             *force_start = Some(code.to_owned());
         } else if let Some(log) = value_of("--start-without-commitlog ")
             && self.has_damaged_logs.get()
+            // No repair would follow if damage had cost the log.
+            && self.damage().is_none_or(|known| !known.may_lose_writes)
         {
             machine
                 .options

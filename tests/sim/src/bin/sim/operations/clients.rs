@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::model::{Key, Model, Status, Value};
 use super::plan::{Feature, Plan};
+use crate::damage;
 use crate::transactions::Load;
 use crate::update::Outcome;
 use crate::world::{Cells, TIMEOUT, World, ints, random_duration, until};
@@ -181,8 +182,9 @@ impl<'a> Clients<'a> {
 
     /// Repeats a statement until it succeeds.
     pub(crate) async fn insist(&self, level: Consistency, statement: &str) -> Cells {
-        let deadline = Deadline::after(TIMEOUT);
+        let mut deadline = Deadline::after(TIMEOUT);
         loop {
+            damage::extend_deadline(self.world, &mut deadline);
             match self.request(None, level, statement).await {
                 Ok(cells) => return cells,
                 Err(error) => assert!(
@@ -395,9 +397,10 @@ impl<'a> Clients<'a> {
 
     /// Reads everything, which must become possible. No other request may be running.
     pub(crate) async fn read_all(&self) {
-        let deadline = Deadline::after(TIMEOUT);
+        let mut deadline = Deadline::after(TIMEOUT);
         for key in keys() {
             while let Err(error) = self.read(None, key).await {
+                damage::extend_deadline(self.world, &mut deadline);
                 assert!(
                     !deadline.has_passed(),
                     "reads of row {key:?} do not resume: {error}"
