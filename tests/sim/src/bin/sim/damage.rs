@@ -22,7 +22,7 @@ use node_env::{Deadline, Rng as _, SeededRng};
 use tokio::time::{Instant, sleep};
 
 use crate::nodetool;
-use crate::world::{Host, HostDamage, TIMEOUT, World, random_duration};
+use crate::world::{Host, HostDamage, TIMEOUT, World, random_duration, write_key};
 use disk::{Disk, Reach};
 use intact_copies::{Replicas, leaves_a_copy};
 
@@ -53,6 +53,11 @@ const POLL: Duration = Duration::from_millis(50);
 pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
     let mut rng = SeededRng::new(seed).fork("damage set-up");
     machine.choose_keyring(seed);
+    // With a master key instead, the node keeps its keyring in files, which damage can strike.
+    if machine.keyring.take().is_some() {
+        let path = write_key(machine, "/keys/master");
+        machine.options.config.options.encryption_key_file = Some(path);
+    }
     let storage = &mut machine.options.storage;
     storage.part_bytes = [60, 300, node_storage::PART_BYTES][rng.index(3)];
     storage.cache_bytes = [16 << 10, storage.cache_bytes][rng.index(2)];

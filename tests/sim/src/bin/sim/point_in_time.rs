@@ -14,22 +14,19 @@ mod journal;
 mod location;
 mod plan;
 
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use messina_sim::machine::Machine;
 use node_backup_format::restore::time_text;
-use node_env::{
-    Clock as _, Deadline, Files as _, Rng as _, SeededRng, SimClock, SyncPoint, TaskGroup,
-};
+use node_env::{Clock as _, Deadline, Rng as _, SeededRng, SimClock, TaskGroup};
 use node_repository::SimStores;
 use tokio::time::sleep;
 
 use crate::churn::Operator;
 use crate::scenario::{ScenarioConfig, catch_violation};
-use crate::world::{Counts, Variant, World, random_duration};
+use crate::world::{Counts, Variant, World, random_duration, write_key};
 use crate::{damage, remedies};
 use checks::Restores;
 #[cfg(test)]
@@ -58,19 +55,6 @@ struct Site<'a> {
     machines: TaskGroup,
 }
 
-fn give_backup_key(machine: &mut Machine) {
-    const WHY: SyncPoint = SyncPoint("the key of a simulated machine");
-    let path = Path::new("/keys/backups");
-    let (files, directory) = (&machine.sim.files, path.parent().unwrap());
-    files.create_dir_all(directory, WHY).unwrap();
-    let file = files.create(path, 0, WHY).unwrap();
-    let key = "0123456789abcdef".repeat(4);
-    file.write_at(0, key.as_bytes()).unwrap();
-    file.sync_data(WHY).unwrap();
-    files.sync_dir(directory, WHY).unwrap();
-    machine.options.config.options.backup_encryption_key_file = Some(path.to_owned());
-}
-
 impl Site<'_> {
     fn set_up(&self, mut machine: Machine) -> Machine {
         let (plan, config) = (self.plan, self.config);
@@ -80,10 +64,15 @@ impl Site<'_> {
         machine.options.backup_stores = Some(Arc::new(self.stores.client()));
         if plan.is_encrypted {
             machine.choose_keyring(plan.seed);
-            give_backup_key(&mut machine);
+            let path = write_key(&machine, "/keys/backups");
+            machine.options.config.options.backup_encryption_key_file = Some(path);
         }
         if config.has_damage {
             damage::set_up(&mut machine, plan.seed);
+            // A master key would also encrypt the backups.
+            if !plan.is_encrypted {
+                machine.options.config.options.encryption_key_file = None;
+            }
         }
         let address = machine.options.identity.listen_address;
         let mut rng = SeededRng::new(plan.seed).fork(&format!("clock of {address}"));

@@ -6,6 +6,7 @@ mod tally;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,10 @@ use messina_tests::client::{ClientError, Connection, SUPERUSER};
 use messina_tests::transactions::Rows;
 use node_cluster::ClusterState;
 use node_env::files::Crash;
-use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
+use node_env::{
+    Clock as _, Deadline, Files as _, Pause, Rng as _, SeededRng, SimClock, SimFiles, SyncPoint,
+    TaskGroup,
+};
 use node_rpc::simulation::{SimLink, SimNetwork};
 use node_storage::{LogId, ShardStore, SyncMode};
 use system_tables::system::{group0_history, raft_snapshot_config};
@@ -160,6 +164,20 @@ pub(crate) async fn until(what: &str, every: Duration, holds: impl AsyncFn() -> 
         assert!(!deadline.has_passed(), "timed out waiting until {what}");
         sleep(every).await;
     }
+}
+
+/// Stores a master key on a machine, and returns the path of its file.
+pub(crate) fn write_key(machine: &Machine, path: &str) -> PathBuf {
+    const WHY: SyncPoint = SyncPoint("the key of a simulated machine");
+    let path = PathBuf::from(path);
+    let (files, directory) = (&machine.sim.files, path.parent().unwrap());
+    files.create_dir_all(directory, WHY).unwrap();
+    let file = files.create(&path, 0, WHY).unwrap();
+    let key = "0123456789abcdef".repeat(4);
+    file.write_at(0, key.as_bytes()).unwrap();
+    file.sync_data(WHY).unwrap();
+    files.sync_dir(directory, WHY).unwrap();
+    path
 }
 
 /// The cells of an answer that are not null, row after row.

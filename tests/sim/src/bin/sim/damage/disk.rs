@@ -16,8 +16,8 @@ const NODE_DIRECTORY: &str = "/node";
 const ENGINE_DIRECTORY: &str = "/node/engine";
 const MANIFEST: &str = "manifest";
 
-/// These hold nothing that a node needs.
-const DISPENSABLE: [&str; 2] = ["STATISTICS", "VERIFIED"];
+/// A node can do without any one of these.
+const DISPENSABLE: [&str; 4] = ["STATISTICS", "VERIFIED", "KEYRING", "KEYRING.copy"];
 
 /// Headers and footers lie within so many bytes of an end of their file.
 const EDGE_BYTES: u64 = 64;
