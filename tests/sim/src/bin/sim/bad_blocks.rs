@@ -60,6 +60,8 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
         machine.choose_engine(config.engines);
         machine.set_num_tokens(1);
         damage::set_up(&mut machine, config.seed);
+        // Its restores must end without a command.
+        machine.options.config.options.auto_repair_enabled = true;
         machine.options.storage.part_bytes = 600;
         machine.options.balancing.load_interval = 2 * SECOND;
         if config.seed.is_multiple_of(2) {

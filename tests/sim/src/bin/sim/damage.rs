@@ -63,9 +63,9 @@ pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
     storage.cache_bytes = [16 << 10, storage.cache_bytes][rng.index(2)];
     let options = &mut machine.options.config.options;
     options.verify_interval_in_seconds = VERIFY_INTERVAL_S;
-    // A node restores lost ranges by itself only with automatic repair.
+    // A node restores lost ranges by itself only with automatic repair. Without it, health must name the remedy.
     if !options.auto_repair_enabled {
-        options.auto_repair_enabled = true;
+        options.auto_repair_enabled = rng.one_in(2);
         options.auto_repair_interval_in_seconds = 1_000_000;
     }
 }

@@ -1,7 +1,7 @@
 //! An operator who reads the health of damaged nodes and the errors of their starts, and does what those name.
 //!
 //! ```text
-//!  damage ─► names a remedy? ─ yes ─► replace, restart or repair
+//!  damage ─► names a remedy? ─ yes ─► replace, restart, repair, or switch automatic repair on
 //!               └─ no ─► health is clean for a while ─► verify finds nothing ─► the node starts again ─► healed
 //! ```
 //!
@@ -125,6 +125,7 @@ pub(crate) enum Remedy {
     Replace,
     Restart,
     Repair { is_full: bool },
+    EnableAutoRepair,
 }
 
 /// What a message tells the operator to do with the node that gives it.
@@ -139,6 +140,8 @@ pub(crate) fn remedy_in(message: &str) -> Option<Remedy> {
         Some(Remedy::Replace)
     } else if has("is restarted") || has("restart the node") {
         Some(Remedy::Restart)
+    } else if has("set auto_repair_enabled to true on this node") {
+        Some(Remedy::EnableAutoRepair)
     } else if has("nodetool repair") {
         let is_full = has("-full");
         Some(Remedy::Repair { is_full })
@@ -287,6 +290,7 @@ impl<'a> Case<'a> {
                 let _may_fail =
                     damage::repair_all(self.world, &self.host, is_full, REPAIR_TIMEOUT).await;
             }
+            Some((Remedy::EnableAutoRepair, _)) => self.host.enable_auto_repair(),
             None => return false,
         }
         (self.remedy_since, self.is_remedied) = (None, true);

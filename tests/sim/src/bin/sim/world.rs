@@ -20,6 +20,7 @@ use messina_sim::tablets::{check_tablets, tablets};
 use messina_tests::client::{ClientError, Connection, SUPERUSER};
 use messina_tests::transactions::Rows;
 use node_cluster::ClusterState;
+use node_config::Config;
 use node_env::files::Crash;
 use node_env::{
     Clock as _, Deadline, Files as _, Pause, Rng as _, SeededRng, SimClock, SimFiles, SyncPoint,
@@ -72,6 +73,8 @@ pub(crate) struct Host {
     /// Whether damage has ever struck where it may have cost a copy of a write.
     pub(crate) was_damaged: Cell<bool>,
     damage: RefCell<Option<HostDamage>>,
+    /// Whether the operator has switched automatic repair on.
+    has_enabled_auto_repair: Cell<bool>,
     /// Whether it stays down until [`Host::start`].
     is_stopped: Cell<bool>,
     /// Its machine, on the way to or from the caller of [`Host::stop`].
@@ -216,6 +219,16 @@ impl Host {
 
     pub(crate) fn set_damage(&self, damage: Option<HostDamage>) {
         self.damage.replace(damage);
+    }
+
+    /// In the running node, and for its later starts.
+    pub(crate) fn enable_auto_repair(&self) {
+        self.has_enabled_auto_repair.set(true);
+        if let Some(node) = self.shared() {
+            let mut config = Config::clone(&node.config.load());
+            config.options.auto_repair_enabled = true;
+            node.config.publish(config);
+        }
     }
 
     /// Whether it stays down until [`Host::start`].
@@ -396,6 +409,7 @@ impl World {
             had_wrong_clock: Cell::new(false),
             was_damaged: Cell::new(false),
             damage: RefCell::default(),
+            has_enabled_auto_repair: Cell::new(false),
             is_stopped: Cell::new(false),
             machine: RefCell::default(),
             started: Notify::new(),
@@ -534,6 +548,8 @@ impl World {
                 host.files.borrow().go_down_after(rng.below(50));
             }
             host.expects_crash.set(is_cut_short);
+            let options = &mut machine.options.config.options;
+            options.auto_repair_enabled |= host.has_enabled_auto_repair.get();
             let shards = 1 + u32::from(rng.one_in(3));
             tokio::select! {
                 biased;
