@@ -279,8 +279,9 @@ impl<'a> Operator<'a> {
                     self.decommission(host, false, &mut rng).await
                 }
                 2 if !is_fragile && has_spare && !is_damaged => {
-                    let _ban = self.world.damage_bans.enter();
-                    self.alone(self.decommission(host, true, &mut rng)).await
+                    self.world.coming_factor.set(Some(staying.len() - 1));
+                    self.alone(self.decommission(host, true, &mut rng)).await;
+                    self.world.coming_factor.set(None);
                 }
                 3 if is_fragile && staying.len() > self.factor.get().max(3) => {
                     self.decommission(host, false, &mut rng).await
@@ -574,9 +575,9 @@ impl<'a> Operator<'a> {
 
     pub(crate) async fn set_factor(&self, factor: usize, rng: &mut SeededRng) {
         let old = self.factor.get();
-        let ban = (factor < old).then(|| self.world.damage_bans.enter());
-        if ban.is_some() {
-            damage::until_healed(self.world).await;
+        if factor < old {
+            self.world.coming_factor.set(Some(factor));
+            damage::until_a_copy_is_left(self.world).await;
         }
         self.world
             .least_factor
@@ -590,6 +591,7 @@ impl<'a> Operator<'a> {
         let has_ended = async || self.world.state().topology.replication_changes.is_empty();
         self.wait("the factor has changed", has_ended).await;
         self.factor.set(factor);
+        self.world.coming_factor.set(None);
         self.world.count("factor changes");
     }
 

@@ -106,7 +106,8 @@ pub(crate) async fn strike_any(world: &World, rng: &mut SeededRng) {
         let is_first = !has_struck_anywhere(world);
         !world.variant.keeps_snapshots || is_first || host.was_damaged.get()
     };
-    let allows = |replicas: &Replicas| is_eligible() && leaves_a_copy(world, &host, replicas);
+    let allows =
+        |replicas: &Replicas| is_eligible() && leaves_a_copy(world, Some(&*host), replicas);
     let (mut replicas, mut hold) = (Replicas::Unequal, None);
     let without = Replicas::EqualWithout(absent_members(world));
     if !allows(&replicas) && allows(&without) {
@@ -222,6 +223,13 @@ pub(crate) fn extend_deadline(world: &World, deadline: &mut Deadline) {
     let is_healing = |known: HostDamage| known.struck_at.elapsed() < HEALING_TIMEOUT;
     if (world.hosts().iter()).any(|host| host.damage().is_some_and(is_healing)) {
         *deadline = Deadline::after(TIMEOUT);
+    }
+}
+
+/// Waits until the damage that there is leaves an intact copy of each acknowledged write, also with the coming factor.
+pub(crate) async fn until_a_copy_is_left(world: &World) {
+    while world.is_damaged() && !leaves_a_copy(world, None, &Replicas::Unequal) {
+        sleep(4 * POLL).await;
     }
 }
 

@@ -133,6 +133,8 @@ pub(crate) struct World {
     pub(crate) counts: RefCell<Counts>,
     /// The lowest replication factor that the keyspace has had or was to get.
     pub(crate) least_factor: Cell<u8>,
+    /// The number of replicas to which an operator is lowering all tablets.
+    pub(crate) coming_factor: Cell<Option<usize>>,
     /// Whether an operator has done something that recovers tablets.
     pub(crate) may_recover_tablets: Cell<bool>,
     /// Whether a link may be so slow that a request times out while its connection opens.
@@ -361,6 +363,7 @@ impl World {
             network,
             counts: RefCell::default(),
             least_factor: Cell::new(variant.replication_factor),
+            coming_factor: Cell::new(None),
             may_recover_tablets: Cell::new(false),
             has_slow_links: Cell::new(false),
             damage_bans: Tally::default(),

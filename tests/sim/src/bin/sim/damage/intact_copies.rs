@@ -27,12 +27,12 @@ fn nodes_of(state: &ClusterState) -> BTreeSet<HostId> {
     members.chain(holders).collect()
 }
 
-/// Whether an intact copy of each acknowledged write remains if `victim` loses all that it has.
-pub(super) fn leaves_a_copy(world: &World, victim: &Host, replicas: &Replicas) -> bool {
+/// Whether an intact copy of each acknowledged write remains if the damaged nodes and `victim` lose all that they have.
+pub(super) fn leaves_a_copy(world: &World, victim: Option<&Host>, replicas: &Replicas) -> bool {
     let (state, hosts) = (world.state(), world.hosts());
     let is_intact = |id: &HostId| {
         let host = hosts.iter().find(|host| host.id.get() == Some(*id));
-        victim.id.get() != Some(*id)
+        victim.is_none_or(|victim| victim.id.get() != Some(*id))
             && !state.topology.is_out(*id)
             && !matches!(replicas, Replicas::EqualWithout(absent) if absent.contains(id))
             && host.is_some_and(|host| {
@@ -46,6 +46,7 @@ pub(super) fn leaves_a_copy(world: &World, victim: &Host, replicas: &Replicas) -
     let keeps_copy = |tablet: &Tablet| {
         let new = tablet.transition.as_ref().map(|it| it.new_replicas.len());
         let factor = tablet.replicas.len().min(new.unwrap_or(usize::MAX));
+        let factor = factor.min(world.coming_factor.get().unwrap_or(usize::MAX));
         match replicas {
             _ if tablet.raft_group.is_some() => 2 * lost < factor,
             Replicas::EqualWithout(_) => lost < factor,
