@@ -371,7 +371,9 @@ impl<'a> Operator<'a> {
             machine.set_replaced(dead.id.get().unwrap());
         }
         let members = self.staying();
-        let time = members[0].clock.wall_micros() - rng.below(2_000_000).cast_signed();
+        let right = members.iter().find(|host| !host.has_wrong_clock.get());
+        let time =
+            right.unwrap_or(&members[0]).clock.wall_micros() - rng.below(2_000_000).cast_signed();
         let mut machine =
             (self.set_up)(machine.joining(members.iter().map(|host| host.address), time));
         if let Some(dead) = replaced {

@@ -91,6 +91,13 @@ pub(crate) async fn keep_striking(world: &World, rng: &mut SeededRng) {
     std::future::pending().await
 }
 
+/// Strikes once, if the seed has damage. It draws nothing from `rng`.
+pub(crate) async fn strike_now(world: &World, rng: &SeededRng) {
+    if world.variant.has_damage {
+        Box::pin(strike_any(world, &mut rng.fork("damage"))).await;
+    }
+}
+
 /// Whether some node has lost, or may have lost, its copy of a write.
 pub(crate) fn has_struck_anywhere(world: &World) -> bool {
     world.counts.borrow().contains_key(STRUCK_ANYWHERE)
@@ -98,7 +105,9 @@ pub(crate) fn has_struck_anywhere(world: &World) -> bool {
 
 /// Damages one node as far as that leaves an intact copy of each acknowledged write.
 pub(crate) async fn strike_any(world: &World, rng: &mut SeededRng) {
-    let host = choose_victim(world, rng);
+    let Some(host) = choose_victim(world, rng) else {
+        return;
+    };
     if !rng.one_in(4) {
         host.flush(rng.one_in(3)).await;
     }
@@ -129,12 +138,15 @@ pub(crate) async fn strike_any(world: &World, rng: &mut SeededRng) {
 }
 
 /// Mostly a node that is damaged already, because the rule seldom allows a second one.
-fn choose_victim(world: &World, rng: &mut SeededRng) -> Rc<Host> {
+fn choose_victim(world: &World, rng: &mut SeededRng) -> Option<Rc<Host>> {
     let mut hosts = world.hosts();
-    hosts.retain(|host| host.id.get().is_some());
+    // Damage ends in a restart, and a node that starts and hears no other goes by its own clock.
+    hosts.retain(|host| host.id.get().is_some() && !host.has_wrong_clock.get());
     let is_damaged = |host: &&Rc<Host>| host.damage().is_some_and(|known| known.may_lose_writes);
     let damaged = hosts.iter().find(is_damaged).filter(|_| !rng.one_in(4));
-    Rc::clone(damaged.unwrap_or_else(|| &hosts[rng.index(hosts.len())]))
+    damaged
+        .or_else(|| hosts.get(rng.index(hosts.len().max(1))))
+        .cloned()
 }
 
 /// The members that are dead for good, or that are kept down.

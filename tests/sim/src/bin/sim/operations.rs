@@ -125,12 +125,12 @@ async fn drive(cluster: &Cluster<'_>, damage_seed: u64) {
                 cluster.come_to_rest().await;
             }
             let playing = play(cluster, *round, rng.fork(&format!("round {number}")));
-            // These rounds leave no copy to spare, or no node to outvote the wrong clock.
+            // These rounds begin with no copy to spare, or need all nodes to outvote the wrong clock.
             if round.has_wrong_clock || !round.procedure.keeps_nodes_up() {
-                damage::without_damage(world, playing).await;
-            } else {
-                Box::pin(playing).await;
+                cluster.ban_damage().await;
             }
+            Box::pin(playing).await;
+            cluster.damage_ban.set(None);
         }
     };
     let rounds = remedies::beside_damage(&cluster.operator, damage_seed, rounds);
@@ -165,6 +165,9 @@ async fn play(cluster: &Cluster<'_>, round: Round, mut rng: SeededRng) {
     } else {
         None
     };
+    if wrong.is_some() && round.procedure.keeps_nodes_up() {
+        cluster.allow_damage(&rng).await;
+    }
     clients.resume();
     let has_ended = Notify::new();
     let procedure = async {
@@ -249,6 +252,7 @@ async fn set_clock_wrong(cluster: &Cluster<'_>, rng: &mut SeededRng) -> Rc<Host>
     let hours = [8, 8, 1, -8][rng.index(4)];
     tracing::info!(node = %host.address, hours, "a clock is wrong");
     let machine = host.stop().await;
+    host.has_wrong_clock.set(true);
     host.had_wrong_clock.set(true);
     host.clock.jump_wall_micros(hours * HOUR_MICROS);
     host.start(machine);
@@ -278,5 +282,6 @@ async fn correct_clock(cluster: &Cluster<'_>, host: &Host) {
     };
     sleep(SECOND).await;
     until("a corrected clock is followed", SECOND, is_right).await;
+    host.has_wrong_clock.set(false);
     cluster.has_wrong_clock.set(false);
 }

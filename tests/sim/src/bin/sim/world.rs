@@ -34,6 +34,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) use host_damage::HostDamage;
 use tally::Tally;
+pub(crate) use tally::TallyGuard;
 
 /// Whatever takes longer hangs: three rounds of the batch log, and a little.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(200);
@@ -68,6 +69,8 @@ pub(crate) struct Host {
     pub(crate) is_stale: Cell<bool>,
     /// Whether its commit logs were damaged. The operator then starts it without those that it names.
     pub(crate) has_damaged_logs: Cell<bool>,
+    /// Whether its clock is hours wrong.
+    pub(crate) has_wrong_clock: Cell<bool>,
     /// Whether its clock was ever hours wrong.
     pub(crate) had_wrong_clock: Cell<bool>,
     /// Whether damage has ever struck where it may have cost a copy of a write.
@@ -409,6 +412,7 @@ impl World {
             revived: Notify::new(),
             is_stale: Cell::new(false),
             has_damaged_logs: Cell::new(false),
+            has_wrong_clock: Cell::new(false),
             had_wrong_clock: Cell::new(false),
             was_damaged: Cell::new(false),
             damage: RefCell::default(),

@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use super::clients::Clients;
 use super::plan::{Feature, Plan};
 use crate::churn::Operator;
-use crate::world::{Host, World, random_duration, until};
-use crate::{faults, nodetool, strong, update};
+use crate::world::{Host, TallyGuard, World, random_duration, until};
+use crate::{damage, faults, nodetool, strong, update};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
@@ -29,6 +29,8 @@ pub(crate) struct Cluster<'a> {
     pub(crate) operator: Operator<'a>,
     pub(crate) clients: Clients<'a>,
     pub(crate) has_wrong_clock: Cell<bool>,
+    /// While it is held, no damage strikes.
+    pub(crate) damage_ban: Cell<Option<TallyGuard<'a>>>,
     /// For choices whose number depends on the product, so that those of the procedures do not.
     retries: RefCell<SeededRng>,
 }
@@ -58,12 +60,25 @@ impl<'a> Cluster<'a> {
             operator,
             clients,
             has_wrong_clock: Cell::new(false),
+            damage_ban: Cell::new(None),
             retries,
         }
     }
 
     pub(crate) fn new_rng(&self) -> SeededRng {
         SeededRng::new(self.retries.borrow_mut().next_u64())
+    }
+
+    /// Waits until all damage is healed. No more strikes until [`Self::allow_damage`], or the end of the round.
+    pub(crate) async fn ban_damage(&self) {
+        self.damage_ban.set(Some(self.world.damage_bans.enter()));
+        damage::until_healed(self.world).await;
+    }
+
+    /// Ends the ban with a fault, because the rest of a procedure may be over before the next one is due.
+    pub(crate) async fn allow_damage(&self, rng: &SeededRng) {
+        self.damage_ban.set(None);
+        damage::strike_now(self.world, rng).await;
     }
 
     pub(crate) fn any_host(&self) -> Rc<Host> {
