@@ -237,6 +237,7 @@ async fn lose(
         allow_losses(cluster, &world.state(), dead).await;
     }
     drop((failing, at_death));
+    cluster.allow_damage(rng).await;
     clients.resume();
 
     // A split cannot enter the log of a group that lacks its majority.

@@ -56,7 +56,7 @@ pub(crate) async fn play(
         }
         Event::PowerLoss => world.hosts().iter().for_each(|host| host.kill()),
         Event::Replacement => {
-            let _ban = world.damage_bans.enter();
+            let ban = world.damage_bans.enter();
             damage::until_healed(world).await;
             let victim = if world.has(&victim) {
                 victim
@@ -65,6 +65,7 @@ pub(crate) async fn play(
             };
             let lost_at = &journal.node_lost_at;
             lost_at.set(lost_at.get().or(Some(journal.now())));
+            drop(ban);
             operator.replace(&victim, rng).await;
         }
         Event::Isolation => isolate(clients, rng).await,
