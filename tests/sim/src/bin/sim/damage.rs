@@ -258,10 +258,3 @@ pub(crate) async fn until_healed(world: &World) {
         sleep(4 * POLL).await;
     }
 }
-
-/// Runs `work`, which takes copies of writes away by itself, while no node is damaged.
-pub(crate) async fn without_damage<T>(world: &World, work: impl Future<Output = T>) -> T {
-    let _ban = world.damage_bans.enter();
-    until_healed(world).await;
-    Box::pin(work).await
-}

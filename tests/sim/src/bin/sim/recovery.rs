@@ -19,8 +19,8 @@ use system_tables::system::group0_history;
 use tokio::time::{sleep, timeout};
 
 use crate::churn::{Operator, STAGES, replicas_in_stage};
-use crate::faults;
 use crate::world::{Host, TIMEOUT, Variant, World, random_duration, until};
+use crate::{damage, faults};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -91,12 +91,17 @@ impl Loss {
         kinds: &[String],
         mut rng: SeededRng,
     ) {
+        // The dying nodes may take all other copies with them.
+        let ban = world.damage_bans.enter();
+        damage::until_healed(world).await;
         let dead = self.victims(world, operator, &mut rng).await;
         if world.state().tablets.has_transitions() {
             world.count("majorities lost during moves");
         }
         world.lose_majority(&dead);
         let applied = world.state().newest_change();
+        drop(ban);
+        damage::strike_now(world, &rng).await;
         let operators =
             (0..=rng.below(2)).map(|_| recover(world, &dead, SeededRng::new(rng.next_u64())));
         let operators = join_all(Vec::from_iter(operators));

@@ -310,8 +310,7 @@ async fn drive<W: Workload>(world: &World, on_call: &Operator<'_>, config: &Scen
     let transient_fault = async {
         match operator {
             Some(operator) if let Some(loss) = config.loss => {
-                let losing = loss.run(world, operator, &config.faults, rng.fork(name));
-                damage::without_damage(world, losing).await
+                Box::pin(loss.run(world, operator, &config.faults, rng.fork(name))).await
             }
             Some(operator) => {
                 operator
