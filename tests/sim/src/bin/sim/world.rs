@@ -69,6 +69,8 @@ pub(crate) struct Host {
     pub(crate) is_stale: Cell<bool>,
     /// Whether its commit logs were damaged. The operator then starts it without those that it names.
     pub(crate) has_damaged_logs: Cell<bool>,
+    /// Whether it was started by force, and is not repaired yet.
+    pub(crate) lacks_writes: Cell<bool>,
     /// Whether its clock is hours wrong.
     pub(crate) has_wrong_clock: Cell<bool>,
     /// Whether its clock was ever hours wrong.
@@ -412,6 +414,7 @@ impl World {
             revived: Notify::new(),
             is_stale: Cell::new(false),
             has_damaged_logs: Cell::new(false),
+            lacks_writes: Cell::new(false),
             has_wrong_clock: Cell::new(false),
             had_wrong_clock: Cell::new(false),
             was_damaged: Cell::new(false),

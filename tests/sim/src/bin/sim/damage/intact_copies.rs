@@ -36,7 +36,9 @@ pub(super) fn leaves_a_copy(world: &World, victim: Option<&Host>, replicas: &Rep
             && !state.topology.is_out(*id)
             && !matches!(replicas, Replicas::EqualWithout(absent) if absent.contains(id))
             && host.is_some_and(|host| {
-                !host.is_stopped() && host.damage().is_none_or(|known| !known.may_lose_writes)
+                !host.is_stopped()
+                    && !host.lacks_writes.get()
+                    && host.damage().is_none_or(|known| !known.may_lose_writes)
             })
     };
     let (nodes, voters) = (nodes_of(&state), voters(&state));

@@ -46,12 +46,15 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
         !host.is_stale.get()
     })
     .await;
+    host.lacks_writes.set(true);
+    cluster.allow_damage(rng).await;
     cluster.catch_up().await;
     let repair = async || {
         world.assert_no_failed_groups(&host);
         cluster.repair(60 * SECOND).await
     };
     repeat("the repair after a forced start", repair).await;
+    host.lacks_writes.set(false);
     clients.resume();
 }
 
