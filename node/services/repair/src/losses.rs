@@ -74,6 +74,21 @@ impl LostPart<'_> {
     }
 }
 
+/// Whether this node has lost rows or Paxos state of a tablet that has other replicas. Requests for those keys need a quorum
+/// without it.
+#[must_use]
+pub fn has_damaged_replica(state: &ClusterState, losses: &[LostRange]) -> bool {
+    if losses.is_empty() {
+        return false;
+    }
+    let local = state.local.host_id;
+    let mut parts = lost_paxos_state(state, losses);
+    parts.retain(|part| part.has_acceptor(local));
+    parts.extend(lost_rows(state, losses));
+    let mut tablets = parts.iter().map(|part| part.tablet);
+    tablets.any(|tablet| tablet.replicas.len() > 1 && tablet.storage_on(local).is_some())
+}
+
 /// The transitions of the tablets of which this node has lost rows, and which it cannot send.
 /// An only replica is left out: nothing restores it, and each retry would abort periodic repair.
 pub(crate) fn blocked_moves(state: &ClusterState, lost: &[LostRange]) -> Vec<Uuid> {

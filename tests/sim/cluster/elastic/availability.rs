@@ -37,7 +37,7 @@ fn assert_says(text: &str, parts: &[&str]) {
 }
 
 /// A real node says so when it opens its ports.
-async fn serve(cluster: &Cluster) {
+pub(super) async fn serve(cluster: &Cluster) {
     for member in &cluster.members {
         member.node.shared.liveness.phase.publish(Phase::Serving);
     }
@@ -73,7 +73,7 @@ impl Checks {
     }
 }
 
-async fn ok_to_stop(cluster: &Cluster, number: u8) -> StopVerdict {
+pub(super) async fn ok_to_stop(cluster: &Cluster, number: u8) -> StopVerdict {
     let request = StopRequest::default();
     Checks::of(cluster).ask(number, &request).await
 }

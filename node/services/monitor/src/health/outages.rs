@@ -32,6 +32,8 @@ pub(super) enum Outage {
     AwaitsHints,
     /// It must copy a strongly consistent tablet before it can acknowledge a write to that.
     CatchingUp,
+    /// It fails the requests for the rows or the Paxos state that a damaged block held.
+    Damaged,
     Reserved,
 }
 
@@ -40,7 +42,7 @@ impl Outage {
     pub(super) const fn is_partial(self) -> bool {
         matches!(
             self,
-            Self::RejectsWrites | Self::AwaitsHints | Self::CatchingUp
+            Self::RejectsWrites | Self::AwaitsHints | Self::CatchingUp | Self::Damaged
         )
     }
 
@@ -101,6 +103,11 @@ impl Outage {
                 "has yet to catch up with strongly consistent tablets",
                 "have yet to catch up with strongly consistent tablets",
                 "wait until those are copied, and if that lasts, see `messina nodetool health` there",
+            ],
+            Self::Damaged => [
+                "has yet to restore what a damaged block held",
+                "have yet to restore what damaged blocks held",
+                "wait until that is restored, and if it lasts, see `messina nodetool health` there",
             ],
             Self::Reserved => [
                 "is about to be stopped by another operator",

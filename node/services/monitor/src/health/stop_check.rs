@@ -16,6 +16,7 @@ use node_cluster::ClusterState;
 use node_env::{ColdCollect as _, ColdFromIter as _, Deadline};
 use node_liveness::Phase;
 use node_membership::node_states::membership;
+use node_repair::has_damaged_replica;
 use node_repair::system_losses::stop_obstacle;
 use node_rpc::{Peer, Peers, verb};
 use parking_lot::Mutex;
@@ -44,6 +45,9 @@ pub struct Standing {
     /// Those that are behind the log of a strongly consistent tablet that it leads.
     behind: BTreeSet<String>,
     is_reserved: bool,
+    /// Whether it has lost rows or Paxos state of a tablet that has other replicas.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_damaged_replica: bool,
     /// Why it may not start again, as the rest of a sentence about it.
     #[serde(skip_serializing_if = "Option::is_none")]
     damage: Option<String>,
@@ -93,7 +97,8 @@ impl StopCheck {
     #[must_use]
     pub fn standing(&self) -> Standing {
         let node = &self.node;
-        let own = node.published.load().local.host_id;
+        let state = node.published.load();
+        let (own, losses) = (state.local.host_id, node.storage.for_repair().lost_ranges());
         let stopping = (*node.liveness.phase.load() == Phase::Stopping).then_some(&own);
         let (down, hinted) = (node.liveness.down.load(), node.hint_backlog.targets());
         Standing {
@@ -110,7 +115,8 @@ impl StopCheck {
                 .map(ToString::to_string)
                 .cold_collect(),
             is_reserved: node.env.clock.monotonic() < *self.reserved_until.lock(),
-            damage: stop_obstacle(&node.published.load(), &node.storage),
+            has_damaged_replica: has_damaged_replica(&state, &losses),
+            damage: stop_obstacle(&state, &node.storage),
         }
     }
 
@@ -277,6 +283,9 @@ fn outages(
         match response {
             Response::Silent => outages.add(*host, Outage::Silent),
             Response::Standing(own) if own.is_reserved => outages.add(*host, Outage::Reserved),
+            Response::Standing(own) if own.has_damaged_replica => {
+                outages.add(*host, Outage::Damaged)
+            }
             Response::Standing(_) | Response::OlderRelease => {}
         }
     }

@@ -14,6 +14,7 @@ use rstest::rstest;
 use tokio::time::sleep;
 
 use super::super::super::{Member, address};
+use super::super::availability::{ok_to_stop, serve};
 use super::super::healing::{SELECT, UPDATE, await_delivered, nodes, victim};
 use super::super::injected_bugs::assert_needed;
 use super::super::{Cluster, SECOND, TABLE, all_keys, replication, until};
@@ -346,5 +347,28 @@ fn a_counter_total_that_only_an_absent_replica_has_is_not_overwritten() {
         sleep(3 * SECOND).await;
         let select = "SELECT CAST(n AS int) FROM k.t WHERE p = 0";
         cluster.node(1).run(All, select).await == [111]
+    });
+}
+
+#[rstest]
+fn a_damaged_replica_does_not_count_toward_the_quorum_that_a_stop_leaves(
+    #[values(false, true)] is_paxos_state: bool,
+) {
+    run(1, async {
+        let cluster = three(InjectedBugs::NONE, TABLE).await;
+        cluster.fill(All).await;
+        serve(&cluster).await;
+        assert!(ok_to_stop(&cluster, 1).await.ok);
+        let lost = if is_paxos_state {
+            keys(Space::FIRST_DYNAMIC.companion(), Space::POSTINGS)
+        } else {
+            rows()
+        };
+        lose(cluster.node(2), lost).await;
+        let verdict = ok_to_stop(&cluster, 1).await;
+        let why = "would lack a quorum (127.0.0.2 has yet to restore what a damaged block held)";
+        assert!(verdict.reasons.concat().contains(why), "{verdict:?}");
+        assert!(!verdict.reasons.concat().contains("Raft log"));
+        assert!(ok_to_stop(&cluster, 2).await.ok);
     });
 }
