@@ -1,6 +1,6 @@
 //! The ranges whose loss was ended or passed by without some replica, and the file `INCOMPLETE` that keeps them.
 //!
-//! A write that only that replica and the damaged block had is missing there. Earlier releases ignore the file.
+//! A write that only that replica and this node had may be missing there. Earlier releases ignore the file.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -32,6 +32,8 @@ pub(crate) struct IncompleteRange {
     last: i64,
     /// The second at which it was last left out.
     since: i64,
+    /// Whether the node's purge hold was released, so that it cannot deliver its rows any more. The hold ends when it returns.
+    is_too_old: bool,
 }
 
 impl IncompleteRange {
@@ -54,7 +56,19 @@ impl IncompleteRange {
     /// The node that may yet bring the missing writes.
     pub(crate) fn awaited(&self, state: &ClusterState) -> Option<HostId> {
         self.host()
-            .filter(|host| !state.topology.is_excluded(*host))
+            .filter(|host| !self.is_too_old && !state.topology.is_excluded(*host))
+    }
+
+    /// Whether a replica of the node was rebuilt without it, under a hold that is released.
+    fn has_released_hold(&self, state: &ClusterState) -> bool {
+        let (table, (first, last)) = (self.table(), self.tokens());
+        let (Some(host), Some(map)) = (self.host(), state.tablets.get(table)) else {
+            return false;
+        };
+        PurgeHold::find(&state.system_cache, table, host).is_some_and(|hold| hold.is_released)
+            && map
+                .overlapping_ranges(first, last)
+                .any(|(_, tablet)| tablet.storage_on(host).is_none())
     }
 
     /// Whether its rows are gone anyway, or the node is back and all replicas have its writes.
@@ -110,7 +124,7 @@ impl IncompleteRanges {
     ) {
         if let Some(table) = state.schema.table_by_id(table) {
             let node = state.topology.format_addresses(host);
-            tracing::warn!(keyspace = %table.keyspace, table = %table.name, first_token = first, last_token = last, node, "a range is possibly incomplete: it lacks any write that only a damaged block and an absent or damaged replica had");
+            tracing::warn!(keyspace = %table.keyspace, table = %table.name, first_token = first, last_token = last, node, "a range is possibly incomplete: after damage, it may lack writes that only this node and an absent or damaged replica had");
         }
         // A CDC log is repaired and delivered with its base.
         let table = state.tablets.base_of(table);
@@ -121,6 +135,7 @@ impl IncompleteRanges {
             first,
             last,
             since: self.env.clock.expiry_seconds().0,
+            is_too_old: false,
         };
         let mut ranges = self.ranges.lock();
         let key = |one: &IncompleteRange| (one.table, one.truncation, one.host);
@@ -128,6 +143,7 @@ impl IncompleteRanges {
             let old = ranges.remove(position);
             (new.first, new.last) = (first.min(old.first), last.max(old.last));
             new.since = new.since.max(old.since);
+            new.is_too_old = old.is_too_old;
         }
         ranges.push(new);
     }
@@ -135,6 +151,9 @@ impl IncompleteRanges {
     /// Those that have not ended. It forgets the others.
     pub(crate) fn open_ranges(&self, state: &ClusterState) -> Vec<IncompleteRange> {
         let mut ranges = self.ranges.lock();
+        for one in ranges.iter_mut() {
+            one.is_too_old |= one.has_released_hold(state);
+        }
         ranges.retain(|one| !one.has_ended(state));
         ranges.clone()
     }
@@ -234,6 +253,7 @@ mod tests {
             first: -5,
             last: 5,
             since: 1,
+            is_too_old: false,
         }];
         let bytes = encode(&ranges);
         assert_eq!(decode(&bytes), Some(ranges));

@@ -166,8 +166,8 @@ impl Recovery<'_> {
         });
         let (first, last) = range.tokens();
         Some(format!(
-            "The tokens {} to {} of {keyspace}.{name} are possibly incomplete, because they lack any write that only a \
-             damaged block of this node and {other} had; {remedy}",
+            "The tokens {} to {} of {keyspace}.{name} are possibly incomplete, because a damaged block may have \
+             taken writes that only this node and {other} had; {remedy}",
             first.0, last.0
         ))
     }

@@ -19,6 +19,7 @@ use super::super::healing::{SELECT, UPDATE, await_delivered, nodes, victim};
 use super::super::injected_bugs::assert_needed;
 use super::super::{Cluster, SECOND, TABLE, all_keys, replication, until};
 use super::damage::{cas, has_losses, keys, lose};
+use super::retained_rows::expire_holds;
 use super::whole;
 use crate::machine::run;
 
@@ -116,6 +117,34 @@ fn a_dead_node_is_rebuilt_past_a_damaged_block_and_later_delivers_what_is_missin
         until("the notice ends", || problems(node).is_empty()).await;
         assert_eq!(node.run(Quorum, SELECT).await, [7]);
         true
+    });
+}
+
+#[test]
+fn a_range_stays_incomplete_if_the_absent_node_returns_too_late_to_deliver() {
+    run(1, async {
+        let table = format!(
+            "{TABLE} WITH gc_grace_seconds = 0 AND tombstone_gc = {{'propagation_delay_in_seconds': 0}}"
+        );
+        let empty = healing(InjectedBugs::NONE, "1111").await;
+        let mut cluster = Cluster::found(empty, 0, 3, &table).await;
+        cluster.fill(All).await;
+        let [dead, damaged, intact] = roles(&cluster);
+        write_without(&cluster, intact, damaged, UPDATE).await;
+        let (host, machine) = cluster.lose(dead).await;
+        lose(cluster.node(damaged), rows()).await;
+        assert!(within(60, || cluster.node(1).state().tablets_naming(host) == 0).await);
+        cluster.repair_automatically(PERIOD_S);
+        until("all is restored", || !has_losses(cluster.node(damaged))).await;
+        assert_says(cluster.node(damaged), "start that node");
+
+        expire_holds(&cluster, &machine).await;
+        assert_says(cluster.node(damaged), "such writes are lost");
+        cluster.start(dead, machine).await;
+        await_delivered(&cluster).await;
+        cluster.repair_automatically(5);
+        sleep(60 * SECOND).await;
+        assert_says(cluster.node(damaged), "such writes are lost");
     });
 }
 

@@ -47,8 +47,8 @@ pub(super) async fn lone_write(cluster: &mut Cluster) -> (u8, Machine) {
     (number, heal(cluster, number).await)
 }
 
-/// Lets the holds for the node of a stopped machine expire, and repairs without it.
-async fn release_holds(cluster: &Cluster, machine: &Machine) {
+/// Lets the holds for the node of a stopped machine expire.
+pub(super) async fn expire_holds(cluster: &Cluster, machine: &Machine) {
     machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
     for member in &cluster.members {
         member.machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
@@ -60,6 +60,11 @@ async fn release_holds(cluster: &Cluster, machine: &Machine) {
     })
     .await;
     sleep(2 * SECOND).await;
+}
+
+/// The same, and repairs without that node.
+async fn release_holds(cluster: &Cluster, machine: &Machine) {
+    expire_holds(cluster, machine).await;
     cluster.node(1).repair_all().await;
 }
 
