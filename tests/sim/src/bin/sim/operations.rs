@@ -126,7 +126,9 @@ async fn drive(cluster: &Cluster<'_>, damage_seed: u64) {
             }
             let playing = play(cluster, *round, rng.fork(&format!("round {number}")));
             // These rounds begin with no copy to spare, or need all nodes to outvote the wrong clock.
-            if round.has_wrong_clock || !round.procedure.keeps_nodes_up() {
+            let keeps_copies =
+                round.procedure.keeps_nodes_up() || round.procedure == Procedure::Outage;
+            if round.has_wrong_clock || !keeps_copies {
                 cluster.ban_damage().await;
             }
             Box::pin(playing).await;

@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND, fail_at};
 use super::plan::Feature;
+use crate::damage;
 use crate::world::{Host, random_duration, until};
 
 /// Longer than the hint window, and than the time for which Paxos keeps sending a value.
@@ -24,8 +25,12 @@ const POINTS: [(&str, u64); 5] = [
     ("batch_logged", 1),
 ];
 
-/// Stops a node, and waits until the others have noticed.
-async fn take_away(cluster: &Cluster<'_>, host: &Rc<Host>) -> Machine {
+/// Stops a node, and waits until the others have noticed. Returns `None` if it was replaced for its damage.
+async fn take_away(cluster: &Cluster<'_>, host: &Rc<Host>) -> Option<Machine> {
+    damage::until_replaced(cluster.world).await;
+    if !cluster.world.has(host) {
+        return None;
+    }
     tracing::info!(node = %host.address, "a node goes away");
     let machine = host.stop().await;
     let has_noticed = async || {
@@ -35,7 +40,13 @@ async fn take_away(cluster: &Cluster<'_>, host: &Rc<Host>) -> Machine {
             .all(|node| node.liveness.down.load().contains(&host.id.get().unwrap()))
     };
     until("a node is seen as down", SECOND / 10, has_noticed).await;
-    machine
+    Some(machine)
+}
+
+fn bring_back(host: &Host, machine: Option<Machine>) {
+    if let Some(machine) = machine {
+        host.start(machine);
+    }
 }
 
 /// Hours pass on all clocks without a heartbeat being simulated. Then the nodes that are up purge what they may.
@@ -55,6 +66,7 @@ async fn let_hours_pass(cluster: &Cluster<'_>) {
 }
 
 pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
+    damage::until_replaced(cluster.world).await;
     let (clients, mut nodes) = (
         &cluster.clients,
         Vec::from_iter(0..cluster.world.hosts().len()),
@@ -77,7 +89,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     if first_returns {
         let_hours_pass(cluster).await;
         away.drain(..)
-            .for_each(|(host, machine)| host.start(machine));
+            .for_each(|(host, machine)| bring_back(host, machine));
         cluster.catch_up().await;
     }
 
@@ -103,11 +115,12 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
 
     // Clients have kept trying through the node that stayed, and get through as soon as it hears the others.
     away.into_iter()
-        .for_each(|(host, machine)| host.start(machine));
+        .for_each(|(host, machine)| bring_back(host, machine));
     let hears_all = async || {
-        witness
-            .shared()
-            .is_some_and(|node| node.liveness.down.load().is_empty())
+        !cluster.world.has(&witness)
+            || witness
+                .shared()
+                .is_some_and(|node| node.liveness.down.load().is_empty())
     };
     until("the nodes are back", SECOND / 200, hears_all).await;
     clients.burst(Some(nodes[2])).await;
@@ -116,6 +129,6 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     // Those that were away must suffice for a quorum.
     let machine = take_away(cluster, &witness).await;
     clients.read_once(None).await;
-    witness.start(machine);
+    bring_back(&witness, machine);
     clients.resume();
 }
