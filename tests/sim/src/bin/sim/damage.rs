@@ -91,6 +91,15 @@ pub(crate) async fn keep_striking(world: &World, rng: &mut SeededRng) {
     std::future::pending().await
 }
 
+/// Snapshots or archives that are written from now on will be read. Nothing heals those, so damage keeps to one node.
+pub(crate) fn keep_snapshots(world: &World) {
+    let mut hosts = world.hosts();
+    hosts.retain(|host| host.damage().is_some_and(|known| known.may_lose_writes));
+    let mut damaged = world.damaged_snapshots.borrow_mut();
+    let ids = damaged.get_or_insert_with(BTreeSet::new);
+    ids.extend(hosts.iter().filter_map(|host| host.id.get()));
+}
+
 /// Strikes once, if the seed has damage. It draws nothing from `rng`.
 pub(crate) async fn strike_now(world: &World, rng: &SeededRng) {
     if world.variant.has_damage {
@@ -112,8 +121,8 @@ pub(crate) async fn strike_any(world: &World, rng: &mut SeededRng) {
         host.flush(rng.one_in(3)).await;
     }
     let is_eligible = || {
-        let is_first = !has_struck_anywhere(world);
-        !world.variant.keeps_snapshots || is_first || host.was_damaged.get()
+        let (damaged, id) = (world.damaged_snapshots.borrow(), host.id.get().unwrap());
+        (damaged.as_ref()).is_none_or(|ids| ids.is_empty() || ids.contains(&id))
     };
     let allows =
         |replicas: &Replicas| is_eligible() && leaves_a_copy(world, Some(&*host), replicas);
@@ -223,6 +232,9 @@ pub(crate) fn strike(world: &World, host: &Host, reach: &Reach, rng: &mut Seeded
     if may_lose_writes {
         world.count(STRUCK_ANYWHERE);
         host.was_damaged.set(true);
+        if let Some(ids) = &mut *world.damaged_snapshots.borrow_mut() {
+            ids.extend(host.id.get());
+        }
     }
     // Its caches are cold afterwards, and it reads the files that only a start reads.
     if rng.one_in(4) && !matches!(reach, Reach::Files(_)) {

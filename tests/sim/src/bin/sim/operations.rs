@@ -73,7 +73,6 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
         loses_nodes: true,
         is_strong: plan.has(Feature::Strong),
         has_damage: config.has_damage,
-        keeps_snapshots: plan.plays(Procedure::Restore) || plan.plays(Procedure::Undo),
         ..Variant::DEFAULT
     };
     catch_violation(|| {
@@ -113,6 +112,13 @@ async fn drive(cluster: &Cluster<'_>, damage_seed: u64) {
         for (number, round) in plan.rounds.iter().enumerate() {
             tracing::info!(number, ?round, "round");
             damage::until_replaced(world).await;
+            // An undo also looks through the automatic snapshots of earlier rounds.
+            let mut ahead = plan.rounds[number..].iter().map(|it| it.procedure);
+            if round.procedure == Procedure::Restore || ahead.any(|it| it == Procedure::Undo) {
+                damage::keep_snapshots(world);
+            } else {
+                world.damaged_snapshots.replace(None);
+            }
             // It takes three nodes to outvote a clock, or to survive the loss of two.
             while world.hosts().len() < 3 {
                 cluster

@@ -86,11 +86,11 @@ impl Site<'_> {
         let variant = Variant {
             loses_nodes: true,
             has_damage: self.config.has_damage,
-            keeps_snapshots: true,
             ..Variant::DEFAULT
         };
         let set_up = |machine: Machine| self.set_up(machine);
         let world = World::start(seed, nodes, variant, set_up, &self.machines);
+        damage::keep_snapshots(&world);
         until_all_serve(&world).await;
         world
     }

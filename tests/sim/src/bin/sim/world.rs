@@ -107,8 +107,6 @@ pub(crate) struct Variant {
     pub(crate) is_healing: bool,
     /// Whether bits flip, blocks tear and reads fail.
     pub(crate) has_damage: bool,
-    /// Whether snapshots or archives are read later. Nothing heals those, so damage keeps to one node.
-    pub(crate) keeps_snapshots: bool,
 }
 
 impl Variant {
@@ -119,7 +117,6 @@ impl Variant {
         is_strong: false,
         is_healing: false,
         has_damage: false,
-        keeps_snapshots: false,
     };
 }
 
@@ -147,6 +144,8 @@ pub(crate) struct World {
     /// While any is in force, no damage strikes.
     pub(crate) damage_bans: Tally,
     pub(crate) replacements_for_damage: Tally,
+    /// The nodes whose snapshots or archives may be damaged; `None` while there are none that will be read.
+    pub(crate) damaged_snapshots: RefCell<Option<BTreeSet<HostId>>>,
     /// While any is in force, new requests wait.
     pub(crate) request_holds: Tally,
     pub(crate) running_requests: Tally,
@@ -373,6 +372,7 @@ impl World {
             has_slow_links: Cell::new(false),
             damage_bans: Tally::default(),
             replacements_for_damage: Tally::default(),
+            damaged_snapshots: RefCell::default(),
             request_holds: Tally::default(),
             running_requests: Tally::default(),
             hosts: RefCell::default(),

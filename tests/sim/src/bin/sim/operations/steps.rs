@@ -1,7 +1,6 @@
 //! Sends the steps of a backup or restore to the nodes, as `messina backup` and `messina restore` do.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use cql_types::{HostId, ShardId};
 use node_env::Deadline;
@@ -14,7 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND};
-use crate::world::{Host, TIMEOUT};
+use crate::world::TIMEOUT;
 
 /// A table, and the rows of all its replicas.
 pub(crate) struct Saved {
@@ -98,9 +97,8 @@ async fn execute(cluster: &Cluster<'_>, statement: &str, column_order: &[String]
 
 /// Whether damage may have made a node's snapshots unreadable, or has had the node replaced.
 pub(crate) fn is_damaged(cluster: &Cluster<'_>, id: Id) -> bool {
-    let is_intact =
-        |host: &Rc<Host>| host.id.get() == Some(HostId(id.uuid())) && !host.was_damaged.get();
-    cluster.world.variant.has_damage && !cluster.world.hosts().iter().any(is_intact)
+    let damaged = cluster.world.damaged_snapshots.borrow();
+    (damaged.as_ref()).is_some_and(|ids| ids.contains(&HostId(id.uuid())))
 }
 
 /// Reads all ranges of a table in one node's snapshot. Like the command, it leaves damaged ones to the other replicas.
