@@ -49,6 +49,11 @@ const HOLD_MAX: Duration = Duration::from_secs(4);
 
 const POLL: Duration = Duration::from_millis(50);
 
+/// Whether a seed has damage unless `--damage` says otherwise. That holds for a quarter of them.
+pub(crate) fn is_default(damage_seed: u64) -> bool {
+    SeededRng::new(damage_seed).fork("has damage").one_in(4)
+}
+
 /// Gives a node what damage should meet: large rows, encryption and a small cache.
 pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
     let mut rng = SeededRng::new(seed).fork("damage set-up");

@@ -317,7 +317,7 @@ fn main() -> ExitCode {
         arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions`, `point-in-time` and `bad-blocks` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, BAD_BLOCKS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, BAD_BLOCKS, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
-        arg!(--damage [STATE] "Whether bits flip, blocks tear and reads fail; `bad-blocks` always has that [default: off]").value_parser(["on", "off"]).default_missing_value("on"),
+        arg!(--damage [STATE] "Whether bits flip, blocks tear and reads fail; `bad-blocks` always has that [default: on for a quarter of the seeds; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--with <WORDS> "Run only those seeds of `operations`, `operations-transactions`, `point-in-time` or `bad-blocks` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary(), bad_blocks::Plan::vocabulary()].concat()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
@@ -382,9 +382,11 @@ fn main() -> ExitCode {
                     forced.map_or(config.fast_paths, |name| fast_paths::named(name));
                 *counts.entry(fast_paths::SEEDS_WITHOUT).or_default() +=
                     u64::from(!config.fast_paths.is_enabled());
-                if let Some(state) = arguments.get_one::<String>("damage") {
-                    config.has_damage = state == "on" || workload == BAD_BLOCKS;
-                }
+                // Tests and searches for bugs do not come here, so the seeds that they name keep their schedules.
+                config.has_damage |= match arguments.get_one::<String>("damage") {
+                    Some(state) => state == "on",
+                    None => bug.is_none() && damage::is_default(config.damage_seed),
+                };
                 *counts.entry(damage::SEEDS_WITH).or_default() += u64::from(config.has_damage);
                 match run(workload, &config) {
                     Ok(more) => add(&mut counts, more),

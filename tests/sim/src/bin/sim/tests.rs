@@ -307,6 +307,15 @@ fn procedures_lose_only_what_they_may(#[values("restore", "undo", "full-disk")] 
 }
 
 #[rstest]
+fn a_quarter_of_the_seeds_have_damage_by_default(
+    #[values("register", OPERATIONS, STORAGE)] workload: &str,
+) {
+    let has_damage = |seed: &u64| damage::is_default(config_of(workload, *seed).damage_seed);
+    let damaged = (0..1_000).filter(has_damage).count();
+    assert!((180..320).contains(&damaged), "{damaged}");
+}
+
+#[rstest]
 fn a_workload_keeps_its_guarantees_under_damage(
     #[values("register", "strong-counter", STORAGE)] workload: &str,
 ) {
