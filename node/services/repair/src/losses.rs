@@ -130,7 +130,8 @@ impl Sources {
                 || topology.is_out(host)
                 || table.is_strongly_consistent
                 || chosen.is_some_and(|chosen| !chosen.contains(&host));
-            if topology.is_up(host, down) {
+            // A node that is heard stays out until it has caught up, and until then it may refuse every session.
+            if topology.is_up(host, down) && !topology.is_out(host) {
                 sources.live.push(host);
             } else if is_dispensable && !injected_bug!(state.local.bugs, RestoreWaitsForDeadReplica)
             {

@@ -13,7 +13,7 @@ use node_repair::{Recovery, bugs};
 use rstest::rstest;
 use tokio::time::sleep;
 
-use super::super::super::{Member, address};
+use super::super::super::{Member, address, isolate};
 use super::super::availability::{ok_to_stop, serve};
 use super::super::healing::{SELECT, UPDATE, await_delivered, nodes, victim};
 use super::super::injected_bugs::assert_needed;
@@ -145,6 +145,34 @@ fn a_range_stays_incomplete_if_the_absent_node_returns_too_late_to_deliver() {
         cluster.repair_automatically(5);
         sleep(60 * SECOND).await;
         assert_says(cluster.node(damaged), "such writes are lost");
+    });
+}
+
+#[test]
+fn a_restore_does_without_a_node_that_is_heard_but_stays_out() {
+    run(1, async {
+        let empty = healing(InjectedBugs::NONE, "111").await;
+        let cluster = Cluster::found(empty, 0, 3, TABLE).await;
+        cluster.fill(All).await;
+        let (node, host) = (cluster.node(2), cluster.node(3).host());
+        for point in [
+            "rpc_send_group0",
+            "rpc_receive_group0",
+            "rpc_receive_repair",
+        ] {
+            cluster.node(3).inject(point, Action::Fail);
+        }
+        isolate(&cluster.network, 3);
+        until("a node is out", || node.state().topology.is_out(host)).await;
+        cluster.network.heal();
+        let down = &node.node.shared.liveness.down;
+        until("it is heard", || !down.load().contains(&host)).await;
+        lose(node, rows()).await;
+        cluster.repair_automatically(PERIOD_S);
+        until("all is restored", || !has_losses(node)).await;
+        assert!(node.state().topology.is_out(host));
+        assert_eq!(node.keys("k.t").await, all_keys());
+        assert_says(node, INCOMPLETE);
     });
 }
 
