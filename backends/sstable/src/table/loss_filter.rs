@@ -82,12 +82,21 @@ impl LossFilter {
 }
 
 impl Table {
-    /// The SSTables of a file that no manifest lists, from the last one back to the first damaged footer.
+    /// The SSTables of a file that no manifest lists, or none unless a key is sure to belong to only one of them.
+    ///
+    /// An import puts several runs into one file, and a damaged footer hides the SSTables before it. The filter of
+    /// another SSTable would rule out keys that are lost.
     pub(crate) fn list_by_footers(file: &Arc<TableFile>, file_bytes: u64) -> Vec<Arc<Self>> {
-        let (mut tables, mut end) = (Vec::new(), file_bytes);
+        let (mut tables, mut end) = (Vec::<Arc<Self>>::new(), file_bytes);
         while let Ok(Some(descriptor)) = read_footer(file, end) {
             end = descriptor.offset;
             tables.push(Self::new(Arc::clone(file), descriptor));
+        }
+        let are_disjoint = tables.is_sorted_by(|later, earlier| {
+            earlier.descriptor().last_key < later.descriptor().first_key
+        });
+        if end > 0 || !are_disjoint {
+            tables.clear();
         }
         tables
     }

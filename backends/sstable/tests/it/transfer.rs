@@ -292,6 +292,31 @@ fn damage_on_the_disk_of_the_source_is_refused_and_leaves_no_file() {
     target.check(&Rows::new());
 }
 
+/// Both runs share a file, and the filter of the newer one has none of the lost keys.
+#[test]
+fn a_loss_among_imported_runs_outlives_a_restart() {
+    let [source, target] = [7, 9].map(|space| Node::new(space, Compression::Lz4));
+    let older = rows(1..ROWS - 1, 0, 100);
+    source.merge(&older);
+    source.merge(&Rows::from([(0, vec![1]), (ROWS - 1, vec![1])]));
+    target.copy(&source, &(0..ROWS)).unwrap();
+    let [path]: [_; 1] = target.database.data_files().try_into().unwrap();
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[100_000] ^= 1;
+    std::fs::write(path, bytes).unwrap();
+    target.engine.compact(CompactionGoal::Everything).unwrap();
+    let lost_rows = |node: &Node| {
+        let is_lost = |number: &u32| {
+            let read = node.engine.get(&node.key(*number));
+            matches!(read, Err(Error::Lost { .. }))
+        };
+        Vec::from_iter(older.keys().copied().filter(is_lost))
+    };
+    let lost = lost_rows(&target);
+    assert!(!lost.is_empty());
+    assert_eq!(lost_rows(&Node::of_copy(&target.database.path(), 9)), lost);
+}
+
 #[test]
 fn a_start_removes_the_files_of_an_unfinished_import() {
     let [source, target] = [7, 9].map(|space| Node::new(space, Compression::Lz4));
