@@ -129,10 +129,8 @@ impl Engine for SstableEngine {
     }
 
     fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
-        let rest = |loss: &Loss| {
-            if loss.start != lost.start || loss.end != lost.end || restored.is_empty() {
-                return vec![loss.clone()];
-            }
+        let is_named = |loss: &Loss| loss.start == lost.start && loss.end == lost.end;
+        let rest = |loss: &Loss| -> Vec<Loss> {
             let below = (&lost.start, (&lost.end).min(&restored.start));
             let above = ((&lost.start).max(&restored.end), &lost.end);
             let parts = [below, above]
@@ -146,7 +144,14 @@ impl Engine for SstableEngine {
             parts.collect()
         };
         self.state.install(|change| {
-            change.set_losses(change.version().losses().iter().flat_map(rest).collect());
+            let mut losses = change.version().losses().to_vec();
+            // Only the first ends. Another SSTable may have lost the same keys since the caller has looked.
+            let first = losses.iter().position(is_named);
+            if let Some(at) = first.filter(|_| !restored.is_empty()) {
+                let parts = rest(&losses.remove(at));
+                losses.splice(at..at, parts);
+            }
+            change.set_losses(losses);
             change.touch_range(&lost.start, &lost.end);
             Ok(())
         })

@@ -83,6 +83,27 @@ fn a_loss_keeps_its_place_among_the_versions_until_it_is_restored() {
 }
 
 #[test]
+fn a_later_loss_of_the_same_keys_outlives_the_restore_of_the_first() {
+    let mut rig = Rig::new();
+    let mut lose = || {
+        rig.write(Write::Put, &rows(1, 0, 0..100));
+        std::fs::write(rig.database.data_files().pop().unwrap(), b"").unwrap();
+        assert!(rig.engine.get(&key(1, 0, 5)).is_err());
+        rig.settle();
+        rig.engine.damage().lost
+    };
+    let (known, both) = (lose(), lose());
+    assert_eq!(both, [known.clone(), known.clone()].concat());
+    for rows_left in [100, 0] {
+        for lost in &known {
+            rig.engine.mark_restored(lost, lost).unwrap();
+        }
+        let is_lost = |key: &&Vec<u8>| matches!(rig.engine.get(key), Err(Error::Lost { .. }));
+        assert_eq!(rig.model.keys().filter(is_lost).count(), rows_left);
+    }
+}
+
+#[test]
 fn a_delete_stays_above_lost_keys_although_no_sstable_has_them() {
     let mut rig = Rig::new();
     rig.write(Write::Put, &rows(1, 0, 0..100));
