@@ -1,7 +1,7 @@
 //! Decides what is past the [deadline](crate::spaces::deadlines) for deleted data.
 //!
-//! All that it needs is stored, so a restart changes nothing. Each rule needs data that was written before the current period,
-//! so a compaction ends it for that period even if it frees nothing.
+//! All that it needs is stored, so a restart changes only the age of SSTables from the future. Each rule needs data that was
+//! written before the current period, so a compaction ends it for that period even if it frees nothing.
 
 use std::ops::RangeInclusive;
 
@@ -40,11 +40,13 @@ impl DeadlineCheck<'_> {
         let Some(properties) = Properties::parse(sstable.properties) else {
             return false;
         };
-        let (spaces, written_at) = (spaces_of(sstable), properties.written_at);
+        let (spaces, written_at) = (spaces_of(sstable), self.written_at(properties));
         let older = older
             .iter()
             .filter_map(|it| Properties::parse(it.properties));
-        let oldest = older.map(|it| it.written_at).fold(written_at, Ord::min);
+        let oldest = older
+            .map(|it| self.written_at(it))
+            .fold(written_at, Ord::min);
         // Each space of a record whose current period began after all that, with the period and its start.
         let due = |spaces: &RangeInclusive<Space>| {
             let periods = self
@@ -92,7 +94,7 @@ impl DeadlineCheck<'_> {
         };
         let properties = Properties::parse(sstable.properties);
         (period_s.zip(properties)).is_some_and(|(period_s, it)| {
-            it.written_at.after(period_s - period_s / MERGE_SHARE) <= self.now
+            self.written_at(it).after(period_s - period_s / MERGE_SHARE) <= self.now
         })
     }
 
@@ -113,6 +115,10 @@ impl DeadlineCheck<'_> {
                     || self.has_dropped_column(space, (last, period_s, start), None)
             })
         })
+    }
+
+    fn written_at(&self, properties: Properties<'_>) -> Seconds {
+        self.deadlines.written_by(properties.written_at, self.now)
     }
 
     /// The spaces with a deadline, and their periods. What lies behind the tables counts as [`Space::POSTINGS`].
@@ -163,5 +169,53 @@ impl DeadlineCheck<'_> {
                 let flushed = until.seconds().after(period_s);
                 written_at < flushed && flushed <= start && record.is_none_or(may_have)
             })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use backend::PropertyCollector as _;
+    use cql_mutation::RowBuilder;
+    use cql_schema::{ColumnNumber, TableOptions};
+    use cql_types::{PartitionKey, Token};
+
+    use super::*;
+    use crate::engine::properties::collector::Collector;
+    use crate::layout::key::PartitionPrefix;
+
+    #[test]
+    fn an_sstable_from_the_future_ages_from_when_it_is_first_seen() {
+        let (deadlines, rules) = (Deadlines::new(true), SpaceRules::default());
+        let (space, key) = (Space(2_000), PartitionKey::from_slice(b"a").unwrap());
+        deadlines.define(space, &TableOptions::default());
+        let period_s = deadlines.period_s(space).unwrap();
+        let first_seen = Seconds(1_000_000_000);
+        let key = PartitionPrefix::new(space, Token(0), &key)
+            .row(&[])
+            .to_vec();
+        let mut row = RowBuilder::new();
+        row.set(ColumnNumber(0), WriteTime(1), &[7]);
+        let mut collector = Box::new(Collector::new(Some(first_seen.after(100 * period_s))));
+        collector.add(&key, Some(row.finish().as_bytes()));
+        let properties = collector.finish();
+        let sstable = Sstable {
+            first_key: &key,
+            last_key: &key,
+            disk_bytes: 1,
+            properties: &properties,
+        };
+        let is_past = |now| {
+            let check = DeadlineCheck {
+                deadlines: &deadlines,
+                rules: &rules,
+                now,
+            };
+            [
+                check.of_sstable(0, &sstable, &[], true),
+                check.of_file(&sstable, &key, &key),
+            ]
+        };
+        assert_eq!(is_past(first_seen), [false; 2]);
+        assert_eq!(is_past(first_seen.after(period_s)), [true; 2]);
     }
 }

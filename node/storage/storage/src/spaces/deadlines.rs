@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 
 use cql_schema::TableOptions;
 use cql_types::{Seconds, Space};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 const PERIODS: u32 = 3;
 
@@ -29,6 +29,8 @@ const BYTES_PER_INTERVAL_S: u64 = 1_000_000_000_000 / 86_400;
 pub(crate) struct Deadlines {
     has_default: bool,
     state: RwLock<State>,
+    /// For each future second at which an SSTable claims to be written, when this process first saw it.
+    first_seen: Mutex<BTreeMap<Seconds, Seconds>>,
 }
 
 #[derive(Debug, Default)]
@@ -62,8 +64,26 @@ impl State {
 
 impl Deadlines {
     pub(crate) fn new(has_default: bool) -> Self {
-        let state = RwLock::default();
-        Self { has_default, state }
+        Self {
+            has_default,
+            state: RwLock::default(),
+            first_seen: Mutex::default(),
+        }
+    }
+
+    /// The second from which the age of an SSTable counts. One from the future is not old at once, since it may be this
+    /// node's clock that is behind.
+    pub(crate) fn written_by(&self, written_at: Seconds, now: Seconds) -> Seconds {
+        if written_at <= now {
+            return written_at;
+        }
+        let mut first_seen = self.first_seen.lock();
+        while let Some(past) = first_seen.first_entry().filter(|it| *it.key() <= now) {
+            past.remove();
+        }
+        let seen = first_seen.entry(written_at).or_insert(now);
+        *seen = now.min(*seen);
+        *seen
     }
 
     /// Takes the interval of a space from its table, and returns whether it has one. Time windows and disabled compaction are
