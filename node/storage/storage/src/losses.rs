@@ -19,7 +19,8 @@ use node_env::{InjectedBugs, injected_bug};
 
 use crate::layout::key::{Kind, STATIC_ROW, parse_front, parse_space_token};
 use crate::layout::long_keys::{CUT_KEY_BYTES, Reader};
-use crate::spaces::rules::{PurgeRules, SpaceRules};
+use crate::space::SpaceRange;
+use crate::spaces::rules::{PurgeRules, SpaceRules, key_bounds};
 
 /// The keys of some spaces.
 pub(crate) fn keys_of(spaces: Range<u32>) -> Range<Vec<u8>> {
@@ -85,6 +86,15 @@ impl SinceLoss {
         self.losses.as_ref().is_some_and(|losses| {
             let contains = |range: &Range<Vec<u8>>| *range.start <= *key && *key < *range.end;
             losses.ranges.iter().any(contains) && losses.strict.may_have_lost(key) != Some(false)
+        })
+    }
+
+    /// Whether a range may have stored rows that this reader leaves out.
+    pub(crate) fn may_hide_rows(&self, range: SpaceRange) -> bool {
+        self.losses.as_ref().is_some_and(|losses| {
+            let (start, end) = key_bounds(range);
+            let overlaps = |lost: &Range<Vec<u8>>| lost.start < end && start < lost.end;
+            !losses.rules.is_sole_replica(range.space) && losses.ranges.iter().any(overlaps)
         })
     }
 

@@ -38,7 +38,7 @@ pub(crate) struct Sink {
     /// The same, for rows whose blocks are not worth caching; made when the first one comes.
     bypassing: Option<Reader>,
     /// What `reader` reads, unless that is the files of an import.
-    pub(super) stored: SinceLoss,
+    pub(crate) stored: SinceLoss,
     /// There is none if the engine takes no operands.
     operands: Option<OperandRule>,
     engine: Arc<dyn Engine>,

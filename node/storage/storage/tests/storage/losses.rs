@@ -186,6 +186,47 @@ fn the_intact_range_tombstones_of_a_partition_outlive_its_header() {
     });
 }
 
+#[rstest]
+fn a_deletion_outlives_the_rows_that_a_loss_hides(#[values(false, true)] is_range: bool) {
+    run(async {
+        let mut world = large_rows::world(1, 200);
+        world.engine = EngineKind::Memory;
+        let instance = boot(&mut world).await;
+        instance.storage.pause_compactions(true);
+        import(&instance, elements(1, MAP, &[(1, b"lost")])).await;
+        let (start, end) = prefix(SPACE, 1).rows();
+        let lost = start..end;
+        world.disk.lose(Path::new(ENGINE), lost.clone());
+        // This engine keeps no older versions of lost keys, but it hides the later ones.
+        import(&instance, elements(2, MAP, &[(2, b"hidden")])).await;
+        let deletion = Deletion {
+            timestamp: WriteTime(5),
+            deleted_at: instance.env.clock.expiry_seconds(),
+        };
+        let mut update = PartitionUpdateBuilder::new();
+        if is_range {
+            update.delete_range(RangeTombstone {
+                start: PARTITION_START.into(),
+                end: bound(9, BoundKind::EndInclusive),
+                deletion,
+            });
+        } else {
+            update.delete_partition(deletion);
+        }
+        import(&instance, update.finish()).await;
+        let purged = || instance.storage.counters().tombstones_purged.get();
+        pass(300).await;
+        assert_eq!(purged(), 0);
+
+        // Accepting a loss erases nothing.
+        let engine = instance.storage.engine();
+        engine.mark_restored(&lost, &lost).unwrap();
+        pass(300).await;
+        assert_eq!(purged(), 1);
+        assert_eq!(seen(&read(&instance, None).await.unwrap(), MAP).len(), 0);
+    });
+}
+
 /// Loses a block that has a few rows of two tables. Returns whether the table between them can still be scanned.
 async fn spares_other_table(seed: u64, is_encrypted: bool, bugs: InjectedBugs) -> Option<bool> {
     let [first, between, last] = [0, 1, 2].map(|at| Space(SPACE.0 + at));

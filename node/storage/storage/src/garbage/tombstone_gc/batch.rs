@@ -212,6 +212,12 @@ impl GcBatch {
         if self.rules.is_dead(due.space, due.token) {
             return Ok(Next::At(None));
         }
+        let (space, first, last) = (due.space, due.token, due.token);
+        let partition = SpaceRange { space, first, last };
+        // A walk would miss the rows that a loss hides, and they are back if the operator accepts the loss.
+        if self.sink.stored.may_hide_rows(partition) {
+            return Ok(Next::At(Some(self.now.after(RETRY_S))));
+        }
         let cursors = &context.tombstone_gc.cursors;
         let state = cursors.lock().get(&due.prefix);
         let cursor = match state {
