@@ -189,13 +189,15 @@ impl Losses {
         })
     }
 
-    /// Takes the keys `restored` out of the losses of the keys `lost`, durably.
+    /// Takes the keys `restored` out of the first loss of the keys `lost`, durably. Another table may have lost the same
+    /// keys since the caller has looked.
     ///
     /// # Errors
     /// [`Error::Io`].
     pub fn remove(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
+        let mut is_found = false;
         let rest = |loss: &Loss| {
-            if loss.range() != *lost {
+            if loss.range() != *lost || std::mem::replace(&mut is_found, true) {
                 return vec![loss.clone()];
             }
             let before = KeyRange::new(&lost.start, Some(lost.end.as_slice().min(&restored.start)));
@@ -255,6 +257,20 @@ fn unhex(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_later_loss_of_the_same_keys_outlives_the_restore_of_the_first() {
+        let folder = tempfile::TempDir::new().unwrap();
+        let loss = |table| Loss {
+            seqno: table,
+            table,
+            keys: KeyRange::new(b"a", Some(b"b")),
+        };
+        let (losses, keys) = (Losses::read(folder.path()).unwrap(), loss(1).range());
+        losses.add(vec![loss(1), loss(2)]).unwrap();
+        losses.remove(&keys, &keys).unwrap();
+        assert_eq!(*losses.list(), [loss(2)]);
+    }
 
     #[test]
     fn losses_survive_a_reopen() {
