@@ -28,7 +28,7 @@ pub(super) async fn open_keyring(
     factory: &dyn Factory,
 ) -> Result<Option<Arc<KeyringFile>>, BootError> {
     const ACTION: &str = "open the data directory";
-    Storage::mend_format_files(env, &options.storage, factory)
+    Storage::repair_format_files(env, &options.storage, factory)
         .map_err(|error| refusal(ACTION, &error))?;
     let Some(source) = key_source(&options.config) else {
         KeyringFile::check_absent(env, &options.storage.directory).context(ACTION)?;

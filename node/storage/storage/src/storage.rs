@@ -76,12 +76,12 @@ impl Storage {
     ///
     /// # Errors
     /// The files'.
-    pub fn mend_format_files(
+    pub fn repair_format_files(
         env: &Env,
         options: &StorageOptions,
         factory: &dyn Factory,
     ) -> Result<(), StorageError> {
-        copies::mend(&*env.files, options, factory.name())
+        copies::repair(&*env.files, options, factory.name())
     }
 
     /// What the metadata and the system tables have lost by now.

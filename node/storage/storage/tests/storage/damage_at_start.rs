@@ -92,7 +92,7 @@ fn no_flipped_bit_of_a_format_file_keeps_a_node_from_starting() {
                     .files
                     .flip(Path::new(path), bit / 8, 1 << (bit % 8))
             );
-            Storage::mend_format_files(&env, &world.options(1), &*world.factory()).unwrap();
+            Storage::repair_format_files(&env, &world.options(1), &*world.factory()).unwrap();
             world.cut_power(None);
             let instance = world.boot(1).await.unwrap();
             assert_eq!(keys(&instance).await, [1], "{path}, bit {bit}");

@@ -1,4 +1,4 @@
-//! Mends one format file from the other. The files have no checksum, and a flipped bit can give another valid text.
+//! Repairs one format file from the other. The files have no checksum, and a flipped bit can give another valid text.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ pub(crate) fn differ_in_one_bit(one: &[u8], other: &[u8]) -> bool {
 }
 
 /// If the two files differ in one bit, gives both the text that the other evidence supports. No two nodes have such files.
-pub(crate) fn mend(
+pub(crate) fn repair(
     files: &dyn Files,
     options: &StorageOptions,
     engine: &str,
