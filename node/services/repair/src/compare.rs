@@ -46,6 +46,8 @@ pub(crate) struct Comparison<'c> {
     /// The same, cut into those that get their rows together. Several get them through the first.
     groups: Vec<&'c [HostId]>,
     fold: Option<Fold>,
+    /// Whether only the first replica must get what it lacks.
+    is_restore: bool,
     /// For each replica, the size of its difference in the last chunk that had one.
     expected: Vec<Cell<usize>>,
     last_deleted: Cell<Option<Token>>,
@@ -79,12 +81,14 @@ impl<'c> Comparison<'c> {
         hosts: &'c [HostId],
         together: impl Fn(HostId, HostId) -> bool,
         fold: Option<Fold>,
+        is_restore: bool,
     ) -> Self {
         Self {
             client,
             hosts,
             groups: hosts.chunk_by(|a, b| together(*a, *b)).collect(),
             fold,
+            is_restore,
             last_deleted: Cell::new(None),
             expected: vec![Cell::new(0); hosts.len()],
         }
@@ -321,7 +325,12 @@ impl<'c> Comparison<'c> {
             sending.push(self.write_group(group, first, &writes));
             first += group.len();
         }
-        let sent: Result<(), _> = join_all(sending).await.into_iter().collect();
+        let mut sent = join_all(sending).await;
+        // A restore records no repair time, so a source that refuses writes, as on a full disk, need not hold it up.
+        if self.is_restore {
+            sent.truncate(1);
+        }
+        let sent: Result<(), _> = sent.into_iter().collect();
         sent.map(|()| writes.iter().map(|one| one.lacking.len() as u64).sum())
     }
 

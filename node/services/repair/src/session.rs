@@ -450,7 +450,13 @@ impl<'s> Session<'s> {
             has_relays && center.is_some() && center == other_data_center(state, other)
         };
         let (comparison, throttle, deadline) = (
-            Comparison::new(&self.client, &self.hosts, share_relay, fold),
+            Comparison::new(
+                &self.client,
+                &self.hosts,
+                share_relay,
+                fold,
+                self.request.restores,
+            ),
             self.node.throttle(&self.request),
             Deadline::after(DURATION_MAX),
         );

@@ -10,6 +10,7 @@ use node_api::RepairRequest;
 use node_env::injection::Action;
 use node_env::{Deadline, InjectedBugs};
 use node_repair::{Recovery, bugs};
+use node_storage::Reserve;
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -173,6 +174,30 @@ fn a_restore_does_without_a_node_that_is_heard_but_stays_out() {
         assert!(node.state().topology.is_out(host));
         assert_eq!(node.keys("k.t").await, all_keys());
         assert_says(node, INCOMPLETE);
+    });
+}
+
+#[test]
+fn a_replica_with_a_full_disk_holds_up_no_restore() {
+    run(1, async {
+        let empty = nodes(InjectedBugs::NONE, "111", |machine| {
+            machine.engine = EngineKind::Memory;
+            machine.options.storage.reserve = Reserve::Fixed(4 << 20);
+        });
+        let cluster = Cluster::found(empty.await, 0, 3, TABLE).await;
+        cluster.fill(All).await;
+        let (node, full) = (cluster.node(2), cluster.node(3));
+        let (storage, files) = (&full.node.shared.storage, &full.machine.sim.files);
+        files.set_quota(Some(files.used()));
+        until("the disk is full", || storage.disk().is_full()).await;
+        node.run(Quorum, UPDATE).await;
+        lose(node, rows()).await;
+        cluster.repair_automatically(PERIOD_S);
+        until("all is restored", || !has_losses(node)).await;
+        assert!(storage.disk().is_full());
+        assert_eq!(node.keys("k.t").await, all_keys());
+        assert_eq!(node.run(Quorum, SELECT).await, [7]);
+        assert_eq!(problems(node), "");
     });
 }
 
