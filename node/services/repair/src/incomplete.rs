@@ -2,6 +2,7 @@
 //!
 //! A write that only that replica and this node had may be missing there. Earlier releases ignore the file.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -32,6 +33,8 @@ pub(crate) struct IncompleteRange {
     last: i64,
     /// The second at which it was last left out.
     since: i64,
+    /// The later repair times that its tablets had by then. They are from clocks that were ahead, and prove nothing.
+    times_ahead: BTreeSet<i64>,
     /// Whether the node's purge hold was released, so that it cannot deliver its rows any more. The hold ends when it returns.
     is_too_old: bool,
 }
@@ -83,8 +86,11 @@ impl IncompleteRange {
         self.awaited(state).is_some_and(|host| {
             PurgeHold::find(&state.system_cache, table, host).is_none()
                 && map.overlapping_ranges(first, last).all(|(first, tablet)| {
+                    let repaired = map.repair_times(first).repaired;
                     tablet.replicas.len() == 1
-                        || map.repair_times(first).repaired > Some(self.since())
+                        || repaired.is_some_and(|time| {
+                            time.0 > self.since && !self.times_ahead.contains(&time.0)
+                        })
                 })
         })
     }
@@ -135,6 +141,7 @@ impl IncompleteRanges {
             first,
             last,
             since: self.env.clock.expiry_seconds().0,
+            times_ahead: BTreeSet::new(),
             is_too_old: false,
         };
         let mut ranges = self.ranges.lock();
@@ -144,6 +151,12 @@ impl IncompleteRanges {
             (new.first, new.last) = (first.min(old.first), last.max(old.last));
             new.since = new.since.max(old.since);
             new.is_too_old = old.is_too_old;
+        }
+        if let Some(map) = state.tablets.get(table) {
+            let tablets = map.overlapping_ranges(Token(new.first), Token(new.last));
+            let times = tablets.filter_map(|(first, _)| map.repair_times(first).repaired);
+            let ahead = times.map(|time| time.0).filter(|time| *time > new.since);
+            new.times_ahead = ahead.collect();
         }
         ranges.push(new);
     }
@@ -235,6 +248,8 @@ mod tests {
                 first,
                 last,
                 since,
+                times_ahead: BTreeSet::from([rng.next_u64().cast_signed()]),
+                is_too_old: rng.one_in(2),
             }];
             let mut bytes = body::to_bytes(&ranges);
             assert_eq!(decode(&encode(&ranges)), (first <= last).then_some(ranges));
@@ -253,6 +268,7 @@ mod tests {
             first: -5,
             last: 5,
             since: 1,
+            times_ahead: BTreeSet::from([2]),
             is_too_old: false,
         }];
         let bytes = encode(&ranges);

@@ -95,8 +95,9 @@ impl Schedule {
             && empty_at(state, table).0.abs_diff(now.0) >= interval.into();
         schedule.loss.take_if(|(ranges, at)| {
             let is_open = |tablet: &Tablet| {
-                tablet.replicas.len() > 1
-                    && map.repair_times(tablet.last_token).repaired <= Some(*at)
+                // A time in the future is from clocks that were ahead, and the repair corrects it.
+                let repaired = map.repair_times(tablet.last_token).repaired;
+                tablet.replicas.len() > 1 && (repaired <= Some(*at) || repaired > Some(now))
             };
             *ranges = ranges.intersection(
                 &map.ranges()

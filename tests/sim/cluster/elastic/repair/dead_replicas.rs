@@ -7,6 +7,7 @@ use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::{Space, Token};
 use messina_sim::tablets::tablet;
 use node_api::RepairRequest;
+use node_cluster::{RepairRecord, RepairTimes, TokenRanges};
 use node_env::injection::Action;
 use node_env::{Deadline, InjectedBugs};
 use node_repair::{Recovery, bugs};
@@ -227,11 +228,33 @@ fn a_restore_waits_for_a_node_that_is_merely_down_until_that_is_replaced() {
     });
 }
 
-#[test]
-fn a_repair_among_the_survivors_restores_and_the_return_of_the_node_completes_it() {
+/// Gives `k.t` a repair time as from clocks that were ahead.
+async fn record_time_ahead(member: &Member) {
+    let (shared, state) = (&member.node.shared, member.state());
+    let table = state.schema.table("k", "t").unwrap().id;
+    let ahead = RepairRecord {
+        table,
+        truncation: state.truncation(table),
+        ranges: TokenRanges::from_iter([(Token::MIN, Token::MAX)]),
+        has_flushed_hints: true,
+        times: RepairTimes {
+            repaired: Some(shared.env.clock.expiry_seconds().after(3_000)),
+            paxos_settled_before: None,
+        },
+    };
+    shared.group0.record_repair(ahead).await.unwrap();
+}
+
+#[rstest]
+fn a_repair_among_the_survivors_restores_and_the_return_of_the_node_completes_it(
+    #[values(false, true)] is_time_ahead: bool,
+) {
     run(1, async {
         let mut cluster = three(InjectedBugs::NONE, TABLE).await;
         cluster.fill(All).await;
+        if is_time_ahead {
+            record_time_ahead(cluster.node(2)).await;
+        }
         write_without(&cluster, 1, 2, UPDATE).await;
         lose(cluster.node(2), rows()).await;
         assert_says(cluster.node(2), "automatic repair is off");
