@@ -289,7 +289,10 @@ async fn correct_clock(cluster: &Cluster<'_>, host: &Host) {
         node.env.clock.jump() == 0 && !node.env.clock.is_outvoted()
     };
     sleep(SECOND).await;
-    until("a corrected clock is followed", SECOND, is_right).await;
+    cluster
+        .world
+        .until("a corrected clock is followed", SECOND, is_right)
+        .await;
     host.has_wrong_clock.set(false);
     cluster.has_wrong_clock.set(false);
 }

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::churn::Operator;
 use crate::damage::{self, HEALING_TIMEOUT, VERIFY_INTERVAL_S};
 use crate::nodetool::{self, has_known_damage};
-use crate::world::{Host, HostDamage, World, until};
+use crate::world::{Host, HostDamage, World};
 
 /// Each of these counts damaged nodes, and not single faults.
 pub(crate) const FOUND: &str = "damage found";
@@ -82,7 +82,9 @@ pub(crate) async fn beside_damage<T>(
             if damage::has_struck_anywhere(world) {
                 break;
             }
-            until("all nodes are up", POLL, async || world.all_serve()).await;
+            world
+                .until("all nodes are up", POLL, async || world.all_serve())
+                .await;
             damage::strike_any(world, &mut rng).await;
         }
         have_faults_ended.set(true);

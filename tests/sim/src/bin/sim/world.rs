@@ -486,6 +486,16 @@ impl World {
             .collect()
     }
 
+    /// As [`until`], but the time in which damage heals does not count.
+    pub(crate) async fn until(&self, what: &str, every: Duration, holds: impl AsyncFn() -> bool) {
+        let mut deadline = Deadline::after(TIMEOUT);
+        while !holds().await {
+            crate::damage::extend_deadline(self, &mut deadline);
+            assert!(!deadline.has_passed(), "timed out waiting until {what}");
+            sleep(every).await;
+        }
+    }
+
     /// Whether some node is damaged, or is being replaced for that.
     pub(crate) fn is_damaged(&self) -> bool {
         let is_damaged = |host: &Rc<Host>| host.damage.borrow().is_some();
@@ -829,7 +839,7 @@ impl World {
         self.has_slow_links.set(false);
     }
 
-    /// Waits until nothing is left to do; then all must show one schema.
+    /// Waits until nothing is left to do; then all must show one schema. No node may be damaged.
     pub(crate) async fn settle(&self) {
         let second = Duration::from_secs(1);
         // Pauses end, and connections that are stuck are given up.

@@ -53,7 +53,7 @@ pub(crate) async fn undo(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     cluster.come_to_rest().await;
     // An automatic snapshot has no Paxos state, so a SERIAL read must have finished the last commit.
     clients.read_all().await;
-    let before = repeat("a description", async || describe(cluster).await).await;
+    let before = repeat(cluster, "a description", async || describe(cluster).await).await;
     destroy(cluster, drops).await;
     let (prefix, mut saved) = (if drops { "dropped-" } else { "truncated-" }, Vec::new());
     for table in before.catalog.tables {
@@ -76,7 +76,7 @@ pub(crate) async fn undo(cluster: &Cluster<'_>, rng: &mut SeededRng) {
             }
             Ok(manifests)
         };
-        let manifests = repeat("the search for snapshots", find).await;
+        let manifests = repeat(cluster, "the search for snapshots", find).await;
         saved.push(save(cluster, table, &manifests).await);
     }
     load(cluster, &saved, drops, rng).await;
@@ -154,7 +154,7 @@ async fn back_up(cluster: &Cluster<'_>) -> Vec<Saved> {
         }
         Ok((live.catalog.tables, manifests))
     };
-    let ((tables, manifests), mut saved) = (repeat("a backup", take).await, Vec::new());
+    let ((tables, manifests), mut saved) = (repeat(cluster, "a backup", take).await, Vec::new());
     for table in tables {
         saved.push(save(cluster, table, &manifests).await);
     }

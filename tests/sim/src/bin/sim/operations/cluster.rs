@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::clients::Clients;
 use super::plan::{Feature, Plan};
 use crate::churn::Operator;
-use crate::world::{Host, TallyGuard, World, random_duration, until};
+use crate::world::{Host, TallyGuard, World, random_duration};
 use crate::{damage, faults, nodetool, strong, update};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -236,12 +236,13 @@ impl<'a> Cluster<'a> {
 
     pub(crate) async fn catch_up(&self) {
         let has_caught_up = async || self.world.all_serve() && self.has_caught_up().await;
-        until(
-            "all nodes are up, and have applied group 0",
-            POLL,
-            has_caught_up,
-        )
-        .await;
+        self.world
+            .until(
+                "all nodes are up, and have applied group 0",
+                POLL,
+                has_caught_up,
+            )
+            .await;
     }
 
     /// Waits until every tablet has its replicas, and none moves.
@@ -249,7 +250,7 @@ impl<'a> Cluster<'a> {
         self.catch_up().await;
         self.operator.finish(&mut self.new_rng()).await;
         let has_rested = async || !self.world.state().tablets.has_transitions();
-        until("no tablet moves", POLL, has_rested).await;
+        self.world.until("no tablet moves", POLL, has_rested).await;
         self.catch_up().await;
     }
 }

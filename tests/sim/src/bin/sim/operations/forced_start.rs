@@ -53,7 +53,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
         world.assert_no_failed_groups(&host);
         cluster.repair(60 * SECOND).await
     };
-    repeat("the repair after a forced start", repair).await;
+    repeat(cluster, "the repair after a forced start", repair).await;
     host.lacks_writes.set(false);
     clients.resume();
 }

@@ -290,7 +290,7 @@ async fn recover_group0(cluster: &Cluster<'_>, dead: &[Rc<Host>]) {
             .await;
         Err(format!("the last attempt gave {outcome:?}"))
     };
-    repeat("the recovery of group 0", attempt).await;
+    repeat(cluster, "the recovery of group 0", attempt).await;
 }
 
 /// Runs `nodetool recovertablets --force` every second. Never ends.

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::cluster::{Cluster, SECOND, fail_at};
 use super::plan::Feature;
 use crate::damage;
-use crate::world::{Host, random_duration, until};
+use crate::world::{Host, random_duration};
 
 /// Longer than the hint window, and than the time for which Paxos keeps sending a value.
 const OUTAGE: Duration = Duration::from_secs(4 * 3_600);
@@ -39,7 +39,10 @@ async fn take_away(cluster: &Cluster<'_>, host: &Rc<Host>) -> Option<Machine> {
             .iter()
             .all(|node| node.liveness.down.load().contains(&host.id.get().unwrap()))
     };
-    until("a node is seen as down", SECOND / 10, has_noticed).await;
+    cluster
+        .world
+        .until("a node is seen as down", SECOND / 10, has_noticed)
+        .await;
     Some(machine)
 }
 
@@ -122,7 +125,10 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
                 .shared()
                 .is_some_and(|node| node.liveness.down.load().is_empty())
     };
-    until("the nodes are back", SECOND / 200, hears_all).await;
+    cluster
+        .world
+        .until("the nodes are back", SECOND / 200, hears_all)
+        .await;
     clients.burst(Some(nodes[2])).await;
     cluster.catch_up().await;
 

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND};
+use crate::damage;
 use crate::world::TIMEOUT;
 
 /// A table, and the rows of all its replicas.
@@ -26,9 +27,14 @@ pub(crate) fn names() -> Names {
 }
 
 /// An operator repeats a command after any error, and it must succeed once the faults are healed.
-pub(crate) async fn repeat<T>(what: &str, attempt: impl AsyncFn() -> Result<T, String>) -> T {
-    let deadline = Deadline::after(TIMEOUT);
+pub(crate) async fn repeat<T>(
+    cluster: &Cluster<'_>,
+    what: &str,
+    attempt: impl AsyncFn() -> Result<T, String>,
+) -> T {
+    let mut deadline = Deadline::after(TIMEOUT);
     loop {
+        damage::extend_deadline(cluster.world, &mut deadline);
         match attempt().await {
             Ok(result) => return result,
             Err(why) => {
@@ -92,7 +98,7 @@ async fn execute(cluster: &Cluster<'_>, statement: &str, column_order: &[String]
         };
         post::<Vec<String>>(cluster, Vec::new(), step, &[]).await
     };
-    repeat("a statement of a restore", attempt).await;
+    repeat(cluster, "a statement of a restore", attempt).await;
 }
 
 /// Whether damage may have made a node's snapshots unreadable, or has had the node replaced.
@@ -120,7 +126,7 @@ pub(crate) async fn export(cluster: &Cluster<'_>, tag: &str, table: &SavedTable)
                 Err(_) if is_damaged(cluster, range.host) => Ok(None),
                 exported => exported.map(Some::<(Exported, _)>),
             };
-            let Some((exported, sent)) = repeat("an export", attempt).await else {
+            let Some((exported, sent)) = repeat(cluster, "an export", attempt).await else {
                 chunks.truncate(first_chunk);
                 break;
             };
@@ -141,7 +147,7 @@ pub(crate) async fn create(cluster: &Cluster<'_>, table: &SavedTable) {
 
 /// Loads the rows under a marker. All nodes must have the table.
 pub(crate) async fn import(cluster: &Cluster<'_>, Saved { table, chunks }: &Saved) {
-    let live = repeat("a description", async || describe(cluster).await).await;
+    let live = repeat(cluster, "a description", async || describe(cluster).await).await;
     let target = live.catalog.table("k", &table.name).unwrap();
     let id = Id::checksum(format!("{} {}", target.id, target.truncation).as_bytes());
     let mark = async |marker: String| {
@@ -168,7 +174,7 @@ pub(crate) async fn import(cluster: &Cluster<'_>, Saved { table, chunks }: &Save
             .cloned(),
     );
     for some in distinct.chunks(3) {
-        repeat("an import", async || {
+        repeat(cluster, "an import", async || {
             post::<()>(cluster, Vec::new(), step.clone(), some).await
         })
         .await;

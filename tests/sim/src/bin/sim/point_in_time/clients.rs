@@ -14,8 +14,8 @@ use super::journal::{
     CONDITIONAL, COUNTERS, FailedBatch, Journal, PARTITIONS, PLAIN, RECREATED, Request, STRONG,
     TABLES, Table, Write,
 };
-use crate::strong;
-use crate::world::{Cells, TIMEOUT, World, ints, random_duration, until};
+use crate::world::{Cells, TIMEOUT, World, ints, random_duration};
+use crate::{damage, strong};
 
 const CLIENTS: usize = 2;
 const THINK_TIME_MS: u64 = 1_200;
@@ -26,13 +26,16 @@ const HOUR_MICROS: i64 = 3_600_000_000;
 pub(crate) const VIEW: &str = "by_c";
 
 pub(crate) async fn until_all_serve(world: &World) {
-    until("all nodes are up", POLL, async || world.all_serve()).await;
+    world
+        .until("all nodes are up", POLL, async || world.all_serve())
+        .await;
 }
 
 /// Repeats a statement through one node after the other until it succeeds.
 pub(crate) async fn insist(world: &World, level: Consistency, statement: &str) -> Cells {
-    let (deadline, mut node) = (Deadline::after(TIMEOUT), 0);
+    let (mut deadline, mut node) = (Deadline::after(TIMEOUT), 0);
     loop {
+        damage::extend_deadline(world, &mut deadline);
         match world.request(node, level, statement).await {
             Ok(cells) => return cells,
             Err(error) => assert!(!deadline.has_passed(), "{statement} keeps failing: {error}"),
