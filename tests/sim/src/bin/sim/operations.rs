@@ -201,7 +201,9 @@ async fn play(cluster: &Cluster<'_>, round: Round, mut rng: SeededRng) {
     cluster.come_to_rest().await;
     if round.procedure == Procedure::Writes {
         // Hints and logged batches arrive while nothing newer hides what they do.
+        cluster.ban_damage().await;
         world.settle().await;
+        cluster.damage_ban.set(None);
     }
     clients.model.borrow_mut().come_to_rest();
     clients.read_all().await;

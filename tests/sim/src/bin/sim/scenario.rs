@@ -285,13 +285,14 @@ async fn drive<W: Workload>(world: &World, on_call: &Operator<'_>, config: &Scen
     create_schema::<W>(world, operator.is_some(), config.seed).await;
     // A recovery may lose acknowledged changes of schema and roles, so their workloads begin after it.
     if let Some(loss) = config.loss.filter(|_| W::COLUMNS.is_none()) {
-        loss.run(
+        let losing = loss.run(
             world,
             operator.take().unwrap(),
             &config.faults,
             rng.fork("loss"),
-        )
-        .await;
+        );
+        // The workload meets damage too, which must not repeat these faults.
+        remedies::beside_damage(on_call, !config.damage_seed, losing).await;
         world.settle().await;
     }
 
