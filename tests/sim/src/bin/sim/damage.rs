@@ -237,6 +237,7 @@ pub(crate) fn strike(world: &World, host: &Host, reach: &Reach, rng: &mut Seeded
     if may_lose_writes {
         world.count(STRUCK_ANYWHERE);
         host.was_damaged.set(true);
+        extend_period(world);
         if let Some(ids) = &mut *world.damaged_snapshots.borrow_mut() {
             ids.extend(host.id.get());
         }
@@ -245,6 +246,13 @@ pub(crate) fn strike(world: &World, host: &Host, reach: &Reach, rng: &mut Seeded
     if rng.one_in(4) && !matches!(reach, Reach::Files(_)) {
         host.kill();
     }
+}
+
+/// Records that damage may have cost a copy of any write until now.
+pub(crate) fn extend_period(world: &World) {
+    let now = Instant::now();
+    let first = world.damage_period.get().map_or(now, |(first, _)| first);
+    world.damage_period.set(Some((first, now)));
 }
 
 /// An operation may wait for the healing of a replica, which has a bound of its own.

@@ -119,9 +119,9 @@ impl Site<'_> {
             let faults = location::disturb(&self.stores, plan, rng.fork("location"));
             let work = async { tokio::join!(events, faults) };
             remedies::beside_damage(&operator, self.config.damage_seed, work).await;
-            if damage::has_struck_anywhere(world) {
-                // A node may have lost writes that it had not archived yet.
-                journal.node_lost_at.set(Some(i64::MIN));
+            if let Some((from, until)) = world.damage_period.get() {
+                let period = (journal.time_of(from), journal.time_of(until));
+                journal.damage_period.set(Some(period));
             }
             (first, journal.now())
         };
@@ -162,7 +162,10 @@ impl Site<'_> {
             world.counts.replace(counts);
         }
         let span = location::span(&world).await;
-        let may_have_gaps = journal.node_lost_at.get().is_some() || plan.has(Event::FullSpools);
+        // Damage keeps to one node, and the span goes on without the archive of one.
+        let may_have_gaps = journal.node_lost_at.get().is_some()
+            || plan.has(Event::FullSpools)
+            || world.counts.borrow().contains_key(remedies::REPLACED);
         assert!(
             may_have_gaps || location::covers(&span, span[0].0, last),
             "no node has given writes up, but the span has a hole before {last}: {span:?}"

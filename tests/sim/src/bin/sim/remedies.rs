@@ -26,6 +26,7 @@ use crate::world::{Host, HostDamage, World};
 pub(crate) const FOUND: &str = "damage found";
 pub(crate) const HEALED: &str = "damage healed without a command";
 pub(crate) const REMEDIED: &str = "damage remedied by the operator";
+pub(crate) const REPLACED: &str = "damage remedied by a replacement";
 const UNNOTICED: &str = "damage without an effect";
 
 const POLL: Duration = Duration::from_millis(500);
@@ -207,6 +208,13 @@ impl<'a> Case<'a> {
             sleep(POLL).await;
         }
         tracing::info!(node = %self.host.address, self.is_found, "damage is over");
+        if self
+            .host
+            .damage()
+            .is_some_and(|known| known.may_lose_writes)
+        {
+            damage::extend_period(self.world);
+        }
         self.host.set_damage(None);
         // A node that has left or died meanwhile has not shown that it heals.
         if !self.world.has(&self.host) && !self.is_remedied {
@@ -357,6 +365,7 @@ impl<'a> Case<'a> {
         } else {
             Box::pin(self.operator.replace(host, rng)).await;
         }
+        world.count(REPLACED);
         self.is_remedied = true;
         true
     }

@@ -146,6 +146,8 @@ pub(crate) struct World {
     pub(crate) replacements_for_damage: Tally,
     /// The nodes whose snapshots or archives may be damaged; `None` while there are none that will be read.
     pub(crate) damaged_snapshots: RefCell<Option<BTreeSet<HostId>>>,
+    /// From the first fault that may have cost a copy of a write, until the last such damage was over.
+    pub(crate) damage_period: Cell<Option<(Instant, Instant)>>,
     /// While any is in force, new requests wait.
     pub(crate) request_holds: Tally,
     pub(crate) running_requests: Tally,
@@ -373,6 +375,7 @@ impl World {
             damage_bans: Tally::default(),
             replacements_for_damage: Tally::default(),
             damaged_snapshots: RefCell::default(),
+            damage_period: Cell::new(None),
             request_holds: Tally::default(),
             running_requests: Tally::default(),
             hosts: RefCell::default(),

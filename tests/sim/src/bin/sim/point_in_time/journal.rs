@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use node_env::{Clock as _, Rng as _, SeededRng, SimClock};
+use tokio::time::Instant;
 
 /// Simulated time passes in whole milliseconds, so a request and its record may have the same time.
 const RESOLUTION_MICROS: i64 = 2_000;
@@ -91,6 +92,8 @@ pub(crate) struct Journal {
     pub(crate) columns: RefCell<Vec<Column>>,
     /// When a node first died for good, with the writes that only it had.
     pub(crate) node_lost_at: Cell<Option<i64>>,
+    /// When damage first may have cost a node such writes, and when the last such damage was over.
+    pub(crate) damage_period: Cell<Option<(i64, i64)>>,
 }
 
 impl Journal {
@@ -103,11 +106,16 @@ impl Journal {
             truncations: RefCell::default(),
             columns: RefCell::default(),
             node_lost_at: Cell::new(None),
+            damage_period: Cell::new(None),
         }
     }
 
     pub(crate) fn now(&self) -> i64 {
         self.clock.wall_micros()
+    }
+
+    pub(crate) fn time_of(&self, past: Instant) -> i64 {
+        self.now() - i64::try_from(past.elapsed().as_micros()).unwrap()
     }
 
     /// A request that begins now.
@@ -128,17 +136,21 @@ impl Journal {
         acknowledged.is_some_and(|at| at + self.bound < time)
     }
 
-    /// Whether a restore must have the writes that only one node had.
-    fn has_all_nodes(&self, restored: Restored) -> bool {
-        let lost_at = self.node_lost_at.get();
-        restored.is_complete && lost_at.is_none_or(|at| restored.time + self.bound < at)
+    /// Whether a restore must have the effect of a request even if only one node had it.
+    /// A lost part of the archive gives a warning, but a backup after a loss lacks such a write without one.
+    fn has_all_nodes(&self, request: Request, restored: Restored) -> bool {
+        let precedes = |loss: i64| restored.time + self.bound < loss;
+        let is_spared = |(from, until): (i64, i64)| precedes(from) || until < request.began;
+        restored.is_complete
+            && self.node_lost_at.get().is_none_or(precedes)
+            && self.damage_period.get().is_none_or(is_spared)
     }
 
     /// Whether a restore must have both parts of a batch or neither. The nodes date its entry and its parts a little apart.
     pub(crate) fn is_atomic(&self, batch: FailedBatch, restored: Restored) -> bool {
         let writes = self.writes.borrow();
         let is_kept = |part: &usize| self.truncations_of(&writes[*part]).is_empty();
-        self.has_all_nodes(restored)
+        self.has_all_nodes(writes[batch.parts[0]].request, restored)
             && batch.failed_at + self.bound < restored.time
             && batch.parts.iter().all(is_kept)
     }
@@ -146,7 +158,7 @@ impl Journal {
     /// Whether a restore must show the effect of a request.
     fn is_due(&self, table: Table, request: Request, restored: Restored) -> bool {
         let Restored { time, is_complete } = restored;
-        let has_all_nodes = self.has_all_nodes(restored);
+        let has_all_nodes = self.has_all_nodes(request, restored);
         let is_late = table == STRONG && !is_complete;
         let time = time - i64::from(is_late) * ELECTION_MICROS;
         (request.is_quorum || has_all_nodes) && self.is_acknowledged_before(request, time)
@@ -225,5 +237,31 @@ impl Journal {
         } else {
             edges[rng.index(edges.len())]
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damage_excuses_only_an_earlier_write_at_one_in_a_later_restore() {
+        const SECOND: i64 = 1_000_000;
+        node_env::simulation::runtime(1).block_on(async {
+            let clock = Arc::new(SimClock::follow_tokio(SimClock::START_MICROS));
+            let journal = Journal::new(clock, 0);
+            journal.damage_period.set(Some((10 * SECOND, 20 * SECOND)));
+            let is_due = |written: i64, restored: i64| {
+                let request = Request {
+                    began: written * SECOND,
+                    acknowledged: Some(written * SECOND),
+                    is_quorum: false,
+                };
+                let (time, is_complete) = (restored * SECOND, true);
+                journal.is_due(PLAIN, request, Restored { time, is_complete })
+            };
+            assert!(is_due(5, 9) && is_due(21, 30));
+            assert!(!is_due(5, 30) && !is_due(15, 30));
+        });
     }
 }
