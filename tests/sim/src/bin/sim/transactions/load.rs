@@ -133,7 +133,9 @@ impl<'a> Load<'a> {
             })
         };
         if self.setup.has_users {
-            until("the views are built", Duration::from_millis(50), are_built).await;
+            self.world
+                .until("the views are built", Duration::from_millis(50), are_built)
+                .await;
         }
     }
 
