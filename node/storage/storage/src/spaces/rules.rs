@@ -214,13 +214,17 @@ impl SpaceRules {
     }
 }
 
+/// The keys that an engine has lost.
+pub(crate) type LostRanges = Arc<[Range<Vec<u8>>]>;
+
 /// The rules of a node, and their changes.
 #[derive(Debug)]
 pub(crate) struct PurgeRules {
     rules: Mutex<Arc<SpaceRules>>,
     /// It is raised whenever the engine gets or ceases to have losses, and so is odd while it has any.
     loss_epoch: AtomicU64,
-    checking_losses: Mutex<()>,
+    /// What the last check has found. The lock is held during a check.
+    lost: Mutex<LostRanges>,
 }
 
 impl PurgeRules {
@@ -233,18 +237,24 @@ impl PurgeRules {
         Self {
             rules: Mutex::new(Arc::new(rules)),
             loss_epoch: AtomicU64::new(0),
-            checking_losses: Mutex::new(()),
+            lost: Mutex::default(),
         }
     }
 
     /// The ranges that the engine has lost now.
     pub(crate) fn check_losses(&self, engine: &dyn backend::Engine) -> Vec<Range<Vec<u8>>> {
-        let _alone = self.checking_losses.lock();
+        let mut known = self.lost.lock();
         let lost = engine.damage().lost;
+        *known = lost.as_slice().into();
         if lost.is_empty() == self.has_losses() {
             self.loss_epoch.fetch_add(1, Ordering::SeqCst);
         }
         lost
+    }
+
+    /// The result of the last [`Self::check_losses`].
+    pub(crate) fn known_losses(&self) -> LostRanges {
+        Arc::clone(&self.lost.lock())
     }
 
     /// Whether the last [`Self::check_losses`] has found some. Cheap enough for every read.
