@@ -34,8 +34,10 @@ impl Version {
         lost: &ops::Range<Vec<u8>>,
         restored: &ops::Range<Vec<u8>>,
     ) -> Self {
+        // Of two losses of the same keys, the later one has yet to be restored.
+        let mut is_found = false;
         let rest = |keys: &ops::Range<Vec<u8>>| {
-            if keys != lost {
+            if keys != lost || std::mem::replace(&mut is_found, true) {
                 return vec![keys.clone()];
             }
             vec![
