@@ -91,6 +91,12 @@ impl WorkBudget {
         bytes: 64 << 20,
     };
 
+    /// For tables that fit in memory.
+    const UNLIMITED: Self = Self {
+        rows: usize::MAX,
+        bytes: usize::MAX,
+    };
+
     /// Of one batch of tombstone GC: some tens of milliseconds, for which a flush may have to wait.
     pub(crate) const GC_BATCH: Self = Self {
         rows: 16_384,

@@ -80,6 +80,11 @@ impl MemtableFlush {
     }
 
     fn with_sink(memtable: Arc<Memtable>, sink: Sink, context: &FlushContext) -> Self {
+        // A system table is written again from memory after a loss, but its tombstones are not. So no row may be left under one.
+        let shadowing = match memtable.origin() {
+            Origin::Log(log) if log.shard == LogId::LOCAL => WorkBudget::UNLIMITED,
+            Origin::Log(_) | Origin::Replay | Origin::Import => WorkBudget::SHADOW,
+        };
         Self {
             memtable,
             rules: context.catalogs.spaces.rules(),
@@ -89,7 +94,7 @@ impl MemtableFlush {
             purging: Purging::Allowed,
             cursor: Cursor::START,
             flushed_to: None,
-            shadowing: WorkBudget::SHADOW,
+            shadowing,
             left_rows: false,
         }
     }

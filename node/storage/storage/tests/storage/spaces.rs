@@ -468,3 +468,37 @@ also_on_sstable!(
     the_owner_may_say_that_a_table_is_gone,
     everything_closes_in_order,
 );
+
+#[test]
+fn a_flush_of_the_system_tables_leaves_no_row_under_a_tombstone() {
+    run(async {
+        let mut world = World::new(7);
+        world.memtable_bytes = 16 << 20;
+        let env = world.machine.boot();
+        let storage = Storage::open(&env, world.options(1), &*world.factory()).unwrap();
+        let tasks = TaskGroup::new("storage");
+        let (local, _) = storage.open_local().await.unwrap();
+        tasks.spawn("local", local.run()).unwrap();
+        let (space, table) = (Space(20), crate::world::table());
+        let delete = Batch {
+            time: 5,
+            writes: vec![(1, Write::DeletePartition)],
+        };
+        let inserts = Vec::from_iter((0..10_100).map(|ck| insert(1, ck, 1)));
+        for batches in [inserts, vec![delete]] {
+            for batch in &batches {
+                let mut batch = write_batch(&table, batch, env.clock.expiry_seconds().0);
+                batch.mutations[0].0 = space;
+                local.admit(batch.encoded_len()).await.unwrap();
+                local.apply(batch).unwrap();
+            }
+            local.flush().await.unwrap();
+        }
+        let (start, end) = (space.0.to_be_bytes(), (space.0 + 1).to_be_bytes());
+        let (start, end) = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
+        let snapshot = storage.engine().snapshot();
+        let mut scan = snapshot.scan(start, end, Direction::Forward).unwrap();
+        let entries = std::iter::from_fn(|| scan.next().unwrap());
+        assert_eq!(entries.count(), 1, "only the header is left");
+    });
+}
