@@ -18,7 +18,6 @@ use node_env::{Clock as _, Deadline, Files as _, SyncPoint};
 use node_rpc::simulation::{SimLink, SimNetwork};
 use node_storage::{SYNC_FORMAT, SYNC_FORMAT_NAME};
 use rstest::rstest;
-use system_tables::AnyTable as _;
 use system_tables::system::raft_groups;
 use tokio::time::sleep;
 

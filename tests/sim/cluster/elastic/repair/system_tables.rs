@@ -95,7 +95,7 @@ async fn starts_without(cluster: &mut Cluster, number: u8, lost: &[Range<Vec<u8>
     let mut machine = cluster.kill(number).await;
     lost.iter().for_each(|keys| lose(&machine, keys.clone()));
     let booted = machine.boot(1 + u32::from(number) % 2).await;
-    let Ok(node) = booted.inspect_err(|error| eprintln!("{error}")) else {
+    let Ok(node) = booted.inspect_err(|error| println!("{error}")) else {
         return false;
     };
     cluster.members.push(Member {
