@@ -25,7 +25,7 @@ impl DirectFile {
         Ok(Self(file))
     }
 
-    /// Its length in bytes.
+    /// The length of the file in bytes.
     ///
     /// # Errors
     /// Those of [`File::metadata`].

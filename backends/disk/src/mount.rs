@@ -190,7 +190,7 @@ impl OpenFile {
         Ok(())
     }
 
-    /// Its length in bytes.
+    /// The length of the file in bytes.
     pub fn size(&self) -> Result<u64, DiskError> {
         self.with_file(|file| file.len() as u64)
     }

@@ -16,7 +16,7 @@ use crate::file::File;
 pub enum Metadata {
     /// A regular file.
     File {
-        /// Its length in bytes.
+        /// The length of the file in bytes.
         len: u64,
         /// How many names it has.
         links: u64,

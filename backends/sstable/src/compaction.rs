@@ -46,7 +46,7 @@ use crate::state::State;
 /// The maintenance of one engine. Any number of threads may call it at once.
 #[derive(Default)]
 pub(crate) struct Compactor {
-    /// Its holder reads no SSTable.
+    /// No SSTable is read under this lock.
     planner: Mutex<Planner>,
     claims: Claims,
     discards: Discards,

@@ -58,7 +58,7 @@ pub(crate) struct Manifest {
     findings: Vec<String>,
     /// Counts the files that it has begun under the name [`NEW_MANIFEST`]. Each takes it from the one before.
     new_files: u64,
-    /// The edits that were appended since the snapshot of a [`Rollover`] that is under way.
+    /// The edits that were appended since the snapshot of a [`Rollover`] that is in progress.
     edits_since_snapshot: Option<Vec<u8>>,
     /// Whether the file may have records of SSTables that are gone, and so their first and last keys.
     has_history: bool,
@@ -326,7 +326,7 @@ impl Manifest {
                 let what = format!("{} fails authentication", path.display());
                 return Err(Error::Corrupt { what });
             }
-            // No write is under way, so an incomplete copy of the last record is damage too.
+            // No write is in progress, so an incomplete copy of the last record is damage too.
             let last = log.records.last().filter(|_| log.is_tail_unsynced);
             let last = last.map(|(offset, _)| bytes.len() / 2 + offset);
             let offsets = log.damaged.into_iter().chain(last);
@@ -452,7 +452,7 @@ impl Manifest {
         self.switch_to(written.inspect_err(|_| drop(self.file_system.remove(&new)))?)
     }
 
-    /// Begins a new file, which ends any rollover that is under way.
+    /// Begins a new file, which ends any rollover that is in progress.
     fn create(&mut self) -> io::Result<Rollover> {
         self.new_files += 1;
         self.edits_since_snapshot = None;

@@ -104,7 +104,7 @@ pub(crate) struct Filters {
     partitions: ArcSwapOption<Partitions>,
     /// The sampled reads, of which each review forgets a quarter. The box keeps its writes off the cache line that all reads load.
     uses: Box<AtomicU64>,
-    /// That of its [`Rank`]. It changes only under the lock of the budget.
+    /// The cost in its [`Rank`]. It changes only under the lock of the budget.
     cost: AtomicU64,
     table: u64,
     bytes: u64,
@@ -137,7 +137,7 @@ impl Filters {
         }
     }
 
-    /// Its bytes for each use, among SSTables with `mean_uses`.
+    /// The bytes of the filter for each use, among SSTables with `mean_uses`.
     fn cost(&self, mean_uses: u64, is_used: bool) -> u64 {
         let uses = self.uses.load(Ordering::Relaxed) + mean_uses / 16 + USES_ASSUMED;
         let factor = if self.is_last_run { LAST_RUN_FACTOR } else { 1 };

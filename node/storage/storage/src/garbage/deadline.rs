@@ -17,7 +17,7 @@ use crate::spaces::rules::SpaceRules;
 use crate::statistics::earliest::Earliest;
 use crate::statistics::erasure::{ANY_TABLE, Erasure};
 
-/// A merge that is under way when a period begins may write for one such part of it. As much of the last period is left for
+/// A merge that is in progress when a period begins may write for one such part of it. As much of the last period is left for
 /// the engine to forget the files that it has removed.
 const MERGE_SHARE: u32 = 8;
 

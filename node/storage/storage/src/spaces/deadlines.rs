@@ -17,7 +17,7 @@ const DEFAULT_INTERVAL_S: u32 = 30 * 86_400;
 
 const INTERVAL_MIN_S: u32 = 60;
 
-/// The interval of a dropped table counts for this much longer, since compactions allow for reads that are under way.
+/// The interval of a dropped table counts for this much longer, since compactions allow for reads that are in progress.
 const LINGER_S: u32 = 300;
 
 /// An interval has at least a second for so many bytes of the node's data, which is a day for each TB. That bounds the rate

@@ -91,7 +91,7 @@ pub(super) struct State {
     /// The threads that have a job.
     pub(super) busy: usize,
     pub(super) is_stopped: bool,
-    /// It ends the background work that is under way.
+    /// It ends the background work that is in progress.
     background: Arc<Cancellation>,
     batch: Option<Batch>,
     request: Option<Request>,
