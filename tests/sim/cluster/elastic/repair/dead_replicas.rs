@@ -398,6 +398,31 @@ fn a_strongly_consistent_replica_gets_every_write_from_one_that_was_behind() {
     });
 }
 
+#[test]
+fn a_requested_repair_restores_a_strongly_consistent_replica() {
+    run(1, async {
+        let cluster = healing(InjectedBugs::NONE, "111").await;
+        let keyspace = format!(
+            "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 1}} AND consistency = 'global'",
+            replication(3)
+        );
+        for definition in [keyspace.as_str(), TABLE] {
+            cluster.node(1).run(One, definition).await;
+        }
+        sleep(3 * SECOND).await;
+        let node = cluster.node(1);
+        node.run(Quorum, UPDATE).await;
+        sleep(SECOND).await;
+        lose(node, rows()).await;
+        sleep(20 * SECOND).await;
+        assert_says(node, "run `messina nodetool repair` on this node");
+        node.repair_all().await;
+        assert!(!has_losses(node));
+        assert_eq!(node.keys("k.t").await, [0]);
+        assert_eq!(problems(node), "");
+    });
+}
+
 #[rstest]
 fn a_dead_node_is_rebuilt_past_lost_paxos_state(#[values(false, true)] is_removed: bool) {
     assert_needed(

@@ -172,7 +172,7 @@ pub(crate) fn absent_members(world: &World) -> Vec<HostId> {
     members.filter(is_absent).collect()
 }
 
-/// Repairs all eventually consistent tables among the nodes that are not absent.
+/// Repairs all tables among the nodes that are not absent.
 pub(crate) async fn repair_all(
     world: &World,
     host: &Host,
@@ -183,10 +183,7 @@ pub(crate) async fn repair_all(
     let tables = state
         .user_tablets()
         .map(|(id, _)| state.schema.table_by_id(id));
-    let eventual = tables
-        .flatten()
-        .filter(|table| !table.is_strongly_consistent);
-    for keyspace in BTreeSet::from_iter(eventual.map(|table| table.keyspace.to_string())) {
+    for keyspace in BTreeSet::from_iter(tables.flatten().map(|table| table.keyspace.to_string())) {
         let mut request = nodetool::repair_request(&keyspace, &absent_members(world));
         request.is_incremental = !is_full;
         nodetool::repair(host, &request, limit).await?;
