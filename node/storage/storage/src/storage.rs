@@ -289,6 +289,12 @@ impl Storage {
         }
     }
 
+    /// The interval within which deleted data leaves a space, as the size of the node allows it; `None` without a deadline.
+    #[must_use]
+    pub fn erasure_interval_s(&self, space: Space) -> Option<u32> {
+        self.node.catalogs.statistics.deadlines.interval_s(space)
+    }
+
     /// How far the attached index with this number is built, over all spaces of its table. Without any it counts as built.
     #[must_use]
     pub fn index_status(&self, table: TableId, index: u32) -> IndexStatus {

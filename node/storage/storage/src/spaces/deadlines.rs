@@ -41,13 +41,19 @@ struct State {
     dropped: BTreeMap<u32, Seconds>,
     /// What the size of the node allows.
     interval_min_s: u32,
+    /// The intervals that were last reported as too short, each with the one that replaces it.
+    lengthened: Vec<(u32, u32)>,
     /// It stays when a table is dropped, whose data has to go too.
     has_had_any: bool,
 }
 
 impl State {
+    fn least_s(&self) -> u32 {
+        self.interval_min_s.max(INTERVAL_MIN_S)
+    }
+
     fn period_s(&self, interval_s: u32) -> u32 {
-        interval_s.max(self.interval_min_s).max(INTERVAL_MIN_S) / PERIODS
+        interval_s.max(self.least_s()) / PERIODS
     }
 
     fn set(&mut self, space: Space, interval_s: Option<u32>) {
@@ -128,6 +134,25 @@ impl Deadlines {
         self.state.write().interval_min_s = u32::try_from(seconds).unwrap_or(u32::MAX);
     }
 
+    /// The intervals that are too short, each with the one that replaces it, without those that the last call found.
+    pub(crate) fn take_lengthened(&self) -> Vec<(u32, u32)> {
+        let mut state = self.state.write();
+        let (least_s, mut from_s, mut all) = (state.least_s(), 0, Vec::new());
+        while let Some(&(interval_s, _)) = state.by_length.range((from_s, Space(0))..).next()
+            && interval_s < least_s
+        {
+            all.push((interval_s, least_s));
+            from_s = interval_s + 1;
+        }
+        let known = std::mem::replace(&mut state.lengthened, all.clone());
+        all.retain(|one| !known.contains(one));
+        all
+    }
+
+    pub(crate) fn interval_s(&self, space: Space) -> Option<u32> {
+        Some(self.period_s(space)? * PERIODS)
+    }
+
     pub(crate) fn period_s(&self, space: Space) -> Option<u32> {
         let state = self.state.read();
         Some(state.period_s(*state.by_space.get(&space.primary())?))
@@ -185,6 +210,29 @@ pub(crate) fn period_start(now: Seconds, period_s: u32, phase: u32) -> Seconds {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_lengthening_of_an_interval_is_reported_once() {
+        let deadlines = Deadlines::new(true);
+        let define = |offset: u32, interval: &str| {
+            let mut table = TableOptions::default();
+            let option = "tombstone_compaction_interval".to_owned();
+            table.compaction.insert(option, interval.to_owned());
+            deadlines.define(Space(Space::FIRST_DYNAMIC.0 + offset), &table);
+        };
+        define(0, "3600");
+        assert!(deadlines.take_lengthened().is_empty());
+        deadlines.set_data_bytes(1_000_000_000_000);
+        assert_eq!(deadlines.take_lengthened(), [(3_600, 131_072)]);
+        define(1, "3600");
+        deadlines.set_data_bytes(1_100_000_000_000);
+        assert!(deadlines.take_lengthened().is_empty());
+        define(2, "7200");
+        assert_eq!(deadlines.take_lengthened(), [(7_200, 131_072)]);
+        deadlines.set_data_bytes(2_000_000_000_000);
+        let both = [(3_600, 262_144), (7_200, 262_144)];
+        assert_eq!(deadlines.take_lengthened(), both);
+    }
 
     #[test]
     fn no_interval_makes_a_large_node_rewrite_more_than_35_mb_a_second() {

@@ -88,6 +88,13 @@ impl GarbageWorker {
             let took = self.statistics.clock.monotonic().saturating_sub(now);
             self.next_reads = now + READS_EVERY.max(took * READS_PAUSE_FACTOR);
         }
+        for (interval_s, used_s) in self.statistics.deadlines.take_lengthened() {
+            tracing::warn!(
+                "tables with a tombstone_compaction_interval of {interval_s} s get one of {used_s} s, because a node allows no \
+                 less than a minute, or one to two days for each TB of its data files; raise the option, or add nodes if \
+                 deleted data must leave the disk sooner"
+            );
+        }
         let next_check = self
             .statistics
             .deadlines
