@@ -23,6 +23,22 @@ pub(crate) struct Placed {
     pub(crate) places: Arc<[SpaceAssignment]>,
     /// From this second on its tombstones are kept for nodes that self-healing has replaced.
     pub(crate) held_since: Seconds,
+    /// For a global index, the `tombstone_compaction_interval` of its base table.
+    pub(crate) base_interval_s: Option<u32>,
+}
+
+impl Placed {
+    /// The table as storage is told of it. No statement sets the options of a global index, so it has the erasure deadline of
+    /// its base table.
+    pub(crate) fn table_for_storage(&self) -> Arc<Table> {
+        let mut table = Arc::clone(&self.table);
+        if let Some(interval_s) = self.base_interval_s {
+            let option = "tombstone_compaction_interval".to_owned();
+            let compaction = &mut Arc::make_mut(&mut table).options.compaction;
+            compaction.insert(option, interval_s.to_string());
+        }
+        table
+    }
 }
 
 /// Something that holds for some tokens of a space. The order makes the earliest times the first.
@@ -103,7 +119,7 @@ impl SpaceFacts {
             touched.insert(space);
         }
         let all = new.places.iter().map(|place| place.space);
-        if !Arc::ptr_eq(&old.table, &new.table) {
+        if !Arc::ptr_eq(&old.table, &new.table) || old.base_interval_s != new.base_interval_s {
             defined.extend(all);
             touched.extend(&defined);
         } else if new.map.ballot_floor() < old.map.ballot_floor()
@@ -308,6 +324,7 @@ mod tests {
             map: TabletMap::new(tablets.collect()).unwrap(),
             places: Arc::from([SpaceAssignment::whole(Space(1))]),
             held_since: Seconds::MAX,
+            base_interval_s: None,
         }
     }
 

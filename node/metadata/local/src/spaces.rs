@@ -87,7 +87,10 @@ impl ConfiguredSpaces {
         tables: &BTreeSet<TableId>,
     ) {
         let (mut indexed, mut lookups, mut options) = (Vec::new(), Vec::new(), Vec::new());
-        for &id in tables {
+        // A global index follows the erasure deadline of its base table.
+        let bases = tables.iter().filter_map(|id| state.schema.table_by_id(*id));
+        let indexes = bases.flat_map(|base| base.indexes().iter().filter_map(|index| index.table));
+        for id in BTreeSet::from_iter(indexes.chain(tables.iter().copied())) {
             let Some(placed) = placed(state, id, self.bugs) else {
                 self.tables.remove(&id);
                 continue;
@@ -102,7 +105,7 @@ impl ConfiguredSpaces {
                 facts.assert_current();
             }
             for space in changes.defined {
-                indexed.push((space, Arc::clone(&placed.table)));
+                indexed.push((space, placed.table_for_storage()));
                 lookups.push((space, lookup(tablets.clone())));
             }
             options.extend(changes.options);
@@ -126,7 +129,10 @@ fn placed(state: &ClusterState, id: TableId, bugs: InjectedBugs) -> Option<Place
     };
     let ignores_holds = injected_bug!(bugs, PurgeLateDeletes)
         && (PurgeHold::all(&state.system_cache).iter()).all(|hold| hold.is_released);
+    let base = table.is_index().then(|| state.schema.base_of(&table));
+    let base_interval_s = base.and_then(|base| base.options.tombstone_compaction_interval_s());
     Some(Placed {
+        base_interval_s,
         table,
         map,
         places,

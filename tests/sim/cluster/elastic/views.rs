@@ -3,6 +3,7 @@
 mod backlog;
 mod builds;
 mod dropped;
+mod erasure;
 mod injected_bugs;
 mod shards;
 mod writes;
