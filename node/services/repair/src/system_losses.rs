@@ -9,7 +9,7 @@ use node_cluster::{ClusterState, FollowUp, REPLACE_NODE, Remedy, remedies};
 use node_coordinator::HintBacklog;
 use node_env::{Deadline, Env, Published, injected_bug, offload};
 use node_local::LocalStore;
-use node_storage::{Storage, SystemLosses};
+use node_storage::{Storage, SystemLosses, VerifyProblem};
 use node_strong::StrongHandle;
 use system_tables::AnyTable;
 
@@ -239,6 +239,13 @@ pub fn stop_obstacle(state: &ClusterState, storage: &Storage) -> Option<String> 
             "could not start again, because a damaged block held {what}; wait until it has written them again, and if that \
              lasts, see `messina nodetool health` on it, or replace this node"
         ));
+    }
+    if let Some(VerifyProblem::Damaged { .. }) = storage.verifier().problem() {
+        return Some(
+            "may not start again, because verification keeps failing for some of its data files; run `messina nodetool compact` \
+             and then `messina nodetool verify` on it, and if those fail, replace this node"
+                .to_owned(),
+        );
     }
     storage.engine().damage().awaits_compaction.then(|| {
         "has a damaged block, and may need its keys to start again; wait until a compaction has found them, and run \

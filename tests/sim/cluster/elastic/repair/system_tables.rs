@@ -1,8 +1,9 @@
 //! Each remedy for a loss in the system tables, on a running node and at a start.
 
-use std::ops::Range;
+use std::ops::{Bound, Range};
 use std::path::Path;
 
+use backend::Direction;
 use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One, Quorum};
 use cql_types::Space;
@@ -11,7 +12,7 @@ use node_api::StopRequest;
 use node_cluster::{Remedy, remedies};
 use node_env::InjectedBugs;
 use node_env::injection::Action;
-use node_repair::system_losses::problems;
+use node_repair::system_losses::{problems, stop_obstacle};
 use node_storage::bugs::LocalLossWithoutRemedy;
 use system_tables::AnyTable;
 use system_tables::system::{
@@ -198,6 +199,42 @@ fn a_node_that_could_not_start_again_says_so() {
             let parts = ["could not start again", "system.local", "replace this node"];
             assert!(parts.iter().all(|part| text.contains(part)), "{text}");
         }
+    });
+}
+
+/// The engine `memory` isolates no damage.
+#[test]
+fn a_node_whose_verification_keeps_failing_is_not_ok_to_stop() {
+    run(1, async {
+        let cluster = cluster(InjectedBugs::NONE, 1, TABLE).await;
+        let member = cluster.node(1);
+        let storage = &member.node.shared.storage;
+        let insert = "INSERT INTO k.t (p, v) VALUES (1, 1)";
+        member.run(One, insert).await;
+        flush(member).await;
+        storage.compact().await.unwrap();
+        let obstacle = || stop_obstacle(&member.state(), storage);
+        assert_eq!(obstacle(), None);
+
+        let (key, _) = {
+            let start = Space::FIRST_DYNAMIC.0.to_be_bytes();
+            let snapshot = storage.engine().snapshot();
+            let from = Bound::Included(&start[..]);
+            let scan = snapshot.scan(from, Bound::Unbounded, Direction::Forward);
+            scan.unwrap().next().unwrap().unwrap()
+        };
+        let disk = &member.machine.disk;
+        assert!(disk.damage_key(Path::new("/node/engine"), &key));
+        storage.verifier().set_interval(10 * SECOND);
+        for _ in 0..600 {
+            if obstacle().is_some() {
+                break;
+            }
+            sleep(SECOND).await;
+        }
+        let obstacle = obstacle().unwrap();
+        let cause = "verification keeps failing";
+        assert!(obstacle.contains(cause), "{obstacle}");
     });
 }
 
