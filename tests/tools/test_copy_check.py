@@ -312,7 +312,7 @@ def test_the_list_of_options_agrees_with_a_node(session, keyspace):
             else:
                 entries = {"class": kind[0]} if kind else classes.get(option, {})
                 statement = f"ALTER TABLE {table} WITH {option} = {entries | {key: value} if key else repr(value)}"
-            if (found := verdict(session, statement)) != expected:
+            if (found := verdict(session, statement)) != ("kept" if expected == "deadline" else expected):
                 wrong.append(f"{found}: {statement}")
     assert not wrong, "\n".join(wrong)
 

@@ -40,6 +40,12 @@ fn judge(object: &str, option: &str, value: &str, refusal: &str, report: &mut Re
             Level::Differs,
             "Messina accepts these options, but does not follow them. See \"Storage options\" in docs/guide/cql.md.",
         ),
+        Some("deadline") => (
+            Level::Differs,
+            "In Messina this option is a deadline by which deleted data leaves the disk, and not the minimum age of an SSTable. \
+             A short one causes much rewriting, so remove it unless you need that deadline. See \"Erasing data by a deadline\" in \
+             docs/operations/large-data.md.",
+        ),
         Some("refused") => (Level::Blocked, refusal),
         _ => (
             Level::NotChecked,
@@ -128,6 +134,17 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn the_tombstone_compaction_interval_differs() {
+        let mut report = Report::default();
+        let table = json!({"compaction": {"tombstone_compaction_interval": "3600"}});
+        check_table("k.t", &from_value(table).unwrap(), &mut report);
+        assert_eq!(
+            report.lines(),
+            ["DIFFERS k.t: compaction.tombstone_compaction_interval = 3600"]
+        );
     }
 
     #[test]
