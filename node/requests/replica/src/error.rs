@@ -25,4 +25,10 @@ mod tests {
         assert!(size_of::<WriteError>() <= 48);
         assert!(size_of::<ReadError>() <= 48);
     }
+
+    #[test]
+    fn too_many_tombstones_name_the_option_that_purges_them() {
+        let text = ReadError::Tombstones(7).to_string();
+        assert!(text.contains("tombstone_gc"), "{text}");
+    }
 }

@@ -50,7 +50,8 @@ pub enum ReadError {
     /// The page scanned so many tombstones, which is above its limit.
     #[error(
         "the read scanned {0} tombstones, more than tombstone_failure_threshold allows; \
-         read a smaller range, or delete whole ranges and partitions instead of rows and cells"
+         read a smaller range, delete whole ranges and partitions instead of rows and cells, \
+         or, for a queue, let the table's tombstone_gc purge them sooner; see docs/operations/large-data.md#queues"
     )]
     Tombstones(u64),
 }
