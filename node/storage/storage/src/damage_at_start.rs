@@ -33,7 +33,7 @@ const STEPS_MAX: usize = 64;
 const SPACES_SKIPPED: u32 = 1 << 20;
 
 /// Repeats a read until the engine has isolated the damage that it meets. Blocks.
-fn isolating<T>(
+pub(crate) fn isolating<T>(
     engine: &dyn Engine,
     read: impl Fn() -> Result<T, StorageError>,
 ) -> Result<T, StorageError> {

@@ -20,7 +20,7 @@ use crate::commitlog::{
     Capture, DirectoryId, LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator,
 };
 use crate::conversion::files::ConversionFiles;
-use crate::damage_at_start::recover_metadata;
+use crate::damage_at_start::{isolating, recover_metadata};
 use crate::disk::directories::{self, Directories, FormatVersion};
 use crate::disk::{DiskSpace, watcher};
 use crate::engine::compression::engine::CompressingEngine;
@@ -511,10 +511,11 @@ fn open_engine(
         }
         opened => opened?,
     };
-    CompressingEngine::open(
-        Arc::new(PanicSafeEngine::new(engine)),
-        Arc::clone(&hooks.compression),
-    )
+    let engine: Arc<dyn Engine> = Arc::new(PanicSafeEngine::new(engine));
+    // The dictionaries are the first thing that a start reads.
+    isolating(&*engine, || {
+        CompressingEngine::open(Arc::clone(&engine), Arc::clone(&hooks.compression))
+    })
 }
 
 /// An engine that keeps nothing has forgotten what the logs of earlier runs go on from.

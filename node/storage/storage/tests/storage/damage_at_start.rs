@@ -1,4 +1,4 @@
-//! A flipped bit that a start meets in the metadata, or in a format file.
+//! A flipped bit or a bad sector that a start meets in the metadata, or in a format file.
 
 use std::path::Path;
 
@@ -19,8 +19,12 @@ enum Outcome {
     Refused,
 }
 
-/// Two flushes and an unflushed write, a power loss, and a flipped bit in any file of the engine.
-async fn start_after_damage(seed: u64, bugs: InjectedBugs) -> Outcome {
+/// Two flushes and an unflushed write, a power loss, and damage in any file of the engine.
+async fn start_after_damage(
+    seed: u64,
+    damage: fn(&World, u64) -> bool,
+    bugs: InjectedBugs,
+) -> Outcome {
     let mut world = World::on(EngineKind::Sstable, 1);
     world.bugs = bugs;
     let instance = world.boot(1).await.unwrap();
@@ -31,7 +35,7 @@ async fn start_after_damage(seed: u64, bugs: InjectedBugs) -> Outcome {
         insert(&instance, row).await;
     }
     world.cut_power(Some(instance));
-    assert!(world.disk.damage(Path::new("/node/engine"), seed));
+    assert!(damage(&world, seed));
     let (instance, outcome) = match world.boot(1).await {
         Ok(instance) => (instance, Outcome::Starts),
         Err(StorageError::PositionLost { log }) => {
@@ -57,11 +61,33 @@ async fn start_after_damage(seed: u64, bugs: InjectedBugs) -> Outcome {
     outcome
 }
 
+fn flip_a_bit(world: &World, seed: u64) -> bool {
+    world.disk.damage(Path::new("/node/engine"), seed)
+}
+
+/// Makes a quarter of a data file unreadable.
+fn fail_reads(world: &World, seed: u64) -> bool {
+    let disk = world.machine.files.disk();
+    let mut files = disk.files_below(Path::new("/node/engine"));
+    files.retain(|file| file.path.extension().is_some_and(|it| it == "sst"));
+    let file = &files[usize::try_from(seed / 4).unwrap() % files.len()];
+    let [start, end] = [seed % 4, seed % 4 + 1].map(|quarters| file.len * quarters / 4);
+    disk.fail_reads(&file.path, start..end)
+}
+
+#[test]
+fn a_start_isolates_a_bad_sector() {
+    for seed in 0..24 {
+        let outcome = run(start_after_damage(seed, fail_reads, InjectedBugs::NONE));
+        assert_ne!(outcome, Outcome::Refused, "seed {seed}");
+    }
+}
+
 #[test]
 fn a_start_goes_on_from_the_metadata_that_is_intact() {
     let outcomes = |bugs| {
         let seeds = 0..60;
-        Vec::from_iter(seeds.map(|seed| run(start_after_damage(seed, bugs))))
+        Vec::from_iter(seeds.map(|seed| run(start_after_damage(seed, flip_a_bit, bugs))))
     };
     let with_remedy = outcomes(InjectedBugs::NONE);
     assert!(!with_remedy.contains(&Outcome::Refused), "{with_remedy:?}");
