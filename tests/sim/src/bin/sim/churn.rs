@@ -299,16 +299,24 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// Gives the cluster the replicas and nodes that self-healing needs, and takes a node away.
-    async fn absent_node(&self, rng: &mut SeededRng) {
+    async fn ensure_free_node(&self, rng: &mut SeededRng) {
         while self.staying().len() <= self.factor.get().max(3) {
             self.join(None, rng).await;
         }
+    }
+
+    /// Gives the cluster the replicas and nodes that self-healing needs, and takes a node away.
+    async fn absent_node(&self, rng: &mut SeededRng) {
+        self.ensure_free_node(rng).await;
         if self.factor.get() < 3 {
             self.set_factor(3, rng).await;
         }
         let ban = self.world.damage_bans.enter();
-        damage::until_healed(self.world).await;
+        if self.world.is_damaged() {
+            damage::until_healed(self.world).await;
+            // The other operation of the round may have decommissioned the free node meanwhile.
+            self.ensure_free_node(rng).await;
+        }
         let staying = self.staying();
         let host = &staying[rng.index(staying.len())];
         // A node that has missed the join of the only free node rules out a rebuild, and goes on

@@ -330,6 +330,22 @@ fn a_workload_keeps_its_guarantees_under_damage(
 }
 
 #[rstest]
+#[case::clocks_a_day_apart("ddl", 0, remedies::REPLACED)]
+#[case::free_node_leaves("healing-counter", 2, healing::ABSENCES)]
+fn the_operator_copes_with_what_happens_beside_damage(
+    #[case] workload: &str,
+    #[case] seed: u64,
+    #[case] event: &str,
+) {
+    let config = ScenarioConfig {
+        has_damage: true,
+        ..config_of(workload, seed)
+    };
+    let counts = run(workload, &config).unwrap_or_else(|why| panic!("{why}"));
+    assert!(count(&counts, event) > 0, "{counts:?}");
+}
+
+#[rstest]
 #[case::itself(node_cluster::REPLACE_NODE, Some(remedies::Remedy::Replace))]
 #[case::gone("remove or replace the nodes that are gone", None)]
 #[case::down("if it is lost, replace it with `--replace-node-first-boot`", None)]

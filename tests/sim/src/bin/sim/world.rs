@@ -505,6 +505,32 @@ impl World {
         self.hosts.borrow().iter().any(is_damaged) || !self.replacements_for_damage.is_zero()
     }
 
+    /// Does what the refusal of a join asks for, if faults have put the clocks days apart. Returns whether it has.
+    fn synchronize_clocks(&self, refusal: &str) -> bool {
+        const DAY_MICROS: i64 = 24 * 3_600_000_000;
+        let hosts = self.hosts();
+        // A procedure that sets a clock wrong also corrects it.
+        if !refusal.contains("synchronize the clocks and restart it")
+            || hosts.iter().any(|host| host.has_wrong_clock.get())
+        {
+            return false;
+        }
+        // The group 0 tables may have the latest time already, so no clock goes back.
+        let times = Vec::from_iter(hosts.iter().map(|host| host.clock.wall_micros()));
+        let latest = times.iter().copied().max().unwrap();
+        let mut has_moved = false;
+        for (host, time) in hosts.iter().zip(times) {
+            let days = (latest - time + DAY_MICROS / 2) / DAY_MICROS;
+            if days > 0 {
+                tracing::info!(node = %host.address, days, "operator: advancing a clock");
+                host.clock.jump_wall_micros(days * DAY_MICROS);
+                host.shared().inspect(|node| node.env.clock.trust_wall());
+                has_moved = true;
+            }
+        }
+        has_moved
+    }
+
     /// A node that takes itself for the leader of group 0.
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads = |host: &Rc<Host>| {
@@ -587,7 +613,7 @@ impl World {
                         host.expect_crash();
                     } else {
                         let gave_up = host.shared().is_none() && RETRIED.iter().any(|text| why.contains(text));
-                        if !host.expects_crash.get() && !gave_up {
+                        if !host.expects_crash.get() && !gave_up && !self.synchronize_clocks(&why) {
                             match &mut *host.damage.borrow_mut() {
                                 Some(damage) => damage.exits.push(why),
                                 None => panic!("node {address} exited unexpectedly: {why}"),
