@@ -1,6 +1,6 @@
 //! An upgrade can be undone until it is finalized, which needs the confirmation of every node.
 //!
-//! Of two nodes the first is the only voter, so it always leads group 0, and needs the second for no quorum.
+//! In a cluster of two nodes the first is the only voter, so it leads group 0 even while the second is down.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -35,7 +35,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long after the confirmations the command may still be proposed.
 const CONFIRMATION_LIFETIME: Duration = Duration::from_secs(5);
 
-/// So many requests of operators are served at a time, and as many wait.
+/// The most requests of operators that are served at a time. The same number may wait.
 const REQUESTS_MAX: usize = 8;
 
 type Stages = BTreeMap<HostId, UpgradeStage>;

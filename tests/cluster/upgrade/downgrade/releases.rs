@@ -1,4 +1,4 @@
-//! Nodes that change their release, and the state that their upgrade must then be in.
+//! Restarts nodes with another release, and checks the state of their upgrade.
 //!
 //! Without `MESSINA_UPGRADE_FROM`, this build acts as the previous release, with its new features suppressed. That shows how an
 //! upgrade is held and finalized, but no change of a format.

@@ -1,7 +1,10 @@
 //! What statements do and refuse.
 
+use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::{Partitions, ReadCommand};
 use cql_types::Consistency::Quorum;
 use node_storage::LogOptions;
 use tokio::time::sleep;
@@ -227,12 +230,19 @@ fn a_claim_replaces_the_old_tombstones_of_former_owners() {
         // Reads no longer count a tombstone after the propagation delay.
         sleep(Duration::from_secs(3700)).await;
         node.run(Quorum, &set(2, 5)).await;
-        let fragments = "SELECT * FROM MUTATION_FRAGMENTS(k.one_v_index)";
-        let found = answer(node, fragments).await.unwrap();
-        assert_eq!(
-            found.len(),
-            3,
-            "only the partition's bounds and the new entry are left"
+        let state = node.node.shared.published.load();
+        let index = state.schema.views().next().unwrap();
+        let (start, end) = (Bound::Unbounded, Bound::Unbounded);
+        let now = node.node.shared.env.clock.expiry_seconds();
+        let command = ReadCommand::all_of(index, Partitions::Range { start, end }, now);
+        let coordinator = node.node.shards[0].service.executor.coordinator();
+        let reading = coordinator.read_async(
+            coordinator.state(),
+            Arc::clone(index),
+            command,
+            Quorum.into(),
         );
+        let found = reading.await.unwrap();
+        assert_eq!((found.row_count(), found.stats.rows_scanned), (1, 1));
     });
 }
