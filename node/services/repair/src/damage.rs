@@ -3,7 +3,6 @@
 //! A restore waits for no node that is out or excluded, and for no transition, since that may be
 //! waiting for the restore.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_schema::Table;
@@ -19,7 +18,7 @@ use crate::local_session::written_hosts;
 use crate::losses::{Sources, lost_rows};
 use crate::participant::Participant;
 use crate::session::{Restored, Session};
-use crate::tasks::{RepairScope, RestoreFailure};
+use crate::tasks::{RepairJob, RestoreFailure};
 
 /// One cut is enough, unless the other replicas find more damage meanwhile.
 const CUTS_MAX: usize = 3;
@@ -27,7 +26,7 @@ const CUTS_MAX: usize = 3;
 /// Restores all lost rows that have other replicas. Returns the last failure, if any.
 pub(crate) async fn restore_all(
     local: &Participant,
-    request: Option<&RepairScope>,
+    request: Option<&RepairJob>,
 ) -> Result<(), RestoreFailure> {
     let storage = local.node.storage.for_repair();
     if storage.lost_ranges().is_empty() {
@@ -45,11 +44,11 @@ pub(crate) async fn restore_all(
     let (state, mut outcome) = (local.node.states.load(), Ok(()));
     for part in lost_rows(&state, &storage.lost_ranges()) {
         let (table, mut rest) = (part.table.id, part.range);
-        let request = request.filter(|scope| scope.tables.contains(&state.tablets.base_of(table)));
-        let chosen = request.and_then(|scope| scope.hosts.as_ref());
+        let request =
+            request.filter(|job| job.scope.tables.contains(&state.tablets.base_of(table)));
         // Tokens that cannot be restored must not hold up those behind them.
         while let Some(mut range) = first_loss(rest) {
-            if let Err(error) = restore(local, table, &mut range, chosen).await {
+            if let Err(error) = restore(local, table, &mut range, request).await {
                 outcome = Err(failure(Some(table), error));
             }
             match range.last.next().filter(|next| *next <= rest.last) {
@@ -90,7 +89,7 @@ async fn restore(
     local: &Participant,
     table: TableId,
     range: &mut SpaceRange,
-    chosen: Option<&BTreeSet<HostId>>,
+    request: Option<&RepairJob>,
 ) -> Result<(), RepairError> {
     let (node, state) = (&local.node, local.node.states.load());
     let map = state.tablets.get(table);
@@ -118,7 +117,7 @@ async fn restore(
         &state,
         (table, &replicas),
         &node.liveness.down.load(),
-        chosen,
+        request.and_then(|job| job.scope.hosts.as_ref()),
     );
     let may_return =
         |host: &&HostId| sources.live.is_empty() && !state.topology.is_excluded(**host);
@@ -135,6 +134,7 @@ async fn restore(
         table,
         replicas: &replicas,
         losses: &losses,
+        request,
     };
     let has_met_damage = restore.fetch(&sources.live, range).await?;
     let absent = sources.absent.iter().copied().map(Some);
@@ -153,6 +153,8 @@ struct Restore<'r> {
     table: &'r Arc<Table>,
     replicas: &'r [HostId],
     losses: &'r [LostRange],
+    /// The requested repair of this table, if any, which reports the work as its own.
+    request: Option<&'r RepairJob>,
 }
 
 impl Restore<'_> {
@@ -200,6 +202,13 @@ impl Restore<'_> {
             };
             let restored = Box::pin(session.restore(&hosts, erase)).await;
             node.repairs.tasks.forget(&task);
+            if let Some(request) = self.request {
+                let done = task.job.progress();
+                request.update(|progress| {
+                    progress.rows_written += done.rows_written;
+                    progress.network_bytes += done.network_bytes;
+                });
+            }
             match restored? {
                 Restored::Done { has_met_damage } => return Ok(has_met_damage),
                 Restored::CutAt(last) => range.last = Token(last),

@@ -29,7 +29,7 @@ use crate::participant::Participant;
 use crate::schedule::Schedule;
 use crate::session::BEFORE_CLOSE;
 use crate::status::RepairStatus;
-use crate::tasks::{RepairScope, RepairTask};
+use crate::tasks::{RepairJob, RepairScope, RepairTask};
 use crate::worker;
 
 /// Between two looks at what is due, and at damage.
@@ -152,7 +152,7 @@ impl RepairService {
         !lost.is_empty() && !blocked_moves(&node.states.load(), &lost).is_empty()
     }
 
-    async fn restore(&self, request: Option<&RepairScope>) {
+    async fn restore(&self, request: Option<&RepairJob>) {
         let failure = restore_all(&self.local, request).await.err();
         let mut last = self.local.node.repairs.restore_failure.lock();
         match failure.as_ref().map(|one| one.error.to_string()) {
@@ -201,7 +201,7 @@ impl RepairService {
             let known = self.review_incomplete(&mut schedule);
             let is_needed = may_repair() && (self.is_urgent() || self.blocks_move());
             if is_automatic() || is_needed || task.is_some() {
-                let request = task.as_ref().map(|task| &task.job.scope);
+                let request = task.as_ref().map(|task| &task.job);
                 self.restore(request).await;
             }
             if may_repair() {
@@ -216,7 +216,7 @@ impl RepairService {
                 let restoring = async {
                     let ended = || Deadline::after(WATCH_PERIOD).run(task.outcome());
                     while ended().await.is_err() {
-                        Box::pin(self.restore(Some(&task.job.scope))).await;
+                        Box::pin(self.restore(Some(&task.job))).await;
                     }
                 };
                 tokio::join!(biased; self.run_requested(&task, known), restoring);

@@ -263,7 +263,8 @@ fn a_repair_among_the_survivors_restores_and_the_return_of_the_node_completes_it
             hosts: [1, 2].map(|one| address(one).to_string()).into(),
             ..whole()
         };
-        cluster.node(2).try_repair(survivors).await.unwrap();
+        let progress = cluster.node(2).try_repair(survivors).await.unwrap();
+        assert!(progress.rows_written > 0, "{progress:?}");
         assert_eq!(cluster.node(2).run(Quorum, SCAN).await, all_keys());
         assert_says(cluster.node(2), INCOMPLETE);
 
