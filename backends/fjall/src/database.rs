@@ -11,6 +11,7 @@ use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, GcHooks};
 use backend_lsm::BlockCache;
 use backend_lsm::salvage::Losses;
+use backend_lsm::verify::check_manifest;
 use fjall::config::{PartitioningPolicy, PinningPolicy};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
@@ -20,7 +21,10 @@ use crate::error::translate;
 /// fjall's directory inside of the engine's.
 const DATABASE: &str = "database";
 
-/// Its name until all of it is durable.
+/// The directory in it with one tree for the map, and one for fjall's list of maps.
+const KEYSPACES: &str = "keyspaces";
+
+/// The name of fjall's directory until all of it is durable.
 const UNFINISHED: &str = "unfinished";
 
 /// fjall's default.
@@ -62,6 +66,7 @@ impl Opener {
             folder.refuse_foreign_files(|name| name == UNFINISHED)?;
             self.create(folder)?;
         }
+        check_manifests(&path)?;
         let (database, keyspace) = self
             .open_files(&path)
             .map_err(|error| translate("open the database", error))?;
@@ -123,6 +128,18 @@ impl Opener {
             .map_or(Ok(()), sync_directory)
             .map_err(creating)
     }
+}
+
+/// fjall would take a damaged manifest as it is, and delete the tables that it does not name, or a whole map without one.
+fn check_manifests(database: &Path) -> Result<(), Error> {
+    let listing = |error| Error::io("list the trees of the database", error);
+    for entry in fs::read_dir(database.join(KEYSPACES)).map_err(listing)? {
+        let entry = entry.map_err(listing)?;
+        if entry.file_type().map_err(listing)?.is_dir() {
+            check_manifest(&entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 /// Makes the entries of a directory and of all below it durable.

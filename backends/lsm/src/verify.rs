@@ -61,6 +61,17 @@ pub fn verify<'a>(
     Ok(report)
 }
 
+/// Checks the manifest of a tree that must exist, before it is opened. The tree ignores the checksum that it has stored.
+///
+/// # Errors
+/// [`Error::Corrupt`] if it is damaged or missing; [`Error::Io`] if it cannot be read.
+pub fn check_manifest(tree_directory: &Path) -> Result<(), Error> {
+    let current = manifest::read(tree_directory)?;
+    current.map(drop).ok_or_else(|| Error::Corrupt {
+        what: format!("{} has no manifest", tree_directory.display()),
+    })
+}
+
 fn verify_manifest(tree_directory: &Path) -> Result<VerifyReport, Error> {
     let damage = match manifest::verify(tree_directory) {
         Err(Error::Corrupt { what }) => vec![what],

@@ -165,3 +165,26 @@ fn verify_finds_damage_behind_the_cache_and_accepts_the_salvaged_file() {
     assert_eq!(findings(), [""; 0]);
     assert_eq!(unreadable(&*engine), 0..0);
 }
+
+#[test]
+fn a_flipped_bit_of_a_manifest_is_refused_and_costs_no_table() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    put(&*engine, 0..KEYS, 1).expect("written");
+    engine.close().expect("closed");
+    drop(engine);
+    for tree in ["database/keyspaces/0", "database/keyspaces/1"] {
+        let tree = folder.path().join(tree);
+        let current = fs::read(tree.join("current")).expect("read");
+        let version = u64::from_le_bytes(*current.first_chunk::<8>().expect("a version"));
+        let path = tree.join(format!("v{version}"));
+        let file = File::options().write(true).open(&path).expect("opened");
+        for (offset, byte) in (0_u64..).zip(fs::read(&path).expect("read")) {
+            file.write_all_at(&[byte ^ 1], offset).expect("damaged");
+            let opened = FjallFactory.open(&OpenOptions::new(folder.path()), Arc::new(KeepAll));
+            assert!(matches!(opened, Err(Error::Corrupt { .. })), "{offset}");
+            file.write_all_at(&[byte], offset).expect("restored");
+        }
+    }
+    assert_eq!(unreadable(&*open(folder.path())), 0..0);
+}
