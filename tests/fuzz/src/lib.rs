@@ -59,6 +59,8 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "statistics" => {
             node_storage::fuzz_statistics(bytes);
             node_storage::fuzz_verified(bytes);
+            node_storage::fuzz_format_files(bytes);
+            node_membership::fuzz_checked_text(bytes);
         }
         "properties" => node_storage::fuzz_properties(bytes),
         "compression" => node_storage::fuzz_compression(bytes),

@@ -49,9 +49,45 @@ pub(crate) fn verify(bytes: &[u8]) -> Result<bool, Damaged> {
         .ok_or(Damaged)
 }
 
+/// Checks any bytes as a file, and as a text that gets a checksum and then a flipped bit.
+///
+/// # Panics
+/// The check has a bug.
+#[doc(hidden)]
+pub fn fuzz_checked_text(bytes: &[u8]) {
+    let has_checksum = (bytes.split_last_chunk::<{ BITS + 1 }>())
+        .is_some_and(|(text, line)| *line == *checksum_line(text));
+    assert_eq!(matches!(verify(bytes), Ok(true)), has_checksum);
+    let mut file = with_checksum(String::from_utf8_lossy(bytes).trim_end_matches('\n'));
+    assert!(matches!(verify(&file), Ok(true)));
+    let text_bytes = file.len() - (BITS + 1);
+    let bit = crc32fast::hash(bytes) as usize % (8 * text_bytes);
+    if let Some(byte) = file.get_mut(bit / 8) {
+        *byte ^= 1 << (bit % 8);
+    }
+    assert!(matches!(verify(&file), Err(Damaged)));
+}
+
 #[cfg(test)]
 mod tests {
+    use node_env::{Rng as _, SeededRng};
+
     use super::*;
+
+    #[test]
+    fn any_text_is_accepted_with_its_checksum_and_with_no_changed_byte() {
+        let mut rng = SeededRng::new(1);
+        for _ in 0..500 {
+            let mut bytes = vec![0; rng.index(80)];
+            rng.fill(&mut bytes);
+            fuzz_checked_text(&bytes);
+            let mut file = with_checksum(String::from_utf8_lossy(&bytes).trim_end());
+            let (intact, at) = (file.clone(), rng.index(file.len()));
+            rng.fill(&mut file[at..=at]);
+            assert_eq!(matches!(verify(&file), Ok(true)), file == intact);
+            fuzz_checked_text(&file);
+        }
+    }
 
     #[test]
     fn no_flipped_bit_gives_another_number() {

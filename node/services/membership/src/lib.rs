@@ -41,6 +41,7 @@ pub mod strong_replicas;
 pub mod tablet_moves;
 pub mod upgrade;
 
+pub use checked_text::fuzz_checked_text;
 pub use errors::from_group0_error;
 
 /// Operators set the level of these lines with the logger `messina`.

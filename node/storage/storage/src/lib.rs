@@ -99,6 +99,7 @@ pub use commitlog::{
 pub use conversion::files::{SNAPSHOT_ENGINE_EXTENSION, SNAPSHOTS_DIRECTORY, read_engine_name};
 pub use conversion::{ConversionError, ConversionProgress, ConversionStage, Converted, convert};
 pub use cql_mutation::PART_BYTES;
+pub use disk::directories::copies::fuzz_format_files;
 pub use disk::directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use disk::keyring_file::{KeyringError, KeyringFile};
 pub use disk::{DiskSpace, DiskState, DiskStatus};

@@ -6,6 +6,7 @@ use node_env::files::read_optional;
 use node_env::{FileError, FileErrorKind, Files};
 
 use super::{FORMAT_FILE, Format, LOCK_FILE, has_segment, write_format};
+use crate::commitlog::DirectoryId;
 use crate::error::StorageError;
 use crate::options::StorageOptions;
 
@@ -43,11 +44,30 @@ fn find_damage<'a>(
     let (Some(of_data), Some(of_logs)) = (read(files, data)?, read(files, logs)?) else {
         return Ok(None);
     };
-    if !differ_in_one_bit(&of_data, &of_logs) {
+    let is_in_logs = |wanted: DirectoryId| has_segment(files, logs, &|id| id == wanted);
+    compare(
+        (data, of_data.as_slice()),
+        (logs, of_logs.as_slice()),
+        engine,
+        &is_in_logs,
+    )
+}
+
+fn parse(bytes: &[u8]) -> Option<Format> {
+    Format::parse(str::from_utf8(bytes).ok()?)
+}
+
+/// As [`find_damage`], for the contents of the files. `is_in_logs` tells whether a segment of a commit log has an ID.
+fn compare<'a>(
+    (data, of_data): (&'a Path, &[u8]),
+    (logs, of_logs): (&'a Path, &[u8]),
+    engine: &str,
+    is_in_logs: &dyn Fn(DirectoryId) -> Result<bool, FileError>,
+) -> Result<Option<(&'a Path, Format)>, FileError> {
+    if !differ_in_one_bit(of_data, of_logs) {
         return Ok(None);
     }
-    let parse = |bytes| Format::parse(str::from_utf8(bytes).ok()?);
-    let (of_data, of_logs) = match (parse(&of_data), parse(&of_logs)) {
+    let (of_data, of_logs) = match (parse(of_data), parse(of_logs)) {
         (Some(of_data), Some(of_logs)) => (of_data, of_logs),
         (Some(intact), None) => return Ok(Some((logs, intact))),
         (None, of_logs) => return Ok(of_logs.map(|intact| (data, intact))),
@@ -70,7 +90,7 @@ fn find_damage<'a>(
         return Ok(None);
     };
     let is_data_wrong = if data_id != log_id {
-        has_segment(files, logs, &|id| id == *log_id)?
+        is_in_logs(*log_id)?
     } else if data_engine != log_engine && (data_engine == engine || log_engine == engine) {
         log_engine == engine
     } else if data_keyring == log_keyring && data_version > log_version {
@@ -92,5 +112,93 @@ fn read(files: &dyn Files, directory: &Path) -> Result<Option<Vec<u8>>, FileErro
     match read_optional(files, &directory.join(FORMAT_FILE), 1024) {
         Err(error) if error.kind == FileErrorKind::TooLarge => Ok(None),
         read => read,
+    }
+}
+
+/// Compares any bytes, as a file `FORMAT`, with a copy that has a flipped bit. The first two bytes choose the bit.
+///
+/// # Panics
+/// The parser or the repair has a bug.
+#[doc(hidden)]
+pub fn fuzz_format_files(bytes: &[u8]) {
+    let Some((bit, text)) = bytes.split_first_chunk::<2>() else {
+        return;
+    };
+    let (bit, mut flipped) = (usize::from(u16::from_le_bytes(*bit)), text.to_vec());
+    if let Some(byte) = flipped.get_mut(bit / 8) {
+        *byte ^= 1 << (bit % 8);
+    }
+    let (data, logs) = (Path::new("data"), Path::new("logs"));
+    for (of_data, of_logs) in [(text, flipped.as_slice()), (flipped.as_slice(), text)] {
+        let is_in_logs = |id: DirectoryId| Ok(id.to_bytes().contains(&0));
+        let found = compare((data, of_data), (logs, of_logs), "sstable", &is_in_logs);
+        if let Ok(Some((wrong, format))) = found {
+            let copy = parse(if wrong == data { of_logs } else { of_data });
+            assert_eq!(parse(format.to_string().as_bytes()), copy);
+            assert_eq!(Some(format), copy);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_env::{Rng as _, SeededRng};
+
+    use super::*;
+
+    /// The identity, the engine and the version in a file.
+    fn named(format: Option<Format>) -> (DirectoryId, String, u8) {
+        match format {
+            Some(Format::Named {
+                id,
+                engine,
+                version,
+                ..
+            }) => (id, engine, version),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_the_owner_or_raises_the_version_of_the_data() {
+        let mut rng = SeededRng::new(1);
+        let (data, logs) = (Path::new("data"), Path::new("logs"));
+        for _ in 0..40 {
+            let id = DirectoryId::random(&mut rng);
+            let engine = ["sstable", "lsm", "fjall"][rng.index(3)];
+            let (version, is_encrypted) =
+                [(3, false), (4, false), (5, true), (6, false), (6, true)][rng.index(5)];
+            let format = Format::Named {
+                id,
+                engine: engine.to_owned(),
+                version,
+                keyring: is_encrypted.then(|| format!("{:016x}", rng.next_u64())),
+            };
+            let text = format.to_string().into_bytes();
+            for (copy, bit) in (0..8 * text.len()).flat_map(|bit| [(0_usize, bit), (1, bit)]) {
+                let mut texts = [text.clone(), text.clone()];
+                texts[copy][bit / 8] ^= 1 << (bit % 8);
+                let is_in_logs = |found: DirectoryId| Ok(found == id);
+                let found = compare(
+                    (data, texts[0].as_slice()),
+                    (logs, texts[1].as_slice()),
+                    engine,
+                    &is_in_logs,
+                );
+                if let Some((wrong, format)) = found.unwrap() {
+                    texts[usize::from(wrong == logs)] = format.to_string().into_bytes();
+                }
+                let [of_data, of_logs] = texts.map(|text| named(parse(&text)));
+                assert!(of_data.2 <= version, "{format}, copy {copy}, bit {bit}");
+                for found in [of_data, of_logs] {
+                    assert_eq!((found.0, found.1.as_str()), (id, engine));
+                }
+            }
+            let mut bytes = [&[0, 0][..], &text].concat();
+            let at = rng.index(bytes.len());
+            rng.fill(&mut bytes[..1]);
+            rng.fill(&mut bytes[at..=at]);
+            fuzz_format_files(&bytes);
+        }
     }
 }
