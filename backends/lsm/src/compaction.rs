@@ -12,7 +12,6 @@ use lsm_tree::compaction::CompactionStrategy;
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::discards::KeyRange;
-use crate::error::translate;
 use crate::in_place::{Step, Unlimited, is_dead};
 use crate::opener::OpenTree;
 use crate::space_amplification::Levels;
@@ -228,7 +227,7 @@ impl LsmState {
             if bytes > 0 && self.run(&open, |tree| tree.drop_range::<&[u8], _>(range.bounds()))? {
                 reclaimed.bytes += bytes;
             }
-            if !holds(&*self.view()?, &range)? {
+            if !holds(&*self.view()?, &range) {
                 self.discards.done(&range);
             }
         }
@@ -236,23 +235,20 @@ impl LsmState {
     }
 }
 
-/// Whether a table holds a key of the range, a deleted one included.
-fn holds(view: &View, range: &KeyRange) -> Result<bool, Error> {
+/// Whether a table may hold a key of the range, a deleted one included.
+fn holds(view: &View, range: &KeyRange) -> bool {
     let (start, end) = range.bounds();
     let bounds = (
         start.map(lsm_tree::UserKey::new),
         end.map(lsm_tree::UserKey::new),
     );
     for table in view.overlapping(range) {
-        let first = table.range(bounds.clone()).next().transpose();
-        if first
-            .map_err(|error| translate("look for discarded keys", error))?
-            .is_some()
-        {
-            return Ok(true);
+        // An error counts too. A start repeats each discard, and must not fail at a damaged block.
+        if table.range(bounds.clone()).next().is_some() {
+            return true;
         }
     }
-    Ok(false)
+    false
 }
 
 /// What a step replaced and wrote.

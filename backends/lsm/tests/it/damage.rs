@@ -81,6 +81,15 @@ fn lost(engine: &dyn Engine) -> Vec<u32> {
 }
 
 #[test]
+fn a_discard_that_begins_in_a_damaged_block_succeeds() {
+    let (_folder, engine) = damaged();
+    let first = *lost(&*engine).first().expect("a lost key");
+    let discarded = engine.discard_range(&key(first), None);
+    discarded.expect("discarded");
+    assert_eq!(engine.stats().pending_discards, 1);
+}
+
+#[test]
 fn writes_and_compactions_go_on_beside_a_damaged_block() {
     let (folder, engine) = damaged();
     // Other keys, more often than a database has room for runs without compactions.
