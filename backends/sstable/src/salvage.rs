@@ -74,7 +74,7 @@ pub(crate) fn salvage(
         })?;
     }
     for loss in &mut losses {
-        add_filter(loss, &sstable.physical.table);
+        add_filter(loss, Some(&*sstable.physical.table));
     }
     drop(sstable);
     state.install(|change| {
@@ -101,8 +101,10 @@ pub(crate) fn salvage(
     })
 }
 
-fn add_filter(loss: &mut Loss, table: &Table) {
-    loss.filter = LossFilter::read(table, &loss.start, &loss.end).map(Arc::new);
+fn add_filter(loss: &mut Loss, table: Option<&Table>) {
+    let filter = table.and_then(|table| LossFilter::read(table, &loss.start, &loss.end));
+    loss.has_lacked_filter = filter.as_ref().is_none_or(|filter| !filter.is_complete);
+    loss.filter = filter.map(Arc::new);
 }
 
 /// Gives the losses of a manifest their filters. One whose damaged file is gone covers its whole range.
@@ -112,7 +114,7 @@ pub(crate) fn with_filters(mut version: Version, files: &DataFiles, names: &[Str
     let lost = version.losses().iter().map(|loss| loss.file);
     kept.chain(lost).for_each(|number| files.reserve(number));
     let (mut losses, mut tables) = (version.losses().to_vec(), BTreeMap::new());
-    for loss in &mut losses {
+    for loss in losses.iter_mut().filter(|loss| !loss.has_lacked_filter) {
         let tables = tables.entry(loss.file).or_insert_with(|| {
             let path = files.directory.join(file_names::damaged(loss.file));
             let bytes = files.file_system.open(&path).and_then(|file| file.size());
@@ -123,9 +125,8 @@ pub(crate) fn with_filters(mut version: Version, files: &DataFiles, names: &[Str
             let descriptor = table.descriptor();
             descriptor.first_key <= loss.start && loss.end <= successor(&descriptor.last_key)
         };
-        if let Some(table) = tables.iter().find(has_it) {
-            add_filter(loss, table);
-        }
+        let table = tables.iter().find(has_it);
+        add_filter(loss, table.map(|table| &**table));
     }
     let applied = version.apply(Edit::Losses(losses.into()));
     assert!(applied.is_ok(), "the version has had these losses before");
@@ -220,6 +221,7 @@ fn read_entries(
                         run,
                         file: sstable.physical.file.number,
                         filter: None,
+                        has_lacked_filter: false,
                     };
                     append(&mut losses, loss);
                 }

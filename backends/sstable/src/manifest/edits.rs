@@ -20,6 +20,9 @@ const LOSSES: u8 = 6;
 /// Precedes an added SSTable, which otherwise has the sequence number 0.
 const SEQUENCE: u8 = 7;
 
+/// A flag in the file number of a loss. Release 0.5 uses that number only in a message.
+const HAS_LACKED_FILTER: u64 = 1 << 63;
+
 /// Appends an edit to a record.
 pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
     match edit {
@@ -65,7 +68,8 @@ pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
                 put_bytes(out, &loss.start);
                 put_bytes(out, &loss.end);
                 put_number(out, loss.run);
-                put_number(out, loss.file);
+                let flag = u64::from(loss.has_lacked_filter) * HAS_LACKED_FILTER;
+                put_number(out, loss.file | flag);
             }
         }
     }
@@ -144,12 +148,15 @@ impl<'a> Replay<'a> {
             LOSSES => {
                 let mut losses = Vec::new();
                 for _ in 0..take_number(input)? {
+                    let (start, end) = (take_key(input)?, take_key(input)?);
+                    let (run, file) = (take_number(input)?, take_number(input)?);
                     losses.push(Loss {
-                        start: take_key(input)?,
-                        end: take_key(input)?,
-                        run: take_number(input)?,
-                        file: take_number(input)?,
+                        start,
+                        end,
+                        run,
+                        file: file & !HAS_LACKED_FILTER,
                         filter: None,
+                        has_lacked_filter: file & HAS_LACKED_FILTER != 0,
                     });
                 }
                 Edit::Losses(losses.into())

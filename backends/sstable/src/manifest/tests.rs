@@ -75,6 +75,7 @@ fn run(steps: &[(u8, u8, u8)]) -> (Version, Vec<u8>) {
                 run: 1,
                 file: 1,
                 filter: None,
+                has_lacked_filter: low.is_multiple_of(2),
             }))),
         }
         let edits;

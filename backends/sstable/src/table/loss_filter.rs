@@ -27,6 +27,8 @@ pub(crate) struct LossFilter {
     first: usize,
     /// One that is missing or cannot be read rules out nothing.
     partitions: Vec<Option<Bytes>>,
+    /// No partition has failed to be read.
+    pub(crate) is_complete: bool,
 }
 
 impl LossFilter {
@@ -37,9 +39,12 @@ impl LossFilter {
         let top_index = top_index.ok()?;
         let filters = parse_top(&top_index).filters;
         let first = filters.find(start);
+        let mut is_complete = true;
         let partitions = (first..=filters.find(end)).map(|number| {
             let handle = Some(filters.handle(number)).filter(|handle| handle.length > 0)?;
-            source.read(Part::Filter, handle, false).ok()
+            let partition = source.read(Part::Filter, handle, false).ok();
+            is_complete &= partition.is_some();
+            partition
         });
         let partitions = partitions.collect();
         Some(Self {
@@ -47,6 +52,7 @@ impl LossFilter {
             top_index,
             first,
             partitions,
+            is_complete,
         })
     }
 

@@ -317,6 +317,37 @@ fn a_loss_among_imported_runs_outlives_a_restart() {
     assert_eq!(lost_rows(&Node::of_copy(&target.database.path(), 9)), lost);
 }
 
+/// The caller may have erased the keys that the filter rules out.
+#[test]
+fn a_filter_that_is_readable_again_does_not_narrow_a_loss() {
+    let first = Node::new(7, Compression::Lz4);
+    let mut even = rows(0..ROWS, 0, 100);
+    even.retain(|number, _| number.is_multiple_of(2));
+    first.merge(&even);
+    let [path]: [_; 1] = first.database.data_files().try_into().unwrap();
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[100_000] ^= 1;
+    std::fs::write(&path, &bytes).unwrap();
+    first.engine.verify(&AtomicBool::new(false)).unwrap();
+    first.engine.compact(CompactionGoal::Everything).unwrap();
+    let lost_rows = |node: &Node| {
+        let reads = (0..ROWS).map(|number| node.engine.get(&node.key(number)));
+        reads
+            .filter(|read| matches!(read, Err(Error::Lost { .. })))
+            .count()
+    };
+    let kept = path.with_extension("damaged");
+    std::fs::write(&kept, b"").unwrap();
+
+    let second = Node::of_copy(&first.database.path(), 7);
+    let whole_range = lost_rows(&second);
+    assert!(whole_range > lost_rows(&first));
+    second.merge(&rows(ROWS..ROWS + 1, 0, 1));
+    let directory = second.database.path();
+    std::fs::write(directory.join(kept.file_name().unwrap()), bytes).unwrap();
+    assert_eq!(lost_rows(&Node::of_copy(&directory, 7)), whole_range);
+}
+
 #[test]
 fn a_start_removes_the_files_of_an_unfinished_import() {
     let [source, target] = [7, 9].map(|space| Node::new(space, Compression::Lz4));
