@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use backend::Error;
-use backend_lsm::salvage::{SalvagedTable, is_damaged};
+use backend_lsm::salvage::{SalvagedTable, needs_salvage};
 use fjall::AbstractTree as _;
 
 use crate::database::BLOCK_BYTES;
@@ -37,7 +37,7 @@ impl FjallState {
         // A retry need not read all the others again.
         tables.sort_by_key(|table| Some(table.id()) != *last_found);
         for table in tables {
-            if is_damaged(&table)? {
+            if needs_salvage(map.folder.path(), &table)? {
                 *last_found = Some(table.id());
                 copy = Some(SalvagedTable::write(
                     (&map.keyspace.tree, &table),

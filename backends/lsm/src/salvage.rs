@@ -23,6 +23,7 @@ pub use crate::losses::{Loss, Losses};
 use crate::opener::OpenTree;
 use crate::state::LsmState;
 use crate::table::BlockCache;
+use crate::verify::fails_checksum;
 use crate::view::find;
 
 /// Where damaged files are kept.
@@ -35,9 +36,13 @@ const CHECKSUMS_FILE: &str = "salvaged";
 const RESCUED_BLOCKS_MAX: usize = 64;
 
 /// Whether a salvage has written a file with this checksum.
-pub(crate) fn is_salvaged(directory: &Path, checksum: u128) -> bool {
-    let text = fs::read_to_string(directory.join(CHECKSUMS_FILE));
-    text.is_ok_and(|text| text.contains(&format!("{checksum:032x}")))
+pub(crate) fn is_salvaged(directory: &Path, checksum: u128) -> io::Result<bool> {
+    match fs::read(directory.join(CHECKSUMS_FILE)) {
+        // A damaged line must not hide the others, or their tables would be rewritten without end.
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).contains(&format!("{checksum:032x}"))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 impl LsmState {
@@ -51,7 +56,7 @@ impl LsmState {
         }
         let mut damaged = None;
         for reader in self.view()?.runs().iter().flatten() {
-            if is_damaged(reader.table())? {
+            if needs_salvage(&open.directory.path, reader.table())? {
                 damaged = Some(reader.clone());
                 break;
             }
@@ -269,6 +274,15 @@ fn unless_damaged<T>(read: lsm_tree::Result<T>) -> lsm_tree::Result<Option<T>> {
         }
         read => Ok(read.ok()),
     }
+}
+
+/// Whether a table of the engine in `directory` must get a new file. Its checksum covers what reads miss: the parts that only
+/// an open reads, such as the trailer, and damage behind a cache.
+///
+/// # Errors
+/// [`Error::Io`] if its file cannot be opened.
+pub fn needs_salvage(directory: &Path, table: &Table) -> Result<bool, Error> {
+    Ok(is_damaged(table)? || fails_checksum(directory, table)?)
 }
 
 /// Whether a compaction or a read would fail at the table: reads it as both do, data, index and filters.

@@ -72,6 +72,19 @@ pub fn check_manifest(tree_directory: &Path) -> Result<(), Error> {
     })
 }
 
+/// Whether the file of a table is not on the disk as it was written.
+pub(crate) fn fails_checksum(directory: &Path, table: &Table) -> Result<bool, Error> {
+    let check = TableCheck::open(directory, table)?;
+    match check.checksum(&AtomicBool::new(false), &mut |_| {}) {
+        // While the list of salvaged files cannot be read, a new file would fail too.
+        Ok(found) => Ok(found.is_some_and(|sum| {
+            sum != check.checksum && matches!(is_salvaged(directory, sum), Ok(false))
+        })),
+        Err(error) if is_unreadable(&error) => Ok(true),
+        Err(error) => Err(verifying(error)),
+    }
+}
+
 fn verify_manifest(tree_directory: &Path) -> Result<VerifyReport, Error> {
     let damage = match manifest::verify(tree_directory) {
         Err(Error::Corrupt { what }) => vec![what],
@@ -173,9 +186,10 @@ impl TableCheck {
             report.bytes += bytes;
             on_read(bytes);
         });
+        let is_listed = |sum| is_salvaged(&self.directory, sum).unwrap_or(false);
         let fault = match found {
             Ok(None) => return Ok(report),
-            Ok(Some(sum)) if sum == self.checksum || is_salvaged(&self.directory, sum) => None,
+            Ok(Some(sum)) if sum == self.checksum || is_listed(sum) => None,
             Ok(Some(_)) => Some("has a checksum mismatch"),
             Err(error) if is_unreadable(&error) => Some("cannot be read from the disk"),
             Err(error) => return Err(verifying(error)),

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::ops::{Bound, Range};
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -186,5 +186,37 @@ fn a_flipped_bit_of_a_manifest_is_refused_and_costs_no_table() {
             file.write_all_at(&[byte], offset).expect("restored");
         }
     }
+    assert_eq!(unreadable(&*open(folder.path())), 0..0);
+}
+
+/// Flips a bit of the byte that lies so far before the end of a file.
+fn flip_from_end(path: &Path, distance: usize) {
+    let bytes = fs::read(path).expect("read");
+    let offset = bytes.len() - distance;
+    let byte = bytes.get(offset).expect("a byte") ^ 1;
+    let file = File::options().write(true).open(path).expect("opened");
+    file.write_all_at(&[byte], offset as u64).expect("flipped");
+}
+
+fn first_table(tree: &Path) -> PathBuf {
+    let mut tables = fs::read_dir(tree.join("tables")).expect("tables");
+    tables.next().expect("a table").expect("an entry").path()
+}
+
+#[test]
+fn damage_that_only_an_open_would_read_is_healed_without_a_loss() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    put(&*engine, 0..KEYS, 1).expect("written");
+    let table = first_table(&folder.path().join("database/keyspaces/1"));
+    // This is in the trailer.
+    flip_from_end(&table, 20);
+    let verify = || engine.verify(&AtomicBool::new(false)).expect("verified");
+    assert_eq!(verify().damage.len(), 1);
+    engine.compact(CompactionGoal::Due).expect("salvaged");
+    assert!(!engine.damage().awaits_compaction);
+    assert_eq!(verify().damage, [""; 0]);
+    engine.close().expect("closed");
+    drop(engine);
     assert_eq!(unreadable(&*open(folder.path())), 0..0);
 }

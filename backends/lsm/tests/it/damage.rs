@@ -238,3 +238,26 @@ fn a_scan_returns_the_keys_before_a_damaged_block_of_a_newer_run() {
     );
     assert!(matches!(scan.next(), Err(Error::Corrupt { .. })));
 }
+
+#[test]
+fn damage_that_only_an_open_would_read_is_healed_without_a_loss() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    put(&*engine, 0..2_000, 0);
+    // A list of salvaged files that is not UTF-8 must still accept the new file.
+    let mut list = fs::File::create(folder.path().join("salvaged")).expect("a list");
+    std::io::Write::write_all(&mut list, b"\xff\n").expect("written");
+    let table = largest_table(folder.path());
+    // This is in the trailer.
+    flip(&table, fs::read(&table).expect("read").len() - 20);
+    let verify = || engine.verify(&AtomicBool::new(false)).expect("verified");
+    assert_eq!(verify().damage.len(), 1);
+    for _ in 0..2 {
+        engine.compact(CompactionGoal::Due).expect("a step");
+    }
+    assert!(!engine.damage().awaits_compaction);
+    assert_eq!(verify().damage, [""; 0]);
+    engine.close().expect("closed");
+    drop(engine);
+    assert_eq!(lost(&*open(folder.path())), [0_u32; 0]);
+}
