@@ -17,6 +17,7 @@ use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
 use crate::compaction_filter::Filters;
 use crate::error::translate;
+use crate::metadata::MetadataFiles;
 
 /// fjall's directory inside of the engine's.
 const DATABASE: &str = "database";
@@ -37,6 +38,7 @@ const MAP: &str = "map";
 pub(crate) struct Map {
     pub(crate) keyspace: Keyspace,
     pub(crate) folder: Arc<DatabaseDirectory>,
+    pub(crate) metadata: MetadataFiles,
 }
 
 /// An open database. Its worker ends when it is dropped, however many still read the map.
@@ -70,6 +72,8 @@ impl Opener {
         let (database, keyspace) = self
             .open_files(&path)
             .map_err(|error| translate("open the database", error))?;
+        let metadata = MetadataFiles::read(&path)
+            .map_err(|error| Error::io("read the database's metadata", error))?;
         self.cache.count_cache_of(&keyspace.tree);
         // New values must count as newer than a loss, even if that has taken the newest ones.
         let after_losses = self.losses.newest().map_or(0, |lost| lost + 1);
@@ -83,6 +87,7 @@ impl Opener {
             map: Arc::new(Map {
                 keyspace,
                 folder: Arc::clone(folder),
+                metadata,
             }),
         })
     }

@@ -215,7 +215,11 @@ impl Engine for FjallEngine {
             );
             verify::FileCheck::open(paths, version.iter_tables(), number)?
         };
-        check.run(self.state.losses(), cancel, on_read)
+        let mut report = check.run(self.state.losses(), cancel, on_read)?;
+        if number == backend::LiveFile::REST {
+            report.damage.extend(self.state.map()?.metadata.verify()?);
+        }
+        Ok(report)
     }
 
     fn verify_with_progress(
@@ -226,7 +230,9 @@ impl Engine for FjallEngine {
         let (map, losses) = (self.state.map()?, self.state.losses());
         let version = map.keyspace.tree.current_version();
         let paths = (map.folder.path(), &*map.keyspace.tree.tree_config().path);
-        verify::verify(paths, version.iter_tables(), losses, cancel, on_read)
+        let mut report = verify::verify(paths, version.iter_tables(), losses, cancel, on_read)?;
+        report.damage.extend(map.metadata.verify()?);
+        Ok(report)
     }
 
     fn stats(&self) -> Stats {

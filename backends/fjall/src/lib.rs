@@ -33,6 +33,7 @@ mod error;
 mod factory;
 mod in_place;
 mod ingest;
+mod metadata;
 mod salvage;
 mod state;
 #[cfg(test)]

@@ -220,3 +220,23 @@ fn damage_that_only_an_open_would_read_is_healed_without_a_loss() {
     drop(engine);
     assert_eq!(unreadable(&*open(folder.path())), 0..0);
 }
+
+#[test]
+fn verification_covers_the_format_version_and_the_list_of_maps() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    put(&*engine, 0..KEYS, 1).expect("written");
+    let findings = || {
+        let cancel = AtomicBool::new(false);
+        let rest = engine.verify_file(backend::LiveFile::REST, &cancel, &mut |_| {});
+        [rest, engine.verify(&cancel)].map(|report| report.expect("verified").damage.len())
+    };
+    let version = folder.path().join("database/version");
+    let tree = folder.path().join("database/keyspaces/0");
+    for path in [version, tree.join("current"), first_table(&tree)] {
+        flip_from_end(&path, 1);
+        assert_eq!(findings(), [1, 1], "{}", path.display());
+        flip_from_end(&path, 1);
+        assert_eq!(findings(), [0, 0]);
+    }
+}
