@@ -23,27 +23,14 @@ pub use crate::losses::{Loss, Losses};
 use crate::opener::OpenTree;
 use crate::state::LsmState;
 use crate::table::BlockCache;
-use crate::verify::fails_checksum;
+use crate::verify::{CHECKSUMS_FILE, fails_checksum};
 use crate::view::find;
 
 /// Where damaged files are kept.
 const DAMAGED_DIRECTORY: &str = "damaged";
 
-/// Has the checksums of the new files, one a line, since the manifest keeps those of the old ones.
-const CHECKSUMS_FILE: &str = "salvaged";
-
 /// At most this many damaged blocks of a table are taken from the cache, since each costs time for every entry.
 const RESCUED_BLOCKS_MAX: usize = 64;
-
-/// Whether a salvage has written a file with this checksum.
-pub(crate) fn is_salvaged(directory: &Path, checksum: u128) -> io::Result<bool> {
-    match fs::read(directory.join(CHECKSUMS_FILE)) {
-        // A damaged line must not hide the others, or their tables would be rewritten without end.
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).contains(&format!("{checksum:032x}"))),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
-}
 
 impl LsmState {
     /// Looks for a table with a damaged block and replaces it. The caller holds `maintenance`.

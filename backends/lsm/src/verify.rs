@@ -2,9 +2,9 @@
 //!
 //! The `fjall` engine has the same files, and uses this too.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
 use backend::page_cache::DirectFile;
 use backend::{Bytes, Error, LiveFile, VerifyReport};
@@ -13,11 +13,13 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::losses::Losses;
 use crate::manifest;
-use crate::salvage::is_salvaged;
 use crate::view::{is_unreadable, table_bytes};
 
 /// How much is read before looking whether to stop.
 const CHUNK_BYTES: usize = 256 * 1024;
+
+/// Has the checksums of salvaged files, one a line, since the manifest keeps those of the old ones.
+pub(crate) const CHECKSUMS_FILE: &str = "salvaged";
 
 /// The directory of an engine, and that of its tree.
 pub type Directories<'a> = (&'a Path, &'a Path);
@@ -82,6 +84,16 @@ pub(crate) fn fails_checksum(directory: &Path, table: &Table) -> Result<bool, Er
         })),
         Err(error) if is_unreadable(&error) => Ok(true),
         Err(error) => Err(verifying(error)),
+    }
+}
+
+/// Whether a salvage has written a file with this checksum.
+fn is_salvaged(directory: &Path, checksum: u128) -> io::Result<bool> {
+    match fs::read(directory.join(CHECKSUMS_FILE)) {
+        // A damaged line must not hide the others, or their tables would be rewritten without end.
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).contains(&format!("{checksum:032x}"))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
