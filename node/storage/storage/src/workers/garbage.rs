@@ -90,8 +90,10 @@ impl GarbageWorker {
         }
         for (interval_s, used_s) in self.statistics.deadlines.take_lengthened() {
             tracing::warn!(
-                "tables with a tombstone_compaction_interval of {interval_s} s get one of {used_s} s, because a node allows no \
-                 less than a minute, or one to two days for each TB of its data files; raise the option, or add nodes if \
+                interval_s,
+                used_s,
+                "some tables get a longer tombstone_compaction_interval than they ask for, because a node allows no less \
+                 than a minute, or one to two days for each TB of its data files; raise the option, or add nodes if \
                  deleted data must leave the disk sooner"
             );
         }
