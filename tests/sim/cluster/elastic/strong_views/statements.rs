@@ -230,6 +230,10 @@ fn a_claim_replaces_the_old_tombstones_of_former_owners() {
         // Reads no longer count a tombstone after the propagation delay.
         sleep(Duration::from_secs(3700)).await;
         node.run(Quorum, &set(2, 5)).await;
+        for shard in &node.node.shards {
+            shard.replica.store().flush().await.unwrap();
+        }
+        node.node.shared.storage.compact().await.unwrap();
         let state = node.node.shared.published.load();
         let index = state.schema.views().next().unwrap();
         let (start, end) = (Bound::Unbounded, Bound::Unbounded);

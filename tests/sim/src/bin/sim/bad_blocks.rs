@@ -27,9 +27,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::churn::Operator;
 use crate::damage::disk::Reach;
-use crate::damage::{self, HEALING_TIMEOUT, VERIFY_INTERVAL_S};
+use crate::damage::{self, VERIFY_INTERVAL_S};
 use crate::scenario::{ScenarioConfig, catch_violation};
-use crate::world::{Counts, Host, Variant, World, random_duration, until};
+use crate::world::{Counts, HEALING_TIMEOUT, Host, Variant, World, random_duration, until};
 use crate::{healing, nodetool, remedies};
 pub(crate) use plan::Plan;
 use plan::{Circumstance, Operation};

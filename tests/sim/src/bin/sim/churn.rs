@@ -190,7 +190,7 @@ impl<'a> Operator<'a> {
         }
         let mut deadline = Deadline::after(TIMEOUT);
         loop {
-            damage::extend_deadline(self.world, &mut deadline);
+            self.world.extend_deadline(&mut deadline);
             let before = self.world.state();
             sleep(Duration::from_secs(3)).await;
             let state = self.world.state();
@@ -242,7 +242,7 @@ impl<'a> Operator<'a> {
     async fn wait(&self, what: &str, mut holds: impl AsyncFnMut() -> bool) {
         let mut deadline = Deadline::after(TIMEOUT);
         while !holds().await {
-            damage::extend_deadline(self.world, &mut deadline);
+            self.world.extend_deadline(&mut deadline);
             assert!(
                 !deadline.has_passed(),
                 "timed out waiting until {what}{}",

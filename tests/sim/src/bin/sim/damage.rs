@@ -22,7 +22,7 @@ use node_env::{Deadline, Rng as _, SeededRng};
 use tokio::time::{Instant, sleep};
 
 use crate::nodetool;
-use crate::world::{Host, HostDamage, TIMEOUT, World, random_duration, write_key};
+use crate::world::{Host, HostDamage, World, random_duration, write_key};
 use disk::{Disk, Reach};
 use intact_copies::{Replicas, leaves_a_copy};
 
@@ -34,9 +34,6 @@ pub(crate) const STRUCK: &str = "damage struck";
 
 /// Counts those that may have cost the node its copy of a write.
 const STRUCK_ANYWHERE: &str = "damage struck anywhere";
-
-/// Damage is healed or remedied within this time. Lost Paxos state takes longest.
-pub(crate) const HEALING_TIMEOUT: Duration = Duration::from_secs(400);
 
 /// The period of the background verification. Reads, repairs and moves often come first.
 pub(crate) const VERIFY_INTERVAL_S: u32 = 6;
@@ -250,14 +247,6 @@ pub(crate) fn extend_period(world: &World) {
     let now = Instant::now();
     let first = world.damage_period.get().map_or(now, |(first, _)| first);
     world.damage_period.set(Some((first, now)));
-}
-
-/// An operation may wait for the healing of a replica, which has a bound of its own.
-pub(crate) fn extend_deadline(world: &World, deadline: &mut Deadline) {
-    let is_healing = |known: HostDamage| known.struck_at.elapsed() < HEALING_TIMEOUT;
-    if (world.hosts().iter()).any(|host| host.damage().is_some_and(is_healing)) {
-        *deadline = Deadline::after(TIMEOUT);
-    }
 }
 
 /// Waits until the damage that there is leaves an intact copy of each acknowledged write, also with the coming factor.

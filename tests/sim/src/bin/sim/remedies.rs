@@ -18,9 +18,9 @@ use node_storage::Storage;
 use tokio::time::{Instant, sleep};
 
 use crate::churn::Operator;
-use crate::damage::{self, HEALING_TIMEOUT, VERIFY_INTERVAL_S};
+use crate::damage::{self, VERIFY_INTERVAL_S};
 use crate::nodetool::{self, has_known_damage};
-use crate::world::{Host, HostDamage, World};
+use crate::world::{HEALING_TIMEOUT, Host, HostDamage, World};
 
 /// Each of these counts damaged nodes, and not single faults.
 pub(crate) const FOUND: &str = "damage found";

@@ -32,7 +32,7 @@ use system_tables::system::{group0_history, raft_snapshot_config};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-pub(crate) use host_damage::HostDamage;
+pub(crate) use host_damage::{HEALING_TIMEOUT, HostDamage};
 use tally::Tally;
 pub(crate) use tally::TallyGuard;
 
@@ -489,11 +489,19 @@ impl World {
             .collect()
     }
 
+    /// An operation may wait for the healing of a replica, which has a bound of its own.
+    pub(crate) fn extend_deadline(&self, deadline: &mut Deadline) {
+        let is_healing = |known: HostDamage| known.struck_at.elapsed() < HEALING_TIMEOUT;
+        if (self.hosts().iter()).any(|host| host.damage().is_some_and(is_healing)) {
+            *deadline = Deadline::after(TIMEOUT);
+        }
+    }
+
     /// As [`until`], but the time in which damage heals does not count.
     pub(crate) async fn until(&self, what: &str, every: Duration, holds: impl AsyncFn() -> bool) {
         let mut deadline = Deadline::after(TIMEOUT);
         while !holds().await {
-            crate::damage::extend_deadline(self, &mut deadline);
+            self.extend_deadline(&mut deadline);
             assert!(!deadline.has_passed(), "timed out waiting until {what}");
             sleep(every).await;
         }

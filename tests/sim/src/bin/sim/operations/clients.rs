@@ -14,7 +14,6 @@ use tokio::time::{sleep, timeout};
 
 use super::model::{Key, Model, Status, Value};
 use super::plan::{Feature, Plan};
-use crate::damage;
 use crate::transactions::Load;
 use crate::update::Outcome;
 use crate::world::{Cells, TIMEOUT, World, ints, random_duration, until};
@@ -184,7 +183,7 @@ impl<'a> Clients<'a> {
     pub(crate) async fn insist(&self, level: Consistency, statement: &str) -> Cells {
         let mut deadline = Deadline::after(TIMEOUT);
         loop {
-            damage::extend_deadline(self.world, &mut deadline);
+            self.world.extend_deadline(&mut deadline);
             match self.request(None, level, statement).await {
                 Ok(cells) => return cells,
                 Err(error) => assert!(
@@ -400,7 +399,7 @@ impl<'a> Clients<'a> {
         let mut deadline = Deadline::after(TIMEOUT);
         for key in keys() {
             while let Err(error) = self.read(None, key).await {
-                damage::extend_deadline(self.world, &mut deadline);
+                self.world.extend_deadline(&mut deadline);
                 assert!(
                     !deadline.has_passed(),
                     "reads of row {key:?} do not resume: {error}"

@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND};
-use crate::damage;
 use crate::world::TIMEOUT;
 
 /// A table, and the rows of all its replicas.
@@ -34,7 +33,7 @@ pub(crate) async fn repeat<T>(
 ) -> T {
     let mut deadline = Deadline::after(TIMEOUT);
     loop {
-        damage::extend_deadline(cluster.world, &mut deadline);
+        cluster.world.extend_deadline(&mut deadline);
         match attempt().await {
             Ok(result) => return result,
             Err(why) => {

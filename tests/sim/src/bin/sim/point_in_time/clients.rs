@@ -14,8 +14,8 @@ use super::journal::{
     CONDITIONAL, COUNTERS, FailedBatch, Journal, PARTITIONS, PLAIN, RECREATED, Request, STRONG,
     TABLES, Table, Write,
 };
+use crate::strong;
 use crate::world::{Cells, TIMEOUT, World, ints, random_duration};
-use crate::{damage, strong};
 
 const CLIENTS: usize = 2;
 const THINK_TIME_MS: u64 = 1_200;
@@ -35,7 +35,7 @@ pub(crate) async fn until_all_serve(world: &World) {
 pub(crate) async fn insist(world: &World, level: Consistency, statement: &str) -> Cells {
     let (mut deadline, mut node) = (Deadline::after(TIMEOUT), 0);
     loop {
-        damage::extend_deadline(world, &mut deadline);
+        world.extend_deadline(&mut deadline);
         match world.request(node, level, statement).await {
             Ok(cells) => return cells,
             Err(error) => assert!(!deadline.has_passed(), "{statement} keeps failing: {error}"),

@@ -1,6 +1,11 @@
 //! What is known of the damage on one machine, from the first fault until it is healed or remedied.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
+
+/// Damage is healed or remedied within this time. Lost Paxos state takes longest.
+pub(crate) const HEALING_TIMEOUT: Duration = Duration::from_secs(400);
 
 #[derive(Debug, Clone)]
 pub(crate) struct HostDamage {
