@@ -331,6 +331,7 @@ fn a_workload_keeps_its_guarantees_under_damage(
 
 #[rstest]
 #[case::clocks_a_day_apart("ddl", 0, remedies::REPLACED)]
+#[case::clocks_that_have_drifted("voters", 8, remedies::REPLACED)]
 #[case::free_node_leaves("healing-counter", 2, healing::ABSENCES)]
 fn the_operator_copes_with_what_happens_beside_damage(
     #[case] workload: &str,

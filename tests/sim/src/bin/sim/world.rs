@@ -513,9 +513,8 @@ impl World {
         self.hosts.borrow().iter().any(is_damaged) || !self.replacements_for_damage.is_zero()
     }
 
-    /// Does what the refusal of a join asks for, if faults have put the clocks days apart. Returns whether it has.
+    /// Does what the refusal of a join asks for, if faults have put the clocks apart. Returns whether it has.
     fn synchronize_clocks(&self, refusal: &str) -> bool {
-        const DAY_MICROS: i64 = 24 * 3_600_000_000;
         let hosts = self.hosts();
         // A procedure that sets a clock wrong also corrects it.
         if !refusal.contains("synchronize the clocks and restart it")
@@ -526,17 +525,12 @@ impl World {
         // The group 0 tables may have the latest time already, so no clock goes back.
         let times = Vec::from_iter(hosts.iter().map(|host| host.clock.wall_micros()));
         let latest = times.iter().copied().max().unwrap();
-        let mut has_moved = false;
+        tracing::info!("operator: synchronizing the clocks");
         for (host, time) in hosts.iter().zip(times) {
-            let days = (latest - time + DAY_MICROS / 2) / DAY_MICROS;
-            if days > 0 {
-                tracing::info!(node = %host.address, days, "operator: advancing a clock");
-                host.clock.jump_wall_micros(days * DAY_MICROS);
-                host.shared().inspect(|node| node.env.clock.trust_wall());
-                has_moved = true;
-            }
+            host.clock.jump_wall_micros(latest - time);
+            host.shared().inspect(|node| node.env.clock.trust_wall());
         }
-        has_moved
+        true
     }
 
     /// A node that takes itself for the leader of group 0.
