@@ -1,5 +1,5 @@
 //! Random bits flip in all kinds of files of one replica, under load. No row is wrong, lost or back at QUORUM, and the node
-//! heals by itself or says that it must be replaced.
+//! heals by itself or names its remedy.
 //!
 //! `MESSINA_BIT_FLIPS=N` runs the seeds below N with each engine.
 
@@ -80,7 +80,7 @@ impl LargeMap {
 
     async fn create(node: &Node) -> Self {
         let table = "CREATE TABLE k.m (p int PRIMARY KEY, v int, m map<bigint, text>) \
-                     WITH tombstone_gc = {'mode': 'immediate'}";
+                     WITH tombstone_gc = {'mode': 'immediate', 'propagation_delay_in_seconds': 5}";
         for statement in [
             table,
             "CREATE INDEX ON k.m (v) USING 'sai'",
@@ -138,18 +138,37 @@ async fn start(node: &mut Node) -> bool {
     false
 }
 
-/// Has a node read all its files, and returns whether it heals. If not, its health must name the remedy.
-async fn heals(node: &Node) -> bool {
+/// What it has taken to end some damage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Remedy {
+    NoCommand,
+    Compaction,
+    Replacement,
+}
+
+/// Has a node read all its files, and does what its health asks for, short of a replacement.
+async fn heal(node: &Node) -> Remedy {
     // It fails if it finds damage.
     drop(node.nodetool(&["verify"]).await);
-    let mut health = String::new();
+    let mut remedy = Remedy::NoCommand;
     until(async || {
-        health = node.api("GET", "/health").await.unwrap().1;
-        asks_for_replacement(&health)
+        let health = node.api("GET", "/health").await.unwrap().1;
+        if health.contains("run `messina nodetool compact` and then `messina nodetool verify`") {
+            let has_helped = node.nodetool(&["compact"]).await.is_ok()
+                && node.nodetool(&["verify"]).await.is_ok();
+            remedy = if has_helped {
+                Remedy::Compaction
+            } else {
+                Remedy::Replacement
+            };
+        } else if asks_for_replacement(&health) {
+            remedy = Remedy::Replacement;
+        }
+        remedy == Remedy::Replacement
             || health.contains(r#""status":"ok""#) && node.nodetool(&["verify"]).await.is_ok()
     })
     .await;
-    !asks_for_replacement(&health)
+    remedy
 }
 
 /// Replaces the last node by one at the other of two addresses.
@@ -172,8 +191,8 @@ async fn replace(nodes: &mut Vec<Node>, id: &str, options: &[&str]) {
     settle(nodes).await;
 }
 
-/// Flips one bit of the last node, and returns whether it has healed without a command.
-async fn survives(nodes: &mut [Node], journal: &Journal, seed: u64) -> bool {
+/// Flips one bit of the last node, and has it healed.
+async fn damage(nodes: &mut [Node], journal: &Journal, seed: u64) -> Remedy {
     let (mut rng, node) = (SeededRng::new(seed), &mut nodes[2]);
     post(node, "/storage_service/flush").await;
     journal.some_steps().await;
@@ -184,14 +203,20 @@ async fn survives(nodes: &mut [Node], journal: &Journal, seed: u64) -> bool {
     let place = std::iter::repeat_with(|| flip(node, &mut rng));
     let place = place.flatten().next().unwrap();
     println!("seed {seed}: {place}, running: {is_running}");
+    let mut remedy = Remedy::NoCommand;
     if is_running {
         journal.some_steps().await;
-        if !heals(node).await {
-            return false;
+        remedy = heal(node).await;
+        if remedy == Remedy::Replacement {
+            return remedy;
         }
         assert!(node.terminate().await.success());
     }
-    start(node).await && heals(node).await
+    if start(node).await {
+        remedy.max(heal(node).await)
+    } else {
+        Remedy::Replacement
+    }
 }
 
 #[rstest]
@@ -208,15 +233,18 @@ async fn no_flipped_bit_changes_a_row(#[values("sstable", "lsm", "fjall")] engin
     let mut nodes = cluster(&[1; 3], &options).await;
     let journal = Journal::begin(&nodes[0]).await;
     let mut map = LargeMap::create(&nodes[0]).await;
-    let (mut healed, mut replaced) = (0, 0);
+    // Lost Paxos state is settled after the propagation delay, and the loss of `lsm` or `fjall` can span its space.
+    let hasten =
+        "ALTER TABLE k.t WITH tombstone_gc = {'mode': 'repair', 'propagation_delay_in_seconds': 5}";
+    request(&nodes[0], All, hasten).await.unwrap();
+    let mut remedies = BTreeMap::<Remedy, u32>::new();
     for seed in seeds {
         map.change(&nodes[0]).await;
         let id = host_id(&nodes[2]).await;
         let flipping = async {
-            if survives(&mut nodes, &journal, seed).await {
-                healed += 1;
-            } else {
-                replaced += 1;
+            let remedy = damage(&mut nodes, &journal, seed).await;
+            *remedies.entry(remedy).or_default() += 1;
+            if remedy == Remedy::Replacement {
                 replace(&mut nodes, &id, &options).await;
             }
             until_all_are_up(&nodes).await;
@@ -224,7 +252,7 @@ async fn no_flipped_bit_changes_a_row(#[values("sstable", "lsm", "fjall")] engin
         journal.during(flipping).await;
         journal.check(&nodes[2], Quorum).await;
         map.check(&nodes[2]).await;
-        println!("{engine}: {healed} healed without a command, {replaced} were replaced");
+        println!("{engine}: {remedies:?}");
     }
     journal.check(&nodes[0], All).await;
 }
