@@ -20,14 +20,19 @@ pub struct Undecided {
 }
 
 impl Undecided {
-    /// Notes a value that was accepted under a ballot.
+    /// Notes a value that was accepted under a ballot. One that is known already keeps its age.
     pub fn add(&self, table: TableId, key: PartitionKey, ballot: Ballot) {
         let mut partitions = self.partitions.borrow_mut();
         if partitions.is_empty() {
             self.added.notify_waiters();
         }
-        if partitions.len() < PARTITIONS_MAX {
-            partitions.insert((table, key), (ballot, Stopwatch::start()));
+        // Each repair finds the value again, so frequent ones would otherwise keep it from ever being finished.
+        let partition = (table, key);
+        let is_known = partitions
+            .get(&partition)
+            .is_some_and(|(known, _)| *known == ballot);
+        if !is_known && partitions.len() < PARTITIONS_MAX {
+            partitions.insert(partition, (ballot, Stopwatch::start()));
         }
     }
 
@@ -59,6 +64,28 @@ impl Undecided {
             if !old.is_empty() {
                 return old;
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::WriteTime;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_another_ballot_resets_the_age_of_a_value() {
+        const AGE: Duration = Duration::from_secs(4);
+        for (ballot, is_old) in [(1, true), (2, false)] {
+            let (undecided, table) = (Undecided::default(), TableId::default());
+            let key = PartitionKey::from_components(&[&[7]]).unwrap();
+            undecided.add(table, key.clone(), Ballot(WriteTime(1)));
+            tokio::time::sleep(AGE).await;
+            undecided.add(table, key, Ballot(WriteTime(ballot)));
+            let waiting = Stopwatch::start();
+            assert_eq!(undecided.take_older_than(AGE).await.len(), 1);
+            assert_eq!(waiting.elapsed() < AGE, is_old);
         }
     }
 }
