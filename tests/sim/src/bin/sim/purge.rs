@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use cql_types::Consistency::{All, One};
 use node_env::{Rng as _, SeededRng};
 
+use crate::damage;
 use crate::scenario::Workload;
 use crate::world::{World, ints, until};
 
@@ -54,6 +55,8 @@ impl Workload for Purges {
         let alter =
             "ALTER TABLE k.t WITH gc_grace_seconds = 0 AND tombstone_gc = {'mode': 'timeout'}";
         world.request(0, One, alter).await.unwrap();
+        // That has reset the propagation delay, on which purging by timeout does not depend.
+        damage::hasten_paxos_recovery(world, "k.t").await;
         until(
             "rows are written",
             std::time::Duration::from_millis(1),
