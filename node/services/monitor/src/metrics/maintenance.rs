@@ -48,7 +48,7 @@ fn damage_notice(states: &Published<ClusterState>, storage: &Storage) -> Option<
     let what = if !damage.lost.is_empty() {
         let tables = lost_tables(states, storage).map(|names| format!(" (in {names})"));
         let paxos = if has_lost_paxos_state(states, storage) {
-            ". It includes Paxos state of lightweight transactions: its tablets cannot move from this node until repair has \
+            ". It may include Paxos state of lightweight transactions: its tablets cannot move from this node until repair has \
              settled it, which takes a little over the table's propagation_delay_in_seconds"
         } else {
             ""
