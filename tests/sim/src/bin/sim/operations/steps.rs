@@ -6,8 +6,8 @@ use cql_types::{HostId, ShardId};
 use node_env::Deadline;
 use node_rpc::Peers;
 use node_snapshot::{
-    Chunk, ColumnMap, CutStep, Description, Exported, Id, Member, Message, Names, Request,
-    RestoreMarker, SavedTable, Step, StepError, route,
+    Chunk, ColumnMap, CutStep, Description, Exported, Id, LimitedRequest, Limits, Member, Message,
+    Names, Request, RestoreMarker, SavedTable, Step, StepError, route,
 };
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
@@ -51,10 +51,22 @@ async fn post<T: DeserializeOwned>(
     step: Step,
     chunks: &[Chunk],
 ) -> Result<(T, Vec<Chunk>), String> {
-    let (request, host) = (
-        Message::encode(&Request { hosts, step }, chunks),
-        cluster.any_host(),
-    );
+    // With damage a node may have a key, and then exports only to a command that stores no plaintext, as with `--key-file`.
+    let request = if cluster.world.variant.has_damage && matches!(step, Step::Export { .. }) {
+        let limits = Limits {
+            stores_no_plaintext: true,
+            ..Limits::default()
+        };
+        LimitedRequest {
+            hosts,
+            step,
+            limits,
+        }
+        .encode(chunks)
+    } else {
+        Message::encode(&Request { hosts, step }, chunks)
+    };
+    let host = cluster.any_host();
     let routing = host.call(30 * SECOND, async |node| {
         let peers = Peers::new(node.endpoint.clone(), ShardId(0));
         route(node.backups(), &peers, request).await
