@@ -73,10 +73,13 @@ pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
 }
 
 /// Lost Paxos state is settled after a table's propagation delay, and the default of an hour takes too long to simulate.
+pub(crate) const SHORT_PROPAGATION_DELAY: &str =
+    "tombstone_gc = {'mode': 'timeout', 'propagation_delay_in_seconds': 15}";
+
+/// Gives a table [`SHORT_PROPAGATION_DELAY`], if the seed has damage.
 pub(crate) async fn hasten_paxos_recovery(world: &World, table: &str) {
     if world.variant.has_damage {
-        let gc = "{'mode': 'timeout', 'propagation_delay_in_seconds': 15}";
-        let alter = format!("ALTER TABLE {table} WITH tombstone_gc = {gc}");
+        let alter = format!("ALTER TABLE {table} WITH {SHORT_PROPAGATION_DELAY}");
         world.request(0, Consistency::One, &alter).await.unwrap();
     }
 }

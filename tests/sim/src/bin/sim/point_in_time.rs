@@ -32,7 +32,7 @@ use checks::Restores;
 #[cfg(test)]
 pub(crate) use checks::{DUE, EXCLUDED, REFUSED, RESTORED};
 use clients::{Clients, until_all_serve};
-use journal::{CONDITIONAL, Journal};
+use journal::Journal;
 pub(crate) use plan::Plan;
 use plan::{Event, Target};
 
@@ -102,8 +102,6 @@ impl Site<'_> {
         let operator = Operator::new(world, &self.machines, &set_up);
         let clients = Clients::new(world, journal, rng.fork("clients"));
         clients.create_schema(plan.has_view).await;
-        let (keyspace, table) = CONDITIONAL;
-        damage::hasten_paxos_recovery(world, &format!("{keyspace}.{table}")).await;
         let playing = async {
             sleep(Duration::from_secs(3)).await;
             location::set_schedule(world, plan.interval_seconds).await;

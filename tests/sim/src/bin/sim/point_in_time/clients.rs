@@ -14,6 +14,7 @@ use super::journal::{
     CONDITIONAL, COUNTERS, FailedBatch, Journal, PARTITIONS, PLAIN, RECREATED, Request, STRONG,
     TABLES, Table, Write,
 };
+use crate::damage::SHORT_PROPAGATION_DELAY;
 use crate::strong;
 use crate::world::{Cells, TIMEOUT, World, ints, random_duration};
 
@@ -55,14 +56,20 @@ pub(crate) fn replication(factor: usize) -> String {
     format!("{{'class': 'NetworkTopologyStrategy', 'replication_factor': {factor}}}")
 }
 
-pub(crate) fn definition(table: Table) -> String {
+pub(crate) fn definition(world: &World, table: Table) -> String {
     let columns = if table == COUNTERS {
         "p int PRIMARY KEY, n counter"
     } else {
         "p int, c int, v int, PRIMARY KEY (p, c)"
     };
     let (keyspace, name) = table;
-    format!("CREATE TABLE IF NOT EXISTS {keyspace}.{name} ({columns})")
+    let create = format!("CREATE TABLE IF NOT EXISTS {keyspace}.{name} ({columns})");
+    // A node cannot tell what a lost block held, so it also waits for tables without conditional writes.
+    if world.variant.has_damage && [PLAIN, RECREATED, CONDITIONAL].contains(&table) {
+        format!("{create} WITH {SHORT_PROPAGATION_DELAY}")
+    } else {
+        create
+    }
 }
 
 fn using(timestamp: Option<i64>) -> String {
@@ -107,7 +114,7 @@ impl<'a> Clients<'a> {
         let mut statements = Vec::from(keyspaces.map(|(name, options)| {
             format!("CREATE KEYSPACE IF NOT EXISTS {name} WITH replication = {map}{options}")
         }));
-        statements.extend(TABLES.map(definition));
+        statements.extend(TABLES.map(|table| definition(self.world, table)));
         if has_view {
             statements.push(format!(
                 "CREATE MATERIALIZED VIEW IF NOT EXISTS k.{VIEW} AS SELECT p, c, v FROM k.c \

@@ -39,7 +39,10 @@ pub(crate) async fn play(
             empty_table(clients, table, &[truncate]).await;
         }
         Event::Drop => {
-            let statements = ["DROP TABLE IF EXISTS k.d".to_owned(), definition(RECREATED)];
+            let statements = [
+                "DROP TABLE IF EXISTS k.d".to_owned(),
+                definition(world, RECREATED),
+            ];
             empty_table(clients, RECREATED, &statements).await;
         }
         Event::Join => operator.join(None, rng).await,
