@@ -212,9 +212,9 @@ impl MembershipStore {
                 let code = format!("copy-{number:08x}");
                 let reason = format!(
                     "this node runs on an older copy of its data directory and may be missing acknowledged writes: \
-                     {evidence}. Restore the current directory, or restore all nodes from one set of copies. If neither is \
-                     possible, start once with --force-start {code} while all other nodes are up, and then run \
-                     `messina nodetool repair` on it"
+                     {evidence}. Damage at the end of its commit log has the same effect. Restore the current directory, \
+                     replace this node, or restore all nodes from one set of copies. If none of that is possible, start once \
+                     with --force-start {code} while all other nodes are up, and then run `messina nodetool repair` on it"
                 );
                 (code, reason, Some(row(LOST_KEY, &count, at)))
             }
