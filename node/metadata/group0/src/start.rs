@@ -3,7 +3,7 @@
 //! What a start writes is one frame; what it changes in group 0 tables are commands as all others. One of several nodes waits
 //! for nobody: it serves with what it has, and finds out what is new.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
@@ -393,6 +393,7 @@ impl Start<'_> {
             old,
             min_index: min_index.max(index),
             contacts,
+            heard: BTreeSet::new(),
         };
         Ok(Group0::start(
             RaftGroup::new(driver, group, Members::default(), log),

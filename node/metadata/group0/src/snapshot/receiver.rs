@@ -1,6 +1,6 @@
 //! Receives snapshots: decides when and from whom to fetch one, retries, and has it installed.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use cql_types::HostId;
 use node_raft::{GroupState, HardState, Snapshot};
@@ -34,6 +34,8 @@ pub(crate) struct AwaitingSnapshot {
     pub(crate) min_index: u64,
     /// The nodes to ask, in rotation.
     pub(crate) contacts: VecDeque<HostId>,
+    /// The contacts that have sent a message since the start.
+    pub(crate) heard: BTreeSet<HostId>,
 }
 
 impl AwaitingSnapshot {
@@ -51,6 +53,21 @@ impl AwaitingSnapshot {
         if self.contacts.len() < CONTACTS_MAX && !self.contacts.contains(&from) {
             self.contacts.push_back(from);
         }
+        if self.contacts.contains(&from) {
+            self.heard.insert(from);
+        }
+    }
+
+    /// A contact that has been heard, to ask instead of one that has not. The stored members may have died or left since,
+    /// and each start would otherwise wait for the same ones first.
+    fn instead_of(&mut self, silent: HostId) -> Option<HostId> {
+        if self.old.is_none() || self.heard.contains(&silent) {
+            return None;
+        }
+        let is_heard = |host: &HostId| self.heard.contains(host);
+        let position = self.contacts.iter().position(is_heard)?;
+        self.contacts.rotate_left(position);
+        self.contacts.front().copied()
     }
 
     /// The hard state of the member that continues from a snapshot: its earlier vote still holds.
@@ -115,6 +132,13 @@ impl SnapshotReceiver {
 
     /// Repeats a request whose chunk has not come, gives the transfer up, or tries the next contact.
     pub(crate) fn on_tick(&mut self, raft: &mut RaftGroup, out: &mut Output, tick: u64) {
+        if let (Some(fetch), Some(awaiting)) = (&self.fetch, &mut self.awaiting)
+            && fetch.sent_at + RETRY_TICKS <= tick
+            && let Some(contact) = awaiting.instead_of(fetch.from)
+        {
+            let min_index = awaiting.min_index;
+            self.fetch_from(contact, min_index, out, tick);
+        }
         match &mut self.fetch {
             Some(fetch) if fetch.sent_at + RETRY_TICKS > tick => {}
             Some(fetch) if fetch.attempts < ATTEMPTS_MAX => {

@@ -333,6 +333,7 @@ fn a_workload_keeps_its_guarantees_under_damage(
 #[case::clocks_a_day_apart("ddl", 0, remedies::REPLACED)]
 #[case::clocks_that_have_drifted("voters", 8, remedies::REPLACED)]
 #[case::end_of_the_system_log_is_lost("strong-truncate", 8, remedies::REPLACED)]
+#[case::first_source_of_a_snapshot_has_left("churn-strong-truncate", 1, damage::STRUCK)]
 #[case::free_node_leaves("healing-counter", 2, healing::ABSENCES)]
 #[case::export_from_a_node_with_a_key(OPERATIONS, 47, damage::STRUCK)]
 #[case::tables_without_conditional_writes(POINT_IN_TIME, 34, damage::STRUCK)]
