@@ -7,6 +7,8 @@ use node_rpc::Generation;
 use node_rpc::body::{self, BadBody};
 use serde::{Deserialize, Serialize};
 
+use crate::damaged_tablets::DamagedTablets;
+
 /// The time between two heartbeats.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -67,6 +69,9 @@ pub struct Impairment {
     pub rejects_writes: bool,
     /// Its replicas of strongly consistent tablets that are suspended or have failed.
     pub stopped_groups: StoppedGroups,
+    /// Its replicas that fail the reads of some rows. Release 0.5 ignores this, and its relays do not pass it on.
+    #[serde(skip_serializing_if = "DamagedTablets::is_empty")]
+    pub damaged_tablets: DamagedTablets,
 }
 
 /// The Raft groups of tablets in which a node takes no part.
@@ -98,7 +103,33 @@ impl StoppedGroups {
 
 #[cfg(test)]
 mod tests {
+    use cql_types::{TableId, Token};
+
     use super::*;
+
+    /// [`Impairment`] as release 0.5 has it.
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(default)]
+    struct OldImpairment {
+        rejects_writes: bool,
+        stopped_groups: StoppedGroups,
+    }
+
+    #[test]
+    fn an_older_release_reads_an_impairment_without_its_damaged_tablets() {
+        let intact = Impairment {
+            rejects_writes: true,
+            ..Impairment::default()
+        };
+        let damaged = Impairment {
+            damaged_tablets: DamagedTablets::new(&[(TableId(Uuid::nil()), Token(-1))].into()),
+            ..intact.clone()
+        };
+        let old: OldImpairment = body::from_bytes(&body::to_bytes(&damaged)).unwrap();
+        let bytes = body::to_bytes(&old);
+        assert_eq!(bytes, body::to_bytes(&intact));
+        assert_eq!(body::from_bytes::<Impairment>(&bytes), Ok(intact));
+    }
 
     #[test]
     fn a_heartbeat_has_these_bytes() {

@@ -15,6 +15,7 @@
 //! The caller also publishes the results, in a [`Liveness`].
 
 mod client_view;
+mod damaged_tablets;
 mod failure_detector;
 #[doc(hidden)]
 pub mod fuzz;
@@ -24,6 +25,7 @@ mod monitor;
 mod relay;
 
 pub use client_view::ClientView;
+pub use damaged_tablets::DamagedTablets;
 pub use failure_detector::FailureDetector;
 pub use heartbeat::{HEARTBEAT_INTERVAL, Heartbeat, Impairment, Phase, StoppedGroups};
 pub use liveness::{ClockSkews, Liveness};

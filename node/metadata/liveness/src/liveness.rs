@@ -8,12 +8,13 @@ use cql_types::HostId;
 use node_cluster::Topology;
 use node_env::Published;
 
+use crate::damaged_tablets::DamagedTablets;
 use crate::heartbeat::{Heartbeat, Phase};
 
 /// By how many microseconds this node's clock is ahead of that of each node that answers; `None` before the first comparison.
 pub type ClockSkews = Option<BTreeMap<IpAddr, i64>>;
 
-/// What a node has heard from the others, and the phase that it tells them. Clones share it.
+/// What a node has heard from the others, and the phase and the damage that it tells them. Clones share it.
 ///
 /// Each field is published by itself, so that a subscriber wakes only for what it follows.
 #[derive(Clone)]
@@ -27,6 +28,8 @@ pub struct Liveness {
     /// When each other node was last heard in this run, on the monotonic clock.
     pub last_heard: Published<BTreeMap<HostId, Duration>>,
     pub phase: Published<Phase>,
+    /// The tablets of which this node has lost rows. The task that handles damaged blocks publishes them.
+    pub damaged_tablets: Published<DamagedTablets>,
     pub clock_skews: Published<ClockSkews>,
 }
 
@@ -40,6 +43,7 @@ impl Liveness {
             reports: Published::new(BTreeMap::new()),
             last_heard: Published::new(BTreeMap::new()),
             phase: Published::new(Phase::Starting),
+            damaged_tablets: Published::new(DamagedTablets::default()),
             clock_skews: Published::new(None),
         }
     }

@@ -229,6 +229,7 @@ impl NodeShared {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             storage: self.storage.clone(),
+            damaged_tablets: self.liveness.damaged_tablets.clone(),
         }
     }
 

@@ -2,7 +2,7 @@
 //! full, and how many it has yet to clean up.
 
 use node_group0::Reports;
-use node_liveness::{Impairment, StoppedGroups};
+use node_liveness::{Impairment, Liveness, StoppedGroups};
 use node_storage::{DiskState, Storage};
 use node_strong::StrongHandle;
 
@@ -10,6 +10,7 @@ use node_strong::StrongHandle;
 pub fn impairment(
     storage: &Storage,
     strong: &StrongHandle,
+    liveness: &Liveness,
     has_stalled_shard: bool,
 ) -> Option<Impairment> {
     let impairment = Impairment {
@@ -17,6 +18,7 @@ pub fn impairment(
             || storage.disk().state() >= DiskState::Full
             || !matches!(storage.engine().health(), backend::Health::Ok),
         stopped_groups: StoppedGroups::new(strong.stopped_groups()),
+        damaged_tablets: liveness.damaged_tablets.load().as_ref().clone(),
     };
     (impairment != Impairment::default()).then_some(impairment)
 }

@@ -9,8 +9,10 @@ use cql_types::Space;
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_env::{ColdSort as _, Env, Published, offload};
+use node_liveness::DamagedTablets;
 use node_storage::{SpaceRange, Storage, StorageError};
 
+use crate::losses::damaged_tablets;
 use crate::system_losses::SystemTableOwners;
 
 /// Operators set the level of these lines with the logger `messina`.
@@ -29,10 +31,12 @@ pub struct DamageContext {
     pub published: Arc<Published<ClusterState>>,
     /// The storage of all shards.
     pub storage: Storage,
+    /// Where the heartbeats and the health check find the tablets that have lost rows.
+    pub damaged_tablets: Published<DamagedTablets>,
 }
 
-/// Has new damage isolated, ends the losses of metadata, system tables and dropped data, and forgets the repair marks of
-/// lost ranges; never ends.
+/// Has new damage isolated, publishes the damaged tablets, ends the losses of metadata, system tables and dropped data, and
+/// forgets the repair marks of lost ranges; never ends.
 pub fn run(node: DamageContext, owners: SystemTableOwners) -> LocalBoxFuture<'static, ()> {
     Box::pin(release_periodically(node, owners))
 }
@@ -42,7 +46,12 @@ async fn release_periodically(node: DamageContext, owners: SystemTableOwners) {
     loop {
         tokio::time::sleep(PERIOD).await;
         // Asking also starts the compaction that isolates new damage.
-        if node.storage.for_repair().lost_ranges().is_empty() {
+        let losses = node.storage.for_repair().lost_ranges();
+        let damaged = damaged_tablets(&node.published.load(), &losses);
+        if *node.damaged_tablets.load() != damaged {
+            node.damaged_tablets.publish(damaged);
+        }
+        if losses.is_empty() {
             continue;
         }
         let released = release(&node).await.map_err(|error| error.to_string());

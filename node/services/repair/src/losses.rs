@@ -7,6 +7,7 @@ use cql_schema::Table;
 use cql_types::{HostId, Token, Uuid};
 use node_cluster::{ClusterState, RepairTimes, Tablet};
 use node_env::injected_bug;
+use node_liveness::DamagedTablets;
 use node_storage::{LostRange, SpaceRange};
 
 use crate::local_session::stored_ranges;
@@ -87,6 +88,21 @@ pub fn has_damaged_replica(state: &ClusterState, losses: &[LostRange]) -> bool {
     parts.extend(lost_rows(state, losses));
     let mut tablets = parts.iter().map(|part| part.tablet);
     tablets.any(|tablet| tablet.replicas.len() > 1 && tablet.storage_on(local).is_some())
+}
+
+/// The tablets of which this node has lost rows, those of a CDC log included. Lost Paxos state does not count, because only
+/// transactions need it.
+pub(crate) fn damaged_tablets(state: &ClusterState, losses: &[LostRange]) -> DamagedTablets {
+    if losses.is_empty() {
+        return DamagedTablets::default();
+    }
+    let mut tablets = BTreeSet::new();
+    for LostPart { table, tablet, .. } in lost_rows(state, losses) {
+        if tablet.storage_on(state.local.host_id).is_some() {
+            tablets.insert((state.tablets.base_of(table.id), tablet.last_token));
+        }
+    }
+    DamagedTablets::new(&tablets)
 }
 
 /// The transitions of the tablets of which this node has lost rows, and which it cannot send.

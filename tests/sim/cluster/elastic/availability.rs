@@ -23,7 +23,7 @@ use crate::machine::run;
 
 const SCAN: &str = "SELECT p FROM k.t";
 
-fn monitor(member: &Member) -> HealthMonitor {
+pub(super) fn monitor(member: &Member) -> HealthMonitor {
     HealthMonitor::new(member.node.shared.clone())
 }
 

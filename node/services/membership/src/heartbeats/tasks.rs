@@ -81,7 +81,12 @@ impl HeartbeatTasks {
             is_disk_full: self.storage.disk().is_full(),
             schema_version: Some(state.schema.version().as_u64_pair()),
             clean_version: self.clean_version(state),
-            impairment: impairment(&self.storage, &self.strong, *self.has_stalled_shard.load()),
+            impairment: impairment(
+                &self.storage,
+                &self.strong,
+                &self.liveness,
+                *self.has_stalled_shard.load(),
+            ),
             misses_receiver: false,
             needs_no_reply: false,
         }

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_types::HostId;
+use cql_types::{HostId, TableId};
 use node_cluster::{ClusterState, Tablet};
-use node_liveness::{Impairment, Phase, StoppedGroups};
+use node_liveness::{DamagedTablets, Impairment, Phase, StoppedGroups};
 use node_membership::replica_status::impairment;
 
 use crate::context::MonitorContext;
@@ -26,7 +26,7 @@ pub(super) enum Outage {
     RejectsWrites,
     /// It serves its other replicas.
     StoppedGroups,
-    /// This and the following are known only after all nodes were asked.
+    /// This and the following are known of a whole node only after all nodes were asked.
     Silent,
     DownForOthers,
     AwaitsHints,
@@ -123,6 +123,7 @@ impl Outage {
 pub(super) struct Outages {
     nodes: BTreeMap<HostId, Outage>,
     groups: BTreeMap<HostId, StoppedGroups>,
+    damaged: BTreeMap<HostId, DamagedTablets>,
 }
 
 impl Outages {
@@ -133,7 +134,8 @@ impl Outages {
             node.liveness.reports.load(),
             Self::default(),
         );
-        let own = impairment(&node.storage, &node.strong, *node.has_stalled_shard.load());
+        let is_stalled = *node.has_stalled_shard.load();
+        let own = impairment(&node.storage, &node.strong, &node.liveness, is_stalled);
         // The others then count this node as down, although they hear it.
         let is_stopping = *node.liveness.phase.load() == Phase::Stopping;
         for (host, member) in &state.topology.nodes {
@@ -164,6 +166,10 @@ impl Outages {
         if impairment.stopped_groups != StoppedGroups::default() {
             self.groups.insert(host, impairment.stopped_groups.clone());
         }
+        if !impairment.damaged_tablets.is_empty() {
+            self.damaged
+                .insert(host, impairment.damaged_tablets.clone());
+        }
     }
 
     /// The first cause counts, unless the node still serves something in spite of it.
@@ -184,6 +190,13 @@ impl Outages {
             let stopped = self.groups.get(&host);
             stopped.is_none_or(|stopped| !stopped.includes(group.id))
         })
+    }
+
+    /// Whether a node's heartbeat says that it has lost rows of a tablet. The other methods leave that out, because
+    /// `ok-to-stop` asks the nodes themselves.
+    pub(super) fn has_lost_rows(&self, host: HostId, table: TableId, tablet: &Tablet) -> bool {
+        let damaged = self.damaged.get(&host);
+        damaged.is_some_and(|damaged| damaged.includes(table, tablet.last_token))
     }
 
     pub(super) fn serves_reads(&self, host: HostId, tablet: &Tablet) -> bool {
@@ -209,7 +222,11 @@ impl Outages {
     ) -> Option<(String, String)> {
         let mut by_outage = BTreeMap::<_, Vec<_>>::new();
         for host in hosts {
-            let outage = self.get(*host).unwrap_or(Outage::StoppedGroups);
+            let outage = match self.get(*host) {
+                Some(outage) => outage,
+                None if self.groups.contains_key(host) => Outage::StoppedGroups,
+                None => Outage::Damaged,
+            };
             by_outage.entry(outage).or_default().push(*host);
         }
         let explain = |(outage, hosts): (Outage, Vec<HostId>)| {

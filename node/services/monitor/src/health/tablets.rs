@@ -74,7 +74,7 @@ impl Survey {
             }
             let earlier = alike.filter(|old| old.nodes.is(&state.topology.nodes));
             let earlier = earlier.map(|old| (&old.map, &old.tally));
-            let tally = Tally::of(map, earlier, |one| Lacking::of(one, &levels, &outages));
+            let tally = Tally::of(map, earlier, |one| Lacking::of(id, one, &levels, &outages));
             let mut gaps = tally.gaps();
             for (need, gap) in &mut gaps {
                 let before = old.and_then(|old| old.gaps.get(need));
@@ -106,12 +106,21 @@ struct Lacking {
 
 impl Lacking {
     /// `None` if it lacks nothing.
-    fn of(tablet: &Tablet, levels: &Levels<'_>, outages: &Outages) -> Option<Self> {
-        let writes = levels.shortfall(tablet, |host| outages.serves_writes(host, tablet));
-        if !writes.lacks_replica {
+    fn of(table: TableId, tablet: &Tablet, levels: &Levels<'_>, outages: &Outages) -> Option<Self> {
+        let is_damaged = |host: HostId| outages.has_lost_rows(host, table, tablet);
+        // A damaged replica still votes in its Raft group, and the remedy for a lost majority gives up writes.
+        let counts = |host: HostId| tablet.raft_group.is_some() || !is_damaged(host);
+        let writes = levels.shortfall(tablet, |host| {
+            counts(host) && outages.serves_writes(host, tablet)
+        });
+        let replicas = tablet.all_replicas().map(|replica| replica.host);
+        let mut damaged = replicas.filter(|host| is_damaged(*host)).peekable();
+        if !writes.lacks_replica && damaged.peek().is_none() {
             return None;
         }
-        let reads = levels.shortfall(tablet, |host| outages.serves_reads(host, tablet));
+        let reads = levels.shortfall(tablet, |host| {
+            counts(host) && outages.serves_reads(host, tablet)
+        });
         let lacks = [
             (Lack::EveryReplica, reads.lacks_every_replica),
             (Lack::Quorum, reads.lacks_quorum),
@@ -125,7 +134,7 @@ impl Lacking {
             .chain(local.map(|name| (Lack::LocalQuorum, Some(name))));
         Some(Self {
             needs: needs.collect(),
-            hosts: outages.of_tablet(tablet).collect(),
+            hosts: outages.of_tablet(tablet).chain(damaged).collect(),
         })
     }
 }

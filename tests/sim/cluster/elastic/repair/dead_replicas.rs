@@ -6,7 +6,7 @@ use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::{Space, Token};
 use messina_sim::tablets::tablet;
-use node_api::RepairRequest;
+use node_api::{Lack, RepairRequest};
 use node_cluster::{RepairRecord, RepairTimes, TokenRanges};
 use node_env::injection::Action;
 use node_env::{Deadline, InjectedBugs};
@@ -16,7 +16,7 @@ use rstest::rstest;
 use tokio::time::sleep;
 
 use super::super::super::{Member, address, isolate};
-use super::super::availability::{ok_to_stop, serve};
+use super::super::availability::{monitor, ok_to_stop, serve};
 use super::super::healing::{SELECT, UPDATE, await_delivered, nodes, victim};
 use super::super::injected_bugs::assert_needed;
 use super::super::{Cluster, SECOND, TABLE, all_keys, replication, until};
@@ -501,5 +501,69 @@ fn a_damaged_replica_does_not_count_toward_the_quorum_that_a_stop_leaves(
         assert!(verdict.reasons.concat().contains(why), "{verdict:?}");
         assert!(!verdict.reasons.concat().contains("Raft log"));
         assert!(ok_to_stop(&cluster, 2).await.ok);
+    });
+}
+
+/// How many tablets lack a replica, and how many a quorum, as a node sees it.
+fn lacking(member: &Member) -> [u64; 2] {
+    let health = monitor(member).data();
+    [Lack::Replica, Lack::Quorum].map(|lack| health.lacking(lack))
+}
+
+#[test]
+fn every_node_counts_a_replica_with_lost_rows_as_missing_until_they_are_restored() {
+    run(1, async {
+        let mut cluster = three(InjectedBugs::NONE, TABLE).await;
+        cluster.fill(All).await;
+        serve(&cluster).await;
+        let second = cluster.node(2);
+        let Token(last) = tablet(&second.state(), 0).last_token;
+        lose(second, between(second, Token(last - 100), Token(last - 91))).await;
+        sleep(3 * SECOND).await;
+        for member in &cluster.members {
+            assert_eq!(lacking(member), [1, 0]);
+        }
+
+        let (_, machine) = cluster.lose(3).await;
+        let health = monitor(cluster.node(1)).data();
+        assert_eq!(health.lacking(Lack::Quorum), 1);
+        let why = "127.0.0.3 is down; 127.0.0.2 has yet to restore what a damaged block held";
+        let problems = health.problems().concat();
+        assert!(problems.contains(why), "{problems}");
+
+        cluster.start(3, machine).await;
+        serve(&cluster).await;
+        cluster.repair_automatically(PERIOD_S);
+        until("all is restored", || !has_losses(cluster.node(2))).await;
+        sleep(3 * SECOND).await;
+        for member in &cluster.members {
+            assert_eq!(lacking(member), [0, 0]);
+        }
+    });
+}
+
+#[test]
+fn a_damaged_replica_still_counts_toward_a_raft_majority() {
+    run(1, async {
+        let mut cluster = nodes(InjectedBugs::NONE, "111", |machine| {
+            machine.engine = EngineKind::Memory;
+            machine.options.balancing.healing_delay_s = Some(0);
+        })
+        .await;
+        let keyspace = format!(
+            "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 1}} AND consistency = 'global'",
+            replication(3)
+        );
+        for definition in [keyspace.as_str(), TABLE] {
+            cluster.node(1).run(One, definition).await;
+        }
+        sleep(3 * SECOND).await;
+        cluster.node(1).run(Quorum, UPDATE).await;
+        serve(&cluster).await;
+        lose(cluster.node(2), rows()).await;
+        sleep(3 * SECOND).await;
+        assert!(matches!(lacking(cluster.node(1)), [count, 0] if count > 0));
+        let _dead = cluster.lose(3).await;
+        assert!(matches!(lacking(cluster.node(1)), [count, 0] if count > 0));
     });
 }

@@ -115,7 +115,7 @@ impl Workload for Health {
         }
         world.count(CHECKS);
         let was_damaged = world.is_damaged();
-        // Only the health of a damaged node itself tells of its lost ranges.
+        // Health knows of no damage that the probe is the first to meet.
         if let Err(why) = probe(world, node).await
             && !(was_damaged || world.is_damaged())
         {

@@ -266,8 +266,10 @@ impl<'a> Case<'a> {
             self.host.set_damage(Some(HostDamage { problems, ..known }));
         }
         let remedy = problems.iter().find_map(|it| Some((remedy_in(it)?, it)));
+        // What tablets lack may be due to the damage of other nodes.
+        let names_damage = |text: &String| text.contains("damage") && !text.starts_with("Data is ");
         let is_damaged = remedy.is_some()
-            || problems.iter().any(|text| text.contains("damage"))
+            || problems.iter().any(names_damage)
             || has_known_damage(&node.storage)
             || node.strong.suspended_groups() > 0;
         self.remedy_since = remedy.map(|_| self.remedy_since.unwrap_or_else(Instant::now));
