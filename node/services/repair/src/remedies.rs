@@ -102,11 +102,39 @@ impl Recovery<'_> {
                 let down = absent.filter(|host| !topology.is_excluded(*host));
                 Some(self.wait_for(down).unwrap_or_else(no_copy))
             }
-            _ if !self.is_automatic => Some(
-                "are not restored while automatic repair is off; run `messina nodetool repair` on this node".to_owned(),
-            ),
-            error => error.map(|error| format!("could not be restored so far: {error}")),
+            Some(error) => Some(self.for_failure(error, &sources.live)),
+            None => (!self.is_automatic).then(|| {
+                "are not restored while automatic repair is off; run `messina nodetool repair` on this node".to_owned()
+            }),
         }
+    }
+
+    /// A restore needs each of the `live` sources, since any may have the only other copy of an acknowledged write.
+    fn for_failure(&self, error: &RepairError, live: &[HostId]) -> String {
+        let mut steps = vec![format!("could not be restored so far: {error}")];
+        if let RepairError::Node {
+            host,
+            address,
+            error: NodeError::Failed(_),
+        } = error
+            && live.contains(host)
+        {
+            steps.push(format!(
+                "remove that cause, and see `messina nodetool health` on {address}"
+            ));
+            if live.len() > 1 {
+                steps.push(
+                    "if you cannot, stop that node, and replace it or run `messina nodetool removenode`".to_owned(),
+                );
+            }
+        }
+        if !self.is_automatic {
+            steps.push(
+                "automatic repair is off, so run `messina nodetool repair` on this node afterwards"
+                    .to_owned(),
+            );
+        }
+        steps.join("; ")
     }
 
     fn for_paxos_state(&self, part: &LostPart<'_>) -> Option<String> {

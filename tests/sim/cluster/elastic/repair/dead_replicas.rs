@@ -7,7 +7,7 @@ use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::{Space, Token};
 use messina_sim::tablets::tablet;
 use node_api::{Lack, RepairRequest};
-use node_cluster::{RepairRecord, RepairTimes, TokenRanges};
+use node_cluster::{RepairRecord, RepairTimes, RestoreMarker, TokenRanges};
 use node_env::injection::Action;
 use node_env::{Deadline, InjectedBugs};
 use node_repair::{Recovery, bugs};
@@ -199,6 +199,47 @@ fn a_replica_with_a_full_disk_holds_up_no_restore() {
         assert_eq!(node.keys("k.t").await, all_keys());
         assert_eq!(node.run(Quorum, SELECT).await, [7]);
         assert_eq!(problems(node), "");
+    });
+}
+
+#[test]
+fn health_names_a_source_that_fails_also_while_automatic_repair_is_off() {
+    run(1, async {
+        let cluster = three(InjectedBugs::NONE, TABLE).await;
+        cluster.fill(All).await;
+        let node = cluster.node(2);
+        cluster.node(3).inject("rpc_receive_repair", Action::Fail);
+        lose(node, between(node, Token(-1 << 62), Token((-1 << 62) + 9))).await;
+        messina::request_repair(&node.node.shared, &whole()).unwrap();
+        let cause = "could not be restored so far: 127.0.0.3 has failed";
+        assert!(within(200, || problems(node).contains(cause)).await);
+        assert_says(node, "stop that node, and replace it");
+        assert_says(node, "run `messina nodetool repair` on this node");
+
+        cluster.node(3).end_injections();
+        messina::request_repair(&node.node.shared, &whole()).unwrap();
+        assert!(within(400, || !has_losses(node)).await);
+    });
+}
+
+#[test]
+fn health_names_the_restore_of_a_backup_that_lost_rows_wait_for() {
+    run(1, async {
+        let marker = RestoreMarker {
+            id: node_snapshot::Id::checksum(b""),
+            done: 0,
+        };
+        let table = format!("{TABLE} WITH comment = '{marker}'");
+        let cluster = three(InjectedBugs::NONE, &table).await;
+        cluster.fill(All).await;
+        let node = cluster.node(2);
+        lose(node, rows()).await;
+        cluster.repair_automatically(PERIOD_S);
+        sleep(40 * SECOND).await;
+        assert_says(node, "from a backup; finish or abandon that first");
+        node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
+        until("all is restored", || !has_losses(node)).await;
+        assert_eq!(node.keys("k.t").await, all_keys());
     });
 }
 
