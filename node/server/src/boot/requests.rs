@@ -6,6 +6,7 @@ use node_api::{
 };
 use node_membership::strong_replicas::lost_majority;
 use node_membership::tablet_moves;
+use node_repair::decommission_obstacle;
 use node_roles::admin as roles;
 
 use super::admin::role_admin;
@@ -20,6 +21,14 @@ use super::shared::NodeShared;
 /// # Cancel safety
 /// Safe; the decommission continues.
 pub async fn decommission(node: &NodeShared, force: bool) -> Result<(), AdminError> {
+    let obstacle = decommission_obstacle(
+        &node.repairs,
+        &node.published.load(),
+        &node.liveness.down.load(),
+    );
+    if let Some(why) = obstacle {
+        return Err(AdminError::Rejected { why });
+    }
     node_membership::decommission::decommission(&node.operation_context(), force).await
 }
 

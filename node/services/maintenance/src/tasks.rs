@@ -12,7 +12,7 @@ use node_membership::decommission::{self, Handover};
 use node_membership::drain::Drainer;
 use node_membership::operations::{self, OperationContext};
 use node_monitor::tasks::{CompactionJob, TaskLog};
-use node_repair::Repairs;
+use node_repair::{Repairs, decommission_obstacle};
 use node_views::ViewCheckContext;
 use node_views::admin::check_view;
 
@@ -52,6 +52,14 @@ impl TaskAdmin {
                 // The others count it as down, so it could hand over nothing, and may be told nothing.
                 _ if is_stopping => Err(AdminError::Stopping),
                 Operation::Decommission { force } => {
+                    let obstacle = decommission_obstacle(
+                        &node.repairs,
+                        &node.published.load(),
+                        &node.liveness.down.load(),
+                    );
+                    if let Some(why) = obstacle {
+                        return Err(AdminError::Rejected { why });
+                    }
                     decommission::decommission(&cluster, force).await
                 }
                 Operation::DecommissionWithLoss => {

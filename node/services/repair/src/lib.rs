@@ -53,7 +53,7 @@ use node_storage::sketch;
 pub use context::{RepairContext, RepairOptions};
 pub use incomplete::IncompleteRanges;
 pub use losses::has_damaged_replica;
-pub use remedies::Recovery;
+pub use remedies::{Recovery, decommission_obstacle};
 pub use retained::{DeliveryContext, DeliveryService, is_marked_out, says_marked_out};
 pub use service::RepairService;
 pub use status::{RepairStatus, full_repair_age_s};

@@ -7,6 +7,7 @@ use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds};
 use node_cluster::{ClusterState, Tablet};
 use node_storage::LostRange;
+use system_tables::types::{NodeRequest, NodeState};
 
 use crate::error::{NodeError, RepairError};
 use crate::incomplete::IncompleteRange;
@@ -45,14 +46,7 @@ impl Recovery<'_> {
                 self.for_paxos_state(part)
             }));
         }
-        let incomplete = self.repairs.incomplete.open_ranges(self.state);
-        let listed = incomplete.iter().take(NAMED_MAX);
-        problems.extend(listed.filter_map(|range| self.describe(range)));
-        if let more @ 1.. = incomplete.len().saturating_sub(NAMED_MAX) {
-            problems.push(format!(
-                "{more} more ranges are possibly incomplete; the log names them"
-            ));
-        }
+        problems.extend(incomplete_notices(self.repairs, self.state, self.down));
         problems
     }
 
@@ -169,36 +163,81 @@ impl Recovery<'_> {
             && !is_long_out(self.state, table, host, self.now);
         !topology.is_excluded(host) && (flushes_hints || tablet.storage_on(host).is_some())
     }
+}
 
-    fn describe(&self, range: &IncompleteRange) -> Option<String> {
-        let Table { keyspace, name, .. } = &**self.state.schema.table_by_id(range.table())?;
-        let repair = format!("`messina nodetool repair {keyspace} {name}`");
-        let (other, remedy) = match self.state.topology.format_addresses(range.host()) {
-            Some(node) => (
-                format!("node {node}"),
-                match range.awaited(self.state) {
-                    Some(host) if self.down.contains(&host) => Some(
-                        "start that node, or give such writes up with `messina nodetool removenode`"
-                            .to_owned(),
-                    ),
-                    Some(_) => Some(format!(
-                        "that node is back, and such writes return with its delivery and the next repair, which {repair} starts"
-                    )),
-                    None => None,
-                },
-            ),
-            None => ("a damaged block of another replica".to_owned(), None),
-        };
-        let remedy = remedy.unwrap_or_else(|| {
-            format!("such writes are lost, so check the data, and run {repair} on this node to end this notice")
-        });
-        let (first, last) = range.tokens();
-        Some(format!(
-            "The tokens {} to {} of {keyspace}.{name} are possibly incomplete, because a damaged block may have \
-             taken writes that only this node and {other} had; {remedy}",
-            first.0, last.0
-        ))
+/// Whether the decommission of this node has been requested.
+pub(crate) fn is_leaving(state: &ClusterState) -> bool {
+    let own = state.topology.nodes.get(&state.local.host_id);
+    own.is_some_and(|own| {
+        own.request == Some(NodeRequest::Leave) || own.state == NodeState::Decommissioning
+    })
+}
+
+/// Why this node must not begin its decommission: no other node knows of its possibly incomplete ranges.
+#[must_use]
+pub fn decommission_obstacle(
+    repairs: &Repairs,
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+) -> Option<String> {
+    let notices = incomplete_notices(repairs, state, down);
+    // A repeated command only follows the decommission that is under way.
+    (!notices.is_empty() && !is_leaving(state)).then(|| {
+        format!(
+            "only this node reports these ranges, so end the notices before it leaves. {}",
+            notices.join(". ")
+        )
+    })
+}
+
+pub(crate) fn incomplete_notices(
+    repairs: &Repairs,
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+) -> Vec<String> {
+    let incomplete = repairs.incomplete.open_ranges(state);
+    let listed = incomplete.iter().take(NAMED_MAX);
+    let mut notices = Vec::from_iter(listed.filter_map(|range| describe(range, state, down)));
+    if let more @ 1.. = incomplete.len().saturating_sub(NAMED_MAX) {
+        notices.push(format!(
+            "{more} more ranges are possibly incomplete; the log names them"
+        ));
     }
+    notices
+}
+
+fn describe(
+    range: &IncompleteRange,
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+) -> Option<String> {
+    let Table { keyspace, name, .. } = &**state.schema.table_by_id(range.table())?;
+    let repair = format!("`messina nodetool repair {keyspace} {name}`");
+    let (other, remedy) = match state.topology.format_addresses(range.host()) {
+        Some(node) => (
+            format!("node {node}"),
+            match range.awaited(state) {
+                Some(host) if down.contains(&host) => Some(
+                    "start that node, or give such writes up with `messina nodetool removenode`"
+                        .to_owned(),
+                ),
+                Some(_) => Some(format!(
+                    "that node is back, and such writes return with its delivery and the next repair, which {repair} starts"
+                )),
+                None => None,
+            },
+        ),
+        None => ("a damaged block of another replica".to_owned(), None),
+    };
+    let remedy = remedy.unwrap_or_else(|| {
+        format!("such writes are lost, so check the data, and run {repair} on this node to end this notice")
+    });
+    let (first, last) = range.tokens();
+    Some(format!(
+        "The tokens {} to {} of {keyspace}.{name} are possibly incomplete, because a damaged block may have \
+         taken writes that only this node and {other} had; {remedy}",
+        first.0, last.0
+    ))
 }
 
 fn by_remedy(

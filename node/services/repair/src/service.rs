@@ -26,6 +26,7 @@ use crate::job::repair_table;
 use crate::losses::blocked_moves;
 use crate::lost_paxos::LostPaxosState;
 use crate::participant::Participant;
+use crate::remedies::{incomplete_notices, is_leaving};
 use crate::schedule::Schedule;
 use crate::session::BEFORE_CLOSE;
 use crate::status::RepairStatus;
@@ -368,7 +369,7 @@ impl RepairService {
             Vec::<LostRange>::new(),
             Deadline::after(WARNING_PERIOD),
         );
-        let mut has_failed = false;
+        let (mut has_failed, mut logged) = (false, Vec::new());
         loop {
             if lost.is_empty() {
                 sleep(WATCH_PERIOD).await;
@@ -386,11 +387,25 @@ impl RepairService {
                 tracing::warn!(%error, "failed to write the file INCOMPLETE; retrying");
             }
             has_failed = saved.is_err();
+            logged = self.warn_of_leaving_notices(&logged);
             if next_warning.has_passed() {
                 next_warning = Deadline::after(WARNING_PERIOD);
                 self.warn_of_overdue().await;
             }
         }
+    }
+
+    /// A resize does not ask this node, and a notice can arise while it leaves. Returns all that are `logged` now.
+    fn warn_of_leaving_notices(&self, logged: &[String]) -> Vec<String> {
+        let (node, state) = (&self.local.node, self.local.node.states.load());
+        if !is_leaving(&state) {
+            return Vec::new();
+        }
+        let notices = incomplete_notices(&node.repairs, &state, &node.liveness.down.load());
+        for notice in notices.iter().filter(|notice| !logged.contains(notice)) {
+            tracing::warn!(%notice, "this node is leaving, and no other node will report a possibly incomplete range");
+        }
+        notices
     }
 
     /// Waits for a period, or until a move of lost rows begins or ends, which makes them urgent.

@@ -264,8 +264,16 @@ fn a_restore_waits_for_a_node_that_is_merely_down_until_that_is_replaced() {
         cluster.repair_automatically(5);
         sleep(30 * SECOND).await;
         assert_says(cluster.node(2), "such writes are lost");
+        // Nor does a decommission.
+        let refusal = async |force: bool| {
+            let leaving = messina::decommission(&cluster.node(2).node.shared, force);
+            leaving.await.unwrap_err().to_string()
+        };
+        assert!(refusal(true).await.contains(INCOMPLETE));
         cluster.node(2).repair_all().await;
         assert_eq!(problems(cluster.node(2)), "");
+        // Now only the replication factor keeps the node.
+        assert!(!refusal(false).await.contains(INCOMPLETE));
     });
 }
 
