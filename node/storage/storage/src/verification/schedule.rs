@@ -268,12 +268,16 @@ impl Schedule {
         is_isolating: bool,
     ) -> Result<Step, Option<Duration>> {
         let save = self.is_unsaved.then_some(self.next_save);
-        if self.interval.is_none() {
+        if self.interval.is_none() && self.failures.is_empty() {
             return Err(save);
         }
         if now >= self.next_listing {
             self.next_listing = now + self.listing_gap();
             return Ok(Step::List);
+        }
+        // Without an interval no file is read, but a listing still ends the failure of one that is gone.
+        if self.interval.is_none() {
+            return Err(save.into_iter().chain([self.next_listing]).min());
         }
         let stage = |number| self.files.get(&number).map(|file| file.stage);
         // A request may have verified a planned file.
@@ -391,11 +395,11 @@ impl Schedule {
     }
 
     pub(super) fn problem(&self, now: Duration) -> Option<VerifyProblem> {
-        let interval = self.interval?;
         let files = self.failures.values().filter(|it| it.count > 1).count();
         if files > 0 {
             return Some(VerifyProblem::Damaged { files });
         }
+        let interval = self.interval?;
         let others = self.files.iter();
         let others = others.filter(|(number, _)| !self.failures.contains_key(number));
         let age = now.saturating_sub(others.map(|(_, file)| file.intact).min()?);

@@ -203,6 +203,24 @@ fn damage_that_stays_is_retried_ever_more_seldom_and_reported() {
 }
 
 #[test]
+fn without_an_interval_a_file_that_fails_two_requests_is_reported_until_it_is_gone() {
+    let mut node = Node::new(2);
+    node.run(HOUR);
+    node.schedule.set_interval(None, node.now);
+    node.reads.clear();
+    for expected in [None, Some(VerifyProblem::Damaged { files: 1 })] {
+        let failed = Outcome::Failed { is_known: false };
+        node.schedule.end(1, failed, node.now);
+        node.run(HOUR);
+        assert_eq!(node.schedule.problem(node.now), expected);
+    }
+    node.files.remove(1);
+    node.run(2 * RETRY_DELAY_MAX);
+    assert_eq!(node.schedule.problem(node.now), None);
+    assert!(node.reads.is_empty());
+}
+
+#[test]
 fn a_clock_that_was_ahead_puts_nothing_off() {
     let mut node = Node::new(10);
     node.stored = Some(Record::uniform(START + 50 * WEEK).encode());
