@@ -292,6 +292,14 @@ impl RepairStorage {
             self.0.compactor.wake();
         }
         let lost = spaces.check_losses(engine);
+        // A flush worker ends the losses behind the rows, and an idle one would sleep for up to a minute.
+        let postings = Space::POSTINGS.0.to_be_bytes();
+        if lost
+            .iter()
+            .any(|keys| keys.end.as_slice() > postings.as_slice())
+        {
+            self.0.flush_workers.wake();
+        }
         lost.into_iter().map(LostRange).collect()
     }
 

@@ -283,7 +283,7 @@ impl FlushWorkers {
         });
     }
 
-    /// The catalog of indexes or of compression has changed.
+    /// The catalog of indexes or of compression has changed, or postings are lost.
     pub(crate) fn wake(&self) {
         self.0.admit(&self.0.of_node, || ());
     }

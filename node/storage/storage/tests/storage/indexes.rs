@@ -421,6 +421,23 @@ fn lost_postings_are_rebuilt_and_searched_again() {
 }
 
 #[test]
+fn a_loss_of_postings_wakes_an_idle_flush_worker() {
+    run(async {
+        let (world, instance) = indexed(ROWS).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        let key = |index: u32| {
+            [Space::POSTINGS.0, SPACE.0, index]
+                .map(u32::to_be_bytes)
+                .concat()
+        };
+        world.disk.lose(Path::new("/node/engine"), key(0)..key(1));
+        assert_eq!(instance.storage.for_repair().lost_ranges().len(), 1);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert!(instance.storage.engine().damage().lost.is_empty());
+    });
+}
+
+#[test]
 fn a_build_waits_until_lost_rows_are_restored() {
     run(async {
         let (mut world, mut instance) = filled(ROWS).await;
