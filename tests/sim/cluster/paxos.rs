@@ -1,13 +1,16 @@
 //! Lightweight transactions: their cost, contention, and proposals that their coordinator has given up.
 
+use std::path::Path;
 use std::time::Duration;
 
+use backend_memory::EngineKind;
 use cql_mutation::{ClusteringKey, Mutation, PARTITION_END, PartitionUpdate, RowBuilder};
 use cql_protocol::{ErrorCode, ErrorKind, OutgoingParameters, Version, WriteType};
 use cql_schema::ColumnNumber;
 use cql_types::Consistency::{self, All, LocalQuorum, LocalSerial, One, Quorum, Serial};
 use cql_types::{PartitionKey, Token, WriteTime};
 use futures_util::future::join_all;
+use messina_sim::tablets::token;
 use messina_tests::client::{ClientError, Connection, QueryResponse};
 use node_env::SeededRng;
 use node_env::injection::Action;
@@ -216,6 +219,30 @@ fn a_node_with_a_wrong_clock_says_why_it_cannot_settle() {
             errors.extend(settled.err().map(|error| error.to_string()));
         }
         assert!(errors.contains("synchronize the clocks"), "{errors}");
+    });
+}
+
+#[test]
+fn a_restart_finds_an_abandoned_proposal_behind_lost_state() {
+    run(1, async {
+        let (_network, mut members) = cluster_with(3, 1, &[TABLE], |_, machine| {
+            machine.engine = EngineKind::Memory;
+        })
+        .await;
+        abandon(&members, Version::V4).await;
+        let member = members.remove(0);
+        let state = member.node.shared.published.load();
+        let (table, own) = (state.schema.table("k", "t").unwrap().id, token(&state, 1));
+        let space = state.space(table, own).unwrap().companion().0.to_be_bytes();
+        let key = |before: u64| [&space[..], &(own.unsigned() - before).to_be_bytes()].concat();
+        let disk = &member.machine.disk;
+        disk.lose(Path::new("/node/engine"), key(20)..key(10));
+        drop(state);
+        members.insert(0, member.crash_and_start(&mut SeededRng::new(1)).await);
+        sleep(2 * HEAL_TIMEOUT + SECOND).await;
+        let engine = members[0].node.shared.storage.engine();
+        assert!(!engine.damage().lost.is_empty());
+        assert_all_have(&members, &[7]).await;
     });
 }
 

@@ -57,6 +57,7 @@ use crate::scheduling::cpu_priority::Urgency;
 use crate::spaces::watermark::WatermarkPin;
 use crate::store::batch::{ArchiveTime, WriteBatch};
 use crate::store::replay::Replayed;
+use crate::transfer::repair::{LostRange, RepairStorage};
 use shard::{Sealed, Shard};
 use slice_backoff::SliceBackoff;
 
@@ -290,6 +291,12 @@ impl ShardStore {
     #[must_use]
     pub fn counter_epoch(&self) -> u32 {
         self.shard.node.counter_epoch.load(Ordering::Acquire)
+    }
+
+    /// As [`RepairStorage::lost_ranges`], for the whole node.
+    #[must_use]
+    pub fn lost_ranges(&self) -> Vec<LostRange> {
+        RepairStorage(Arc::clone(&self.shard.node)).lost_ranges()
     }
 
     /// The most bytes that its memtables may take.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cql_mutation::{PageLimit, Partitions};
 use cql_types::{Consistency, PartitionKey, TableId, Token};
 use futures_util::future::LocalBoxFuture;
+use node_cluster::TokenRanges;
 use node_env::Deadline;
 use node_paxos::{Ballot, Proposal, Value, state_row};
 use node_replica::{FencingToken, Operation, Update, Updated, Vote, WriteCause, WriteError};
@@ -88,18 +89,33 @@ impl Paxos {
         let tables = Vec::from_iter(self.local.state().spaces.keys().copied());
         tokio::time::sleep(self.abandoned_after()).await;
         for table in tables {
-            let note = async |key, ballot| {
-                self.local.replica().undecided().add(table, key, ballot);
-                Ok(())
-            };
-            if let Err(error) = self
-                .for_each_undecided(table, Token::MIN..=Token::MAX, note)
-                .await
-            {
-                tracing::warn!(%table, %error, "failed to look for unfinished Paxos proposals");
+            // Lost state is passed by: another replica has each value that a majority has accepted.
+            let (lost, mut from) = (self.lost_tokens(table), Some(Token::MIN));
+            while let Some((first, last)) = from.and_then(|from| lost.first_gap(from, Token::MAX)) {
+                let note = async |key, ballot| {
+                    self.local.replica().undecided().add(table, key, ballot);
+                    Ok(())
+                };
+                if let Err(error) = self.for_each_undecided(table, first..=last, note).await {
+                    tracing::warn!(%table, %error, "failed to look for unfinished Paxos proposals");
+                }
+                from = last.next();
             }
             tokio::task::yield_now().await;
         }
+    }
+
+    /// The tokens of this shard whose Paxos state is lost.
+    fn lost_tokens(&self, table: TableId) -> TokenRanges {
+        let mut tokens = TokenRanges::default();
+        for (space, start, end) in self.own_ranges(table, &(Token::MIN..=Token::MAX)) {
+            for (first, last) in self.local.replica().lost_paxos_tokens(space) {
+                if first <= end && start <= last {
+                    tokens.add(first.max(start), last.min(end));
+                }
+            }
+        }
+        tokens
     }
 
     async fn for_each_undecided(

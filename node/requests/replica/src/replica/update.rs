@@ -11,7 +11,7 @@ use cql_mutation::{
     CounterWriter, Mutation, PageLimit, PartitionUpdate, Partitions, ReadCommand, ReadResult,
 };
 use cql_schema::Table;
-use cql_types::{Consistency, PartitionKey, Seconds, Space};
+use cql_types::{Consistency, PartitionKey, Seconds, Space, Token};
 use node_cluster::TabletMap;
 use node_env::{Deadline, injected_bug};
 use node_paxos::{AcceptorState, Ballot, ProposerId, state_row};
@@ -423,6 +423,17 @@ impl Replica {
         {
             self.store.require_sync(position);
         }
+    }
+
+    /// The first and last tokens of each part of a space whose Paxos state was lost with a damaged block.
+    #[must_use]
+    pub fn lost_paxos_tokens(&self, space: Space) -> Vec<(Token, Token)> {
+        let (state, losses) = (
+            SpaceRange::whole(space).companion(),
+            self.store.lost_ranges(),
+        );
+        let parts = losses.iter().filter_map(|lost| lost.within(state));
+        parts.map(|part| (part.first, part.last)).collect()
     }
 
     /// One page of the search for undecided Paxos values in a table: their partitions and ballots, and how the search goes on.
