@@ -113,7 +113,7 @@ impl Engine for FjallEngine {
     fn damage(&self) -> Damage {
         let losses = self.state.losses();
         Damage {
-            awaits_compaction: losses.damaged.load(Ordering::Acquire),
+            awaits_compaction: losses.awaits_compaction(),
             lost: losses.list().iter().map(Loss::range).collect(),
         }
     }

@@ -15,17 +15,13 @@ impl FjallState {
     /// # Errors
     /// [`Error::IngestInProgress`] while somebody uses the files: try again later.
     pub(crate) fn salvage(&self) -> Result<(), Error> {
-        let (mut last_found, damaged) = (self.last_damaged_table.lock(), &self.losses().damaged);
+        let (mut last_found, losses) = (self.last_damaged_table.lock(), self.losses());
         // Bounded, since a failing disk may damage each new file too. The next call goes on.
         let tables = self.map()?.keyspace.table_count();
         for _ in 0..=tables {
-            if !damaged.swap(false, Ordering::AcqRel) {
+            if !losses.search(|| self.replace_first_damaged(&mut last_found))? {
                 break;
             }
-            let replaced = self.replace_first_damaged(&mut last_found);
-            // There may be others.
-            damaged.fetch_or(!matches!(replaced, Ok(false)), Ordering::Release);
-            replaced?;
         }
         Ok(())
     }

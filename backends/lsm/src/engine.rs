@@ -135,7 +135,7 @@ impl Engine for LsmEngine {
 
     fn damage(&self) -> Damage {
         Damage {
-            awaits_compaction: self.state.opener.losses.damaged.load(Ordering::Acquire),
+            awaits_compaction: self.state.opener.losses.awaits_compaction(),
             lost: self
                 .state
                 .view()

@@ -11,7 +11,7 @@ use std::io::{self, Write};
 use std::ops::{Bound, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::directory::sync_directory;
 use backend::{Direction, Error};
@@ -136,6 +136,8 @@ impl std::fmt::Display for Loss {
 pub struct Losses {
     /// Somebody has met a damaged block, and nobody has looked for its table yet.
     pub damaged: Arc<AtomicBool>,
+    /// A [search](Self::search) has cleared `damaged`, and has not ended.
+    is_searching: Mutex<bool>,
     file: PathBuf,
     list: Mutex<Arc<[Loss]>>,
     /// It is held while the file is written, for which readers of the list must not wait.
@@ -158,6 +160,7 @@ impl Losses {
         match losses {
             Some(losses) => Ok(Self {
                 damaged: Arc::default(),
+                is_searching: Mutex::default(),
                 file,
                 list: Mutex::new(losses.into()),
                 writing: Mutex::default(),
@@ -166,6 +169,37 @@ impl Losses {
                 what: format!("{} is not a valid list of lost keys", file.display()),
             }),
         }
+    }
+
+    /// Whether a damaged block may exist whose keys are not in the list yet.
+    pub fn awaits_compaction(&self) -> bool {
+        let is_searching = self.is_searching.lock();
+        *is_searching || self.damaged.load(Ordering::Acquire)
+    }
+
+    /// Runs `replace_first` if somebody has met damage, and returns whether it has replaced a table. The caller runs one search
+    /// at a time.
+    ///
+    /// # Errors
+    /// Those of `replace_first`; the next search tries again.
+    pub fn search(
+        &self,
+        replace_first: impl FnOnce() -> Result<bool, Error>,
+    ) -> Result<bool, Error> {
+        {
+            // The flag is cleared first, since a reader may meet new damage in a table that the search has passed.
+            let mut is_searching = self.is_searching.lock();
+            *is_searching |= self.damaged.swap(false, Ordering::AcqRel);
+            if !*is_searching {
+                return Ok(false);
+            }
+        }
+        let replaced = replace_first();
+        let mut is_searching = self.is_searching.lock();
+        let may_have_more = !matches!(replaced, Ok(false));
+        self.damaged.fetch_or(may_have_more, Ordering::Release);
+        *is_searching = false;
+        replaced
     }
 
     /// As they are now.
@@ -270,6 +304,22 @@ mod tests {
         losses.add(vec![loss(1), loss(2)]).unwrap();
         losses.remove(&keys, &keys).unwrap();
         assert_eq!(*losses.list(), [loss(2)]);
+    }
+
+    #[test]
+    fn damage_is_reported_during_a_search_and_new_damage_outlives_it() {
+        let folder = tempfile::TempDir::new().unwrap();
+        let losses = Losses::read(folder.path()).unwrap();
+        losses.damaged.store(true, Ordering::Release);
+        for meets_more in [true, false] {
+            let replaced = losses.search(|| {
+                assert!(losses.awaits_compaction());
+                losses.damaged.fetch_or(meets_more, Ordering::Release);
+                Ok(false)
+            });
+            assert!(!replaced.unwrap());
+            assert_eq!(losses.awaits_compaction(), meets_more);
+        }
     }
 
     #[test]

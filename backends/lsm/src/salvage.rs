@@ -9,7 +9,6 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
 
 use backend::Error;
 use backend::directory::{create_durably, sync_directory};
@@ -38,9 +37,12 @@ impl LsmState {
     /// # Errors
     /// [`Error::IngestInProgress`] while somebody uses the files as they are: try again later.
     pub(crate) fn salvage(&self, open: &OpenTree) -> Result<(), Error> {
-        if !self.opener.losses.damaged.load(Ordering::Acquire) {
-            return Ok(());
-        }
+        let losses = &self.opener.losses;
+        losses.search(|| self.replace_first_damaged(open)).map(drop)
+    }
+
+    /// Returns whether there was one.
+    fn replace_first_damaged(&self, open: &OpenTree) -> Result<bool, Error> {
         let mut damaged = None;
         for reader in self.view()?.runs().iter().flatten() {
             if needs_salvage(&open.directory.path, reader.table())? {
@@ -49,8 +51,7 @@ impl LsmState {
             }
         }
         let Some((reader, tree)) = damaged.zip(open.tree()) else {
-            self.opener.losses.damaged.store(false, Ordering::Release);
-            return Ok(());
+            return Ok(false);
         };
         // There may be others: the next step looks again.
         let copy = SalvagedTable::write(
@@ -67,7 +68,7 @@ impl LsmState {
             copy.sync()
         };
         if self.reopen(open, replace)? {
-            Ok(())
+            Ok(true)
         } else {
             Err(Error::IngestInProgress)
         }
