@@ -65,9 +65,7 @@ impl FjallEngine {
         if let Err(error) = keyspace.major_compact() {
             self.state.mark_for_recovery();
             let error = translate("compact", error);
-            let is_damage = matches!(error, Error::Corrupt { .. });
-            let damaged = &self.state.losses().damaged;
-            damaged.fetch_or(is_damage, Ordering::Release);
+            self.state.losses().note_failure(&error);
             return Err(error);
         }
         self.state.refresh_view();

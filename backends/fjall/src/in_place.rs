@@ -34,10 +34,7 @@ impl FjallState {
         }
         let map = self.map()?;
         let step = self.in_place.prepare(&map.keyspace.tree, budget);
-        let step = step.inspect_err(|error| {
-            let is_damage = matches!(error, Error::Corrupt { .. });
-            self.losses().damaged.fetch_or(is_damage, Ordering::Release);
-        })?;
+        let step = step.inspect_err(|error| self.losses().note_failure(error))?;
         let replacement = match step {
             Some(Step::Replace(replacement)) => replacement,
             Some(Step::Skip) => return Ok(SKIPPED),

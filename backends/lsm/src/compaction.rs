@@ -126,11 +126,8 @@ impl LsmState {
         if bytes <= ALWAYS_REWRITE_BYTES.min(spare_bytes) && self.rewrite_for_discards(open)? {
             return Ok(true);
         }
-        let step = self.in_place.prepare(tree, budget).inspect_err(|error| {
-            let is_damage = matches!(error, Error::Corrupt { .. });
-            let damaged = &self.opener.losses.damaged;
-            damaged.fetch_or(is_damage, Ordering::Release);
-        })?;
+        let step = self.in_place.prepare(tree, budget);
+        let step = step.inspect_err(|error| self.opener.losses.note_failure(error))?;
         let Some(Step::Replace(replacement)) = step else {
             return Ok(step.is_some());
         };

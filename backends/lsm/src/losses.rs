@@ -19,6 +19,7 @@ use lsm_tree::SeqNo;
 use parking_lot::Mutex;
 
 use crate::discards::KeyRange;
+use crate::view::is_damage;
 
 pub(crate) const LOST_FILE: &str = "lost";
 
@@ -171,6 +172,11 @@ impl Losses {
         }
     }
 
+    /// Has the next compaction look for a damaged block, if the error may come from one.
+    pub fn note_failure(&self, error: &Error) {
+        self.damaged.fetch_or(is_damage(error), Ordering::Release);
+    }
+
     /// Whether a damaged block may exist whose keys are not in the list yet.
     pub fn awaits_compaction(&self) -> bool {
         let is_searching = self.is_searching.lock();
@@ -319,6 +325,17 @@ mod tests {
             });
             assert!(!replaced.unwrap());
             assert_eq!(losses.awaits_compaction(), meets_more);
+        }
+    }
+
+    #[test]
+    fn a_bad_sector_starts_a_search_and_a_full_disk_does_not() {
+        use rustix::io::Errno;
+        let folder = tempfile::TempDir::new().unwrap();
+        let losses = Losses::read(folder.path()).unwrap();
+        for code in [Errno::NOSPC, Errno::IO] {
+            losses.note_failure(&Error::io("compact", io::Error::from(code)));
+            assert_eq!(losses.awaits_compaction(), code == Errno::IO);
         }
     }
 

@@ -131,9 +131,7 @@ impl View {
     /// An error of a table. If a block is damaged, the next compaction looks for its table.
     pub(crate) fn failed(&self, doing: &'static str, error: lsm_tree::Error) -> Error {
         let error = translate(doing, error);
-        if matches!(error, Error::Corrupt { .. })
-            || matches!(&error, Error::Io { source, .. } if is_unreadable(source))
-        {
+        if is_damage(&error) {
             self.damaged.store(true, Ordering::Release);
         }
         error
@@ -315,6 +313,12 @@ impl View {
             )
         })
     }
+}
+
+/// Whether an error is one that a salvage may end.
+pub(crate) fn is_damage(error: &Error) -> bool {
+    matches!(error, Error::Corrupt { .. })
+        || matches!(error, Error::Io { source, .. } if is_unreadable(source))
 }
 
 /// Whether an error is that of a bad sector or of a truncated file.
