@@ -12,6 +12,8 @@ use crate::directory::{CURRENT_FILE, TABLES_DIRECTORY};
 use crate::losses::LOST_FILE;
 use crate::manifest;
 use crate::state::LsmState;
+use crate::verify::CHECKSUMS_FILE;
+use crate::view::is_unreadable;
 
 impl LsmState {
     /// Makes a database of the present content; neither compactions nor ingests change the manifest meanwhile.
@@ -37,16 +39,14 @@ impl LsmState {
         }
         sync_directory(&tables).map_err(copying)?;
         let source = &open.directory.path;
+        copy_losses(source, &target).map_err(copying)?;
+        sync_directory(&target).map_err(copying)?;
         // The last one makes it a database.
         let files = [
-            source.join(LOST_FILE),
             manifest::version_file(source, version.id()),
             source.join(CURRENT_FILE),
         ];
         for file in files {
-            if file.ends_with(LOST_FILE) && !file.try_exists().map_err(copying)? {
-                continue;
-            }
             let Some(name) = file.file_name() else {
                 continue;
             };
@@ -85,13 +85,19 @@ pub fn link_tree(tree: &AnyTree, target: &Path) -> io::Result<()> {
     manifest::replace(target, version.id())
 }
 
-/// Gives a checkpoint the list of lost keys, if the database has one.
+/// Gives a checkpoint the lists of lost keys and of salvaged files, if the database has them.
 ///
 /// # Errors
 /// The operating system's.
 pub fn copy_losses(source: &Path, target: &Path) -> io::Result<()> {
-    match copy(&source.join(LOST_FILE), &target.join(LOST_FILE)) {
+    let copy_if_any = |name: &str| match copy(&source.join(name), &target.join(name)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        copied => copied,
+    };
+    copy_if_any(LOST_FILE)?;
+    match copy_if_any(CHECKSUMS_FILE) {
+        // Only verification needs this list, so a bad sector in it must not prevent a snapshot.
+        Err(error) if is_unreadable(&error) => Ok(()),
         copied => copied,
     }
 }

@@ -216,6 +216,11 @@ fn damage_that_only_an_open_would_read_is_healed_without_a_loss() {
     engine.compact(CompactionGoal::Due).expect("salvaged");
     assert!(!engine.damage().awaits_compaction);
     assert_eq!(verify().damage, [""; 0]);
+    let other = TempDir::new().expect("a folder");
+    let copy = other.path().join("copy");
+    engine.checkpoint(&copy).expect("a checkpoint");
+    let report = open(&copy).verify(&AtomicBool::new(false));
+    assert_eq!(report.expect("verified").damage, [""; 0]);
     engine.close().expect("closed");
     drop(engine);
     assert_eq!(unreadable(&*open(folder.path())), 0..0);
