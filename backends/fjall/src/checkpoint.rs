@@ -9,6 +9,7 @@ use backend::{Error, KeepAll};
 use backend_lsm::BlockCache;
 use backend_lsm::checkpoint::{copy_losses, link_tree};
 use backend_lsm::salvage::Losses;
+use backend_lsm::verify::check_live_manifest;
 
 use crate::database::{Map, Opener};
 
@@ -32,6 +33,8 @@ pub(crate) fn checkpoint(map: &Map, target: &Path) -> Result<(), Error> {
             directory: target.to_owned(),
         });
     }
+    // The copy gets a new checksum, which would hide damage.
+    check_live_manifest(map.keyspace.path())?;
     let folder = Arc::new(DatabaseDirectory::open(target)?);
     let opener = Opener {
         cache: Arc::new(BlockCache::new(CACHE_BYTES)),

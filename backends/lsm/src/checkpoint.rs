@@ -12,7 +12,7 @@ use crate::directory::{CURRENT_FILE, TABLES_DIRECTORY};
 use crate::losses::LOST_FILE;
 use crate::manifest;
 use crate::state::LsmState;
-use crate::verify::CHECKSUMS_FILE;
+use crate::verify::{CHECKSUMS_FILE, check_live_manifest};
 use crate::view::is_unreadable;
 
 impl LsmState {
@@ -32,6 +32,7 @@ impl LsmState {
         }
         let target = std::path::absolute(target).map_err(copying)?;
         let version = open.tree_to_write(&self.opener)?.current_version();
+        check_live_manifest(&open.directory.path)?;
         let tables = target.join(TABLES_DIRECTORY);
         create_durably(&tables).map_err(copying)?;
         for table in version.iter_tables() {

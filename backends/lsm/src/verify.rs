@@ -74,6 +74,14 @@ pub fn check_manifest(tree_directory: &Path) -> Result<(), Error> {
     })
 }
 
+/// Checks the manifest of an open tree before a checkpoint copies it.
+///
+/// # Errors
+/// [`Error::Corrupt`] if it is damaged; [`Error::Io`] if it cannot be read.
+pub fn check_live_manifest(tree_directory: &Path) -> Result<(), Error> {
+    manifest::verify(tree_directory)
+}
+
 /// Whether the file of a table is not on the disk as it was written.
 pub(crate) fn fails_checksum(directory: &Path, table: &Table) -> Result<bool, Error> {
     let check = TableCheck::open(directory, table)?;

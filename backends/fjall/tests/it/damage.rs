@@ -245,3 +245,20 @@ fn verification_covers_the_format_version_and_the_list_of_maps() {
         assert_eq!(findings(), [0, 0]);
     }
 }
+
+#[test]
+fn a_checkpoint_refuses_a_damaged_manifest() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(&folder.path().join("live"));
+    put(&*engine, 0..KEYS, 1).expect("written");
+    let copy = folder.path().join("copy");
+    let tree = folder.path().join("live/database/keyspaces/1");
+    let current = || fs::read(tree.join("current")).expect("read");
+    // The worker may move the new table to another level, which writes an intact manifest.
+    engine.compact(CompactionGoal::Everything).expect("merged");
+    let before = current();
+    let version = u64::from_le_bytes(*before.first_chunk::<8>().expect("a version"));
+    flip_from_end(&tree.join(format!("v{version}")), 1);
+    let is_refused = matches!(engine.checkpoint(&copy), Err(Error::Corrupt { .. }));
+    assert!(is_refused || current() != before);
+}
