@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use node_env::files::{read_optional, replace_file};
 use node_env::{FileError, FileErrorKind, Files, SyncPoint};
 
+use crate::disk::directories::copies::differ_in_one_bit;
 use crate::error::StorageError;
 use crate::options::StorageOptions;
 
@@ -122,9 +123,15 @@ impl<'a> ConversionFiles<'a> {
 
     /// Leaves only the files of `engine`, which a durable `FORMAT` names. Each step may be repeated after a crash.
     pub(crate) fn settle(&self, engine: &str) -> Result<(), StorageError> {
-        let Some(target) = self.target()? else {
+        let Some(mut target) = self.target()? else {
             return Ok(());
         };
+        // The file has no checksum, and a flipped bit must not cost the copy that `FORMAT` names. No two names are so close.
+        let stored = read_optional(self.files, &self.path(CONVERSION_FILE), 1024)?;
+        let intact = format!("{engine}\n");
+        if stored.is_some_and(|stored| differ_in_one_bit(&stored, intact.as_bytes())) {
+            engine.clone_into(&mut target);
+        }
         self.check_engine(engine, &target)?;
         let current = self.options.engine_directory();
         if target != engine {
@@ -169,5 +176,32 @@ impl<'a> ConversionFiles<'a> {
         let new = path.with_file_name(format!("{CONVERSION_FILE}.new"));
         let (text, sync) = (format!("{engine}\n"), SYNC_CONVERSION);
         replace_file(self.files, &new, path, text.as_bytes(), sync, sync)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_env::SimFiles;
+
+    use super::*;
+
+    #[test]
+    fn no_flipped_bit_of_the_target_deletes_a_committed_copy() {
+        for bit in 0..32 {
+            let (files, options) = (SimFiles::new(), StorageOptions::new("/node", 1));
+            let conversion = ConversionFiles::new(&files, &options);
+            let (current, copy) = (options.engine_directory(), conversion.copy());
+            for (folder, engine) in [(&current, "sstable"), (&copy, "lsm")] {
+                let created = files.create_dirs_all(&[folder.as_path()], SYNC_CONVERSION);
+                created.unwrap();
+                conversion.write_name(&folder.join("name"), engine).unwrap();
+            }
+            let marker = conversion.path(CONVERSION_FILE);
+            conversion.write_name(&marker, "lsm").unwrap();
+            assert!(files.flip(&marker, bit / 8, 1 << (bit % 8)));
+            conversion.settle("lsm").unwrap();
+            let found = read_engine_name(&files, &current.join("name")).unwrap();
+            assert_eq!(found.as_deref(), Some("lsm"), "bit {bit}");
+        }
     }
 }
