@@ -5,7 +5,7 @@ use std::path::Path;
 use node_env::files::read_optional;
 use node_env::{FileError, FileErrorKind, Files};
 
-use super::{FORMAT_FILE, Format, LOCK_FILE, has_segment, write_format};
+use super::{FORMAT_FILE, Format, INDEXED_VERSION, LOCK_FILE, has_segment, write_format};
 use crate::commitlog::DirectoryId;
 use crate::error::StorageError;
 use crate::options::StorageOptions;
@@ -95,7 +95,8 @@ fn compare<'a>(
         log_engine == engine
     } else if data_keyring == log_keyring && data_version > log_version {
         // A start raises the version again if the cluster is finalized, and must not close the way back otherwise.
-        true
+        // But logs that have the version 2 beside finalized data are wrong, since no current engine was written with it.
+        *log_version == INDEXED_VERSION
     } else {
         // The keyring tells its own ID, and logs with a higher version are those of an interrupted finalization.
         return Ok(None);
@@ -157,6 +158,22 @@ mod tests {
             }) => (id, engine, version),
             other => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn logs_with_the_second_version_do_not_lower_that_of_the_data() {
+        let (data, logs) = (Path::new("data"), Path::new("logs"));
+        let text =
+            |version: u8| format!("messina data {version}\nidentity {:032x}\nengine lsm\n", 7);
+        let (of_data, of_logs) = (text(6), text(2));
+        let found = compare(
+            (data, of_data.as_bytes()),
+            (logs, of_logs.as_bytes()),
+            "lsm",
+            &|_| Ok(true),
+        );
+        let (wrong, format) = found.unwrap().unwrap();
+        assert_eq!((wrong, format.to_string()), (logs, of_data));
     }
 
     #[test]
