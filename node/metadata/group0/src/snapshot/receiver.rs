@@ -66,7 +66,8 @@ impl AwaitingSnapshot {
         }
         let is_heard = |host: &HostId| self.heard.contains(host);
         let position = self.contacts.iter().position(is_heard)?;
-        self.contacts.rotate_left(position);
+        // The contacts in between keep their turn, since the heard one may have no snapshot either.
+        self.contacts.swap(0, position);
         self.contacts.front().copied()
     }
 
@@ -256,5 +257,25 @@ impl SnapshotReceiver {
             snapshot,
         };
         raft.start(member, state)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_heard_contact_that_fails_keeps_no_other_from_its_turn() {
+        let [dead, quiet, heard] = [1, 2, 3].map(|id| HostId(Uuid::from_u128(id)));
+        let mut awaiting = AwaitingSnapshot {
+            old: Some(GroupState::default()),
+            min_index: 0,
+            contacts: VecDeque::from([dead, quiet, heard]),
+            heard: BTreeSet::from([heard]),
+        };
+        assert_eq!(awaiting.instead_of(dead), Some(heard));
+        assert_eq!(awaiting.next_contact(), Some(quiet));
     }
 }
