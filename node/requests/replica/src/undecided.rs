@@ -20,7 +20,7 @@ pub struct Undecided {
 }
 
 impl Undecided {
-    /// Notes a value that was accepted under a ballot. One that is known already keeps its age.
+    /// Notes a value that was accepted under a ballot. One that is known already, or a newer one, stays with its age.
     pub fn add(&self, table: TableId, key: PartitionKey, ballot: Ballot) {
         let mut partitions = self.partitions.borrow_mut();
         if partitions.is_empty() {
@@ -30,7 +30,7 @@ impl Undecided {
         let partition = (table, key);
         let is_known = partitions
             .get(&partition)
-            .is_some_and(|(known, _)| *known == ballot);
+            .is_some_and(|(known, _)| *known >= ballot);
         if !is_known && partitions.len() < PARTITIONS_MAX {
             partitions.insert(partition, (ballot, Stopwatch::start()));
         }
@@ -75,9 +75,9 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn only_another_ballot_resets_the_age_of_a_value() {
+    async fn only_a_newer_ballot_resets_the_age_of_a_value() {
         const AGE: Duration = Duration::from_secs(4);
-        for (ballot, is_old) in [(1, true), (2, false)] {
+        for (ballot, is_old) in [(0, true), (1, true), (2, false)] {
             let (undecided, table) = (Undecided::default(), TableId::default());
             let key = PartitionKey::from_components(&[&[7]]).unwrap();
             undecided.add(table, key.clone(), Ballot(WriteTime(1)));
