@@ -124,6 +124,7 @@ pub fn load_with_version(
     let stored = Upgrade {
         released,
         read_file,
+        engines: sources.engines,
     }
     .apply(&mut merge);
     merge.check_engine(sources.engines);

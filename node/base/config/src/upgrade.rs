@@ -19,6 +19,9 @@ use crate::yaml::{self, Entry};
 /// The file that every directory of data or of commit logs has.
 const FORMAT_FILE: &str = "FORMAT";
 
+/// A file in the data directory that only the engine `fjall` has.
+const FJALL_FILE: &str = "engine/database/version";
+
 /// The default engine of releases up to 0.4.
 pub(crate) const RELEASED_ENGINE: &str = "lsm";
 
@@ -42,11 +45,18 @@ pub(crate) fn released_entries(file: &[u8], entries: &[Entry]) -> Vec<Entry> {
     retyped.collect()
 }
 
+fn differ_in_one_bit(one: &[u8], other: &[u8]) -> bool {
+    let bits = one.iter().zip(other).map(|(a, b)| (a ^ b).count_ones());
+    one.len() == other.len() && bits.sum::<u32>() == 1
+}
+
 /// Compares two readings of a configuration, and looks at the directories only where they differ.
 pub(crate) struct Upgrade<'a> {
     /// The reading of the releases.
     pub(crate) released: Merge,
     pub(crate) read_file: &'a dyn Fn(&Path) -> io::Result<Vec<u8>>,
+    /// The engines that the program has.
+    pub(crate) engines: &'a [&'a str],
 }
 
 impl Upgrade<'_> {
@@ -127,11 +137,28 @@ impl Upgrade<'_> {
 
     /// The engine that the data directory names. Opening it reports a file that makes no sense.
     fn stored_engine(&self, options: &Options) -> Option<String> {
-        let format = (self.read_file)(&options.data_directory().join(FORMAT_FILE)).ok()?;
-        let format = String::from_utf8(format).ok()?;
-        // Before the third format there was one engine on disk, the default.
-        if format.starts_with("messina data 1\n")
-            || format.starts_with("messina data 2\n") && format.ends_with("engine fjall\n")
+        let data = options.data_directory();
+        let format = (self.read_file)(&data.join(FORMAT_FILE)).ok()?;
+        let engine = self.engine_in(&format, &data);
+        let is_known = |name: &String| self.engines.contains(&name.as_str());
+        if engine.as_ref().is_some_and(is_known) {
+            return engine;
+        }
+        // The start corrects a flipped bit from the copy of the file, but it needs the engine first.
+        match (self.read_file)(&options.commitlog_directory().join(FORMAT_FILE)) {
+            Ok(copy) if differ_in_one_bit(&format, &copy) => self.engine_in(&copy, &data),
+            _ => engine,
+        }
+    }
+
+    /// The engine that a format file names for a data directory.
+    fn engine_in(&self, format: &[u8], data: &Path) -> Option<String> {
+        let format = std::str::from_utf8(format).ok()?;
+        // Before the third format there was one engine on disk, the default. One bit can make a later version 2.
+        if format == "messina data 1\n"
+            || format.starts_with("messina data 2\n")
+                && format.ends_with("engine fjall\n")
+                && (self.read_file)(&data.join(FJALL_FILE)).is_err()
         {
             return Some(RELEASED_ENGINE.to_owned());
         }

@@ -106,6 +106,36 @@ fn the_engine_of_existing_data_is_the_default(#[case] format: &str, #[case] engi
 }
 
 #[test]
+fn no_flipped_bit_of_the_format_file_changes_the_default_engine() {
+    let intact = b"messina data 3\nidentity 1\nengine other\n".as_slice();
+    for bit in 0..8 * intact.len() {
+        let mut flipped = intact.to_vec();
+        flipped[bit / 8] ^= 1 << (bit % 8);
+        let files = [
+            ("./messina-data/data/FORMAT", flipped.as_slice()),
+            ("./messina-data/commitlog/FORMAT", intact),
+        ];
+        let config = started(&files, &[], &[]).unwrap();
+        assert_eq!(config.options.backend, "other", "bit {bit}");
+    }
+}
+
+#[test]
+fn the_files_of_fjall_outweigh_a_version_that_has_become_2() {
+    let format = b"messina data 2\nidentity 1\nengine fjall\n".as_slice();
+    let files = [
+        ("./messina-data/data/FORMAT", format),
+        (
+            "./messina-data/data/engine/database/version",
+            b"".as_slice(),
+        ),
+    ];
+    // The program of these tests lacks that engine.
+    let error = started(&files, &[], &[]).err().unwrap();
+    assert!(error.contains("fjall"), "{error}");
+}
+
+#[test]
 fn engine_and_superuser_of_a_release_stay() {
     let file = "#\rbackend: other\r";
     assert_eq!(beside_data(file, &[]).unwrap().options.backend, "other");
