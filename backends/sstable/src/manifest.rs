@@ -21,8 +21,8 @@ use backend::{Error, Keyring};
 use encryption::DOCUMENT_OVERHEAD;
 
 use self::cipher::Tag;
-pub(crate) use self::edits::encode_edit;
 use self::edits::{Replay, encode_snapshot};
+pub(crate) use self::edits::{encode_edit, repeat_losses};
 use self::log::{
     ENCRYPTED_FORMAT_VERSION, FORMAT_VERSION, FRAME_BYTES, HEADER_BYTES, Header, PAGE_BYTES, Repair,
 };

@@ -21,7 +21,7 @@ use crate::manifest::{self, Manifest};
 use crate::sizes::Sizes;
 use crate::snapshot::ThreadSnapshots;
 use crate::strategy::Strategy;
-use crate::version::{Edit, Version, VirtualSstable};
+use crate::version::{Version, VirtualSstable};
 use crate::view::{Context, View};
 
 /// An install lets go of the queue so many times to read indexes. Other installs may bring it more
@@ -43,8 +43,6 @@ pub(crate) struct State {
     /// The manifest exists durably, and holds no record of an install that has failed.
     is_manifest_settled: AtomicBool,
     is_rollover_due: AtomicBool,
-    /// The manifest may not know yet that this start has found no filter for a loss.
-    are_losses_unsaved: AtomicBool,
     /// A crowded group has gained a run, and no thread has looked for work since.
     wants_thread: AtomicBool,
     /// The groups were rated before the hooks knew their options.
@@ -96,7 +94,6 @@ impl State {
             files: partly_dead.map(|used| used.file.number).collect(),
         };
         let is_unrated = AtomicBool::new(!hooks.are_ranges_ready());
-        let lacks_filter = version.losses().iter().any(|loss| loss.has_lacked_filter);
         let strategy = Strategy::new(&hooks, sizes, &version);
         for start in &changed.groups {
             version.rate(start, strategy.rate(version.group_of(start)));
@@ -112,7 +109,6 @@ impl State {
             is_manifest_settled: AtomicBool::new(manifest.is_settled()),
             manifest: Mutex::new(manifest),
             is_rollover_due: AtomicBool::new(false),
-            are_losses_unsaved: AtomicBool::new(lacks_filter),
             wants_thread: AtomicBool::new(false),
             is_unrated,
             queue: Mutex::new(Queue {
@@ -252,13 +248,8 @@ impl State {
             return;
         };
         if !batch.edits.is_empty() {
-            // They go with the first write that may rely on them, so that a start needs no room on the disk.
-            if self.are_losses_unsaved.load(Ordering::SeqCst) {
-                manifest::encode_edit(&Edit::Losses(head.losses().into()), &mut batch.edits);
-            }
+            manifest::repeat_losses(head.losses(), &mut batch.edits);
             let appended = manifest.append(&view.version, &batch.edits);
-            self.are_losses_unsaved
-                .fetch_and(appended.is_err(), Ordering::SeqCst);
             self.is_manifest_settled
                 .store(manifest.is_settled(), Ordering::SeqCst);
             self.is_rollover_due

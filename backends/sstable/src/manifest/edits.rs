@@ -20,8 +20,8 @@ const LOSSES: u8 = 6;
 /// Precedes an added SSTable, which otherwise has the sequence number 0.
 const SEQUENCE: u8 = 7;
 
-/// A flag in the file number of a loss. Release 0.5 uses that number only in a message.
-const HAS_LACKED_FILTER: u64 = 1 << 63;
+/// A longer list of losses is not repeated in each record, since that would use up the room of the log.
+const REPEATED_LOSSES_BYTES_MAX: usize = 4 << 10;
 
 /// Appends an edit to a record.
 pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
@@ -68,9 +68,19 @@ pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
                 put_bytes(out, &loss.start);
                 put_bytes(out, &loss.end);
                 put_number(out, loss.run);
-                let flag = u64::from(loss.has_lacked_filter) * HAS_LACKED_FILTER;
-                put_number(out, loss.file | flag);
+                put_flagged_number(out, loss.file, !loss.has_lacked_filter);
             }
+        }
+    }
+}
+
+/// Ends a record with the losses if one of them has its filter, or else the next start would do without that.
+pub(crate) fn repeat_losses(losses: &[Loss], record: &mut Vec<u8>) {
+    if losses.iter().any(|loss| !loss.has_lacked_filter) {
+        let before = record.len();
+        encode_edit(&Edit::Losses(losses.into()), record);
+        if record.len() - before > REPEATED_LOSSES_BYTES_MAX {
+            record.truncate(before);
         }
     }
 }
@@ -105,9 +115,19 @@ impl<'a> Replay<'a> {
     }
 
     pub(super) fn apply(&mut self, mut record: &[u8]) -> Result<(), Misfit> {
+        let mut lists_losses = false;
         while let Some(&tag) = record.split_off_first() {
+            lists_losses |= tag == LOSSES;
             let edit = self.decode(tag, &mut record);
             self.version.apply(edit.ok_or("an edit is malformed")?)?;
+        }
+        // Release 0.5 may have written this record, and it erases keys in the whole range of a loss.
+        if !lists_losses && self.version.losses().iter().any(|it| !it.has_lacked_filter) {
+            let mut losses = self.version.losses().to_vec();
+            for loss in &mut losses {
+                loss.has_lacked_filter = true;
+            }
+            self.version.apply(Edit::Losses(losses.into()))?;
         }
         Ok(())
     }
@@ -149,14 +169,15 @@ impl<'a> Replay<'a> {
                 let mut losses = Vec::new();
                 for _ in 0..take_number(input)? {
                     let (start, end) = (take_key(input)?, take_key(input)?);
-                    let (run, file) = (take_number(input)?, take_number(input)?);
+                    let run = take_number(input)?;
+                    let (file, has_filter) = take_flagged_number(input)?;
                     losses.push(Loss {
                         start,
                         end,
                         run,
-                        file: file & !HAS_LACKED_FILTER,
+                        file,
                         filter: None,
-                        has_lacked_filter: file & HAS_LACKED_FILTER != 0,
+                        has_lacked_filter: !has_filter,
                     });
                 }
                 Edit::Losses(losses.into())
@@ -203,6 +224,15 @@ fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number.to_le_bytes()[0]);
 }
 
+/// The flag is a needless last byte of zero. Release 0.5 reads the same number, and writes it back without the flag.
+fn put_flagged_number(out: &mut Vec<u8>, number: u64, flag: bool) {
+    put_number(out, number);
+    if flag && let Some(last) = out.last_mut() {
+        *last |= 0x80;
+        out.push(0);
+    }
+}
+
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -218,6 +248,13 @@ fn take_number(input: &mut &[u8]) -> Option<u64> {
         }
     }
     None
+}
+
+fn take_flagged_number(input: &mut &[u8]) -> Option<(u64, bool)> {
+    let all = *input;
+    let number = take_number(input)?;
+    let taken = all.get(..all.len() - input.len())?;
+    Some((number, matches!(taken, [_, .., 0])))
 }
 
 fn take_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {

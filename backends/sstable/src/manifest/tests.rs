@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::edits::{Replay, encode_edit, encode_snapshot};
+use super::edits::{Replay, encode_edit, encode_snapshot, repeat_losses};
 use super::log::PAGE_BYTES;
 use crate::change::Change;
 use crate::data_files::DataFiles;
@@ -145,6 +145,39 @@ fn a_page_that_the_disk_refuses_is_zeros_unless_its_copy_is_refused_too() {
     };
     assert_eq!(read(&[0, 3]), Some(vec![0, 7, 7, 0]));
     assert_eq!(read(&[1, 3]), None);
+}
+
+#[test]
+fn a_loss_has_its_filter_only_while_release_0_5_has_written_no_record() {
+    let files = data_files();
+    let losses_after = |records: &[Vec<u8>]| {
+        let mut replay = Replay::new(&files);
+        for record in records {
+            replay.apply(record).unwrap();
+        }
+        replay.version.losses().to_vec()
+    };
+    let narrow = [Loss {
+        start: vec![1].into(),
+        end: vec![2].into(),
+        run: 3,
+        file: 9,
+        filter: None,
+        has_lacked_filter: false,
+    }];
+    let wide = narrow.clone().map(|loss| Loss {
+        has_lacked_filter: true,
+        ..loss
+    });
+    // Release 0.5 writes that loss and a split like this.
+    let (old_list, old_split) = (vec![6, 1, 1, 1, 1, 2, 3, 9], vec![4, 1, 7]);
+    let (mut list, mut split) = (Vec::new(), old_split.clone());
+    repeat_losses(&narrow, &mut list);
+    repeat_losses(&narrow, &mut split);
+    assert_eq!(list, [6, 1, 1, 1, 1, 2, 3, 0x89, 0]);
+    assert_eq!(losses_after(&[list.clone(), split]), narrow);
+    assert_eq!(losses_after(&[list, old_split]), wide);
+    assert_eq!(losses_after(&[old_list]), wide);
 }
 
 fn steps() -> impl Strategy<Value = Vec<(u8, u8, u8)>> {

@@ -231,7 +231,8 @@ pub(crate) struct Loss {
     pub(crate) file: u64,
     /// The manifest lacks it, so a start reads it from the damaged file if that is still there.
     pub(crate) filter: Option<Arc<LossFilter>>,
-    /// Some of the filter was once unreadable, so keys that it rules out may have been erased as lost. No start reads it again.
+    /// Some of the filter was once unreadable, or release 0.5 may have written without it. So keys that it rules out may have
+    /// been erased as lost, and no start reads it again.
     pub(crate) has_lacked_filter: bool,
 }
 
