@@ -98,6 +98,33 @@ impl SinceLoss {
         })
     }
 
+    /// The first of some keys that is stored, and that this reader leaves out. It passes over the lists of long keys.
+    pub(crate) fn first_hidden(&self, keys: &Range<Vec<u8>>) -> Result<Option<Bytes>, Error> {
+        let losses = self.losses.as_ref();
+        let Some(losses) = losses.filter(|_| keys.start.len() < CUT_KEY_BYTES) else {
+            return Ok(None);
+        };
+        for lost in cut(&losses.ranges, keys) {
+            let (start, end) = (Bound::Included(&*lost.start), Bound::Excluded(&*lost.end));
+            let mut all = ScanSinceLoss {
+                scan: self.survivors.scan(start, end, Direction::Forward)?,
+                snapshot: self.clone(),
+                bounds: (
+                    start.map(Bytes::copy_from_slice),
+                    end.map(Bytes::copy_from_slice),
+                ),
+                direction: Direction::Forward,
+            };
+            let found = all
+                .next_hidden()
+                .map_err(|error| all.unless_isolated(error))?;
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        Ok(None)
+    }
+
     /// What is left of a key if its newest version may be lost, and `None` if not.
     pub(crate) fn remains(&self, key: &[u8]) -> Result<Option<Remains>, Error> {
         let Some(losses) = self.losses.as_ref().filter(|_| self.is_lost(key)) else {
@@ -250,6 +277,17 @@ impl ScanSinceLoss {
                 None => return Ok(Some((key, stored))),
                 Some(Remains(Some(value))) => return Ok(Some((key, value))),
                 Some(Remains(None)) => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn next_hidden(&mut self) -> Result<Option<Bytes>, Error> {
+        while let Some((key, _)) = self.scan.next()? {
+            if key.len() < CUT_KEY_BYTES
+                && matches!(self.snapshot.instead_of(&key, true)?, Some(Remains(None)))
+            {
+                return Ok(Some(key));
             }
         }
         Ok(None)

@@ -11,9 +11,13 @@
 //!
 //! Long values are not among them: those that are stored pass by as references, new ones stay where the memtable has them,
 //! and go into the engine piece by piece behind the last part of their row.
+//!
+//! The parts that a loss hides go when their row is written, as the hidden version of a small row does. No deletion reaches
+//! their cells, so those would be back once the operator has accepted the loss.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use backend::Direction;
@@ -62,6 +66,11 @@ pub(super) struct LargeRows {
     /// In key order.
     pending: VecDeque<PendingRow>,
     open: Option<OpenRow>,
+    /// The next change of the open row, while hidden parts come before it.
+    ahead: Option<PartChange>,
+    /// The key of the next part of that row that a loss hides, and where further ones may be.
+    hidden: Option<Bytes>,
+    unsearched: Range<Vec<u8>>,
 }
 
 struct PendingRow {
@@ -95,6 +104,9 @@ impl LargeRows {
             part_bytes,
             pending: VecDeque::new(),
             open: None,
+            ahead: None,
+            hidden: None,
+            unsearched: Range::default(),
         }
     }
 
@@ -194,28 +206,50 @@ impl LargeRows {
         sink: &mut Sink,
     ) -> Result<Option<PartChange>, StorageError> {
         loop {
-            let mut open = match self.open.take() {
-                Some(open) => open,
-                None => match self.pending.pop_front() {
-                    Some(pending) => self.open(pending, partition, sink)?,
-                    None => return Ok(None),
-                },
-            };
-            let change = match &mut open {
-                OpenRow::Removed(parts) => parts.next()?.map(|(key, older)| PartChange {
-                    key: key.to_vec(),
-                    older: Some(older),
-                    newer: None,
-                }),
-                OpenRow::Merged(parts) => {
-                    parts.next(|cells, sink| sink.purge(self.space, policy, cells), sink)?
-                }
-            };
-            if change.is_some() {
-                self.open = Some(open);
-                return Ok(change);
+            if self.ahead.is_none()
+                && let Some(mut open) = self.open.take()
+            {
+                let change = match &mut open {
+                    OpenRow::Removed(parts) => parts.next()?.map(|(key, older)| PartChange {
+                        key: key.to_vec(),
+                        older: Some(older),
+                        newer: None,
+                    }),
+                    OpenRow::Merged(parts) => {
+                        parts.next(|cells, sink| sink.purge(self.space, policy, cells), sink)?
+                    }
+                };
+                self.open = change.is_some().then_some(open);
+                self.ahead = change;
             }
+            if let Some(change) = self.next_hidden(sink)?.or_else(|| self.ahead.take()) {
+                return Ok(Some(change));
+            }
+            let Some(pending) = self.pending.pop_front() else {
+                return Ok(None);
+            };
+            let (start, end) = self.prefix.parts_of(pending.clustering.as_bytes());
+            self.unsearched = start..end;
+            self.hidden = sink.first_hidden(&self.unsearched)?;
+            self.open = Some(self.open(pending, partition, sink)?);
         }
+    }
+
+    /// The removal of a hidden part, if one comes before the next change of its row.
+    fn next_hidden(&mut self, sink: &Sink) -> Result<Option<PartChange>, StorageError> {
+        let ahead = self.ahead.as_ref().map(|change| change.key.as_slice());
+        let is_next = |key: &mut Bytes| ahead.is_none_or(|ahead| key[..] <= *ahead);
+        let Some(key) = self.hidden.take_if(is_next) else {
+            return Ok(None);
+        };
+        self.unsearched.start = [&key[..], &[0]].concat();
+        self.hidden = sink.first_hidden(&self.unsearched)?;
+        // A new part with the same key takes its place anyway.
+        Ok((ahead != Some(&key[..])).then(|| PartChange {
+            key: key.to_vec(),
+            older: None,
+            newer: None,
+        }))
     }
 
     fn open(

@@ -8,6 +8,7 @@
 //! wait for old ones that nobody can read. Bytes that were read and make no sense are set aside, in a space of their own.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use backend::{Engine, Ingest, ReadOptions};
@@ -19,6 +20,7 @@ use node_env::injected_bug;
 use super::FlushContext;
 use super::stored_metadata::NumberChange;
 use crate::engine::operands::rule::OperandRule;
+use crate::engine::panic_safe::catch_panic;
 use crate::error::StorageError;
 use crate::index::flush::PostingsBuffer;
 use crate::layout::VALUE_MAX;
@@ -206,6 +208,21 @@ impl Sink {
             }
         }
         self.older(key)
+    }
+
+    /// The first of some keys whose stored value a loss hides from `reader`. The files of an import have none.
+    pub(super) fn first_hidden(
+        &self,
+        keys: &Range<Vec<u8>>,
+    ) -> Result<Option<Bytes>, StorageError> {
+        if self.replaces_range {
+            return Ok(None);
+        }
+        match catch_panic(|| self.stored.first_hidden(keys)).map_err(StorageError::from) {
+            // No read returns what lies in damage that the engine cannot isolate.
+            Err(error) if error.is_damage() => Ok(None),
+            found => found,
+        }
     }
 
     /// Notes that a stored value is damaged, and keeps its bytes if there are any.

@@ -227,6 +227,67 @@ fn a_deletion_outlives_the_rows_that_a_loss_hides(#[values(false, true)] is_rang
     });
 }
 
+/// Deletes a large row during a loss, fills it again, and accepts the loss. Returns how many of its parts were hidden.
+async fn hidden_parts_of_deleted_row(seed: u64, shrinks: bool) -> usize {
+    let mut world = large_rows::world(seed, 200);
+    world.gc_grace_s = 0;
+    let instance = boot(&mut world).await;
+    let values = Vec::from_iter((0..200).map(|_| world.rng.next_u64().to_le_bytes().repeat(3)));
+    let written = |time, keys: Range<i32>| {
+        let all = Vec::from_iter(keys.zip(values.iter().map(Vec::as_slice)));
+        elements(time, MAP, &all)
+    };
+    import(&instance, written(1, 0..200)).await;
+    instance.storage.compact().await.unwrap();
+    instance.storage.pause_compactions(true);
+    import(&instance, written(2, 0..200)).await;
+    let lost = damage(&world, &instance, seed).await;
+    let (engine, (start, end)) = (instance.storage.engine(), prefix(SPACE, 1).parts());
+    let hidden = {
+        let (start, end) = (Bound::Included(&*start), Bound::Excluded(&*end));
+        let survivors = engine.survivors();
+        let mut scan = survivors.scan(start, end, Direction::Forward).unwrap();
+        let parts = std::iter::from_fn(|| scan.next().unwrap());
+        parts.filter(|(key, _)| engine.get(key).is_err()).count()
+    };
+    if hidden == 0 {
+        return 0;
+    }
+
+    let (mut row, mut update) = (RowBuilder::new(), PartitionUpdateBuilder::new());
+    row.delete_row(Deletion {
+        timestamp: WriteTime(5),
+        deleted_at: instance.env.clock.expiry_seconds(),
+    });
+    if !shrinks {
+        for (key, value) in (200..400_i32).zip(&values) {
+            row.element(MAP, &key.to_be_bytes(), CellRef::live(WriteTime(6), value));
+        }
+    }
+    update.row(ClusteringKey::new(&clustering(1)), row.take());
+    import(&instance, update.finish()).await;
+    if shrinks {
+        import(&instance, written(6, 200..400)).await;
+    }
+    for keys in &lost {
+        engine.mark_restored(keys, keys).unwrap();
+    }
+    instance.storage.compact().await.unwrap();
+    let found = seen(&read(&instance, None).await.unwrap(), MAP);
+    assert!(found.into_keys().eq(200..400), "seed {seed}");
+    hidden
+}
+
+#[rstest]
+fn an_accepted_loss_revives_no_part_of_a_deleted_row(#[values(false, true)] shrinks: bool) {
+    let mut hidden = 0;
+    for seed in 0..16 {
+        let test = || hidden += run(hidden_parts_of_deleted_row(seed, shrinks));
+        crate::engines::run_on(EngineKind::Sstable, test);
+    }
+    assert!(hidden > 0);
+}
+
 /// Loses a block that has a few rows of two tables. Returns whether the table between them can still be scanned.
 async fn spares_other_table(seed: u64, is_encrypted: bool, bugs: InjectedBugs) -> Option<bool> {
     let [first, between, last] = [0, 1, 2].map(|at| Space(SPACE.0 + at));
