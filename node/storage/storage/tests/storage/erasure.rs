@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use backend::Direction;
 use cql_mutation::{CellRef, RangeTombstone, RowBuilder};
 use cql_schema::{Analysis, Index, IndexClass, IndexTarget, OptionMap, Table};
-use cql_types::BoundKind;
+use cql_types::{BoundKind, WriteTime};
 use node_env::simulation::run;
 use node_storage::{SpaceOptions, SpaceRange};
 use rstest::rstest;
@@ -136,6 +136,27 @@ fn it_leaves_every_file_in_time(
         }
         pass(10 + INTERVAL_S + SLACK_S).await;
         assert_erased(&node).await;
+    });
+}
+
+/// They hold the purge watermark of the partition below the tombstone.
+#[rstest]
+fn steady_writes_with_old_timestamps_keep_no_deleted_value(
+    #[values("sstable", "lsm")] engine: &str,
+    #[values(Erased::Cell, Erased::Range, Erased::Partition, Erased::Expired)] how: Erased,
+) {
+    run(async {
+        let ttl = if how == Erased::Expired { GRACE_S } else { 0 };
+        let node = with_secret(engine, ttl, with_interval).await;
+        erase(&node, how).await;
+        let old = |row: &mut RowBuilder| {
+            row.cell(number(Col::V), CellRef::live(WriteTime(1), b"old"));
+        };
+        for _ in 0..(GRACE_S + INTERVAL_S + SLACK_S) / 10 {
+            node.write_rows(1, 5..6, old).await;
+            pass(10).await;
+        }
+        assert_eq!(node.files_with(SECRET), Vec::<String>::new());
     });
 }
 
