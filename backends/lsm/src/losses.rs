@@ -5,7 +5,10 @@
 //! in a file, `lost`, one a line: the newest sequence number that is concerned, the table, first key, and the key behind the last.
 //! Repair removes the ranges that it has restored from other replicas.
 //! An operator who has restored the rows, or does without them, removes the file while the node is stopped.
+//!
+//! Release 0.5 would refuse a checksum, so the file has the list three times, and two equal copies correct the third.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::ops::{Bound, Range};
@@ -22,6 +25,9 @@ use crate::discards::KeyRange;
 use crate::view::is_damage;
 
 pub(crate) const LOST_FILE: &str = "lost";
+
+/// How often the file has the list.
+const COPIES: usize = 3;
 
 /// Keys of a table of which something may be lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -146,30 +152,35 @@ pub struct Losses {
 }
 
 impl Losses {
-    /// Reads the file of a database; most have none.
+    /// Reads the file of a database; most have none. It rewrites one that lacks an intact copy of the list.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Corrupt`].
     pub fn read(directory: &Path) -> Result<Self, Error> {
         let file = directory.join(LOST_FILE);
-        let text = match fs::read_to_string(&file) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        let stored = match fs::read(&file) {
+            Ok(stored) => stored,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(Error::io("read the list of lost keys", error)),
         };
-        let losses: Option<Vec<Loss>> = text.lines().map(Loss::parse).collect();
-        match losses {
-            Some(losses) => Ok(Self {
-                damaged: Arc::default(),
-                is_searching: Mutex::default(),
-                file,
-                list: Mutex::new(losses.into()),
-                writing: Mutex::default(),
-            }),
-            None => Err(Error::Corrupt {
+        let Some(list) = decode(&stored) else {
+            return Err(Error::Corrupt {
                 what: format!("{} is not a valid list of lost keys", file.display()),
-            }),
+            });
+        };
+        let lacks_copy = encode(&list).as_bytes() != stored.as_slice();
+        let losses = Self {
+            damaged: Arc::default(),
+            is_searching: Mutex::default(),
+            file,
+            list: Mutex::new(list.into()),
+            writing: Mutex::default(),
+        };
+        if lacks_copy {
+            // A full disk must not stop the start, and the next change writes all copies anyway.
+            losses.replace(<[Loss]>::to_vec).ok();
         }
+        Ok(losses)
     }
 
     /// Has the next compaction look for a damaged block, if the error may come from one.
@@ -259,7 +270,7 @@ impl Losses {
         let writing = |error| Error::io("write the list of lost keys", error);
         let _writing = self.writing.lock();
         let all = change(&self.list());
-        let lines: String = all.iter().map(Loss::to_line).collect();
+        let lines = encode(&all);
         let temporary = self.file.with_file_name(".tmp-lost");
         let mut file = File::create(&temporary).map_err(writing)?;
         file.write_all(lines.as_bytes()).map_err(writing)?;
@@ -271,6 +282,38 @@ impl Losses {
         *self.list.lock() = all.into();
         Ok(())
     }
+}
+
+fn encode(losses: &[Loss]) -> String {
+    let lines: String = losses.iter().map(Loss::to_line).collect();
+    lines.repeat(COPIES)
+}
+
+/// Without a majority every line counts, so damage in one copy can only widen a loss.
+fn decode(stored: &[u8]) -> Option<Vec<Loss>> {
+    let text = std::str::from_utf8(majority(stored).unwrap_or(stored)).ok()?;
+    let mut seen = BTreeSet::new();
+    let lines = text.lines().filter(|line| seen.insert(*line));
+    lines.map(Loss::parse).collect()
+}
+
+/// The list, if the file has it three times but for one byte. After a larger difference, the third may be a list of other
+/// losses, which release 0.5 has added.
+fn majority(stored: &[u8]) -> Option<&[u8]> {
+    let length = stored.len() / COPIES;
+    let (first, rest) = stored.split_at(length);
+    let (second, third) = rest.split_at(length);
+    let (agreed, other) = if first == second {
+        (first, third)
+    } else if first == third {
+        (first, second)
+    } else if second == third {
+        (second, first)
+    } else {
+        return None;
+    };
+    let differences = agreed.iter().zip(other).filter(|(a, b)| a != b).count();
+    (third.len() == length && differences <= 1).then_some(agreed)
 }
 
 /// `-` for no bytes, so that every line has four words.
@@ -336,6 +379,40 @@ mod tests {
         for code in [Errno::NOSPC, Errno::IO] {
             losses.note_failure(&Error::io("compact", io::Error::from(code)));
             assert_eq!(losses.awaits_compaction(), code == Errno::IO);
+        }
+    }
+
+    fn loss_of(table: u64) -> Loss {
+        Loss {
+            seqno: 70 + table,
+            table,
+            keys: KeyRange::new(b"a", Some(b"b")),
+        }
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_the_list() {
+        let list = vec![loss_of(1), loss_of(2)];
+        let intact = encode(&list).into_bytes();
+        for bit in 0..8 * intact.len() {
+            let mut flipped = intact.clone();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(decode(&flipped).as_ref(), Some(&list), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn a_file_of_release_0_5_keeps_all_its_losses_and_gets_its_copies() {
+        let folder = tempfile::TempDir::new().unwrap();
+        let path = folder.path().join(LOST_FILE);
+        let list = [loss_of(1), loss_of(2)];
+        // That release keeps the repeated lines, and adds each new one once.
+        for tables in [&[1_u64, 2][..], &[1, 1, 2][..], &[1, 1, 1, 2][..]] {
+            let lines: String = tables.iter().map(|it| loss_of(*it).to_line()).collect();
+            let mut file = File::create(&path).unwrap();
+            file.write_all(lines.as_bytes()).unwrap();
+            assert_eq!(*Losses::read(folder.path()).unwrap().list(), list);
+            assert_eq!(fs::read_to_string(&path).unwrap(), encode(&list));
         }
     }
 
