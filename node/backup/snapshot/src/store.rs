@@ -14,7 +14,7 @@ use futures_util::future::LocalBoxFuture;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all, remove_optional, replace_file};
 use node_env::{ColdSort as _, Env, FileError, FileErrorKind, Published, SyncPoint, offload};
-use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_engine_name};
+use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_known_engine_name};
 use parking_lot::Mutex;
 
 use crate::catalog::{Names, SavedTable};
@@ -362,7 +362,9 @@ impl Snapshots {
 
     /// The engine that has written a checkpoint. Blocks.
     pub(crate) fn factory_of(&self, tag: &str) -> Result<Option<&dyn Factory>, StepError> {
-        let name = read_engine_name(&*self.env.files, &self.path(tag, SNAPSHOT_ENGINE_EXTENSION))?;
+        let path = self.path(tag, SNAPSHOT_ENGINE_EXTENSION);
+        let known = Vec::from_iter(self.factories.iter().map(|factory| factory.name()));
+        let name = read_known_engine_name(&*self.env.files, &path, &known)?;
         Ok(self.factory(name.as_deref().unwrap_or(self.engine)))
     }
 

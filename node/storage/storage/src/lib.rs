@@ -96,7 +96,9 @@ pub use commitlog::{
     CapturedFrames, LogError, LogOptions, LogPosition, Positions, SYNC_LOG_DIRECTORY,
     SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS, SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
 };
-pub use conversion::files::{SNAPSHOT_ENGINE_EXTENSION, SNAPSHOTS_DIRECTORY, read_engine_name};
+pub use conversion::files::{
+    SNAPSHOT_ENGINE_EXTENSION, SNAPSHOTS_DIRECTORY, read_known_engine_name,
+};
 pub use conversion::{ConversionError, ConversionProgress, ConversionStage, Converted, convert};
 pub use cql_mutation::PART_BYTES;
 pub use disk::directories::copies::fuzz_format_files;

@@ -28,13 +28,30 @@ pub const SNAPSHOTS_DIRECTORY: &str = "snapshots";
 /// A file with the tag of a snapshot and this extension names the engine that wrote it, if the node was converted since.
 pub const SNAPSHOT_ENGINE_EXTENSION: &str = "engine";
 
-/// Returns the name of an engine that a conversion has written into a file, if that file exists.
+fn read_engine_name(files: &dyn Files, path: &Path) -> Result<Option<String>, FileError> {
+    let bytes = read_optional(files, path, 1024)?;
+    Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()))
+}
+
+/// Returns the name of an engine that a conversion has written into a file, if that file exists. The file has no checksum,
+/// so this corrects a flipped bit in one of the `known` names.
 ///
 /// # Errors
 /// The file cannot be read.
-pub fn read_engine_name(files: &dyn Files, path: &Path) -> Result<Option<String>, FileError> {
-    let bytes = read_optional(files, path, 1024)?;
-    Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()))
+pub fn read_known_engine_name(
+    files: &dyn Files,
+    path: &Path,
+    known: &[&str],
+) -> Result<Option<String>, FileError> {
+    let Some(stored) = read_optional(files, path, 1024)? else {
+        return Ok(None);
+    };
+    let text = String::from_utf8_lossy(&stored);
+    let name = text.trim_end();
+    let is_close = |it: &&str| differ_in_one_bit(&stored, format!("{it}\n").as_bytes());
+    let corrected = known.iter().copied().find(is_close);
+    let corrected = corrected.filter(|_| !known.contains(&name));
+    Ok(Some(corrected.unwrap_or(name).to_owned()))
 }
 
 /// The caller holds the locks of the directories.
@@ -184,6 +201,22 @@ mod tests {
     use node_env::SimFiles;
 
     use super::*;
+
+    #[test]
+    fn no_flipped_bit_changes_the_engine_of_a_snapshot() {
+        for bit in 0..32 {
+            let (files, options) = (SimFiles::new(), StorageOptions::new("/node", 1));
+            let conversion = ConversionFiles::new(&files, &options);
+            let folder = conversion.path(SNAPSHOTS_DIRECTORY);
+            let created = files.create_dirs_all(&[folder.as_path()], SYNC_CONVERSION);
+            created.unwrap();
+            let mark = folder.join("tag.engine");
+            conversion.write_name(&mark, "lsm").unwrap();
+            assert!(files.flip(&mark, bit / 8, 1 << (bit % 8)));
+            let found = read_known_engine_name(&files, &mark, &["sstable", "lsm"]).unwrap();
+            assert_eq!(found.as_deref(), Some("lsm"), "bit {bit}");
+        }
+    }
 
     #[test]
     fn no_flipped_bit_of_the_target_deletes_a_committed_copy() {
