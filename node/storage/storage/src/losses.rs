@@ -101,7 +101,8 @@ impl SinceLoss {
     /// The first of some keys that is stored, and that this reader leaves out. It passes over the lists of long keys.
     pub(crate) fn first_hidden(&self, keys: &Range<Vec<u8>>) -> Result<Option<Bytes>, Error> {
         let losses = self.losses.as_ref();
-        let Some(losses) = losses.filter(|_| keys.start.len() < CUT_KEY_BYTES) else {
+        // The end decides, since a search that goes on behind a short key starts at one that is a byte longer.
+        let Some(losses) = losses.filter(|_| keys.end.len() < CUT_KEY_BYTES) else {
             return Ok(None);
         };
         for lost in cut(&losses.ranges, keys) {
