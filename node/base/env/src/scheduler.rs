@@ -1,28 +1,35 @@
-//! The scheduler that divides the CPU time of a shard among service levels by their shares.
+//! The admission queue of a shard, which divides its CPU time among service levels by their shares, and evenly among the
+//! flows of a level. A flow is a connection or a task.
 //!
-//! Each level has a virtual time: the time that its polls have taken, divided by its shares. A task whose level is ahead of
-//! another one yields for as long as that one has work. So the shard never idles while there is work, and needs no timer and no
-//! queue besides the runtime's.
+//! ```text
+//!  round: look at the sockets ─► turns, lowest virtual time first, until they have taken 1 ms ─► next round
+//! ```
 //!
-//! A class is current while its task is polled, so it is not passed down: requests to other shards carry its [`Share`], and
-//! long reads take a [`ReadSlot`] of it. Without slots, a level with many reads would fill the memory budget for reads, which
-//! is granted in order of arrival, and the other levels could not use their CPU time.
+//! This is start-time fair queueing on two tiers. A level's virtual time is the time that its turns have taken, divided by its
+//! shares; a flow's is the time of its own turns. Both save up a little while they are idle. So a light client waits for about
+//! one round, however many heavy ones there are, and the shard never idles while there is work.
+//!
+//! A turn is one poll. Nothing waits for a flow to take its turn, so a future that nobody polls holds up no other.
+//! A class is current while its task is polled, so it is not passed down; requests to other shards carry its [`Share`].
 //!
 //! # Cost
-//! None without a class, which is how connections run until some role has a level. With one, two clock reads for each
-//! poll; and two more polls for each while a level that is behind has been busy lately.
+//! Two clock reads for each poll. A flow queues only if the round is spent, others wait, or its level is ahead of the last one.
+
+#[cfg(test)]
+mod tests;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::rc::Rc;
+use std::pin::pin;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-use tokio::time::Instant;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
 
 use crate::counters;
 use crate::metrics::Counter;
@@ -31,10 +38,10 @@ use crate::metrics::Counter;
 const ALL_SHARES: u32 = 1_000;
 /// How much virtual time a level saves up while it is idle; the others wait no longer when it comes back.
 const CREDIT: Duration = Duration::from_millis(20);
-/// Nobody yields to a level that had no poll for so long.
-const IDLE: Duration = Duration::from_millis(50);
-/// Tasks that have yielded are woken in any order, so one round without a poll of the others proves nothing.
-const QUIET_ROUNDS: u8 = 2;
+/// The time of the turns between two looks at the sockets, and the time that an idle flow saves up.
+const ROUND: Duration = Duration::from_millis(1);
+/// A flow may wait so long on a shard that keeps up, because it waits for the end of a round.
+const USUAL_WAIT: Duration = Duration::from_millis(2);
 
 counters! {
     /// Counters of a service level on all shards, while some role has one.
@@ -52,6 +59,7 @@ counters! {
 #[derive(Debug)]
 pub struct Share {
     weight: AtomicU32,
+    is_background: bool,
     /// What it got.
     pub counters: LevelCounters,
 }
@@ -60,12 +68,22 @@ impl Default for Share {
     fn default() -> Self {
         Self {
             weight: ALL_SHARES.into(),
+            is_background: false,
             counters: LevelCounters::default(),
         }
     }
 }
 
 impl Share {
+    /// The share of background jobs, whose waits are no sign of load.
+    #[must_use]
+    pub fn background() -> Self {
+        Self {
+            is_background: true,
+            ..Self::default()
+        }
+    }
+
     /// It has so many shares from now on.
     ///
     /// # Panics
@@ -75,18 +93,35 @@ impl Share {
         self.weight.store(shares, Ordering::Relaxed);
     }
 
-    fn weight(&self) -> u32 {
+    /// How many shares it has.
+    #[must_use]
+    pub fn weight(&self) -> u32 {
         self.weight.load(Ordering::Relaxed)
     }
 }
 
-/// The levels that have work on one shard.
-#[derive(Default)]
+/// The levels and flows that have work on one shard. Nothing queues unless [`Scheduler::dispatch`] runs.
 pub struct Scheduler {
+    /// The microseconds that the flows of requests have waited for their turns, beyond what is usual.
+    pub delay_micros: Arc<Counter>,
     classes: RefCell<Vec<Rc<Class>>>,
+    /// The class of flows without a level.
+    default: Rc<Class>,
     current: RefCell<Option<Rc<Class>>>,
-    /// The latest virtual time at which a poll has begun.
+    current_flow: Cell<Option<FlowId>>,
+    /// The latest virtual time of a level at which a turn has begun.
     virtual_now: Cell<Duration>,
+    /// The virtual time of the level that had the last turn, after that turn.
+    last_used: Cell<Duration>,
+    /// The time of this round's turns.
+    spent: Cell<Duration>,
+    waiting: Cell<usize>,
+    /// The last number that a flow or a place in a queue has got.
+    sequence: Cell<u64>,
+    is_dispatching: Cell<bool>,
+    dispatcher: Cell<Option<Waker>>,
+    /// What a unit of work takes in a simulation, whose polls take no time.
+    simulated_cost: Cell<Duration>,
 }
 
 /// A level on one shard.
@@ -94,28 +129,88 @@ pub struct Class {
     /// The level.
     pub share: Arc<Share>,
     used: Cell<Duration>,
-    polls: Cell<u64>,
-    last_poll: Cell<Instant>,
-    /// Reads that have a slot or wait for one.
-    readers: Cell<usize>,
-    /// How many slots it has, and those of them that are free.
-    slots: Cell<usize>,
-    free: Semaphore,
+    /// The latest virtual time of a flow at which a turn has begun.
+    flows_now: Cell<Duration>,
+    /// By the virtual time of the flows, and then by their arrival.
+    queue: RefCell<BTreeMap<(Duration, u64), Waiter>>,
 }
 
-/// How long a task has yielded in vain.
-#[derive(Default)]
-pub struct YieldState {
-    polls_of_others: u64,
-    rounds: u8,
+struct Waiter {
+    flow: Weak<Flow>,
+    since: Instant,
 }
 
-/// One of the reads that a level may have in flight; given back when it is dropped.
-pub struct ReadSlot<'s> {
-    scheduler: &'s Scheduler,
-    class: Rc<Class>,
-    all: usize,
-    is_taken: bool,
+/// Identifies a flow among those of its shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct FlowId(u64);
+
+/// A connection or a task that takes turns.
+pub struct Flow {
+    id: FlowId,
+    class: RefCell<Rc<Class>>,
+    used: Cell<Duration>,
+    state: Cell<FlowState>,
+    waker: Cell<Option<Waker>>,
+    /// The units of work of this poll.
+    work: Cell<u32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FlowState {
+    Idle,
+    Queued,
+    Granted,
+    Running,
+}
+
+impl Default for Scheduler {
+    fn default() -> Self {
+        let default = Class::new(Arc::default(), Duration::ZERO);
+        Self {
+            delay_micros: Arc::default(),
+            classes: RefCell::new(vec![Rc::clone(&default)]),
+            default,
+            current: RefCell::default(),
+            current_flow: Cell::default(),
+            virtual_now: Cell::default(),
+            last_used: Cell::default(),
+            spent: Cell::default(),
+            waiting: Cell::default(),
+            sequence: Cell::default(),
+            is_dispatching: Cell::default(),
+            dispatcher: Cell::default(),
+            simulated_cost: Cell::default(),
+        }
+    }
+}
+
+impl Class {
+    fn new(share: Arc<Share>, used: Duration) -> Rc<Self> {
+        Rc::new(Self {
+            share,
+            used: Cell::new(used),
+            flows_now: Cell::default(),
+            queue: RefCell::default(),
+        })
+    }
+}
+
+impl Flow {
+    /// Its identity.
+    pub fn id(&self) -> FlowId {
+        self.id
+    }
+
+    /// Notes so many requests or steps in this poll. Only a simulation charges for them.
+    #[inline]
+    pub fn count_work(&self, units: u32) {
+        self.work.set(self.work.get().saturating_add(units));
+    }
+
+    fn used(&self, class: &Class) -> Duration {
+        let saved_up = class.flows_now.get().saturating_sub(ROUND);
+        self.used.get().max(saved_up)
+    }
 }
 
 impl Scheduler {
@@ -128,257 +223,311 @@ impl Scheduler {
         {
             return Rc::clone(class);
         }
-        classes
-            .retain(|class| Rc::strong_count(class) > 1 || class.last_poll.get().elapsed() < IDLE);
-        let class = Rc::new(Class {
-            share,
-            used: self.virtual_now.clone(),
-            polls: Cell::new(0),
-            last_poll: Cell::new(Instant::now()),
-            readers: Cell::new(0),
-            slots: Cell::new(0),
-            free: Semaphore::new(0),
+        let virtual_now = self.virtual_now.get();
+        // A level that is gone has nobody but its class to hold its share.
+        classes.retain(|class| {
+            Rc::strong_count(class) > 1
+                || Arc::strong_count(&class.share) > 1
+                || !class.queue.borrow().is_empty()
         });
+        let class = Class::new(share, virtual_now);
         classes.push(Rc::clone(&class));
         class
+    }
+
+    /// A new flow without a level.
+    pub fn flow(&self) -> Rc<Flow> {
+        Rc::new(Flow {
+            id: FlowId(self.next_number()),
+            class: RefCell::new(Rc::clone(&self.default)),
+            used: Cell::default(),
+            state: Cell::new(FlowState::Idle),
+            waker: Cell::default(),
+            work: Cell::default(),
+        })
+    }
+
+    /// Gives a flow a level, or none. If the flow is being polled, the rest of that poll belongs to the level.
+    pub fn set_level(&self, flow: &Flow, share: Option<Arc<Share>>) {
+        let class = share.map_or_else(|| Rc::clone(&self.default), |share| self.class(share));
+        if self.current_flow.get() == Some(flow.id) {
+            self.current.replace(Some(Rc::clone(&class)));
+        }
+        if !Rc::ptr_eq(&flow.class.replace(Rc::clone(&class)), &class) {
+            flow.used.set(class.flows_now.get());
+        }
     }
 
     /// The level that is being polled, if any.
     #[inline]
     pub fn current(&self) -> Option<Arc<Share>> {
-        self.current
-            .borrow()
-            .as_ref()
-            .map(|class| Arc::clone(&class.share))
+        let current = self.current.borrow();
+        let class = current.as_ref();
+        let class = class.filter(|class| !Rc::ptr_eq(class, &self.default))?;
+        Some(Arc::clone(&class.share))
+    }
+
+    /// The flow that is being polled, if any.
+    #[inline]
+    pub fn current_flow(&self) -> Option<FlowId> {
+        self.current_flow.get()
     }
 
     /// Does something at once, in the time of a level.
     pub fn spend<T>(&self, class: &Rc<Class>, work: impl FnOnce() -> T) -> T {
-        let start = Instant::now();
-        self.current.replace(Some(Rc::clone(class)));
-        let done = work();
-        self.current.take();
-        self.charge(class, start, Instant::now());
+        let (done, time) = self.measure(Rc::clone(class), None, work);
+        self.charge(class, time);
         done
     }
 
-    /// Polls a task of a level, unless that should yield.
-    pub fn poll<F: Future>(
-        &self,
-        class: &Rc<Class>,
-        yields: &mut YieldState,
-        work: Pin<&mut F>,
-        context: &mut Context<'_>,
-    ) -> Poll<F::Output> {
-        ready!(self.poll_ready(class, yields, context));
-        self.spend(class, || work.poll(context))
+    /// Runs one poll of a flow, and charges its time. Before it does more than input and output, `work` asks
+    /// [`Scheduler::poll_turn`].
+    #[inline]
+    pub fn run<T>(&self, flow: &Flow, work: impl FnOnce() -> T) -> T {
+        let class = Rc::clone(&flow.class.borrow());
+        let (done, time) = self.measure(class, Some(flow.id), work);
+        let time = time + self.simulated_cost.get() * flow.work.take();
+        let class = flow.class.borrow();
+        flow.used.set(flow.used(&class) + time);
+        self.charge(&class, time);
+        if flow.state.get() == FlowState::Running {
+            flow.state.set(FlowState::Idle);
+            self.last_used.set(class.used.get());
+            self.spent.set(self.spent.get() + time);
+            if self.is_round_due() {
+                self.wake_dispatcher();
+            }
+        }
+        done
     }
 
-    /// Runs a whole task in the time of a level.
+    /// Whether it is a flow's turn, which lasts for the present [`Scheduler::run`]. If not, the flow has a place in the queue.
+    pub fn poll_turn(&self, flow: &Rc<Flow>, context: &mut Context<'_>) -> Poll<()> {
+        let class = flow.class.borrow();
+        let is_turn = match flow.state.get() {
+            FlowState::Running => return Poll::Ready(()),
+            _ if !self.is_dispatching.get() => true,
+            FlowState::Granted => true,
+            FlowState::Queued => false,
+            FlowState::Idle => self.has_room_for(&class),
+        };
+        if is_turn {
+            flow.state.set(FlowState::Running);
+            self.virtual_now.update(|now| now.max(self.used(&class)));
+            class.flows_now.update(|now| now.max(flow.used(&class)));
+            return Poll::Ready(());
+        }
+        flow.waker.set(Some(context.waker().clone()));
+        if flow.state.replace(FlowState::Queued) == FlowState::Idle {
+            let waiter = Waiter {
+                flow: Rc::downgrade(flow),
+                since: Instant::now(),
+            };
+            let place = (flow.used(&class), self.next_number());
+            class.queue.borrow_mut().insert(place, waiter);
+            self.waiting.update(|waiting| waiting + 1);
+            self.wake_dispatcher();
+        }
+        Poll::Pending
+    }
+
+    /// Runs a whole task as a flow of a level, or of none. Each of its polls waits for a turn, so it must not be part of
+    /// another flow.
     ///
     /// # Cancel safety
     /// As `work`.
-    pub async fn scope<F: Future>(self: Rc<Self>, share: Arc<Share>, work: F) -> F::Output {
-        let (class, mut yields, mut work) = (self.class(share), YieldState::default(), pin!(work));
-        poll_fn(|context| self.poll(&class, &mut yields, work.as_mut(), context)).await
+    pub async fn scope<F: Future>(
+        self: Rc<Self>,
+        share: impl Into<Option<Arc<Share>>>,
+        work: F,
+    ) -> F::Output {
+        let (flow, mut work) = (self.flow(), pin!(work));
+        self.set_level(&flow, share.into());
+        poll_fn(|context| {
+            self.run(&flow, || {
+                ready!(self.poll_turn(&flow, context));
+                flow.count_work(1);
+                work.as_mut().poll(context)
+            })
+        })
+        .await
     }
 
-    /// Waits until the current level, if there is one, has less than its part of `all` slots for reads.
+    /// Makes each unit of work take so much virtual time, so that a simulated shard can be overloaded.
+    pub fn simulate_cost(&self, cost: Duration) {
+        self.simulated_cost.set(cost);
+    }
+
+    /// Gives the flows their turns. It never ends, and has a task of its own.
     ///
     /// # Cancel safety
-    /// Safe; the place in the queue is lost.
-    pub async fn read_slot(&self, all: usize) -> Option<ReadSlot<'_>> {
-        let class = self.current.borrow().clone()?;
-        class.readers.update(|readers| readers + 1);
-        let mut slot = ReadSlot {
-            scheduler: self,
-            class,
-            all,
-            is_taken: false,
+    /// Once it is dropped, all flows run at once.
+    pub async fn dispatch(&self) {
+        let _dispatching = Dispatching::begin(self);
+        loop {
+            poll_fn(|context| self.poll_round_due(context)).await;
+            self.end_round().await;
+            // Those that the sockets have woken, and those that have yielded, take their places first.
+            let_ready_tasks_run().await;
+            let mut next = self.next_class();
+            while let Some(class) = next {
+                self.grant(&class);
+                let_ready_tasks_run().await;
+                // A level that is still behind may come back after the yield that ends the round.
+                next = self.next_class().filter(|next| {
+                    self.spent.get() < ROUND && self.used(next) <= self.used(&class)
+                });
+            }
+        }
+    }
+
+    async fn end_round(&self) {
+        if self.simulated_cost.get().is_zero() {
+            yield_now().await;
+            self.spent.take();
+        } else {
+            let spent = self.spent.get();
+            sleep(spent).await;
+            self.spent.update(|all| all.saturating_sub(spent));
+        }
+    }
+
+    /// A round ends at half of its time if nobody waits, so that the flows of a shard that keeps up need not queue.
+    fn is_round_due(&self) -> bool {
+        self.waiting.get() > 0 || self.spent.get() >= ROUND / 2
+    }
+
+    fn poll_round_due(&self, context: &mut Context<'_>) -> Poll<()> {
+        if self.is_round_due() {
+            return Poll::Ready(());
+        }
+        self.dispatcher.set(Some(context.waker().clone()));
+        Poll::Pending
+    }
+
+    fn wake_dispatcher(&self) {
+        if let Some(dispatcher) = self.dispatcher.take() {
+            dispatcher.wake();
+        }
+    }
+
+    fn has_room_for(&self, class: &Class) -> bool {
+        self.waiting.get() == 0
+            && self.spent.get() < ROUND
+            && class.used.get() <= self.last_used.get() + ROUND / 4
+    }
+
+    fn next_class(&self) -> Option<Rc<Class>> {
+        let classes = self.classes.borrow();
+        let waiting = classes
+            .iter()
+            .filter(|class| !class.queue.borrow().is_empty());
+        waiting.min_by_key(|class| self.used(class)).cloned()
+    }
+
+    fn grant(&self, class: &Class) {
+        let Some((_, waiter)) = class.queue.borrow_mut().pop_first() else {
+            unreachable!("only a class whose flows wait gets a turn");
         };
-        slot.rebalance();
-        slot.class.free.acquire().await.ok()?.forget();
-        slot.is_taken = true;
-        Some(slot)
+        self.waiting.update(|waiting| waiting - 1);
+        if !class.share.is_background {
+            let delay = waiter.since.elapsed().saturating_sub(USUAL_WAIT);
+            self.delay_micros.add(micros(delay));
+        }
+        if let Some(flow) = waiter.flow.upgrade() {
+            flow.state.set(FlowState::Granted);
+            if let Some(waker) = flow.waker.take() {
+                waker.wake();
+            }
+        }
+    }
+
+    fn next_number(&self) -> u64 {
+        self.sequence.update(|sequence| sequence + 1);
+        self.sequence.get()
     }
 
     fn used(&self, class: &Class) -> Duration {
-        class
-            .used
-            .get()
-            .max(self.virtual_now.get().saturating_sub(CREDIT))
+        let saved_up = self.virtual_now.get().saturating_sub(CREDIT);
+        class.used.get().max(saved_up)
     }
 
-    fn poll_ready(
+    #[inline]
+    fn measure<T>(
         &self,
-        class: &Class,
-        yields: &mut YieldState,
-        context: &mut Context<'_>,
-    ) -> Poll<()> {
-        let (used, classes) = (self.used(class), self.classes.borrow());
-        // Its own last poll tells the time well enough.
-        let is_busy = |other: &Class| other.last_poll.get() + IDLE > class.last_poll.get();
-        let behind = classes
-            .iter()
-            .filter(|other| self.used(other) < used && is_busy(other));
-        let polls_of_others = behind.map(|other| other.polls.get()).sum();
-        let rounds = if polls_of_others == yields.polls_of_others {
-            yields.rounds + 1
-        } else {
-            0
+        class: Rc<Class>,
+        flow: Option<FlowId>,
+        work: impl FnOnce() -> T,
+    ) -> (T, Duration) {
+        let _outer = Current {
+            scheduler: self,
+            class: self.current.replace(Some(class)),
+            flow: self.current_flow.replace(flow),
         };
-        if polls_of_others > 0 && rounds < QUIET_ROUNDS {
-            *yields = YieldState {
-                polls_of_others,
-                rounds,
-            };
-            // Behind all tasks that are ready, and after a look at the sockets.
-            return pin!(tokio::task::yield_now()).poll(context);
-        }
-        *yields = YieldState::default();
-        self.virtual_now.set(self.virtual_now.get().max(used));
-        Poll::Ready(())
+        let start = Instant::now();
+        (work(), start.elapsed())
     }
 
-    fn charge(&self, class: &Class, start: Instant, end: Instant) {
-        let time = end - start;
+    fn charge(&self, class: &Class, time: Duration) {
         // What other shards ask for is done without waiting, and must not run up a debt that takes minutes to repay.
-        let used = self.used(class).min(self.virtual_now.get() + CREDIT);
-        class
-            .used
-            .set(used + time * ALL_SHARES / class.share.weight());
-        class.polls.update(|polls| polls + 1);
-        class.last_poll.set(end);
-        class
-            .share
-            .counters
-            .micros
-            .add(time.as_secs() * 1_000_000 + u64::from(time.subsec_micros()));
+        let used = self.used(class);
+        let capped = used.min(self.virtual_now.get() + CREDIT);
+        let weighted = match class.share.weight() {
+            ALL_SHARES => time,
+            weight => time * ALL_SHARES / weight,
+        };
+        class.used.set(used.max(capped + weighted));
+        class.share.counters.micros.add(micros(time));
     }
 }
 
-impl ReadSlot<'_> {
-    /// Gives its level its part among those that read now, as far as that can be done with free slots.
-    fn rebalance(&self) {
-        let (class, classes) = (&self.class, self.scheduler.classes.borrow());
-        let weight = class.share.weight() as usize;
-        let others = classes
-            .iter()
-            .filter(|other| other.readers.get() > 0 && !Rc::ptr_eq(other, class));
-        let part = (self.all * weight).div_ceil(
-            weight
-                + others
-                    .map(|other| other.share.weight() as usize)
-                    .sum::<usize>(),
-        );
-        let slots = class.slots.get();
-        class.free.add_permits(part.saturating_sub(slots));
-        class
-            .slots
-            .set(slots.max(part) - class.free.forget_permits(slots.saturating_sub(part)));
-    }
+/// Restores what was current before a poll, even if that panics.
+struct Current<'s> {
+    scheduler: &'s Scheduler,
+    class: Option<Rc<Class>>,
+    flow: Option<FlowId>,
 }
 
-impl Drop for ReadSlot<'_> {
+impl Drop for Current<'_> {
     fn drop(&mut self) {
-        let (readers, slots) = (self.class.readers.get(), self.class.slots.get());
-        debug_assert!(
-            readers > 0 && slots >= usize::from(self.is_taken),
-            "released a read slot that was not reserved: {readers} readers, {slots} slots"
-        );
-        self.class.slots.set(slots - usize::from(self.is_taken));
-        self.class.readers.set(readers - 1);
-        self.rebalance();
+        self.scheduler.current.replace(self.class.take());
+        self.scheduler.current_flow.set(self.flow);
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use rstest::rstest;
+/// Marks a scheduler as one whose flows may queue, and lets them all go when it is dropped.
+struct Dispatching<'s>(&'s Scheduler);
 
-    use super::*;
-    use crate::{Deadline, TaskGroup};
-
-    fn share(weight: u32) -> Arc<Share> {
-        let share = Share::default();
-        share.set_weight(weight);
-        share.into()
+impl<'s> Dispatching<'s> {
+    fn begin(scheduler: &'s Scheduler) -> Self {
+        let has_another = scheduler.is_dispatching.replace(true);
+        assert!(!has_another, "a scheduler has two dispatchers");
+        Self(scheduler)
     }
+}
 
-    /// Each level has shares, tasks that never tire, and microseconds for a poll.
-    #[rstest]
-    #[case::by_shares([(200, 1, 500), (800, 1, 500)])]
-    #[case::not_by_connections([(200, 30, 500), (800, 1, 500)])]
-    #[case::not_by_turns([(200, 2, 900), (800, 5, 50)])]
-    #[case::least([(1, 2, 100), (4, 3, 100)])]
-    fn one_level_gets_four_times_the_time(#[case] levels: [(u32, u32, u64); 2]) {
-        crate::simulation::runtime(1).block_on(async {
-            let (scheduler, clock, tasks) = (
-                Rc::<Scheduler>::default(),
-                Rc::new(Cell::new(Instant::now())),
-                TaskGroup::new("levels"),
-            );
-            let end = clock.get() + Duration::from_secs(5);
-            let shares = levels.map(|(weight, count, micros)| {
-                let share = share(weight);
-                for _ in 0..count {
-                    let (class, scheduler, clock) = (
-                        scheduler.class(Arc::clone(&share)),
-                        Rc::clone(&scheduler),
-                        Rc::clone(&clock),
-                    );
-                    let mut yields = YieldState::default();
-                    let work = async move {
-                        while clock.get() < end {
-                            poll_fn(|context| scheduler.poll_ready(&class, &mut yields, context))
-                                .await;
-                            let start = clock.replace(clock.get() + Duration::from_micros(micros));
-                            scheduler.charge(&class, start, clock.get());
-                            tokio::task::yield_now().await;
-                        }
-                    };
-                    tasks.spawn("connection", work).unwrap();
-                }
-                share
-            });
-            tasks.close(Deadline::never()).await;
-            let [less, more] = shares.map(|share| share.counters.micros.get());
-            assert!((36..44).contains(&(more * 10 / less)), "{less} and {more}");
-        });
+impl Drop for Dispatching<'_> {
+    fn drop(&mut self) {
+        self.0.is_dispatching.set(false);
+        while let Some(class) = self.0.next_class() {
+            self.0.grant(&class);
+        }
     }
+}
 
-    #[rstest]
-    #[case::alone(&[200], &[10])]
-    #[case::by_shares(&[200, 800], &[2, 8])]
-    #[case::never_none(&[1, 1_000], &[1, 10])]
-    fn levels_have_their_part_of_the_read_slots(
-        #[case] weights: &[u32],
-        #[case] expected: &[usize],
-    ) {
-        crate::simulation::runtime(1).block_on(async {
-            let (scheduler, tasks) = (Rc::<Scheduler>::default(), TaskGroup::new("reads"));
-            let held = Vec::from_iter(weights.iter().map(|weight| {
-                let (share, held) = (share(*weight), Rc::new(()));
-                for _ in 0..100 {
-                    let (own, held) = (Rc::clone(&scheduler), Rc::downgrade(&held));
-                    let read = async move {
-                        let _slot = (own.read_slot(10).await, held.upgrade());
-                        tokio::time::sleep(Duration::from_secs(2)).await;
-                    };
-                    tasks
-                        .spawn(
-                            "read",
-                            Rc::clone(&scheduler).scope(Arc::clone(&share), read),
-                        )
-                        .unwrap();
-                }
-                held
-            }));
-            tokio::time::sleep(Duration::from_secs(5)).await;
-            assert_eq!(
-                Vec::from_iter(held.iter().map(|held| Rc::strong_count(held) - 1)),
-                expected
-            );
-        });
-    }
+/// Goes to the end of the runtime's queue. Unlike `yield_now`, this does not wait for a look at the sockets.
+async fn let_ready_tasks_run() {
+    let mut is_behind = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut is_behind, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+fn micros(time: Duration) -> u64 {
+    time.as_secs() * 1_000_000 + u64::from(time.subsec_micros())
 }

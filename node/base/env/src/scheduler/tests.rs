@@ -1,0 +1,121 @@
+use futures_util::FutureExt as _;
+use rstest::rstest;
+
+use super::*;
+use crate::TaskGroup;
+use crate::simulation::run;
+
+const UNIT: Duration = Duration::from_micros(50);
+
+/// A shard whose unit of work takes [`UNIT`].
+fn shard() -> (Rc<Scheduler>, TaskGroup) {
+    let (scheduler, tasks) = (Rc::<Scheduler>::default(), TaskGroup::new("shard"));
+    scheduler.simulate_cost(UNIT);
+    let own = Rc::clone(&scheduler);
+    let dispatcher = async move { own.dispatch().await };
+    tasks.spawn("dispatcher", dispatcher).unwrap();
+    (scheduler, tasks)
+}
+
+fn share(weight: u32) -> Arc<Share> {
+    let share = Share::default();
+    share.set_weight(weight);
+    share.into()
+}
+
+async fn take_turn(scheduler: &Scheduler, flow: &Rc<Flow>, units: u32) {
+    poll_fn(|context| {
+        scheduler.run(flow, || {
+            let turn = scheduler.poll_turn(flow, context);
+            turn.map(|()| flow.count_work(units))
+        })
+    })
+    .await;
+}
+
+/// Starts a flow that never tires, and gives the count of its units of work.
+fn keep_working(
+    (scheduler, tasks): &(Rc<Scheduler>, TaskGroup),
+    share: Option<Arc<Share>>,
+    units: u32,
+) -> Rc<Cell<u32>> {
+    let (scheduler, done) = (Rc::clone(scheduler), Rc::new(Cell::new(0)));
+    let (flow, own) = (scheduler.flow(), Rc::clone(&done));
+    scheduler.set_level(&flow, share);
+    let work = async move {
+        loop {
+            take_turn(&scheduler, &flow, units).await;
+            own.update(|done| done + units);
+            yield_now().await;
+        }
+    };
+    tasks.spawn("connection", work).unwrap();
+    done
+}
+
+/// Each level has shares, flows, and units of work for a turn.
+#[rstest]
+#[case::by_shares([(200, 1, 10), (800, 1, 10)])]
+#[case::not_by_connections([(200, 30, 10), (800, 1, 10)])]
+#[case::not_by_turns([(200, 2, 18), (800, 5, 1)])]
+#[case::least([(1, 2, 2), (4, 3, 2)])]
+fn one_level_gets_four_times_the_time(#[case] levels: [(u32, u32, u32); 2]) {
+    run(async {
+        let shard = shard();
+        let shares = levels.map(|(weight, count, units)| {
+            let share = share(weight);
+            for _ in 0..count {
+                keep_working(&shard, Some(Arc::clone(&share)), units);
+            }
+            share
+        });
+        sleep(Duration::from_secs(5)).await;
+        let [less, more] = shares.map(|share| share.counters.micros.get());
+        assert!((36..44).contains(&(more * 10 / less)), "{less} and {more}");
+    });
+}
+
+#[test]
+fn the_flows_of_a_level_get_equal_time_whatever_their_turns_take() {
+    run(async {
+        let shard = shard();
+        let done = [2, 10, 20, 40].map(|units| keep_working(&shard, None, units));
+        sleep(Duration::from_secs(5)).await;
+        let done = done.map(|done| done.get());
+        let (least, most) = (done.iter().min().unwrap(), done.iter().max().unwrap());
+        assert!(most * 10 < least * 11, "{done:?}");
+    });
+}
+
+#[test]
+fn a_light_flow_waits_for_one_round_beside_many_heavy_ones() {
+    run(async {
+        let shard = shard();
+        for _ in 0..200 {
+            keep_working(&shard, None, 20);
+        }
+        let (scheduler, light) = (&shard.0, shard.0.flow());
+        sleep(Duration::from_secs(1)).await;
+        for _ in 0..20 {
+            let start = Instant::now();
+            take_turn(scheduler, &light, 1).await;
+            assert!(start.elapsed() <= 3 * ROUND, "{:?}", start.elapsed());
+            sleep(Duration::from_millis(33)).await;
+        }
+        assert!(scheduler.delay_micros.get() > 0);
+    });
+}
+
+#[test]
+fn a_flow_that_is_never_polled_again_holds_up_nobody() {
+    run(async {
+        let shard = shard();
+        let done = [20, 20].map(|units| keep_working(&shard, None, units));
+        sleep(Duration::from_millis(100)).await;
+        let forgotten = shard.0.flow();
+        assert_eq!(take_turn(&shard.0, &forgotten, 1).now_or_never(), None);
+        let before = done[0].get();
+        sleep(Duration::from_millis(100)).await;
+        assert!(done[0].get() > before + 100);
+    });
+}
