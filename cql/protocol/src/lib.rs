@@ -55,5 +55,5 @@ pub use response::{
     RowsMetadata, RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange,
     Supported, TopologyChange, WriteType, put_cell,
 };
-pub use segment::{SegmentWriter, Segments};
+pub use segment::{SegmentPosition, SegmentWriter, Segments};
 pub use version::Version;

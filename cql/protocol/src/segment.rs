@@ -165,11 +165,36 @@ pub struct SegmentWriter<'f> {
     left_of_long: usize,
 }
 
+/// How far a [`SegmentWriter`] has come.
+#[derive(Clone, Copy, Debug)]
+pub struct SegmentPosition {
+    left: usize,
+    left_of_long: usize,
+}
+
 impl SegmentWriter<'_> {
     /// Whether all frames are written.
     #[must_use]
     pub fn is_done(&self) -> bool {
         self.frames.is_empty()
+    }
+
+    /// How far it has come.
+    #[must_use]
+    pub fn position(&self) -> SegmentPosition {
+        SegmentPosition {
+            left: self.frames.len(),
+            left_of_long: self.left_of_long,
+        }
+    }
+
+    /// Goes on where an earlier writer of the same frames has stopped.
+    ///
+    /// # Panics
+    /// The position is that of longer frames.
+    pub fn seek(&mut self, position: SegmentPosition) {
+        (_, self.frames) = self.frames.split_at(self.frames.len() - position.left);
+        self.left_of_long = position.left_of_long;
     }
 
     /// Appends the next segment.

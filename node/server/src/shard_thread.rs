@@ -261,6 +261,13 @@ fn log_end(peer: SocketAddr, ended: CloseReason) {
                 "client is not reading its events; closing the connection"
             );
         }
+        CloseReason::Stalled(bytes) => {
+            tracing::warn!(
+                %peer,
+                bytes,
+                "client is not reading its responses, and others need their memory; closing the connection"
+            );
+        }
         CloseReason::Tls => {
             tracing::info!(%peer, "a client begins with TLS, but client_encryption_options is not enabled; closing the connection")
         }

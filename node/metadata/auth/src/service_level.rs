@@ -79,4 +79,10 @@ impl EffectiveLevel {
     pub fn is_interactive(&self) -> bool {
         self.workload_level.workload == Some(WorkloadType::Interactive)
     }
+
+    /// Whether its clients would rather wait than be rejected.
+    #[must_use]
+    pub fn is_batch(&self) -> bool {
+        self.workload_level.workload == Some(WorkloadType::Batch)
+    }
 }

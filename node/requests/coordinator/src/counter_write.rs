@@ -69,11 +69,7 @@ impl CounterCoordinator {
     }
 
     fn deadline(&self, options: RequestOptions) -> Deadline {
-        Deadline::after(
-            options
-                .timeout
-                .unwrap_or_else(|| self.options.get().counter_timeout),
-        )
+        Deadline::after(options.time_left(|| self.options.get().counter_timeout))
     }
 
     /// Returns one mutation for each partition, unless too few replicas of one are up.

@@ -28,7 +28,8 @@ pub struct CoordinatorOptions {
 
 impl CoordinatorOptions {
     /// How long a conditional update may take in all.
-    pub(crate) fn cas_timeout(&self) -> Duration {
+    #[must_use]
+    pub fn cas_timeout(&self) -> Duration {
         self.write_timeout.max(self.cas_contention_timeout)
     }
 
@@ -71,6 +72,27 @@ pub struct RequestOptions {
     pub level: Consistency,
     /// That of the statement; without one the node's option counts.
     pub timeout: Option<Duration>,
+    /// How much of the timeout the request has spent in a queue.
+    pub waited_millis: u32,
+}
+
+impl RequestOptions {
+    /// How much of the timeout the request has spent in a queue.
+    #[must_use]
+    pub fn waited(&self) -> Duration {
+        Duration::from_millis(self.waited_millis.into())
+    }
+
+    /// What is left of the timeout of the statement, or else of the node's.
+    #[inline]
+    pub(crate) fn time_left(&self, default: impl FnOnce() -> Duration) -> Duration {
+        let timeout = self.timeout.unwrap_or_else(default);
+        if self.waited_millis == 0 {
+            timeout
+        } else {
+            timeout.saturating_sub(self.waited())
+        }
+    }
 }
 
 impl From<Consistency> for RequestOptions {
@@ -78,6 +100,7 @@ impl From<Consistency> for RequestOptions {
         Self {
             level,
             timeout: None,
+            waited_millis: 0,
         }
     }
 }

@@ -11,11 +11,13 @@ use cql_syntax::Permission;
 use cql_types::Consistency;
 use node_auth::{Access, AccessError, Login, User, check_schema_change, is_public};
 use node_cluster::ClusterState;
+use node_coordinator::{CoordinatorOptions, RequestOptions};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::audit::AuditTrail;
 use crate::failure;
+use crate::shedding::Wait;
 use crate::statement::{
     Group0Statement, Select, Statement, StatementKind, UtilityKind, WriteStatement,
 };
@@ -27,6 +29,8 @@ pub(crate) struct Caller {
     pub(crate) user: Option<User>,
     /// That of its service level.
     pub(crate) timeout: Option<Duration>,
+    /// Of the request at hand, if that has waited in a queue.
+    pub(crate) wait: Option<Arc<Wait>>,
     /// Of the request at hand, if that is audited.
     pub(crate) trail: Option<Arc<AuditTrail>>,
     /// Whether it has done more than a driver does to follow the cluster.
@@ -75,6 +79,38 @@ impl Caller {
         if let Some(user) = &mut self.user {
             *user = User::new(user.login.clone(), access);
         }
+    }
+
+    /// Takes the time that a request has waited off its timeout. `default` gives the node's timeout for its kind.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if it has expired or is shed. Nothing of it may have been executed before this.
+    #[inline]
+    pub(crate) fn check_wait(
+        &self,
+        options: &mut RequestOptions,
+        default: impl FnOnce(&CoordinatorOptions) -> Duration,
+    ) -> Result<(), ErrorBody> {
+        let Some(wait) = &self.wait else {
+            return Ok(());
+        };
+        wait.check(options, self.timeout.unwrap_or_else(|| default(&wait.node)))
+    }
+
+    /// As [`Caller::check_wait`], for a write without conditions.
+    #[inline]
+    pub(crate) fn check_write_wait(
+        &self,
+        options: &mut RequestOptions,
+        is_counter: bool,
+    ) -> Result<(), ErrorBody> {
+        self.check_wait(options, |node| {
+            if is_counter {
+                node.counter_timeout
+            } else {
+                node.write_timeout
+            }
+        })
     }
 
     /// Authorizes a statement, and records it for the audit. `sent` is the client's text, if the

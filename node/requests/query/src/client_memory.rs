@@ -1,17 +1,24 @@
-//! Memory held for clients: requests in flight, and responses not yet taken. The total for all connections of a shard
-//! decides how much each may hold.
+//! Memory held for clients: requests in flight, input that is read ahead, and responses not yet taken. The total for all
+//! connections of a shard decides how much each may hold.
 //!
-//! A few clients that ask for much and take little are served all the same. When they are many, each gets on with little
-//! at a time: a connection for which nothing is kept can always go on, so nobody waits for anybody else's client.
+//! A few clients that ask for much are served all the same. When they are many, each gets on with little at a time: a connection
+//! for which nothing is kept can always go on, so nobody waits for anybody else's client.
+//!
+//! The responses of *blocked* connections, whose sockets take no more, have a budget of their own, so they slow down no other.
 
 use std::cell::Cell;
 use std::rc::Rc;
+
+use crate::read_ahead::InputBudget;
 
 /// Bytes for one connection; half of them for responses.
 const LIMIT_NORMAL: usize = 4 << 20;
 
 /// The same when more is kept for all connections than should be.
 const LIMIT_UNDER_PRESSURE: usize = 128 << 10;
+
+/// A blocked connection may hold this much on the smallest node, because its requests in flight still add their responses.
+const BLOCKED_LIMIT_MIN: usize = 32 << 20;
 
 /// About what a request in flight takes.
 const REQUEST_BYTES: usize = 8 << 10;
@@ -21,6 +28,9 @@ const REQUEST_BYTES: usize = 8 << 10;
 pub(crate) struct ClientMemory {
     bytes: Rc<Cell<usize>>,
     in_flight: Rc<Cell<usize>>,
+    blocked_bytes: Rc<Cell<usize>>,
+    /// The input that is read ahead.
+    pub(crate) input: InputBudget,
     limit: usize,
 }
 
@@ -30,6 +40,7 @@ pub(crate) struct ClientReservation {
     shard: ClientMemory,
     in_flight: usize,
     bytes: usize,
+    blocked_bytes: usize,
 }
 
 impl ClientMemory {
@@ -39,6 +50,8 @@ impl ClientMemory {
         Self {
             bytes,
             in_flight: Rc::default(),
+            blocked_bytes: Rc::default(),
+            input: InputBudget::new(limit / 4 * 3),
             limit,
         }
     }
@@ -49,6 +62,7 @@ impl ClientMemory {
             shard,
             in_flight: 0,
             bytes: 0,
+            blocked_bytes: 0,
         }
     }
 }
@@ -63,6 +77,29 @@ impl ClientReservation {
             .set(self.shard.bytes.get() + bytes - before);
     }
 
+    /// Notes how many bytes of responses wait for a blocked socket. They are not given to `update` too.
+    pub(crate) fn update_blocked(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.blocked_bytes, bytes);
+        let shard = &self.shard.blocked_bytes;
+        shard.update(|shard| shard + bytes - before);
+    }
+
+    /// Whether this and other blocked connections together hold more than their budget.
+    pub(crate) fn exceeds_blocked_budget(&self) -> bool {
+        let all = self.shard.blocked_bytes.get();
+        self.blocked_bytes > 0 && all > self.blocked_bytes && all > self.shard.limit / 2
+    }
+
+    /// Whether this blocked connection holds more than any may.
+    pub(crate) fn exceeds_blocked_limit(&self) -> bool {
+        self.blocked_bytes > self.shard.limit.max(BLOCKED_LIMIT_MIN)
+    }
+
+    /// The bytes that it holds in all.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes + self.blocked_bytes
+    }
+
     /// Notes how many requests have no response that may leave; gives that number of the whole shard.
     pub(crate) fn update_in_flight(&mut self, in_flight: usize) -> usize {
         let before = std::mem::replace(&mut self.in_flight, in_flight);
@@ -73,7 +110,7 @@ impl ClientReservation {
     }
 
     fn limit(&self) -> usize {
-        if self.shard.bytes.get() > self.shard.limit {
+        if self.shard.bytes.get() > self.shard.limit || self.exceeds_blocked_budget() {
             LIMIT_UNDER_PRESSURE
         } else {
             LIMIT_NORMAL
@@ -85,7 +122,7 @@ impl ClientReservation {
         requests * REQUEST_BYTES + responses < self.limit() && self.accepts_responses(responses)
     }
 
-    /// Whether requests in flight may go on to their responses.
+    /// Whether there is room for the responses of further requests.
     pub(crate) fn accepts_responses(&self, responses: usize) -> bool {
         responses < self.limit() / 2
     }
@@ -94,6 +131,7 @@ impl ClientReservation {
 impl Drop for ClientReservation {
     fn drop(&mut self) {
         self.update(0, 0);
+        self.update_blocked(0);
         self.update_in_flight(0);
     }
 }
@@ -124,5 +162,18 @@ mod tests {
         assert!(another.accepts_requests(511, 0));
         client_memory.clear();
         assert_eq!(shard.bytes.get(), 0);
+    }
+
+    #[test]
+    fn blocked_clients_limit_only_each_other() {
+        let shard = ClientMemory::new(LIMIT_NORMAL);
+        let [mut first, mut second, other] = [(); 3].map(|()| shard.reserve());
+        first.update_blocked(2 * LIMIT_NORMAL);
+        assert!(!first.exceeds_blocked_budget());
+        second.update_blocked(1);
+        assert!(first.exceeds_blocked_budget() && !second.accepts_requests(16, 0));
+        assert!(other.accepts_requests(511, 0));
+        drop(first);
+        assert!(second.accepts_requests(511, 0));
     }
 }

@@ -13,12 +13,12 @@ use parking_lot::Mutex;
 
 use crate::client_registry::ConnectedClients;
 use crate::counters::AccessCounters;
-use crate::inbound::RequestMemory;
 use crate::limits::{QueryLimits, QueryOptions};
 use crate::login_delay::{LoginAttempt, LoginDelay, LoginDelayed};
 use crate::login_kind::{LoginKind, PerKind};
 use crate::policy::Policy;
 use crate::rate_limit::RateLimiter;
+use crate::request_memory::RequestMemory;
 use crate::routing::ShardAwareness;
 use crate::session::{LWT_METADATA_MARK, METADATA_ID, RATE_LIMIT_ERROR};
 use crate::statement_cache::StatementCache;

@@ -8,13 +8,17 @@
 //!                                             └─► pending futures ──────┘
 //! ```
 //!
-//! All requests of a time slice share one read and one write.
+//! All requests of a time slice share one write. The connection works only in its turn, but reads its socket while it waits for
+//! that, because a request's time begins when it arrives.
 //!
-//! # Bounds
-//! Reading stops while many requests run or much of their responses waits (`client_memory`).
-//! So a client that sends without reading slows down itself only.
+//! # Invariant
+//! Nothing that is shared waits for the socket. A request that has begun runs to its response whatever the client does, and a
+//! full output (`client_memory`) only keeps further requests from beginning. So a client that sends without reading slows down
+//! itself only.
 
 mod handshake;
+mod output;
+mod signal;
 mod slow_path;
 mod state;
 
@@ -40,20 +44,34 @@ use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio_util::sync::CancellationToken;
 
-use crate::inbound::{Inbound, MemoryPermit};
+use crate::arrivals::QueueClock;
+use crate::inbound::Inbound;
 use crate::look_ahead::LookAhead;
 use crate::outbound::{Outbound, RequestMeta};
+use crate::request_memory::MemoryPermit;
 use crate::response::Response;
 use crate::service::Service;
 use crate::session::{Session, Stage};
+use crate::shedding::WAIT_MIN;
 use crate::time_slice::TimeSlice;
 use crate::unsynced::UnsyncedResponses;
+use signal::Signal;
 use state::{Connection, ReplicatedRequest, ShardRequest};
 
 pub use state::CloseReason;
 
 /// How long a client may take to log in.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Requests that have arrived together, and are taken up in one time slice.
+#[derive(Default)]
+struct Queued {
+    /// When they arrived, by the queue's clock.
+    arrival: Option<Duration>,
+    /// When their time began, by the node's clock.
+    at: Duration,
+    requests: u64,
+}
 
 /// Serves the connection of a client, which comes from that address, until it ends.
 ///
@@ -70,6 +88,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     let slice = Rc::new(TimeSlice::new(
         Arc::clone(clock),
         Rc::clone(&service.executor.recorder),
+        Rc::clone(service.executor.coordinator().scheduler()),
     ));
     let mut connection = Connection {
         service: &service,
@@ -81,6 +100,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         inbound: Inbound::new(
             service.limits,
             service.requests.clone(),
+            service.client_memory.input.clone(),
             Arc::clone(&service.counters),
         ),
         look_ahead: LookAhead::default(),
@@ -91,6 +111,11 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         mailbox: Rc::default(),
         shard_responses: VecDeque::new(),
         pending: FuturesUnordered::new(),
+        runnable: Signal::default(),
+        writable: Signal::default(),
+        blocked: None,
+        queue_clock: QueueClock::default(),
+        backlog: Some(Arc::default()),
         events: None,
         closing: None,
         slice: Rc::clone(&slice),
@@ -114,12 +139,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     connection
         .client
         .update(|client| client.encrypted = encrypted);
-    slice
-        .each_poll(
-            service.executor.coordinator().scheduler(),
-            connection.run(&stop),
-        )
-        .await
+    slice.each_poll(connection.run(&stop)).await
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
@@ -127,9 +147,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         let service = self.service;
         let coordinator = service.executor.coordinator();
         loop {
+            let turn = poll_fn(|context| Poll::Ready(self.slice.poll_turn(context))).await;
+            if turn.is_pending()
+                && let Err(reason) = self.wait_for_turn().await
+            {
+                return reason;
+            }
             self.collect_shard_responses();
             self.collect_completions();
-            self.poll_pending().await;
+            self.poll_pending();
             let leaves_frames = coordinator.batch_shard_requests(|| self.execute_frames());
             if self.login.is_some()
                 && stop
@@ -145,18 +171,33 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 |position| coordinator.is_durable(position),
                 &mut self.outbound,
             );
-            if let Err(reason) = self.write(stop).await {
-                return reason;
+            let leaves_output = match self.write() {
+                Ok(leaves_output) => leaves_output,
+                Err(reason) => return reason,
+            };
+            if self.closing.is_some() {
+                self.inbound.abandon();
+                // A stopping node still answers what it has done, but waits for no slow client.
+                if self.blocked.is_some()
+                    && !leaves_output
+                    && !self.writable.is_raised()
+                    && stop.is_cancelled()
+                {
+                    return CloseReason::ByNode;
+                }
+                if self.requests() == 0
+                    && self.response_bytes() == 0
+                    && let Some(reason) = self.closing.take()
+                {
+                    // TLS says goodbye, for which a client that takes nothing is not waited for.
+                    let _ = self.socket.shutdown().now_or_never();
+                    return reason;
+                }
             }
-            let idle = self.requests() == 0 && self.unsynced.is_empty();
-            if idle && let Some(reason) = self.closing.take() {
-                // TLS says goodbye, for which a client that takes nothing is not waited for.
-                let _ = self.socket.shutdown().now_or_never();
-                return reason;
-            }
-            let has_more = !self.shard_responses.is_empty()
-                || (self.mailbox.has_completed() && !self.is_output_full())
-                || (leaves_frames && (!self.is_full() || self.is_shedding()));
+            let has_more = leaves_output
+                || !self.shard_responses.is_empty()
+                || self.mailbox.has_completed()
+                || (leaves_frames && self.takes_frames());
             let result = if has_more || self.slice.is_over() {
                 yield_now().await;
                 self.poll_events(stop).await
@@ -167,6 +208,42 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 return reason;
             }
         }
+    }
+
+    /// Waits in the shard's admission queue, and meanwhile notes when further requests arrive.
+    async fn wait_for_turn(&mut self) -> Result<(), CloseReason> {
+        loop {
+            let can_read = self.closing.is_none() && self.inbound.wants_more(false);
+            tokio::select! {
+                biased;
+                () = poll_fn(|context| self.slice.poll_turn(context)) => return Ok(()),
+                read = self.inbound.read(&mut self.socket), if can_read => self.on_read(read)?,
+            }
+        }
+    }
+
+    #[inline]
+    fn on_read(&mut self, read: io::Result<bool>) -> Result<(), CloseReason> {
+        match read {
+            Ok(true) => self.inbound.stamp(self.queue_clock.at(self.slice.start())),
+            Ok(false) => return Err(CloseReason::ByClient),
+            // Few clients end TLS before they close their socket.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                return Err(CloseReason::ByClient);
+            }
+            Err(error) => self.reject_segment(&error.downcast().map_err(CloseReason::Io)?),
+        }
+        Ok(())
+    }
+
+    /// Whether a frame that is whole would be executed or shed now.
+    fn takes_frames(&self) -> bool {
+        (!self.is_full() || self.is_shedding()) && !self.awaits_segments()
+    }
+
+    /// Whether the response to STARTUP has yet to be set apart from the responses that go into segments.
+    fn awaits_segments(&self) -> bool {
+        self.outbound.segments != self.session.segments
     }
 
     /// Executes the whole frames that have arrived, as many as the time slice takes; gives whether it may leave some.
@@ -180,7 +257,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 || policy.audit.is_some()
                 || policy.requests_max.is_some()
         };
+        if self.awaits_segments() {
+            return true;
+        }
         if self.session.stage != Stage::Ready {
+            if self.is_output_full() {
+                return true;
+            }
             return self.execute_first_frame();
         }
         // The frames at hand were sent before this moment, so nothing that is revoked later concerns them.
@@ -188,14 +271,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             self.refresh_permissions();
         }
         let needs_slow_path = needs_slow_path || self.shed_after.is_some();
-        while self.closing.is_none() {
-            if self.is_full() && self.waits_for_memory() || !self.slice.accepts_frames() {
-                return true;
+        let mut queued = Queued::default();
+        let leaves_frames = loop {
+            if self.closing.is_some() {
+                break false;
+            }
+            if self.is_full() && !self.inbound.is_reserving() && self.waits_for_memory()
+                || !self.slice.accepts_frames()
+            {
+                break true;
             }
             match self.inbound.next() {
                 Ok(Some((frame, permit))) => {
                     self.slice.count_frame();
-                    self.handle(&frame, permit, needs_slow_path);
+                    let arrival = self.inbound.arrival();
+                    if queued.requests == 0 || arrival != queued.arrival {
+                        self.count_queued(&queued);
+                        queued = self.take_up(arrival);
+                    }
+                    queued.requests += 1;
+                    self.handle(&frame, queued.at, permit, needs_slow_path);
                     if self.look_ahead.is_batch_due() && !self.inbound.is_empty() {
                         self.look_ahead.prefetch_batch(
                             self.service.executor.coordinator(),
@@ -204,11 +299,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                         );
                     }
                 }
-                Ok(None) => return false,
+                Ok(None) => break false,
                 Err(error) => self.reject(&error),
             }
+        };
+        self.count_queued(&queued);
+        leaves_frames
+    }
+
+    /// Begins with requests that have arrived together, at that time of the queue's clock.
+    fn take_up(&mut self, arrival: Option<Duration>) -> Queued {
+        let start = self.slice.start();
+        let now = self.queue_clock.at(start);
+        let waited = now.saturating_sub(arrival.unwrap_or(now));
+        self.session.caller.wait = if waited < WAIT_MIN {
+            None
+        } else {
+            self.wait_of(waited)
+        };
+        Queued {
+            arrival,
+            at: start.saturating_sub(waited),
+            requests: 0,
         }
-        false
+    }
+
+    #[inline]
+    fn count_queued(&self, queued: &Queued) {
+        if queued.requests > 0 {
+            let waited = self.slice.start().saturating_sub(queued.at);
+            self.service
+                .counters
+                .queue_times
+                .add(waited, queued.requests);
+        }
     }
 
     /// Answers what other shards have done, as much as the time slice takes.
@@ -236,12 +360,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         }
     }
 
-    /// Responds to the requests that the coordinator has completed, as far as the time slice and the
-    /// output allow.
+    /// Responds to the requests that the coordinator has completed, as far as the time slice allows.
     fn collect_completions(&mut self) {
         let mut count = 0;
         while self.mailbox.has_completed()
-            && !self.is_output_full()
             && self.slice.accepts_completion(count)
             && let Some(tag) = self.mailbox.pop_completed()
         {
@@ -262,24 +384,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     }
 
     /// Lets the requests in flight go on, and takes the responses of those that are done, for their part of the time slice.
-    async fn poll_pending(&mut self) {
-        let slice = Rc::clone(&self.slice);
+    fn poll_pending(&mut self) {
+        if !self.runnable.take() {
+            return;
+        }
         let frames_wait = !self.inbound.is_empty();
-        let is_over = || {
-            if frames_wait {
-                slice.is_half_over()
-            } else {
-                slice.is_over()
-            }
-        };
-        while !self.pending.is_empty() && !self.is_output_full() && !is_over() {
+        while !self.pending.is_empty() {
             // The set lets a few of them take a step, in the order in which they became ready to.
-            let steps = slice.steps();
-            let next = poll_fn(|context| Poll::Ready(self.pending.poll_next_unpin(context))).await;
+            let steps = self.slice.steps();
+            let next = self.pending.poll_next_unpin(&mut self.runnable.context());
             match next {
                 Poll::Ready(Some((request, response))) => self.push_response(request, response),
-                Poll::Ready(None) | Poll::Pending if slice.steps() == steps => return,
+                Poll::Ready(None) | Poll::Pending if self.slice.steps() == steps => return,
                 Poll::Ready(None) | Poll::Pending => {}
+            }
+            if frames_wait && self.slice.is_half_over() || self.slice.is_over() {
+                self.runnable.raise();
+                return;
             }
         }
     }
@@ -298,47 +419,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         }
     }
 
-    fn handle(&mut self, frame: &Frame, mut permit: Option<MemoryPermit>, needs_slow_path: bool) {
+    fn handle(
+        &mut self,
+        frame: &Frame,
+        at: Duration,
+        mut permit: Option<MemoryPermit>,
+        needs_slow_path: bool,
+    ) {
         self.client.requests.add(1);
         self.service.counters.requests.add(1);
         let responder = self.session.responder(frame);
-        let at = self.slice.start();
         let start = self.outbound.bytes.len();
         let outcome = if needs_slow_path || frame.wants_tracing() {
             self.execute_slow_path(frame, responder, &mut permit)
         } else {
             self.execute(frame, responder, &mut permit)
         };
+        if outcome.is_ok() {
+            self.slice.flow.count_work(1);
+        }
         self.handle_outcome(at, responder, start, outcome, permit);
-    }
-
-    async fn write(&mut self, stop: &CancellationToken) -> Result<(), CloseReason> {
-        self.client_memory
-            .update(self.requests(), self.response_bytes());
-        self.count_in_flight();
-        if self.outbound.bytes.is_empty() {
-            return Ok(());
-        }
-        if self.service.fail_stop.is_ended() {
-            return Err(CloseReason::ByFailStop);
-        }
-        let written = tokio::select! {
-            biased;
-            // A stopping node still answers what it has done, but waits for no slow client.
-            written = self.outbound.write(&mut self.socket) => written,
-            () = stop.cancelled() => return Err(CloseReason::ByNode),
-        };
-        self.outbound.clear(
-            self.slice.now(),
-            &self.service.counters,
-            &self.service.executor.recorder,
-            self.session.client,
-        );
-        // The response to STARTUP is the last one outside of a segment.
-        self.outbound.segments = self.session.segments;
-        self.client_memory
-            .update(self.requests(), self.response_bytes());
-        written.map_err(CloseReason::Io)
     }
 
     /// Takes one of the things that are there already; none of them can be kept out by a client that never pauses.
@@ -355,20 +455,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     async fn wait(&mut self, stop: &CancellationToken) -> Result<(), CloseReason> {
         let coordinator = self.service.executor.coordinator();
         let first = self.unsynced.first();
-        let can_read = self.closing.is_none()
-            && (!self.is_full() || self.is_shedding())
-            && self.inbound.wants_more();
-        let is_output_full = self.is_output_full();
-        let wake_at = self.login_deadline.or(self
+        let can_read = self.closing.is_none() && self.inbound.wants_more(self.takes_frames());
+        let takes_events = !self.queue_clock.is_paused();
+        let shed_at = self
             .shed_after
-            .filter(|_| !is_output_full && !self.is_shedding()));
+            .filter(|_| !self.is_output_full() && !self.is_shedding());
+        let wake_at = match (self.next_socket_check(), self.login_deadline.or(shed_at)) {
+            // A deadline for the login that has passed must not wake a blocked connection again and again.
+            (Some(check), Some(other)) if !other.has_passed() => Some(check.or_earlier(other)),
+            (check, other) => check.or(other),
+        };
         tokio::select! {
             biased;
             () = stop.cancelled(), if self.closing.is_none() => {
                 // What runs is answered; nothing more is read.
                 self.closing = Some(CloseReason::ByNode);
             }
-            events = next_events(&mut self.events) => match events {
+            events = next_events(&mut self.events), if takes_events => match events {
                 Some(events) => {
                     let types = self.session.events;
                     for event in events.iter().filter(|event| types.contains(event.event_type())) {
@@ -383,19 +486,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                     self.unsynced.fail_all(&error, self.session.encoder, out);
                 }
             }
-            read = self.inbound.read(&mut self.socket), if can_read => match read {
-                Ok(true) => {}
-                Ok(false) => return Err(CloseReason::ByClient),
-                // Few clients end TLS before they close their socket.
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(CloseReason::ByClient),
-                Err(error) => self.reject_segment(&error.downcast().map_err(CloseReason::Io)?),
-            },
+            read = self.inbound.read(&mut self.socket), if can_read => self.on_read(read)?,
             () = sleep_until(wake_at), if wake_at.is_some() => {}
-            () = self.mailbox.ready_for(!is_output_full), if !self.sent.is_empty() || !self.replicated.is_empty() => {}
-            // Last: they have their part of every time slice.
-            Some((request, response)) = self.pending.next(), if !self.pending.is_empty() && !is_output_full => {
-                self.push_response(request, response);
-            }
+            () = self.mailbox.ready_for(true), if !self.sent.is_empty() || !self.replicated.is_empty() => {}
+            () = self.runnable.raised(), if !self.pending.is_empty() => {}
+            () = self.writable.raised(), if self.blocked.is_some() => {}
         }
         Ok(())
     }

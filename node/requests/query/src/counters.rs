@@ -24,7 +24,13 @@ counters! {
         dropped: Counter = "messina_requests_given_up_total",
         /// Client requests shed with OVERLOADED before execution.
         shed: Counter = "messina_requests_shed_total",
-        /// Latency of client requests, from the start of execution until the response is written.
+        /// Those of the shed requests whose timeout had passed while they waited.
+        expired: Counter = "messina_requests_expired_total",
+        /// Client connections closed because they did not take their responses while others needed the memory.
+        evicted: Counter = "messina_connections_stalled_total",
+        /// Time from the arrival of client requests until the start of their execution.
+        queue_times: Latencies = "messina_request_queue_seconds",
+        /// Latency of client requests, from their arrival until the response is written.
         latencies: Latencies = "messina_request_seconds",
         /// Unprepared statements that found their plan in the plan cache.
         plan_cache_hits: Counter = "messina_plan_cache_hits_total",

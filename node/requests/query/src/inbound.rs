@@ -1,21 +1,21 @@
 //! Input from a client: bytes in, whole frames out.
 //!
 //! ```text
-//!  socket ─► buffer ─► whole frame
-//!               └─ large? reserve memory ─► buffer of its own ─► whole frame, and its permit
+//!  socket ─► read ahead ─► buffer ─► whole frame
+//!                             └─ large? reserve memory ─► buffer of its own ─► whole frame, and its permit
 //! ```
 //!
 //! A frame that fits into the buffer that its connection has anyway waits for nobody.
-//! A larger one reserves memory for all of it before its body is read, in the order of arrival; so frames that are half there
-//! never wait for each other, and a connection that waits does not read its socket.
+//! A larger one reserves memory for all of it at once, in the order of arrival; so frames that are half there never wait for each
+//! other. It does so only when it has arrived whole, or when no more of it can be read ahead.
 //!
 //! # Bounds
-//! A connection holds some 64 KiB of small frames, and in version 5 two segments; large ones of all connections share one [`RequestMemory`].
-//! One that gets no memory in [`MEMORY_TIMEOUT`], or has it and is not whole after [`FRAME_TIMEOUT`], is dropped:
-//! its bytes are discarded as they arrive, and the client is told then.
+//! A connection holds some 64 KiB of small frames, what it reads ahead, and in version 5 two segments; large frames of all
+//! connections share one [`RequestMemory`]. One that gets no memory in [`MEMORY_TIMEOUT`], is not whole after [`FRAME_TIMEOUT`],
+//! or stalls while it holds memory that others wait for, is dropped: its bytes are discarded as they arrive, and the client is
+//! told then.
 
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,13 +23,16 @@ use bytes::{BufMut, BytesMut};
 use cql_protocol::{
     Encoder, Frame, FrameDecoder, FrameError, LargeFrame, Limits, Peer, ProtocolError, Segments,
 };
-use node_env::{Deadline, DeadlinePassed};
+use node_env::Deadline;
 use node_tls::TLS_HANDSHAKE;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 
+use crate::arrivals::Arrivals;
 use crate::counters::RequestCounters;
+use crate::progress::Progress;
+use crate::read_ahead::{InputBudget, ReadAhead};
+use crate::request_memory::{MemoryPermit, PermitFuture, RequestMemory};
 
 /// The buffer of a connection, and the most memory that a frame takes without asking.
 pub(crate) const BUFFER_BYTES: usize = 64 << 10;
@@ -40,8 +43,11 @@ const READ_PER_SLICE: usize = 1 << 20;
 /// How long a large frame waits for memory.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a large frame that has its memory may take to arrive.
+/// How long a large frame may take to arrive, before and after it has its memory.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a large frame may stall while others wait for its memory.
+const STALL_MAX: Duration = Duration::from_secs(1);
 
 /// Why a large request is dropped unread.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -50,66 +56,18 @@ enum DropReason {
     NoMemory,
     #[error("timed out while receiving the request")]
     Timeout,
+    #[error("the request stopped arriving while others waited for its memory")]
+    Stalled,
 }
-
-/// One permit.
-const UNIT: usize = 1 << 10;
-
-/// The memory of large requests, from when they arrive until they are answered; all shards share it.
-#[derive(Clone, Debug)]
-pub(crate) struct RequestMemory {
-    semaphore: Arc<Semaphore>,
-    units: u32,
-}
-
-/// The memory reserved for one request; released on drop.
-#[derive(Debug)]
-pub(crate) struct MemoryPermit {
-    _permit: OwnedSemaphorePermit,
-}
-
-impl RequestMemory {
-    /// A budget of so many bytes.
-    pub(crate) fn new(bytes: u64) -> Self {
-        // What is beyond 4 TB is not used.
-        let units = u32::try_from(bytes / UNIT as u64).unwrap_or(u32::MAX);
-        let units = units.max(1);
-        Self {
-            semaphore: Arc::new(Semaphore::new(units as usize)),
-            units,
-        }
-    }
-
-    /// Bytes that large requests take now.
-    pub(crate) fn taken_bytes(&self) -> u64 {
-        let free = self.semaphore.available_permits() as u64;
-        (u64::from(self.units) - free) * UNIT as u64
-    }
-
-    /// Reserves memory. A request that takes more than there is gets all of it.
-    fn acquire(&self, bytes: usize, memory_timeout: Duration) -> PermitFuture {
-        let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
-        let acquiring = Arc::clone(&self.semaphore).acquire_many_owned(units.min(self.units));
-        let deadline = Deadline::after(memory_timeout);
-        Box::pin(async move {
-            match deadline.run(acquiring).await? {
-                Ok(permit) => Ok(MemoryPermit { _permit: permit }),
-                Err(closed) => {
-                    unreachable!("the request memory semaphore is never closed: {closed}")
-                }
-            }
-        })
-    }
-}
-
-type PermitFuture = Pin<Box<dyn Future<Output = Result<MemoryPermit, DeadlinePassed>>>>;
 
 /// A frame that takes more than its connection may hold by itself.
 enum LargeFrameState {
-    /// None of its body is read.
+    /// It is being read ahead, and holds nothing that others need.
+    Arriving(LargeFrame, Deadline),
+    /// No more of it is read.
     AwaitingMemory(LargeFrame, PermitFuture),
     /// It has its memory, and a deadline to be complete.
-    Receiving(LargeFrame, MemoryPermit, Deadline),
+    Receiving(LargeFrame, MemoryPermit, Deadline, Progress),
 }
 
 /// Where the bytes of frames come from: the socket, or its segments.
@@ -161,6 +119,13 @@ impl Source {
 pub(crate) struct Inbound {
     decoder: FrameDecoder,
     buffer: BytesMut,
+    /// The input behind the buffer.
+    ahead: ReadAhead,
+    arrivals: Arrivals,
+    /// Whether a whole frame may be among the input.
+    may_have_frames: bool,
+    /// Whether the input has ended or failed. That is told only when the frames before it have been taken.
+    has_ended: bool,
     large: Option<LargeFrameState>,
     source: Source,
     /// How long requests of a client in a hurry wait for memory.
@@ -173,6 +138,7 @@ impl Inbound {
     pub(crate) fn new(
         limits: Limits,
         memory: RequestMemory,
+        input: InputBudget,
         counters: Arc<RequestCounters>,
     ) -> Self {
         let mut decoder = FrameDecoder::new(Peer::Client, limits);
@@ -180,6 +146,10 @@ impl Inbound {
         Self {
             decoder,
             buffer: BytesMut::with_capacity(BUFFER_BYTES),
+            ahead: ReadAhead::new(input),
+            arrivals: Arrivals::default(),
+            may_have_frames: false,
+            has_ended: false,
             large: None,
             source: Source::default(),
             memory_timeout: None,
@@ -191,6 +161,7 @@ impl Inbound {
     /// The client is let in: its frames may have their full length.
     pub(crate) fn lift_size_limit(&mut self) {
         self.decoder.start();
+        self.ahead.enable();
     }
 
     /// Whether the client begins with the record of a TLS handshake.
@@ -213,7 +184,36 @@ impl Inbound {
 
     /// Whether nothing waits.
     pub(crate) fn is_empty(&self) -> bool {
-        self.buffer.is_empty()
+        self.buffer.is_empty() && self.ahead.is_empty()
+    }
+
+    /// The bytes that wait.
+    pub(crate) fn byte_count(&self) -> usize {
+        self.buffer.len() + self.ahead.len()
+    }
+
+    /// Notes when the bytes that were read since the last call have arrived.
+    #[inline]
+    pub(crate) fn stamp(&mut self, now: Duration) {
+        self.arrivals.stamp(now);
+    }
+
+    /// When the last byte of the frame that was taken last has arrived, if that has a stamp.
+    #[inline]
+    pub(crate) fn arrival(&mut self) -> Option<Duration> {
+        self.arrivals.before(self.byte_count())
+    }
+
+    /// Whether a large frame holds shared memory or is in line for it. Such a frame must go on whatever its connection holds.
+    pub(crate) fn is_reserving(&self) -> bool {
+        !matches!(self.large, None | Some(LargeFrameState::Arriving(..)))
+    }
+
+    /// No more frames will be taken, so the memory of a large one is given back.
+    pub(crate) fn abandon(&mut self) {
+        if self.large.take().is_some() {
+            self.buffer = BytesMut::new();
+        }
     }
 
     /// The input behind the frame that was taken last.
@@ -222,20 +222,15 @@ impl Inbound {
     }
 
     /// The next whole frame, and its permit if it is large.
+    #[inline]
     pub(crate) fn next(&mut self) -> Result<Option<(Frame, Option<MemoryPermit>)>, FrameError> {
-        let decoded = self.decoder.decode(&mut self.buffer);
-        if let Ok(None) = decoded {
-            if self.large.is_none() && !self.buffer.is_empty() {
-                let large = self.decoder.large(&self.buffer);
-                self.large = large.map(|frame| {
-                    LargeFrameState::AwaitingMemory(
-                        frame,
-                        self.memory
-                            .acquire(frame.memory, self.memory_timeout.unwrap_or(MEMORY_TIMEOUT)),
-                    )
-                });
+        let mut decoded = self.decoder.decode(&mut self.buffer);
+        while let Ok(None) = decoded {
+            if self.is_empty() || !self.refill() {
+                self.may_have_frames = false;
+                return Ok(None);
             }
-            return Ok(None);
+            decoded = self.decoder.decode(&mut self.buffer);
         }
         let permit = match self.large {
             None => None,
@@ -244,11 +239,47 @@ impl Inbound {
         Ok(decoded?.map(|frame| (frame, permit)))
     }
 
-    /// Whether the next frame may need more than has come.
-    pub(crate) fn wants_more(&self) -> bool {
+    /// Brings a frame that is not whole in the buffer a step further; gives whether the buffer has more now.
+    fn refill(&mut self) -> bool {
+        if self.large.is_none() && !self.buffer.is_empty() {
+            let large = self.decoder.large(&self.buffer);
+            self.large =
+                large.map(|frame| LargeFrameState::Arriving(frame, Deadline::after(FRAME_TIMEOUT)));
+        }
+        match self.large {
+            None => self.ahead.move_into(&mut self.buffer, BUFFER_BYTES) > 0,
+            Some(LargeFrameState::Arriving(frame, _)) if !self.takes_more_of(frame) => {
+                let timeout = self.memory_timeout.unwrap_or(MEMORY_TIMEOUT);
+                let permit = self.memory.acquire(frame.memory, timeout);
+                self.large = Some(LargeFrameState::AwaitingMemory(frame, permit));
+                false
+            }
+            Some(_) => false,
+        }
+    }
+
+    fn has_room_in_buffer(&self) -> bool {
+        // The first of so many bytes of small frames is whole.
+        self.buffer.len() < BUFFER_BYTES && self.ahead.is_empty()
+    }
+
+    fn has_room(&self) -> bool {
+        self.has_room_in_buffer() || self.ahead.has_room()
+    }
+
+    /// Whether a large frame goes on arriving before it reserves its memory.
+    fn takes_more_of(&self, frame: LargeFrame) -> bool {
+        self.byte_count() < frame.length && self.has_room()
+    }
+
+    /// Whether `read` has something to do. `takes_frames` says whether `next` is called after it.
+    pub(crate) fn wants_more(&self, takes_frames: bool) -> bool {
+        if self.has_ended && self.may_have_frames {
+            return false;
+        }
         match &self.large {
-            // The first of so many bytes of small frames is whole.
-            None => self.buffer.len() < BUFFER_BYTES,
+            None => self.has_room(),
+            Some(LargeFrameState::Arriving(frame, _)) => takes_frames || self.takes_more_of(*frame),
             Some(LargeFrameState::AwaitingMemory(..)) => true,
             Some(LargeFrameState::Receiving(frame, ..)) => self.buffer.len() < frame.length,
         }
@@ -262,12 +293,49 @@ impl Inbound {
     /// # Cancel safety
     /// Safe: what was read stays, and an end comes again.
     pub(crate) async fn read(&mut self, socket: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
+        let read = match self.large {
+            None => self.read_small(socket).await,
+            Some(_) => self.read_large(socket).await,
+        };
+        if self.may_have_frames && !matches!(read, Ok(true)) {
+            self.has_ended = true;
+            return Ok(true);
+        }
+        read
+    }
+
+    async fn read_small(&mut self, socket: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
+        let bytes = if self.has_room_in_buffer() {
+            if self.buffer.capacity() - self.buffer.len() < BUFFER_BYTES / 4 {
+                self.buffer.reserve(BUFFER_BYTES);
+            }
+            self.source.read(socket, &mut self.buffer).await?
+        } else {
+            let bytes = self.source.read(socket, self.ahead.room()).await?;
+            self.ahead.count(bytes);
+            bytes
+        };
+        Ok(self.count(bytes))
+    }
+
+    /// Notes the bytes of a read; gives whether there were any.
+    fn count(&mut self, bytes: usize) -> bool {
+        self.arrivals.count(bytes);
+        self.may_have_frames |= bytes > 0;
+        bytes > 0
+    }
+
+    async fn read_large(&mut self, socket: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
         match &mut self.large {
-            None => {
-                if self.buffer.capacity() - self.buffer.len() < BUFFER_BYTES / 4 {
-                    self.buffer.reserve(BUFFER_BYTES);
+            None => {}
+            Some(LargeFrameState::Arriving(frame, deadline)) => {
+                let (frame, deadline) = (*frame, *deadline);
+                if self.takes_more_of(frame) {
+                    match deadline.run(self.read_small(socket)).await {
+                        Ok(read) => return read,
+                        Err(_) => self.drop_request(frame, DropReason::Timeout),
+                    }
                 }
-                return Ok(self.source.read(socket, &mut self.buffer).await? > 0);
             }
             Some(LargeFrameState::AwaitingMemory(frame, permit)) => {
                 let (permit, frame) = (permit.await, *frame);
@@ -276,19 +344,27 @@ impl Inbound {
                     Err(_) => self.drop_request(frame, DropReason::NoMemory),
                 }
             }
-            Some(LargeFrameState::Receiving(frame, _, deadline)) => {
+            Some(LargeFrameState::Receiving(frame, _, deadline, progress)) => {
+                let (frame, deadline) = (*frame, *deadline);
                 let missing = frame.length - self.buffer.len();
                 let mut rest = (&mut self.buffer).limit(missing.min(READ_PER_SLICE));
-                match deadline.run(self.source.read(socket, &mut rest)).await {
-                    Ok(read) => {
-                        let is_open = read? > 0;
-                        yield_now().await;
-                        return Ok(is_open);
+                let check = deadline.or_earlier(progress.next_check(STALL_MAX));
+                let read = check.run(self.source.read(socket, &mut rest)).await;
+                if let Ok(read) = read {
+                    let bytes = read?;
+                    progress.count(bytes);
+                    let is_stalled = progress.has_stalled_for(STALL_MAX);
+                    if !self.count(bytes) {
+                        return Ok(false);
                     }
-                    Err(_) => {
-                        let frame = *frame;
-                        self.drop_request(frame, DropReason::Timeout);
+                    if bytes < missing && is_stalled && self.memory.is_wanted() {
+                        self.drop_request(frame, DropReason::Stalled);
                     }
+                    yield_now().await;
+                } else if deadline.has_passed() {
+                    self.drop_request(frame, DropReason::Timeout);
+                } else if self.memory.is_wanted() {
+                    self.drop_request(frame, DropReason::Stalled);
                 }
             }
         }
@@ -302,8 +378,16 @@ impl Inbound {
             larger.extend_from_slice(&self.buffer);
             self.buffer = larger;
         }
+        let missing = frame.length.saturating_sub(self.buffer.len());
+        self.ahead.move_into(&mut self.buffer, missing);
+        self.may_have_frames = true;
         let deadline = Deadline::after(FRAME_TIMEOUT);
-        self.large = Some(LargeFrameState::Receiving(frame, permit, deadline));
+        self.large = Some(LargeFrameState::Receiving(
+            frame,
+            permit,
+            deadline,
+            Progress::begin(),
+        ));
     }
 
     /// The large frame is out of the buffer; returns its permit.
@@ -314,8 +398,8 @@ impl Inbound {
             self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
         }
         match self.large.take()? {
-            LargeFrameState::AwaitingMemory(..) => None,
-            LargeFrameState::Receiving(_, permit, _) => Some(permit),
+            LargeFrameState::Arriving(..) | LargeFrameState::AwaitingMemory(..) => None,
+            LargeFrameState::Receiving(_, permit, ..) => Some(permit),
         }
     }
 
@@ -328,6 +412,7 @@ impl Inbound {
         let error = ProtocolError::Overloaded(why.to_string().into());
         self.decoder.discard(frame, &mut self.buffer, error);
         self.end_large();
+        self.may_have_frames = true;
     }
 }
 
@@ -364,7 +449,12 @@ mod tests {
     fn large_frames_reserve_memory_and_release_it() {
         run(async {
             let memory = RequestMemory::new(2 << 20);
-            let mut inbound = Inbound::new(Limits::default(), memory, Arc::default());
+            let mut inbound = Inbound::new(
+                Limits::default(),
+                memory,
+                InputBudget::new(8 << 20),
+                Arc::default(),
+            );
             inbound.lift_size_limit();
             inbound.start(
                 &Encoder {

@@ -11,7 +11,7 @@ const FIRST_MICROS: u64 = 64;
 /// The last but one ends at half a minute, longer than any request may take by default.
 const BUCKETS: usize = 21;
 
-/// Requests of one shard by the time that they took, from when the shard took them up until their responses left.
+/// Requests of one shard by the time that they took.
 #[derive(Debug, Default)]
 pub struct Latencies {
     counts: [Counter; BUCKETS],

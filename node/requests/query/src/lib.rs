@@ -14,6 +14,7 @@
 //! One cache look-up, one allocation for the key and one for the row (or the copied rows), no task, no queue; a share of
 //! one read and one write of the socket.
 
+mod arrivals;
 mod audit;
 mod authorization;
 pub mod bugs;
@@ -39,12 +40,16 @@ mod password_login;
 mod peek;
 mod plan_cache;
 mod policy;
+mod progress;
 mod rate_limit;
+mod read_ahead;
+mod request_memory;
 mod responder;
 mod response;
 mod routing;
 mod service;
 mod session;
+mod shedding;
 mod statement;
 mod statement_cache;
 mod statement_id;

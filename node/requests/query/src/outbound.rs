@@ -1,28 +1,21 @@
-//! Output to a client: the responses of a time slice, in one write.
+//! Output to a client: the responses of a time slice, in one write that never waits.
 //!
-//! # Bounds
-//! A client that takes none of its responses for [`WRITE_TIMEOUT`] is given up.
+//! What the socket does not take at once is set aside, and later responses gather behind it.
 
-use std::future::poll_fn;
 use std::io;
 use std::net::IpAddr;
-use std::pin::pin;
-use std::task::Poll;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cql_protocol::Segments;
-use node_coordinator::ReadPermit;
-use node_env::Deadline;
-use tokio::io::{AsyncWrite, AsyncWriteExt as _};
-use tokio::task::yield_now;
+use cql_protocol::{SegmentPosition, Segments};
+use node_coordinator::{LargeSlot, ReadPermit};
+use tokio::io::AsyncWrite;
 
 use crate::counters::RequestCounters;
 use crate::inbound::BUFFER_BYTES;
 use crate::stats::{Completed, Profile, Recorder, RequestClass};
-
-/// How long a client may take nothing of what it is sent.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The most memory that an empty buffer keeps, and the most of a response that is copied.
 pub(crate) const RETAINED_BYTES_MAX: usize = 256 << 10;
@@ -35,7 +28,7 @@ const WRITTEN_PER_SLICE: usize = 1 << 20;
 pub(crate) struct RequestMeta {
     /// The stream of its response.
     pub(crate) stream: i16,
-    /// When its time slice began.
+    /// When it arrived.
     pub(crate) at: Duration,
     /// What it was, as far as it has run.
     pub(crate) profile: Profile,
@@ -49,18 +42,93 @@ pub(crate) struct Outbound {
     responses: Vec<Completed>,
     /// Their share of the memory for reads.
     read_permits: Vec<ReadPermit>,
+    /// The slots of oversized responses among them, whose permits were given back.
+    large_slots: Vec<LargeSlot>,
     /// What they are put into, in version 5.
     pub(crate) segments: Option<Segments>,
+    cursor: Cursor,
+    /// The frames before these, of which the socket has taken a part.
+    earlier: Option<Box<Self>>,
+}
+
+/// How far frames are written.
+#[derive(Default)]
+struct Cursor {
+    /// The bytes of the frames, or of `segment`, that the socket has taken.
+    written: usize,
+    segment: BytesMut,
+    position: Option<SegmentPosition>,
+}
+
+/// How a write has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteEnd {
+    Done,
+    /// The time slice has written its part.
+    More,
+    /// The socket takes no more, and wakes the context when it does.
+    Blocked,
+}
+
+/// Who is told of the responses that have left.
+pub(crate) struct Observers<'o> {
+    pub(crate) counters: &'o RequestCounters,
+    pub(crate) recorder: &'o Recorder,
+    pub(crate) client: IpAddr,
 }
 
 impl Outbound {
     pub(crate) fn new() -> Self {
+        Self::with_buffer(BytesMut::with_capacity(BUFFER_BYTES), None)
+    }
+
+    fn with_buffer(bytes: BytesMut, segments: Option<Segments>) -> Self {
         Self {
-            bytes: BytesMut::with_capacity(BUFFER_BYTES),
+            bytes,
             responses: Vec::new(),
             read_permits: Vec::new(),
-            segments: None,
+            large_slots: Vec::new(),
+            segments,
+            cursor: Cursor::default(),
+            earlier: None,
         }
+    }
+
+    /// The bytes of all frames that it holds.
+    #[inline]
+    pub(crate) fn byte_count(&self) -> usize {
+        self.bytes.len()
+            + self
+                .earlier
+                .as_ref()
+                .map_or(0, |earlier| earlier.bytes.len())
+    }
+
+    /// Gives back the shard's read memory, so that the connection alone answers for the frames.
+    pub(crate) fn release_read_memory(&mut self) {
+        let permits = self.read_permits.drain(..);
+        self.large_slots
+            .extend(permits.filter_map(ReadPermit::into_large_slot));
+        if let Some(earlier) = &mut self.earlier {
+            earlier.release_read_memory();
+        }
+    }
+
+    /// Whether one of its permits is that of an oversized response.
+    pub(crate) fn has_oversized(&self) -> bool {
+        let earlier = self
+            .earlier
+            .iter()
+            .flat_map(|earlier| &earlier.read_permits);
+        earlier
+            .chain(&self.read_permits)
+            .any(ReadPermit::has_large_slot)
+    }
+
+    /// The slots of oversized responses, of which the node has few, as far as their permits were given back.
+    pub(crate) fn large_slots(&self) -> impl Iterator<Item = &LargeSlot> {
+        let earlier = self.earlier.iter().flat_map(|earlier| &earlier.large_slots);
+        earlier.chain(&self.large_slots)
     }
 
     /// Takes an encoded answer. They may leave in any order, so a large one need not be copied.
@@ -91,34 +159,70 @@ impl Outbound {
         }
     }
 
-    /// Writes everything.
-    ///
-    /// # Cancel safety
-    /// Dropping it leaves the client with a part of it.
-    pub(crate) async fn write(&self, socket: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        let Some(segments) = self.segments else {
-            return write_out(socket, &self.bytes).await;
-        };
-        let mut writer = segments.writer(&self.bytes);
-        loop {
-            let mut segment = BytesMut::new();
-            writer.write_next(&mut segment);
-            write_out(socket, &segment).await?;
-            if writer.is_done() {
-                return Ok(());
+    /// Writes what the socket takes at once, and gives the count of those bytes too.
+    #[inline]
+    pub(crate) fn write(
+        &mut self,
+        mut socket: Pin<&mut impl AsyncWrite>,
+        context: &mut Context<'_>,
+        now: impl Fn() -> Duration,
+        observers: &Observers<'_>,
+    ) -> io::Result<(WriteEnd, usize)> {
+        let mut budget = WRITTEN_PER_SLICE;
+        let mut end = WriteEnd::Done;
+        while end == WriteEnd::Done && self.byte_count() > 0 {
+            let mut earlier = self.earlier.take();
+            let oldest = earlier.as_deref_mut().unwrap_or(&mut *self);
+            end = match oldest.poll_write(socket.as_mut(), context, &mut budget)? {
+                Poll::Ready(end) => end,
+                Poll::Pending => WriteEnd::Blocked,
+            };
+            if end == WriteEnd::Done {
+                oldest.clear(now(), observers);
+            } else {
+                let later = Self::with_buffer(BytesMut::new(), self.segments);
+                let earlier = earlier.unwrap_or_else(|| Box::new(std::mem::replace(self, later)));
+                self.earlier = Some(earlier);
             }
-            yield_now().await;
         }
+        Ok((end, WRITTEN_PER_SLICE - budget))
+    }
+
+    #[inline]
+    fn poll_write(
+        &mut self,
+        mut socket: Pin<&mut impl AsyncWrite>,
+        context: &mut Context<'_>,
+        budget: &mut usize,
+    ) -> Poll<io::Result<WriteEnd>> {
+        while let Some(rest) = self.cursor.rest(&self.bytes, self.segments) {
+            if *budget == 0 {
+                return Poll::Ready(Ok(WriteEnd::More));
+            }
+            let next = rest.get(..*budget).unwrap_or(rest);
+            let written = ready!(socket.as_mut().poll_write(context, next))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.cursor.written += written;
+            *budget -= written;
+        }
+        // TLS may have kept some of it.
+        socket.poll_flush(context).map_ok(|()| WriteEnd::Done)
     }
 
     /// All of it was written: gives its memory back, and notes how long the requests have taken.
-    pub(crate) fn clear(
-        &mut self,
-        now: Duration,
-        counters: &RequestCounters,
-        recorder: &Recorder,
-        client: IpAddr,
-    ) {
+    fn clear(&mut self, now: Duration, observers: &Observers<'_>) {
+        let Observers {
+            counters,
+            recorder,
+            client,
+        } = *observers;
+        self.cursor.written = 0;
+        if self.cursor.position.take().is_some() {
+            self.cursor.segment = BytesMut::new();
+        }
+        self.large_slots.clear();
         empty(&mut self.bytes);
         self.read_permits.clear();
         recorder.record(&self.responses, now, client);
@@ -141,6 +245,29 @@ impl Outbound {
     }
 }
 
+impl Cursor {
+    /// The next bytes for the socket, or `None` when all frames are written.
+    #[inline]
+    fn rest<'b>(&'b mut self, frames: &'b [u8], segments: Option<Segments>) -> Option<&'b [u8]> {
+        let Some(segments) = segments else {
+            return frames.get(self.written..).filter(|rest| !rest.is_empty());
+        };
+        if self.written == self.segment.len() {
+            let mut writer = segments.writer(frames);
+            if let Some(position) = self.position {
+                writer.seek(position);
+            }
+            if writer.is_done() {
+                return None;
+            }
+            self.segment.clear();
+            writer.write_next(&mut self.segment);
+            (self.written, self.position) = (0, Some(writer.position()));
+        }
+        self.segment.get(self.written..)
+    }
+}
+
 /// Empties a buffer, which gives its memory back if that is much.
 pub(crate) fn empty(buffer: &mut BytesMut) {
     if buffer.capacity() > RETAINED_BYTES_MAX {
@@ -150,72 +277,45 @@ pub(crate) fn empty(buffer: &mut BytesMut) {
     }
 }
 
-/// Writes everything to a client that takes it, over several time slices if it is much.
-///
-/// One that takes nothing for a while is given up: its reads in flight hold memory that others wait for.
-async fn write_out(socket: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
-    let mut rest = bytes;
-    let mut budget = WRITTEN_PER_SLICE;
-    while !rest.is_empty() {
-        if budget == 0 {
-            yield_now().await;
-            budget = WRITTEN_PER_SLICE;
-        }
-        let next = rest.get(..budget).unwrap_or(rest);
-        let written = with_timeout(socket.write(next)).await?;
-        if written == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
-        }
-        (_, rest) = rest.split_at(written);
-        budget -= written;
-    }
-    // TLS may have kept some of it.
-    with_timeout(socket.flush()).await
-}
-
-async fn with_timeout<T>(write: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let mut write = pin!(write);
-    // Almost always the client takes all immediately, and no timer is needed.
-    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
-    {
-        return written;
-    }
-    Deadline::after(WRITE_TIMEOUT)
-        .run(write)
-        .await
-        .map_err(|_| {
-            io::Error::new(
-                io::ErrorKind::TimedOut,
-                format!("the client read no response for {WRITE_TIMEOUT:?}"),
-            )
-        })?
-}
-
 #[cfg(test)]
 mod tests {
-    use node_env::simulation::run;
+    use std::task::Waker;
+
+    use bytes::BufMut as _;
+    use cql_protocol::{Opcode, RequestEncoder, Version};
+    use futures_util::FutureExt as _;
+    use rstest::rstest;
     use tokio::io::AsyncReadExt as _;
 
     use super::*;
 
-    #[test]
-    fn a_slow_client_gets_everything_and_a_silent_one_is_given_up() {
-        run(async {
-            let bytes = vec![7; 1 << 10];
-            let (mut ours, mut theirs) = tokio::io::duplex(256);
-            let reads = async {
-                let mut part = vec![0; 128];
-                for _ in 0..6 {
-                    tokio::time::sleep(WRITE_TIMEOUT * 9 / 10).await;
-                    theirs.read_exact(&mut part).await.unwrap();
-                }
-            };
-            let (written, ()) = tokio::join!(write_out(&mut ours, &bytes), reads);
-            written.unwrap();
-            let begun = tokio::time::Instant::now();
-            let error = write_out(&mut ours, &bytes).await.unwrap_err();
-            assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-            assert!(begun.elapsed() < WRITE_TIMEOUT * 2);
-        });
+    #[rstest]
+    fn a_socket_that_takes_little_at_a_time_gets_everything(
+        #[values(None, Some(Segments::Plain))] segments: Option<Segments>,
+    ) {
+        let encoder = RequestEncoder {
+            version: Version::V4,
+            compression: None,
+        };
+        let mut outbound = Outbound::with_buffer(BytesMut::new(), segments);
+        for (byte, length) in [(1, 10), (2, 300_000), (3, 20)] {
+            encoder.frame(&mut outbound.bytes, 0, Opcode::Options, |out| {
+                out.put_bytes(byte, length)
+            });
+        }
+        let (mut ours, mut theirs) = tokio::io::duplex(10_000);
+        let (mut context, mut received) = (Context::from_waker(Waker::noop()), BytesMut::new());
+        let mut end = Poll::Pending;
+        while end != Poll::Ready(WriteEnd::Done) {
+            end = outbound
+                .poll_write(Pin::new(&mut ours), &mut context, &mut 15_000)
+                .map(Result::unwrap);
+            while theirs.read_buf(&mut received).now_or_never().is_some() {}
+        }
+        if let Some(segments) = segments {
+            let mut input = received.split();
+            while segments.read(&mut input, &mut received).unwrap() {}
+        }
+        assert!(received == outbound.bytes);
     }
 }

@@ -15,8 +15,8 @@ use crate::clients::Clients;
 use crate::counters::RequestCounters;
 use crate::events::EventHub;
 use crate::exec::Executor;
-use crate::inbound::RequestMemory;
 use crate::policy::Policy;
+use crate::request_memory::RequestMemory;
 use crate::routing::TABLETS_ROUTING;
 
 /// State shared by the connections of one shard.

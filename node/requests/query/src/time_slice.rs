@@ -1,24 +1,28 @@
 //! Time slices: how much a connection does before it yields to the other tasks of its shard.
 //!
 //! ```text
-//!  one poll of the task = one slice: requests in flight, new frames, one write ─► over? yield, read ─► next poll
+//!  one poll of the task = one slice: its turn, requests in flight, new frames, one write ─► over? yield, read
 //! ```
 //!
 //! A slice ends after a number of frames or an amount of time, whatever they were spent on. It overruns by little: the
 //! requests executed between two clock checks, or two steps of reads.
 //! Neither requests in flight nor new frames can starve the others.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use node_env::NodeClock;
-use node_env::scheduler::{Class, Scheduler, YieldState};
+use node_env::scheduler::{Flow, Scheduler};
 
 use crate::stats::{Profile, Recorder};
+
+/// Steps that requests in flight take in one time slice.
+const STEPS_MAX: u32 = 128;
 
 /// Frames that are executed in one time slice.
 const FRAMES_MAX: usize = 64;
@@ -36,41 +40,52 @@ pub(crate) struct TimeSlice {
     recorder: Rc<Recorder>,
     start: Cell<Duration>,
     frames: Cell<usize>,
-    steps: Cell<u64>,
-    /// Whose time its time slices take; `None` while all are served alike.
-    pub(crate) class: RefCell<Option<Rc<Class>>>,
+    steps: Cell<u32>,
+    scheduler: Rc<Scheduler>,
+    /// The connection as the scheduler knows it.
+    pub(crate) flow: Rc<Flow>,
 }
 
 impl TimeSlice {
-    pub(crate) fn new(clock: Arc<NodeClock>, recorder: Rc<Recorder>) -> Self {
+    pub(crate) fn new(
+        clock: Arc<NodeClock>,
+        recorder: Rc<Recorder>,
+        scheduler: Rc<Scheduler>,
+    ) -> Self {
         Self {
             start: Cell::new(clock.monotonic()),
             frames: Cell::new(0),
             steps: Cell::new(0),
-            class: RefCell::default(),
+            flow: scheduler.flow(),
+            scheduler,
             clock,
             recorder,
         }
     }
 
     /// Runs the work of a connection; each of its polls is a time slice.
-    pub(crate) async fn each_poll<T>(
-        &self,
-        scheduler: &Scheduler,
-        work: impl Future<Output = T>,
-    ) -> T {
-        let (mut work, mut waiting) = (pin!(work), YieldState::default());
+    pub(crate) async fn each_poll<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
         poll_fn(|context| {
             self.start.set(self.clock.monotonic());
             self.frames.set(0);
-            let Some(class) = self.class.borrow().clone() else {
-                return work.as_mut().poll(context);
-            };
-            let done = scheduler.poll(&class, &mut waiting, work.as_mut(), context);
-            class.share.counters.requests.add(self.frames.get() as u64);
-            done
+            self.steps.set(0);
+            self.scheduler.run(&self.flow, || {
+                let done = work.as_mut().poll(context);
+                self.flow.count_work(self.steps.get());
+                if let Some(level) = self.scheduler.current() {
+                    level.counters.requests.add(self.frames.get() as u64);
+                }
+                done
+            })
         })
         .await
+    }
+
+    /// Whether the scheduler lets the connection work in this time slice.
+    #[inline]
+    pub(crate) fn poll_turn(&self, context: &mut Context<'_>) -> Poll<()> {
+        self.scheduler.poll_turn(&self.flow, context)
     }
 
     /// When it began. Requests of one time slice count as taken up together.
@@ -103,12 +118,12 @@ impl TimeSlice {
 
     /// Whether requests in flight have had their part, when frames wait for theirs.
     pub(crate) fn is_half_over(&self) -> bool {
-        self.spent() > TIME_MAX / 2
+        self.steps.get() >= STEPS_MAX / 2 || self.spent() > TIME_MAX / 2
     }
 
     /// Whether the connection should give way.
     pub(crate) fn is_over(&self) -> bool {
-        self.frames.get() >= FRAMES_MAX || self.is_out_of_time()
+        self.frames.get() >= FRAMES_MAX || self.steps.get() >= STEPS_MAX || self.is_out_of_time()
     }
 
     fn is_out_of_time(&self) -> bool {
@@ -121,16 +136,25 @@ impl TimeSlice {
 
     /// Lets a request in flight take a step, which adds to its profile.
     #[inline]
-    pub(crate) fn step<T>(&self, profile: &mut Profile, step: impl FnOnce() -> T) -> T {
-        self.steps.set(self.steps.get().wrapping_add(1));
+    pub(crate) fn step<T>(
+        &self,
+        profile: &mut Profile,
+        context: &mut Context<'_>,
+        step: impl FnOnce(&mut Context<'_>) -> Poll<T>,
+    ) -> Poll<T> {
+        self.steps.update(|steps| steps.saturating_add(1));
         self.recorder.current.set(*profile);
-        let result = step();
+        let result = step(context);
         *profile = self.recorder.current.take();
+        if result.is_pending() && self.is_over() {
+            // A `FuturesUnordered` polls all that are ready in one go, unless two of them have woken themselves.
+            context.waker().wake_by_ref();
+        }
         result
     }
 
-    /// How many steps requests in flight have gone.
-    pub(crate) fn steps(&self) -> u64 {
+    /// How many steps requests in flight have taken.
+    pub(crate) fn steps(&self) -> u32 {
         self.steps.get()
     }
 }

@@ -73,7 +73,7 @@ impl Mailbox {
         self.ready_for(false).await;
     }
 
-    /// Waits until there is a response of a shard or, if the owner takes them now, a completion.
+    /// Waits until there is a response of a shard or, if the owner takes them, a completion.
     ///
     /// # Cancel safety
     /// Safe.

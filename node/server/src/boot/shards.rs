@@ -323,6 +323,9 @@ fn spawn_background_work(
     coordinator: &Rc<Coordinator>,
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
+    let scheduler = Rc::clone(coordinator.scheduler());
+    let dispatching = async move { scheduler.dispatch().await };
+    spawn_until_stopped(tasks, "admission queue", Box::pin(dispatching))?;
     let reads = Rc::clone(coordinator).run_read_handlers();
     spawn_until_stopped(tasks, "reads from replicas", reads)?;
     super::expiry::start(shared, coordinator, tasks)?;

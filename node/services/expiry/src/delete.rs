@@ -224,6 +224,7 @@ impl Deleter<'_> {
             serial: Consistency::Serial,
             commit,
             timeout: None,
+            waited: Duration::ZERO,
             read_limit: PageLimit::NONE,
         };
         let (coordinator, table) = (self.coordinator, Arc::clone(self.table));

@@ -44,7 +44,8 @@ impl Coordinator {
         }
         let deadline = || {
             let timeout = options.timeout;
-            Deadline::after(timeout.unwrap_or_else(|| self.options.get().cas_timeout()))
+            let timeout = timeout.unwrap_or_else(|| self.options.get().cas_timeout());
+            Deadline::after(timeout.saturating_sub(options.waited))
         };
         let pending: PendingCas = match path {
             CasPath::Inline(_) => {

@@ -21,6 +21,8 @@ pub struct TransactionOptions {
     pub level: Consistency,
     /// It replaces the timeout of conditional writes.
     pub timeout: Option<Duration>,
+    /// How much of the timeout the request has spent in a queue.
+    pub waited: Duration,
     /// Whether the response also waits until the leaders have applied the writes, as that to a plain write does.
     pub awaits_apply: bool,
 }
@@ -43,7 +45,8 @@ impl Coordinator {
             self.local.tracer().note_table(table.id);
         }
         let timeout = (options.timeout).unwrap_or_else(|| self.options.get().cas_timeout());
-        let context = RequestContext::new(state, options.level, Deadline::after(timeout));
+        let deadline = Deadline::after(timeout.saturating_sub(options.waited));
+        let context = RequestContext::new(state, options.level, deadline);
         let (strong, writer) = (Rc::clone(&self.strong), Rc::clone(&self.strong.views));
         let transaction = Box::pin(async move {
             let body = |rows| {

@@ -308,9 +308,7 @@ impl Coordinator {
     }
 
     fn write_context(&self, state: &ShardView, options: RequestOptions) -> RequestContext {
-        let timeout = options
-            .timeout
-            .unwrap_or_else(|| self.options.get().write_timeout);
+        let timeout = options.time_left(|| self.options.get().write_timeout);
         RequestContext::new(state, options.level, Deadline::after(timeout))
     }
 

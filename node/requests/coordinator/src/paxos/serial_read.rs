@@ -30,14 +30,13 @@ impl Paxos {
         request: RequestOptions,
     ) -> PendingRead {
         let paxos = Rc::clone(self);
-        let timeout = request
-            .timeout
-            .unwrap_or_else(|| self.options.get().read_timeout);
+        let timeout = request.time_left(|| self.options.get().read_timeout);
         let deadline = Deadline::after(timeout);
         let options = CasOptions {
             serial: request.level,
             commit: Consistency::Any,
             timeout: request.timeout,
+            waited: request.waited(),
             read_limit: command.page,
         };
         Box::pin(async move {

@@ -76,6 +76,8 @@ pub struct CasOptions {
     pub commit: Consistency,
     /// That of the statement; without one the node's options count.
     pub timeout: Option<Duration>,
+    /// How much of the timeout the request has spent in a queue.
+    pub waited: Duration,
     /// For rows that are too large to come with the promises.
     pub read_limit: PageLimit,
 }

@@ -222,6 +222,7 @@ impl Paxos {
             serial,
             commit: Consistency::Any,
             timeout: None,
+            waited: Duration::ZERO,
             read_limit: PageLimit::NONE,
         };
         let transaction = Transaction::new(self, &partition, &options, deadline);

@@ -114,9 +114,7 @@ impl PagedReader {
 
     /// How long a page may take.
     pub(crate) fn page_timeout(&self, command: &ReadCommand, options: RequestOptions) -> Duration {
-        options
-            .timeout
-            .unwrap_or_else(|| self.options.get().page_timeout(command))
+        options.time_left(|| self.options.get().page_timeout(command))
     }
 
     fn begin(

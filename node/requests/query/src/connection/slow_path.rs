@@ -11,9 +11,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::state::{CloseReason, Connection};
 use crate::audit::{ANONYMOUS, AuditedRequest};
 use crate::exec::{Outcome, TracedExecution};
-use crate::inbound::MemoryPermit;
+use crate::request_memory::MemoryPermit;
 use crate::responder::Responder;
 use crate::response::is_error;
+use crate::shedding::Wait;
 
 /// How long the requests of an interactive workload wait for memory.
 const INTERACTIVE_TIMEOUT: Duration = Duration::from_millis(50);
@@ -57,12 +58,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             [false, is_control].map(|is_control| access.level_of(&roles, is_control));
         caller.timeout = own.timeout();
         self.inbound.memory_timeout = level.is_interactive().then_some(INTERACTIVE_TIMEOUT);
-        let class = access.uses_levels().then(|| {
+        let share = access.uses_levels().then(|| {
             let share = executor.clients.share(access, &level.shares_level.name);
             share.set_weight(level.shares_level.shares.unsigned_abs());
-            executor.coordinator().scheduler().class(share)
+            share
         });
-        self.slice.class.replace(class);
+        let scheduler = executor.coordinator().scheduler();
+        scheduler.set_level(&self.slice.flow, share);
+        self.backlog = (!level.is_batch()).then(|| self.backlog.take().unwrap_or_default());
         self.client
             .update(|client| (client.is_control, client.direct_roles) = (is_control, roles));
     }
@@ -70,6 +73,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     /// Whether a driver follows the cluster on it. Some register for events on a connection that they also work with.
     fn is_control(&self) -> bool {
         self.events.is_some() && !self.session.caller.is_data_connection.get()
+    }
+
+    /// What the requests that have waited so long are checked with, unless the connection is exempt.
+    #[cold]
+    pub(super) fn wait_of(&self, waited: Duration) -> Option<Arc<Wait>> {
+        let backlog = self.backlog.as_ref().filter(|_| !self.is_control())?;
+        let coordinator = self.service.executor.coordinator();
+        Some(Arc::new(Wait {
+            now: self.queue_clock.at(self.slice.start()),
+            waited,
+            node: coordinator.options(),
+            backlog: Arc::clone(backlog),
+            counters: Arc::clone(&self.service.counters),
+            level: coordinator.scheduler().current(),
+        }))
     }
 
     /// The connection is full: whether its next request waits, and is not shed.
@@ -97,7 +115,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         if requests_max.is_some_and(|most| in_flight >= most as usize) {
             return Some(Overload::InFlight(in_flight));
         }
-        self.is_full().then_some(Overload::Memory)
+        (self.is_full() && self.is_shedding()).then_some(Overload::Memory)
     }
 
     #[cold]
@@ -116,8 +134,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             || self.is_control() && !self.is_full();
         if !is_exempt && let Some(overload) = self.overload(policy.requests_max) {
             self.service.counters.shed.add(1);
-            if let Some(class) = &*self.slice.class.borrow() {
-                class.share.counters.shed.add(1);
+            if let Some(level) = executor.coordinator().scheduler().current() {
+                level.counters.shed.add(1);
             }
             return Err(ErrorBody::new(
                 ErrorKind::Overloaded,

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::{
@@ -16,17 +17,22 @@ use node_tls::CertificateNames;
 use slab::Slab;
 use tokio::sync::mpsc;
 
+use super::signal::Signal;
+use crate::arrivals::QueueClock;
 use crate::client_memory::ClientReservation;
 use crate::client_registry::ClientRegistration;
 use crate::exec::{InFlight, Outcome, Reply, needs_offload};
-use crate::inbound::{Inbound, MemoryPermit};
+use crate::inbound::Inbound;
 use crate::login::Credentials;
 use crate::look_ahead::LookAhead;
 use crate::outbound::{Outbound, RequestMeta};
+use crate::progress::Progress;
+use crate::request_memory::MemoryPermit;
 use crate::responder::Responder;
 use crate::response::{Response, error_code, error_message};
 use crate::service::Service;
 use crate::session::Session;
+use crate::shedding::Backlog;
 use crate::stats::{ErrorClass, Profile};
 use crate::time_slice::TimeSlice;
 use crate::unsynced::UnsyncedResponses;
@@ -46,6 +52,8 @@ pub enum CloseReason {
     Version(ProtocolError),
     /// The client did not take its events in time.
     EventsOverflow,
+    /// The client left so many bytes of responses unread while the node needed the memory.
+    Stalled(usize),
     /// The client began with TLS, which this port does not speak.
     Tls,
     /// The client did not log in in time.
@@ -77,6 +85,14 @@ pub(super) struct ReplicatedRequest {
     pub(super) permit: Option<MemoryPermit>,
 }
 
+/// A socket that has not taken all of the output.
+#[derive(Clone, Copy)]
+pub(super) struct Blocked {
+    pub(super) progress: Progress,
+    /// The client is given up if it takes nothing until then.
+    pub(super) deadline: Deadline,
+}
+
 pub(super) struct Connection<'s, S> {
     pub(super) service: &'s Service,
     pub(super) socket: S,
@@ -92,6 +108,14 @@ pub(super) struct Connection<'s, S> {
     pub(super) mailbox: Rc<Mailbox>,
     pub(super) shard_responses: VecDeque<ShardResponse>,
     pub(super) pending: FuturesUnordered<Pending>,
+    /// Raised when one of `pending` may go on.
+    pub(super) runnable: Signal,
+    /// Raised when a blocked socket takes more.
+    pub(super) writable: Signal,
+    pub(super) blocked: Option<Blocked>,
+    pub(super) queue_clock: QueueClock,
+    /// The record of its late requests; `None` if its requests wait as long as it takes.
+    pub(super) backlog: Option<Arc<Backlog>>,
     pub(super) events: Option<mpsc::Receiver<Events>>,
     pub(super) closing: Option<CloseReason>,
     pub(super) slice: Rc<TimeSlice>,
@@ -121,13 +145,22 @@ impl<S> Connection<'_, S> {
             .accepts_requests(self.requests(), self.response_bytes())
     }
 
-    /// Whether responses wait for the log or the client in such numbers that no more are taken.
+    /// Whether responses wait for the log or the client in such numbers that no further request begins.
     pub(super) fn is_output_full(&self) -> bool {
         !self.client_memory.accepts_responses(self.response_bytes())
     }
 
     pub(super) fn response_bytes(&self) -> usize {
-        self.unsynced.byte_count() + self.outbound.bytes.len()
+        self.unsynced.byte_count() + self.outbound.byte_count()
+    }
+
+    /// Notes whether the client holds up its own requests, by leaving the output full.
+    pub(super) fn set_held_up(&mut self, is_held_up: bool) {
+        if is_held_up != self.queue_clock.is_paused() {
+            self.queue_clock.set_paused(is_held_up, self.slice.start());
+            let memory = self.service.executor.coordinator().read_memory();
+            memory.set_blocked(self.slice.flow.id(), is_held_up);
+        }
     }
 
     #[inline]
@@ -243,9 +276,12 @@ impl<S> Connection<'_, S> {
                 let slice = Rc::clone(&self.slice);
                 self.pending.push(Box::pin(poll_fn(move |context| {
                     let _held = &permit;
-                    let polled = slice.step(&mut meta.profile, || request.as_mut().poll(context));
+                    let polled = slice.step(&mut meta.profile, context, |context| {
+                        request.as_mut().poll(context)
+                    });
                     polled.map(|response| (meta, response))
                 })));
+                self.runnable.raise();
             }
         }
     }
@@ -299,6 +335,14 @@ impl<S> Connection<'_, S> {
         self.session.encoder.error(out, 0, &body);
         self.count_response(self.outbound.bytes.get(start..));
         self.closing = Some(CloseReason::Protocol(error.clone()));
+    }
+}
+
+impl<S> Drop for Connection<'_, S> {
+    fn drop(&mut self) {
+        // Its reads go first, or they would be granted memory now.
+        self.pending.clear();
+        self.set_held_up(false);
     }
 }
 

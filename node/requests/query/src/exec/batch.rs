@@ -139,8 +139,9 @@ impl BatchBinder {
             return Ok(Outcome::later(responder, binder));
         }
         if let Some(binder) = self.conditional.take() {
-            return self.run_conditional(*binder, shared, out);
+            return self.run_conditional(*binder, caller, shared, out);
         }
+        caller.check_write_wait(&mut self.writing.reply.options, self.contents.has_counters)?;
         self.note_counters(shared);
         self.writing.run(self.writes.mutations, self.drafts, out)
     }
@@ -192,18 +193,19 @@ impl BatchBinder {
     }
 
     fn run_conditional(
-        self,
+        mut self,
         binder: ConditionalBinder,
+        caller: &Caller,
         shared: &Rc<Conditionals>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
-        conditional::run(
-            self.writing,
+        let (bound, options) = (
             binder.finish(self.context.now),
-            self.serial_consistency,
-            shared,
-            out,
-        )
+            &mut self.writing.reply.options,
+        );
+        options.timeout = bound.timeout.or(options.timeout);
+        caller.check_wait(options, |node| node.cas_timeout())?;
+        conditional::run(self.writing, bound, self.serial_consistency, shared, out)
     }
 
     fn add(
@@ -337,7 +339,7 @@ impl BatchBinder {
         drop(statements);
         if let Some(binder) = self.conditional.take() {
             let mut bytes = BytesMut::new();
-            return match self.run_conditional(*binder, &shared, &mut bytes)? {
+            return match self.run_conditional(*binder, &caller, &shared, &mut bytes)? {
                 Outcome::Ready(sync) => Ok(Response::new(bytes, sync)),
                 Outcome::Later(response) => Ok(response.await),
                 Outcome::Sent(..) | Outcome::InFlight(_) => {
@@ -345,6 +347,7 @@ impl BatchBinder {
                 }
             };
         }
+        caller.check_write_wait(&mut self.writing.reply.options, self.contents.has_counters)?;
         self.note_counters(&shared);
         let mutations: Vec<Mutation> = gathered.finish().collect();
         yield_now().await;

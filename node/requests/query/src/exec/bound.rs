@@ -45,7 +45,10 @@ impl Execution<'_> {
                 let command = self
                     .command(select, limits)
                     .map_err(|error| failure::plan(&error, &select.text))?;
-                Bound::Read(Box::new((command, RowsReply::new(self, select, limits)?)))
+                let mut reply = RowsReply::new(self, select, limits)?;
+                self.caller
+                    .check_wait(&mut reply.options, |node| node.page_timeout(&command))?;
+                Bound::Read(Box::new((command, reply)))
             }
             StatementKind::Write(write) if write.is_conditional() => {
                 let (reply, bound) = self.conditional(write)?;

@@ -129,6 +129,7 @@ pub(super) fn run(
         serial: serial.unwrap_or(Consistency::Serial),
         commit: reply.options.level,
         timeout: timeout.or(reply.options.timeout),
+        waited: reply.options.waited(),
         // One more than allowed, so that too much is seen without being held.
         read_limit: PageLimit {
             bytes: limits.unpaged_bytes + 1,
@@ -173,6 +174,7 @@ fn run_transaction(
     let options = TransactionOptions {
         level: serial.unwrap_or(Consistency::Serial),
         timeout: first.timeout.or(writing.reply.options.timeout),
+        waited: writing.reply.options.waited(),
         awaits_apply: true,
     };
     let others = std::mem::take(&mut first.others);

@@ -120,6 +120,7 @@ impl RowsReply {
                     .timeout(values, context)
                     .map_err(failed)?
                     .or(execution.caller.timeout),
+                waited_millis: 0,
             },
             routing: None,
             unbuilt: None,

@@ -58,6 +58,7 @@ impl TransactionRequest {
         let mut reply =
             WriteReply::new(execution.responder, parameters.consistency, WriteType::Cas);
         reply.options.timeout = keys.timeout.or(caller.timeout);
+        caller.check_wait(&mut reply.options, |node| node.cas_timeout())?;
         let described = execution.described(&statement.columns);
         Ok((
             reply,
@@ -169,6 +170,7 @@ impl TransactionRequest {
         let options = TransactionOptions {
             level,
             timeout: reply.options.timeout,
+            waited: reply.options.waited(),
             awaits_apply: false,
         };
         let writes = keys.writes.into_iter().map(|(table, key)| {

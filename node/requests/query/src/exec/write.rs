@@ -99,6 +99,8 @@ impl Execution<'_> {
         reply.options.timeout = writes.timeout.or(self.caller.timeout);
         (reply.is_limited, reply.is_counter) = (writes.is_limited, writes.is_counter);
         reply.bypasses_guardrails = writes.is_limited && statement.bypasses_guardrails();
+        self.caller
+            .check_write_wait(&mut reply.options, writes.is_counter)?;
         Ok((reply, writes))
     }
 
@@ -111,18 +113,18 @@ impl Execution<'_> {
             WriteStatement::One(plan) => plan.bind_conditional(&self.values, &self.context),
             WriteStatement::Batch(plan) => plan.bind_conditional(&self.values, &self.context),
         };
+        let bound = bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
         let mut reply =
             WriteReply::new(self.responder, self.parameters.consistency, WriteType::Cas);
-        reply.options.timeout = self.caller.timeout;
+        reply.options.timeout = bound.timeout.or(self.caller.timeout);
+        self.caller
+            .check_wait(&mut reply.options, |node| node.cas_timeout())?;
         reply.bypasses_guardrails = statement.bypasses_guardrails();
         reply.is_masked = statement
             .plans()
             .iter()
             .any(|plan| plan.is_conditional() && self.caller.sees_masks(plan.table()));
-        Ok((
-            reply,
-            bound.map_err(|error| failure::plan(&error, &self.statement.text))?,
-        ))
+        Ok((reply, bound))
     }
 }
 

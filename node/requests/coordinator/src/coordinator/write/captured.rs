@@ -42,6 +42,7 @@ pub(super) fn write(
         timeout: options
             .timeout
             .or_else(|| Some(coordinator.options.get().write_timeout)),
+        ..options
     };
     let is_single = mutations.len() == 1;
     for (index, write) in mutations.iter_mut().enumerate() {

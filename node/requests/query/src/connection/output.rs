@@ -1,0 +1,128 @@
+//! Writes a connection's responses, and deals with a client that does not take them.
+//!
+//! The responses of a blocked connection are charged to it alone, as far as the budget for blocked connections goes. Beyond
+//! that they keep their read memory, and the connections that have stalled are closed to make room.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use node_coordinator::LargeSlot;
+use node_env::Deadline;
+use tokio::io::AsyncWrite;
+
+use super::state::{Blocked, CloseReason, Connection};
+use crate::outbound::{Observers, WriteEnd};
+use crate::progress::Progress;
+
+/// How long a client may take nothing of what it is sent.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a client may stall while blocked connections exceed their budget.
+const STALL_MAX: Duration = Duration::from_secs(1);
+
+/// How long a client may stall in an oversized response while another waits for its slot. A driver pauses for a while to
+/// decode such a response.
+const LARGE_STALL_MAX: Duration = Duration::from_secs(3);
+
+impl<S: AsyncWrite + Unpin> Connection<'_, S> {
+    /// Writes what the socket takes at once; gives whether more could be written now.
+    #[inline]
+    pub(super) fn write(&mut self) -> Result<bool, CloseReason> {
+        let (mut end, mut written) = (WriteEnd::Done, 0);
+        if self.outbound.byte_count() > 0 {
+            if self.service.fail_stop.is_ended() {
+                return Err(CloseReason::ByFailStop);
+            }
+            let observers = Observers {
+                counters: &self.service.counters,
+                recorder: &self.service.executor.recorder,
+                client: self.session.client,
+            };
+            self.writable.take();
+            let (socket, context) = (Pin::new(&mut self.socket), &mut self.writable.context());
+            let result = self
+                .outbound
+                .write(socket, context, || self.slice.now(), &observers);
+            (end, written) = result.map_err(CloseReason::Io)?;
+        }
+        if self.outbound.bytes.is_empty() {
+            // The response to STARTUP is the last one outside of a segment.
+            self.outbound.segments = self.session.segments;
+        }
+        if end == WriteEnd::Blocked || self.blocked.is_some() {
+            self.follow_socket(end, written)?;
+        } else {
+            self.client_memory
+                .update(self.requests(), self.response_bytes());
+        }
+        self.count_in_flight();
+        let bytes = self.client_memory.bytes() + self.inbound.byte_count();
+        self.client
+            .memory_bytes
+            .store(bytes as u64, Ordering::Relaxed);
+        Ok(end == WriteEnd::More)
+    }
+
+    /// Accounts for a socket that is blocked, or was at the last write.
+    #[cold]
+    fn follow_socket(&mut self, end: WriteEnd, written: usize) -> Result<(), CloseReason> {
+        if end == WriteEnd::Done {
+            self.blocked = None;
+            self.client_memory.update_blocked(0);
+            self.client_memory
+                .update(self.requests(), self.response_bytes());
+            self.set_held_up(false);
+            return Ok(());
+        }
+        let blocked = self.blocked.get_or_insert_with(|| Blocked {
+            progress: Progress::begin(),
+            deadline: Deadline::after(WRITE_TIMEOUT),
+        });
+        blocked.progress.count(written);
+        if written > 0 {
+            blocked.deadline = Deadline::after(WRITE_TIMEOUT);
+        }
+        let Blocked { progress, deadline } = *blocked;
+        self.charge_blocked();
+        self.set_held_up(self.is_output_full());
+        if deadline.has_passed() {
+            let why = format!("the client read no response for {WRITE_TIMEOUT:?}");
+            return Err(CloseReason::Io(io::Error::new(
+                io::ErrorKind::TimedOut,
+                why,
+            )));
+        }
+        let is_in_the_way = self.client_memory.exceeds_blocked_limit()
+            || self.client_memory.exceeds_blocked_budget() && progress.has_stalled_for(STALL_MAX)
+            || self.outbound.large_slots().any(LargeSlot::is_wanted)
+                && progress.has_stalled_for(LARGE_STALL_MAX);
+        if is_in_the_way {
+            self.service.counters.evicted.add(1);
+            return Err(CloseReason::Stalled(self.outbound.byte_count()));
+        }
+        Ok(())
+    }
+
+    /// Moves the charge for the output from the shard's read memory to the budget for blocked connections, if that has room.
+    fn charge_blocked(&mut self) {
+        self.client_memory.update(0, self.unsynced.byte_count());
+        if !self.client_memory.exceeds_blocked_budget() || self.outbound.has_oversized() {
+            self.outbound.release_read_memory();
+        }
+        // The slots bound oversized responses.
+        let has_slot = self.outbound.large_slots().next().is_some();
+        let bytes = if has_slot {
+            0
+        } else {
+            self.outbound.byte_count()
+        };
+        self.client_memory.update_blocked(bytes);
+    }
+
+    /// When a blocked socket must be looked at again, even if nothing happens.
+    pub(super) fn next_socket_check(&self) -> Option<Deadline> {
+        Some(self.blocked.as_ref()?.progress.next_check(STALL_MAX))
+    }
+}
