@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""What strangers, logins and too many requests do to a node.
+"""What strangers and logins do to a node, and how it divides its time among service levels.
 
-    benches/overload.py BINARY [beginnings] [logins] [shares] [overload]
+    benches/overload.py BINARY [beginnings] [logins] [shares]
 
 Each part has a fresh node. Requests are encoded once and sent in bulk, and each filters a
 partition of some hundred rows, so that the node is the limit and this program is not.
@@ -183,13 +183,6 @@ async def shares():
             print(f"{shards} shards, {lows} and {highs} connections × {window}: {low} and {high} a second, 1:{high / max(low, 1):.1f}")
 
 
-async def overload():
-    for connections, window in [(1, 16), (4, 64), (40, 64), (100, 256)]:
-        async with node(1) as process:
-            [good] = await goodput([("high", connections, window)])
-            print(f"{connections * window} under way: {good} a second, {megabytes(process, 'VmHWM')} MB at most")
-
-
-for part in [beginnings, logins, shares, overload]:
+for part in [beginnings, logins, shares]:
     if part.__name__ in sys.argv[2:] or not sys.argv[2:]:
         asyncio.run(part())

@@ -9,6 +9,7 @@ from versus import backup, comparison, raft_groups, runner
 from versus.cdc import plan as cdc
 from versus.indexes import plan as indexes
 from versus.language import plan as language
+from versus.open_loop import plan as open_loop
 from versus.scale_out import plan as scale_out
 from versus.speed import plan as speed
 from versus.transactions import plan as transactions
@@ -19,6 +20,7 @@ BENCHMARKS: list[runner.Benchmark[Any]] = [
     cdc.BENCHMARK,
     indexes.BENCHMARK,
     language.BENCHMARK,
+    open_loop.BENCHMARK,
     raft_groups.BENCHMARK,
     scale_out.BENCHMARK,
     speed.BENCHMARK,

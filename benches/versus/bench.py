@@ -40,10 +40,10 @@ class AdministeredCassandra:
 
     def configure(self, options: Options, node: int, directory: Path) -> Command:
         settings = {
-            **self.server.settings(options, node),
             "materialized_views_enabled": True,
             # Of scans and index queries.
             "range_request_timeout": f"{REQUEST_TIMEOUT_MS}ms",
+            **self.server.settings(options, node),
         }
         command = [*self.server.jvm(options, directory, settings), SKIP_GOSSIP_WAIT]
         # It starts on more CPUs than it is measured on, and would size its pools for those.

@@ -83,6 +83,13 @@ def set_jit_affinity(pid: int, cpus: Collection[int]) -> None:
             os.sched_setaffinity(thread, cpus)
 
 
+def set_jit_idle_priority(pid: int) -> None:
+    """Lets the compiler threads of a JVM run only while nothing else wants their CPU."""
+    for thread, stat in _threads(pid).items():
+        if stat.name.startswith(JIT_THREADS):
+            os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
+
+
 def utilization(cpus: Collection[int]) -> float:
     """The part of the next second in which these CPUs are not idle."""
 

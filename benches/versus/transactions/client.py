@@ -67,7 +67,9 @@ class Connection:
         # The position of the bound value by which a driver routes the statement.
         self.key_position: int | None = first if keys else None
         parameters = struct.pack(">HBH", cql.QUORUM, VALUES | SKIP_METADATA, markers)
-        self.prefix = prepared[4:end] + parameters
+        # With its length, as EXECUTE takes it.
+        self.statement_id = prepared[4:end]
+        self.prefix = self.statement_id + parameters
 
     def fileno(self) -> int:
         return self.peer.fileno()
