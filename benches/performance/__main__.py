@@ -16,10 +16,20 @@ from versus.servers import Cassandra, Messina
 from versus.vectors import data
 from versus.vectors import plan as vectors
 
-from performance import build, charts, goals, idle, page, readme, references, runner
+from performance import (
+    build,
+    charts,
+    goals,
+    idle,
+    overload,
+    page,
+    readme,
+    references,
+    runner,
+)
 from performance.build import BASELINE, SERVER, Build
 from performance.figures import Figures
-from performance.plan import MEASUREMENTS, PROGRAMS, VERSUS, Measurement
+from performance.plan import MEASUREMENTS, OPEN_LOOP, PROGRAMS, VERSUS, Measurement
 from performance.store import Identity, Store
 
 DESCRIPTION = f"""\
@@ -29,6 +39,10 @@ which must be otherwise idle. The measurements take about
 and the first installation of the tools. An interrupted run resumes when you repeat its
 command. Missed goals are reported, but are no failure. Exits with 1 if other pages must change, and
 with 2 if it cannot measure. Needs two CPUs, 10 GB below $TMPDIR, JDK 17, Maven, cargo and npm."""
+
+OVERLOAD = [each for each in MEASUREMENTS if each.name in OPEN_LOOP.values()]
+
+Draw = Callable[[Sequence[charts.Chart | charts.LineChart], Path], None]
 
 
 def parse() -> argparse.Namespace:
@@ -57,6 +71,12 @@ def parse() -> argparse.Namespace:
         help=f"measure only these: {', '.join(names)}",
     )
     option(
+        "--overload",
+        action="store_true",
+        help="measure and rewrite only the section on overload, in about"
+        f" {sum(each.minutes for each in OVERLOAD):.0f} minutes",
+    )
+    option(
         "--prepare", action="store_true", help="only build and install, which may share the machine"
     )
     option(
@@ -77,6 +97,8 @@ def parse() -> argparse.Namespace:
         parser.error("--programs needs --binary")
     if options.baseline and options.profile == "release":
         parser.error("--baseline needs the profile dist or packages, with which it is comparable")
+    if options.overload and (options.only or options.baseline):
+        parser.error("--overload excludes --only and --baseline")
     options.profile = options.profile or "packages"
     return options
 
@@ -147,7 +169,23 @@ def measure_all(
         raise BenchmarkError(f"{', '.join(failed)} failed; remove the cause, and {idle.RESUME}")
 
 
-def publish(store: Store, root: Path, draw: Callable[[Sequence[charts.Chart], Path], None]) -> int:
+def publish_overload(store: Store, root: Path, draw: Draw) -> int:
+    """Rewrites one section and its plots, and needs no results of the others."""
+    identity, path = store.identity, root / references.PAGE
+    outputs = {each.name: store.load(each.name, each.words(quick=identity.quick)) for each in OVERLOAD}
+    figures = Figures({name: output for name, output in outputs.items() if output is not None})
+    text = page.with_overload(path.read_text(), figures, identity)
+    if identity.quick:
+        path = store.directory / path.name
+    draw(overload.plots(figures), path.parent)
+    path.write_text(text)
+    progress(f"wrote the section on overload of {path}")
+    for miss in goals.overload_misses(figures):
+        progress(f"missed goal: {miss}")
+    return 0
+
+
+def publish(store: Store, root: Path, draw: Draw) -> int:
     """Writes the page and its plots below `root`, or beside the results after a quick run."""
     identity, outputs = store.identity, {}
     for each in MEASUREMENTS:
@@ -159,7 +197,7 @@ def publish(store: Store, root: Path, draw: Callable[[Sequence[charts.Chart], Pa
     figures = Figures(outputs)
     text = page.render(figures, identity)
     path = store.directory / "performance.md" if identity.quick else root / references.PAGE
-    draw([charts.headline(figures, identity.release), charts.ycsb(figures)], path.parent)
+    draw([charts.headline(figures, identity.release), charts.ycsb(figures), *overload.plots(figures)], path.parent)
     path.write_text(text)
     progress(f"wrote {path}")
     for name in "one-node", "three-nodes":
@@ -184,18 +222,18 @@ def main() -> int:
     else:
         built = build.with_cargo(options.profile)
     # The last release gets link-time optimisation, so a build without it cannot be compared.
-    if options.profile != "release":
+    if options.profile != "release" and not options.overload:
         built = build.with_baseline(built, options.baseline)
     store = Store(options.results.resolve(), identify(built, options.profile, quick=options.quick))
     built = built.copy_to(store.directory / "bin")
     progress(f"{store.identity.version}: the build and its results are in {store.directory}")
     chosen = [each for each in MEASUREMENTS if not options.only or each.name in options.only]
-    measurements = pending(chosen, store)
+    measurements = pending(OVERLOAD if options.overload else chosen, store)
     prepare(measurements, built, quick=options.quick)
     if options.prepare:
         return 0
     measure_all(measurements, store, lambda each: runner.measure(each, built, quick=options.quick))
-    return publish(store, ROOT, charts.draw)
+    return (publish_overload if options.overload else publish)(store, ROOT, charts.draw)
 
 
 if __name__ == "__main__":

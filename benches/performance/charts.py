@@ -18,7 +18,7 @@ DRAW_TIMEOUT_S = 300
 
 
 @dataclass(frozen=True)
-class Bar:
+class Point:
     value: float
     label: str
 
@@ -30,7 +30,7 @@ class Chart:
     title: str
     workloads: Sequence[str]
     # By server, with one bar for each workload.
-    bars: Mapping[str, Sequence[Bar]]
+    bars: Mapping[str, Sequence[Point]]
 
     def markdown(self) -> str:
         """The alternative text has every figure."""
@@ -46,6 +46,25 @@ class Chart:
         return f"![Bar chart. {self.title}. {' '.join(sentences)}]({self.file})"
 
 
+@dataclass(frozen=True)
+class LineChart:
+    # Beside the page.
+    file: str
+    title: str
+    x_title: str
+    # By server, and then by a percentage on the horizontal axis.
+    lines: Mapping[str, Mapping[int, Point]]
+    is_logarithmic: bool
+
+    def markdown(self) -> str:
+        """The alternative text has every figure."""
+        sentences = [
+            f"{server}: " + "; ".join(f"{point.label} at {x} %" for x, point in points.items()) + "."
+            for server, points in self.lines.items()
+        ]
+        return f"![Line chart. {self.title}. {' '.join(sentences)}]({self.file})"
+
+
 def headline(figures: Figures, release: str | None) -> Chart:
     ratios: dict[str, list[float]] = defaultdict(list)
     for workload in plan.HEADLINE:
@@ -57,20 +76,20 @@ def headline(figures: Figures, release: str | None) -> Chart:
         "performance-cpu.svg",
         "Cassandra's CPU time for an operation, divided by Messina's",
         plan.HEADLINE,
-        {name: [Bar(each, times(each)) for each in values] for name, values in ratios.items()},
+        {name: [Point(each, times(each)) for each in values] for name, values in ratios.items()},
     )
 
 
 def ycsb(figures: Figures) -> Chart:
-    bars: dict[str, list[Bar]] = {server: [] for server in SERVERS}
+    bars: dict[str, list[Point]] = {server: [] for server in SERVERS}
     for workload in plan.YCSB:
         for server, cpu in zip(SERVERS, figures.compared("one-node", workload, CPU), strict=True):
-            bars[server].append(Bar(1e6 / cpu, number(1e6 / cpu)))
+            bars[server].append(Point(1e6 / cpu, number(1e6 / cpu)))
     title = "YCSB operations for each second of the server's CPU time"
     return Chart("performance-ycsb.svg", title, plan.YCSB, bars)
 
 
-def draw(charts: Sequence[Chart], directory: Path) -> None:
+def draw(charts: Sequence[Chart | LineChart], directory: Path) -> None:
     document = json.dumps([asdict(each) for each in charts])
     command = [str(install.matplotlib()), "-m", "performance.plot", str(directory), document]
     run("the plots", command, ROOT / "benches", DRAW_TIMEOUT_S)

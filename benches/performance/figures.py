@@ -11,7 +11,7 @@ from harness.process import BenchmarkError
 from versus.results import METRICS, Sample
 from versus.scale_out.clients import KILL
 
-from performance.plan import STRONG
+from performance.plan import OPEN_LOOP, STRONG
 
 # Without the time of JIT compilers.
 CPU = "cpu_us_per_op"
@@ -93,6 +93,13 @@ class Figures:
     def is_strong_steady(self, workload: str) -> bool:
         eventual, _ = self.comparison("three-nodes", workload)
         return eventual["steady"] and self.is_steady_alone("strong", STRONG[workload])
+
+    def open_loop_row(self, server: str, case: str) -> Any:
+        """A `versus.figures.Row`."""
+        return {row["case"]: row for row in self.document(OPEN_LOOP[server])["figures"]}[case]
+
+    def open_loop(self, server: str, case: str) -> Mapping[str, float | None]:
+        return dict(self.open_loop_row(server, case)["figures"])
 
     def space(self, *path: str | int, unit: float = 1) -> Pair:
         """The figure at `path` in the `versus.speed.plan.Results` of each server."""

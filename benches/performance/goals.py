@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from versus.open_loop import plan as open_loop
 from versus.report import number
 from versus.scale_out.clients import P99_RATIO_MAX
 from versus.scale_out.grow import STREAM_CPU_RATIO_MAX
@@ -59,7 +60,17 @@ class Goal:
 
 def misses(figures: Figures) -> list[str]:
     groups = _requests, _space, _one_node, _engines, _scaling, _jobs
-    return [miss for group in groups for goal in group(figures) if (miss := goal.miss())]
+    found = [miss for group in groups for goal in group(figures) if (miss := goal.miss())]
+    return found + overload_misses(figures)
+
+
+def overload_misses(figures: Figures) -> list[str]:
+    found = []
+    for each in open_loop.GOALS:
+        name, value = f"open-loop, {each.case}: {each.metric}", figures.open_loop("Messina", each.case)[each.metric]
+        at_most, at_least = (None, each.limit) if each.at_least else (each.limit, None)
+        found.append(f"{name} has no answers" if value is None else Goal(name, value, at_most, at_least).miss())
+    return [miss for miss in found if miss]
 
 
 def _requests(figures: Figures) -> Iterator[Goal]:

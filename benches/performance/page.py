@@ -1,15 +1,17 @@
 """Fills `page.template` with tables."""
 
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from string import Template
 
 from harness import markdown
+from harness.process import BenchmarkError
 from versus import warmup
 from versus.report import number, times
 from versus.workloads import YCSB
 
-from performance import charts, plan, request_tables
+from performance import charts, overload, plan, request_tables
 from performance.build import PROFILES
 from performance.figures import CPU, SERVERS, Figures, Pair, ratio
 from performance.store import Identity
@@ -102,7 +104,27 @@ def render(figures: Figures, identity: Identity) -> str:
         jobs=_jobs(figures),
         incremental_percent=f"{figures.cell('jobs', 'bytes read', 'incremental repair'):.1f}",
         weaknesses="".join(f"- {each}\n" for each in _weaknesses(figures)),
+        overload_build="",
+        **overload.values(figures),
     )
+
+
+def with_overload(text: str, figures: Figures, identity: Identity) -> str:
+    """Replaces or adds that section of a page. It names its build, because the others keep theirs."""
+    pattern = re.compile(rf"^{overload.HEADING}\n.*?(?=^(## [^\n]+\n))", re.MULTILINE | re.DOTALL)
+    [found] = pattern.finditer(TEMPLATE.read_text())
+    measured = figures.document(plan.OPEN_LOOP["Messina"])
+    cassandra = figures.document(plan.OPEN_LOOP["Cassandra"])["versions"][-1]
+    build = (
+        f"{TRIAL if identity.quick else ''}This section was measured apart from the others, on {measured['date']}."
+        f" The machine had {identity.hardware}, and {identity.file_system}. It compares {cassandra} with"
+        f" {identity.version}, {PROFILES[identity.profile]}.\n\n"
+    )
+    section = Template(found[0]).substitute(overload.values(figures), overload_build=build)
+    head, following, tail = pattern.sub("", text).partition(f"\n{found[1]}")
+    if not following:
+        raise BenchmarkError(f"the page has no section {found[1].strip()!r}, before which that on overload belongs")
+    return f"{head}\n{section}{found[1]}{tail}"
 
 
 def _last_release(figures: Figures, release: str) -> str:

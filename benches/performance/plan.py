@@ -24,6 +24,9 @@ STRONG = {
 THREE_NODE_OPTIONS = "--nodes 3 --sync batch"
 THREE_NODE_DURATIONS = "--window 3 --max-warmup 30 --duration 8"
 
+# The measurement of each server. They are two, so that a void run of one does not discard the other.
+OPEN_LOOP = {"Messina": "open-loop", "Cassandra": "open-loop-cassandra"}
+
 SUSTAINED_MIB = 2048
 SUSTAINED_MEMORY = "512MB"
 
@@ -76,6 +79,18 @@ MEASUREMENTS = (
             needs_latte=True,
         )
         for name, flag in (("aware-driver", ""), ("unaware-driver", "--unaware-driver"))
+    ),
+    *(
+        Measurement(
+            OPEN_LOOP[server],
+            minutes,
+            VERSUS,
+            f"open-loop --{server.lower()}-only",
+            quick_size="--quick",
+            file="open-loop.json",
+            needs_cassandra=server == "Cassandra",
+        )
+        for server, minutes in (("Messina", 2), ("Cassandra", 6))
     ),
     Measurement(
         "scale-out",

@@ -3,11 +3,17 @@
 Those of `benches/versus` come from its own types and parsers, so a renamed field fails the tests.
 """
 
+from array import array
 from contextlib import ExitStack
 from dataclasses import replace
 
 from performance import plan
 from versus.__main__ import choose
+from versus.figures import RATE, SECONDS
+from versus.open_loop import plan as open_loop
+from versus.open_loop import summary
+from versus.open_loop.generator import Phase as OpenLoopPhase
+from versus.open_loop.generator import Tally
 from versus.report import Report, single_table
 from versus.results import Comparison, Measurement, Sample
 from versus.runner import Run
@@ -192,6 +198,20 @@ def scale_out() -> str:
     return document("scale-out", grow={"messina": growth}, clients=Clients(1, 20, 0.5, phases))
 
 
+def overload(server: str) -> str:
+    """The peak is 100 a second. Beyond it, Messina refuses the excess and Cassandra everything."""
+    finished = run(plan.OPEN_LOOP[server])
+    finished.versions, finished.details["date"] = [f"{server} 1.0"], "2000-01-02"
+    percents = {open_loop.at(each): each for each in open_loop.PERCENTS}
+    for case, offered in {**percents, open_loop.BESIDE_SCANS: 20, open_loop.AFTER_OVERLOAD: 50}.items():
+        answered = offered if offered <= 100 else 100 * (server == "Messina")
+        tally = Tally(offered, offered - answered, array("d", [0.01] * answered))
+        finished.figures.add(case, summary.summarize(OpenLoopPhase(1, [tally]), 100), server)
+    finished.figures.add(open_loop.PEAK, {RATE: 100}, server)
+    finished.figures.add(open_loop.RECOVERY, {SECONDS: 0 if server == "Messina" else None}, server)
+    return finished.to_json()
+
+
 OUTPUTS = {
     **PROGRAMS,
     "one-node": comparison("one-node", 5, 100),
@@ -199,6 +219,7 @@ OUTPUTS = {
     "strong": strong(),
     "aware-driver": driver("aware-driver", 6, 0),
     "unaware-driver": driver("unaware-driver", 12, 0.5),
+    **{name: overload(server) for server, name in plan.OPEN_LOOP.items()},
     "space": space(),
     "vectors": searches(),
     "scale-out": scale_out(),

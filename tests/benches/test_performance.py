@@ -10,7 +10,13 @@ import pytest
 from harness.cargo import ROOT
 from harness.process import BenchmarkError, spawn
 from performance import build, charts, goals, idle, page, readme, references, runner
-from performance.__main__ import measure_all, pending, publish
+from performance.__main__ import (
+    OVERLOAD,
+    measure_all,
+    pending,
+    publish,
+    publish_overload,
+)
 from performance.figures import Figures
 from performance.plan import MEASUREMENTS, Measurement
 from performance.store import Identity, Store
@@ -49,6 +55,8 @@ NAMES = [each.name for each in MEASUREMENTS]
         "| Client p99 during the worst change | 6.00 ms |",
         "| Requests that failed during the changes | 0 |",
         "| Streaming to a fourth node | 5.00 | 4.00 | 40.0 |",
+        "| 200 % | Messina | 200 | 100 | 0 | 100 | 0 | 10.0 | 10.0 |",
+        "| 200 % | Cassandra | 200 | 0 | 0 | 200 | 0 | - | - |",
         "The incremental repair reads 1.5 % of the bytes that the full one reads.",
     ],
 )
@@ -198,6 +206,30 @@ def test_a_run_draws_the_plots_of_the_page_and_rewrites_the_headline(manual: Pat
     assert "| Read a flushed row | 5.00 | 100 | 20 times |" in text.splitlines()
 
 
+def test_the_section_on_overload_is_written_alone(manual: Path) -> None:
+    path, store = manual / references.PAGE, Store(manual / "target", replace(IDENTITY, version="Messina 10.0"))
+    old = page.render(FIGURES, IDENTITY)
+    head, tail = old[: old.index("## Overload")], old[old.index("## Strongly consistent tables") :]
+    measure_all(OVERLOAD, store, recorded)
+    results = set()
+    for before in old, head + tail:
+        path.write_text(before)
+        assert publish_overload(store, manual, draw) == 0
+        results.add(path.read_text())
+    [text] = results
+    assert text.startswith(head) and text.endswith(tail) and text.count("## Overload") == 1
+    assert "on 2000-01-02" in text and "with Messina 10.0" in text
+    assert "Messina took 0 s, and Cassandra took more than 10 s." in text
+    assert len([*path.parent.glob("*.svg")]) == 2
+    assert "the old headline" in (manual / readme.FILE).read_text()
+
+
+def test_the_section_on_overload_needs_its_place_in_the_page() -> None:
+    assert "\n## Overload\n" in page.with_overload((ROOT / references.PAGE).read_text(), FIGURES, IDENTITY)
+    with pytest.raises(BenchmarkError, match="the page has no section"):
+        page.with_overload("the old page", FIGURES, IDENTITY)
+
+
 @pytest.mark.parametrize("text", ["None.", readme.BEGIN, f"{readme.END} {readme.BEGIN}"])
 def test_a_readme_without_both_markers_is_left_alone(tmp_path: Path, text: str) -> None:
     (tmp_path / readme.FILE).write_text(text)
@@ -218,8 +250,8 @@ def test_every_image_of_the_manual_exists() -> None:
     assert [each for each in images if not each.is_file()] == []
 
 
-def test_the_measurements_fit_into_85_minutes() -> None:
-    assert sum(each.minutes for each in MEASUREMENTS) <= 85
+def test_the_measurements_fit_into_95_minutes() -> None:
+    assert sum(each.minutes for each in MEASUREMENTS) <= 95
 
 
 def test_the_last_release_is_named_by_its_version() -> None:
