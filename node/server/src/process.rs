@@ -14,8 +14,8 @@ use node_config::{
     Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, cgroup_memory_limit,
     load_with_version, usable_memory,
 };
-use node_env::Env;
 use node_env::spawn::{RealSpawnOptions, local_runtime};
+use node_env::{Env, MemoryBudget};
 use node_nodetool::Console;
 use node_roles::read_credentials;
 
@@ -285,6 +285,8 @@ fn run_node(
     threads.offload_threads = threads.offload_threads.max(config.shards() as usize);
     let mut env = Env::real(threads).context("start the offload threads")?;
     env.process_memory = Some(Arc::new(SystemMemory));
+    let resident_limit = node_config::resident_limit(config.memory());
+    env.memory = MemoryBudget::new(Arc::new(SystemMemory), resident_limit.0);
     let (final_log, ended) = (log.clone(), env.fail_stop.clone());
     env.fail_stop.set_exit(move || {
         final_log.drain();

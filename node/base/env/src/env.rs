@@ -16,6 +16,7 @@ use crate::fast_paths::FastPaths;
 use crate::files::{FileError, FileErrorKind, FileOperation, Files, RealFiles};
 use crate::injected_bug::InjectedBugs;
 use crate::injection::Injections;
+use crate::memory_budget::MemoryBudget;
 use crate::node_clock::NodeClock;
 use crate::process_memory::ProcessMemory;
 use crate::resolver::{Resolver, SystemResolver};
@@ -42,6 +43,8 @@ pub struct Env {
     pub background: BackgroundBudget,
     /// The memory of the process, if the node has one to itself. A simulated node has none.
     pub process_memory: Option<Arc<dyn ProcessMemory>>,
+    /// The limit of the resident size, and the reservations against it. A simulated node has no limit.
+    pub memory: MemoryBudget,
     /// Points at which tests make things go wrong.
     pub injections: Injections,
     /// Ends the node on a fatal error.
@@ -88,6 +91,7 @@ impl Env {
             spawn,
             background: BackgroundBudget::default(),
             process_memory: None,
+            memory: MemoryBudget::default(),
             injections: Injections::new(),
             bugs: InjectedBugs::NONE,
             fast_paths: FastPaths::ENABLED,

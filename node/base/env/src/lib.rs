@@ -32,6 +32,7 @@ pub mod injection;
 
 mod key_source;
 mod latency;
+mod memory_budget;
 pub mod metrics;
 mod node_clock;
 mod pause;
@@ -69,6 +70,7 @@ pub use injected_bug::{InjectedBug, InjectedBugs};
 pub use injection::{Injected, InjectionPoint, Injections};
 pub use key_source::{KeySource, KeySourceError};
 pub use latency::LatencyHistogram;
+pub use memory_budget::{MemoryBudget, MemoryReservation};
 pub use metrics::{Counter, Metric};
 pub use node_clock::{ClockStatus, ConditionalTimes, NodeClock, PeerClock};
 pub use pause::Pause;

@@ -85,7 +85,7 @@ impl Clients {
             statements: StatementCache::new(options.statement_bytes),
             connected: (0..shards).map(|_| Arc::default()).collect(),
             stats: (0..shards).map(|_| Arc::default()).collect(),
-            requests: RequestMemory::new(options.request_bytes),
+            requests: RequestMemory::new(options.request_bytes).within(env.memory.clone()),
             frame_bytes: options.frame_bytes,
             client_memory_bytes: length_usize(client_memory_bytes),
             cql_version,

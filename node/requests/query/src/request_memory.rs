@@ -1,26 +1,53 @@
 //! The memory of large requests.
+//!
+//! A request first takes its frame's bytes from a limit that all of them share, in the order of
+//! arrival. It then reserves all its copies in the node's [`MemoryBudget`], where it may be delayed
+//! but is never refused.
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use node_env::{Deadline, DeadlinePassed};
+use node_env::{Deadline, DeadlinePassed, MemoryBudget, MemoryReservation};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// One permit.
 const UNIT: usize = 1 << 10;
+
+/// A value is in the frame, in the mutation, and in the memtable or the message to a replica.
+const COPIES: u64 = 3;
 
 /// The memory of large requests, from when they arrive until they are answered; all shards share it.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestMemory {
     semaphore: Arc<Semaphore>,
     units: u32,
+    waiters: Arc<AtomicUsize>,
+    node: MemoryBudget,
 }
 
 /// The memory reserved for one request; released on drop.
 #[derive(Debug)]
 pub(crate) struct MemoryPermit {
     _permit: OwnedSemaphorePermit,
+    _copies: MemoryReservation,
+}
+
+/// Counts as a request that waits until it is dropped.
+struct Waiter(Arc<AtomicUsize>);
+
+impl Waiter {
+    fn new(waiters: &Arc<AtomicUsize>) -> Self {
+        waiters.fetch_add(1, Ordering::Relaxed);
+        Self(Arc::clone(waiters))
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 impl RequestMemory {
@@ -32,7 +59,19 @@ impl RequestMemory {
         Self {
             semaphore: Arc::new(Semaphore::new(units as usize)),
             units,
+            waiters: Arc::default(),
+            node: MemoryBudget::default(),
         }
+    }
+
+    /// Makes its requests reserve their copies in the budget of a node.
+    pub(crate) fn within(self, node: MemoryBudget) -> Self {
+        Self { node, ..self }
+    }
+
+    /// Whether some request waits for memory that others hold.
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.waiters.load(Ordering::Relaxed) > 0
     }
 
     /// Bytes that large requests take now.
@@ -44,17 +83,76 @@ impl RequestMemory {
     /// Reserves memory. A request that takes more than there is gets all of it.
     pub(crate) fn acquire(&self, bytes: usize, memory_timeout: Duration) -> PermitFuture {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
-        let acquiring = Arc::clone(&self.semaphore).acquire_many_owned(units.min(self.units));
+        let (units, memory) = (units.min(self.units), self.clone());
         let deadline = Deadline::after(memory_timeout);
         Box::pin(async move {
-            match deadline.run(acquiring).await? {
-                Ok(permit) => Ok(MemoryPermit { _permit: permit }),
-                Err(closed) => {
-                    unreachable!("the request memory semaphore is never closed: {closed}")
-                }
-            }
+            let permit = memory.take(units, deadline).await?;
+            // The request needs the other half of its time to run.
+            let wait_max = deadline.remaining() / 2;
+            let copies = (bytes as u64).saturating_mul(COPIES);
+            Ok(MemoryPermit {
+                _permit: permit,
+                _copies: memory.node.reserve(copies, wait_max).await,
+            })
         })
+    }
+
+    async fn take(
+        &self,
+        units: u32,
+        deadline: Deadline,
+    ) -> Result<OwnedSemaphorePermit, DeadlinePassed> {
+        if let Ok(permit) = Arc::clone(&self.semaphore).try_acquire_many_owned(units) {
+            return Ok(permit);
+        }
+        let _waiter = Waiter::new(&self.waiters);
+        let acquiring = Arc::clone(&self.semaphore).acquire_many_owned(units);
+        match deadline.run(acquiring).await? {
+            Ok(permit) => Ok(permit),
+            Err(closed) => unreachable!("the request memory semaphore is never closed: {closed}"),
+        }
     }
 }
 
 pub(crate) type PermitFuture = Pin<Box<dyn Future<Output = Result<MemoryPermit, DeadlinePassed>>>>;
+
+#[cfg(test)]
+mod tests {
+    use node_env::ProcessMemory;
+    use node_env::simulation::run;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const WAIT: Duration = Duration::from_secs(10);
+
+    struct Empty;
+
+    impl ProcessMemory for Empty {
+        fn resident_bytes(&self) -> Option<u64> {
+            Some(0)
+        }
+
+        fn release_free_pages(&self) {}
+    }
+
+    #[test]
+    fn a_request_reserves_its_copies_and_the_next_one_is_seen_waiting() {
+        run(async {
+            let node = MemoryBudget::new(Arc::new(Empty), 256 << 20);
+            let memory = RequestMemory::new(2 << 20).within(node.clone());
+            let first = memory.acquire(4 << 20, WAIT).await.unwrap();
+            assert_eq!(memory.taken_bytes(), 2 << 20);
+            assert_eq!(node.demand_bytes(), 12 << 20);
+            assert!(!memory.is_wanted());
+
+            let mut second = memory.acquire(100_000, WAIT);
+            assert!(timeout(WAIT / 10, &mut second).await.is_err());
+            assert!(memory.is_wanted());
+            drop(first);
+            drop(second.await.unwrap());
+            assert!(!memory.is_wanted());
+            assert_eq!((memory.taken_bytes(), node.demand_bytes()), (0, 0));
+        });
+    }
+}

@@ -1,7 +1,7 @@
 //! The `cache sizes` thread, which divides the memory of memtables and caches.
 //!
 //! ```text
-//!  pool = the shares of memtables and block cache, less what the resident size takes back
+//!  pool = the shares of memtables and block cache, less what the resident size and reservations take back
 //!  │ memtables │ vector index cache │ block cache ◄──► row cache, which gets the rest │
 //! ```
 //!
@@ -128,10 +128,10 @@ impl CacheSizing {
 
 impl Sizer {
     /// The caches should not shrink for pages that are free already, so those go first.
-    fn measure_resident_bytes(&self) -> Option<u64> {
+    fn measure_resident_bytes(&self, reserved: u64) -> Option<u64> {
         let memory = self.caches.env.process_memory.as_ref()?;
         let resident = memory.resident_bytes()?;
-        if !self.resident_limit.is_exceeded_by(resident) {
+        if !self.resident_limit.is_exceeded_by(resident + reserved) {
             return Some(resident);
         }
         memory.release_free_pages();
@@ -175,7 +175,12 @@ impl Loop for Sizer {
             return LoopPoll::Done;
         }
         let caches = Arc::clone(&self.caches);
-        let resident = self.measure_resident_bytes();
+        let budget = &caches.env.memory;
+        let reserved = self.resident_limit.beyond_headroom(budget.demand_bytes());
+        let resident = self
+            .measure_resident_bytes(reserved)
+            .inspect(|bytes| budget.note_resident(*bytes))
+            .map(|bytes| bytes + reserved);
         let vector_bytes = caches.indexes.vectors.bytes();
         let fixed_bytes = caches.rows.memtable_bytes() + vector_bytes;
         if let Some(resident) = resident {

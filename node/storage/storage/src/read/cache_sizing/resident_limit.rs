@@ -41,6 +41,12 @@ impl ResidentLimit {
         resident_bytes > self.watermark(NEAR_PERCENT)
     }
 
+    /// The part of some reserved bytes that the caches must make room for. The rest fits above the
+    /// high watermark, so a few large requests cost the caches nothing.
+    pub(super) fn beyond_headroom(&self, reserved_bytes: u64) -> u64 {
+        reserved_bytes.saturating_sub(self.watermark(100 - HIGH_PERCENT))
+    }
+
     /// The bytes that memtables and caches may take together.
     pub(super) fn pool_bytes(&self) -> u64 {
         self.pool_bytes
@@ -97,6 +103,15 @@ mod tests {
 
         assert!(run(&mut limit, &mut held, 15_000).is_sorted());
         assert_eq!(held, 70_000);
+    }
+
+    #[test]
+    fn only_reservations_beyond_the_headroom_shrink_the_pool() {
+        let mut limit = ResidentLimit::new(LIMIT, 70_000);
+        limit.follow(90_000 + limit.beyond_headroom(8_000), 70_000);
+        assert_eq!(limit.pool_bytes(), 70_000);
+        limit.follow(90_000 + limit.beyond_headroom(25_000), 70_000);
+        assert_eq!(limit.pool_bytes(), 53_000);
     }
 
     #[test]
