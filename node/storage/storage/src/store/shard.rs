@@ -302,7 +302,19 @@ impl Shard {
                 .raise(urgency);
         }
         let own_backlog = self.backlog.permille(&self.node.backlog);
-        self.budget.admission(unflushed_bytes, own_backlog)
+        match self.budget.admission(unflushed_bytes, own_backlog) {
+            Admission::After(_) if self.must_release_memory(unflushed_bytes) => Admission::Wait,
+            admission => admission,
+        }
+    }
+
+    /// A node above its memory budget holds its memtables to half of their limit, except those of
+    /// the local store, which consensus needs.
+    #[cold]
+    fn must_release_memory(&self, unflushed_bytes: u64) -> bool {
+        self.node.env.memory.is_exceeded()
+            && unflushed_bytes > self.budget.limit_bytes / 2
+            && self.log.id().shard != LogId::LOCAL
     }
 
     /// Whether a [`FlushHold`] delays the flush of a memtable.
