@@ -33,6 +33,7 @@ mod recovery;
 mod released;
 mod repair;
 mod report;
+mod resident_size;
 mod rest;
 mod rest_hosts;
 mod rest_tls;
