@@ -31,7 +31,7 @@ use std::time::Duration;
 use crate::fail_stop::FailStop;
 
 pub use real::{RealSpawn, RealSpawnOptions, local_runtime};
-pub(crate) use share::MinimumShare;
+pub use share::MinimumShare;
 #[cfg(feature = "simulation")]
 pub use sim::{SimSpawn, SimSpawnOptions};
 #[cfg(feature = "simulation")]

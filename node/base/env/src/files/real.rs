@@ -120,7 +120,7 @@ impl RealFile {
         }
         let zeros = vec![0; FILL.min(usize::try_from(len).unwrap_or(FILL))];
         // Writes wait for a segment of the commit log.
-        let (mut at, mut share) = (0, MinimumShare::new());
+        let (mut at, mut share) = (0, MinimumShare::default());
         while at < len {
             if at > 0 {
                 share.yield_cpu();

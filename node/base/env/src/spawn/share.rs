@@ -1,7 +1,7 @@
 //! Yields the CPU to the shards, without giving all of it away.
 //!
 //! Beside busy processes, a yield costs a whole time slice of the kernel. Work that yields every few microseconds then gets less
-//! than a hundredth of a CPU, which is too little for work that writes wait for.
+//! than a hundredth of a CPU, which is too little for work that writes, tablet moves or operators wait for.
 
 use std::time::Duration;
 
@@ -12,21 +12,24 @@ use crate::deadline::Stopwatch;
 const YIELDED_PER_WORKED: u32 = 4;
 
 /// The yields of one piece of work.
-pub(crate) struct MinimumShare {
+#[derive(Debug)]
+pub struct MinimumShare {
     since_yield: Stopwatch,
     last_yield: Duration,
 }
 
-impl MinimumShare {
-    pub(crate) fn new() -> Self {
+impl Default for MinimumShare {
+    fn default() -> Self {
         Self {
             since_yield: Stopwatch::start(),
             last_yield: Duration::ZERO,
         }
     }
+}
 
+impl MinimumShare {
     /// Yields unless the last yield was long.
-    pub(crate) fn yield_cpu(&mut self) {
+    pub fn yield_cpu(&mut self) {
         if self.is_due() {
             let began = Stopwatch::start();
             yield_cpu();
@@ -51,7 +54,7 @@ mod tests {
     #[test]
     fn a_long_yield_is_followed_by_a_quarter_of_its_time_in_work() {
         run(async {
-            let mut share = MinimumShare::new();
+            let mut share = MinimumShare::default();
             assert!(share.is_due());
             share.note_yield(Duration::from_millis(8));
             for is_due in [false, true] {

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use cql_mutation::{ClusteringKey, DecodeError, PartitionUpdate, RowBuf, RowRef};
 use cql_types::{CdcStream, PartitionKey, Partitioner, Space, Token, WriteTime};
-use node_env::spawn::yield_cpu;
+use node_env::spawn::MinimumShare;
 
 use crate::layout::key::{Kind, SUB_ROW, parse_front};
 use crate::layout::value::{put_bytes, take_bytes};
@@ -93,7 +93,7 @@ impl StoredRows {
     /// What is wrong with them.
     pub fn parse(bytes: Bytes) -> Result<Self, StoredRowsError> {
         let (mut at, mut last, mut previous) = (0, 0, &[][..]);
-        let mut scratch = Vec::new();
+        let (mut scratch, mut share) = (Vec::new(), MinimumShare::default());
         while at < bytes.len() {
             last = at;
             let row = StoredRow::take(&bytes, &mut at).ok_or(StoredRowsError::Truncated)?;
@@ -104,7 +104,7 @@ impl StoredRows {
             RowRef::parse(row.value)?;
             previous = row.key;
             if last / YIELD_BYTES != at / YIELD_BYTES {
-                yield_cpu();
+                share.yield_cpu();
             }
         }
         Ok(Self { bytes, last })

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use backend::Import;
 use cql_mutation::{Deletion, PartitionHeader, RangeTombstones, RowRef};
 use cql_types::WriteTime;
-use node_env::spawn::yield_cpu;
+use node_env::spawn::MinimumShare;
 
 use crate::error::StorageError;
 use crate::layout::key::{Kind, PartitionPrefix, parse_front, prefix_len};
@@ -57,6 +57,7 @@ pub(crate) struct FileEntries {
     /// The largest write time, if it is wanted.
     newest: Option<WriteTime>,
     bytes_since_yield: usize,
+    share: MinimumShare,
 }
 
 impl FileEntries {
@@ -74,6 +75,7 @@ impl FileEntries {
             memory_bytes,
             newest: finds_newest.then_some(WriteTime::MIN),
             bytes_since_yield: 0,
+            share: MinimumShare::default(),
         }
     }
 
@@ -97,7 +99,7 @@ impl FileEntries {
         // Copying a block takes a quarter of the time of decoding its rows.
         if self.bytes_since_yield >= 4 * YIELD_BYTES {
             self.bytes_since_yield = 0;
-            yield_cpu();
+            self.share.yield_cpu();
         }
         let Some(value) = value else { return Ok(()) };
         match kind {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use backend::{Engine, Snapshot};
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef};
 use cql_types::{Space, TableId, Token};
+use node_env::spawn::MinimumShare;
 
 use crate::engine::stored_rows::{StoredRows, StoredRowsBuilder, partitioner_of};
 use crate::error::StorageError;
@@ -72,6 +73,7 @@ struct Export<'r> {
     table: TableId,
     small_rows: SmallRows,
     bytes_left: usize,
+    share: MinimumShare,
     mutations: Vec<Mutation>,
     /// The small rows of one partition that are decoded, and not in a mutation yet.
     decoded: Option<(StoredPartition, Vec<(ClusteringKey, RowBuf)>)>,
@@ -114,6 +116,7 @@ pub fn export_snapshot(
         table,
         small_rows,
         bytes_left: bytes.max(1),
+        share: MinimumShare::default(),
         mutations: Vec::new(),
         decoded: None,
         stored: StoredRowsBuilder::default(),
@@ -288,7 +291,7 @@ impl Export<'_> {
     fn spend(&mut self, bytes: usize) {
         let left = self.bytes_left.saturating_sub(bytes + MUTATION_BYTES);
         if std::mem::replace(&mut self.bytes_left, left) / YIELD_BYTES != left / YIELD_BYTES {
-            node_env::spawn::yield_cpu();
+            self.share.yield_cpu();
         }
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use backend::{Changes, Direction, Visited};
 use cql_mutation::{Purged, RowRef};
-use node_env::spawn::yield_cpu;
+use node_env::spawn::MinimumShare;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::chunk::RepairChunk;
@@ -65,7 +65,7 @@ impl RepairChanges {
         let start = entry_key(space, &read.from).max(range_start);
         let digest = |value: &[u8]| xxh3_64_with_seed(value, read.seed).to_le_bytes();
         let mut chunk = RepairChunk::new(read.table, space, read.seed);
-        let (mut read_bytes, mut spent) = (0, 0);
+        let (mut read_bytes, mut spent, mut share) = (0, 0, MinimumShare::default());
         let mut add = |key: &[u8], visited: Visited<'_>| {
             if spent >= read.bytes.max(1) {
                 chunk.next = Some(cursor_at(key, &[]));
@@ -92,7 +92,7 @@ impl RepairChanges {
             let before = spent;
             spent += key.len() + bytes + RepairChunk::FRAGMENT_BYTES;
             if before / YIELD_BYTES != spent / YIELD_BYTES {
-                yield_cpu();
+                share.yield_cpu();
             }
             ControlFlow::Continue(())
         };

@@ -12,7 +12,7 @@ use cql_mutation::{
 };
 use cql_schema::ColumnNumber;
 use cql_types::{TableId, WriteTime};
-use node_env::spawn::yield_cpu;
+use node_env::spawn::MinimumShare;
 
 use super::chunk::{CELL, RepairChunk, TOMBSTONE, WHOLE_ROW};
 use crate::error::StorageError;
@@ -51,6 +51,7 @@ struct ChunkScan<'s> {
     dropped: &'s [(ColumnNumber, WriteTime)],
     start: Vec<u8>,
     bytes_left: usize,
+    share: MinimumShare,
     /// The last partition with a header, and its tombstones.
     deletions: Option<Deletions>,
     chunk: RepairChunk,
@@ -179,6 +180,7 @@ impl<'s> ChunkScan<'s> {
             dropped,
             start: entry_key(read.range.space, &read.from).max(key_bounds(read.range).0),
             bytes_left: read.bytes.max(1),
+            share: MinimumShare::default(),
             deletions: None,
             chunk: RepairChunk::new(read.table, read.range.space, read.seed),
         }
@@ -255,7 +257,7 @@ impl<'s> ChunkScan<'s> {
             .bytes_left
             .saturating_sub(key.len() + position.len() + bytes + RepairChunk::FRAGMENT_BYTES);
         if std::mem::replace(&mut self.bytes_left, left) / YIELD_BYTES != left / YIELD_BYTES {
-            yield_cpu();
+            self.share.yield_cpu();
         }
         true
     }
