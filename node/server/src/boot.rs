@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 use backend::Factory;
 use node_coordinator::HintBacklog;
-use node_env::{ClientLoad, Env, Published, TaskGroup};
+use node_env::{BackgroundBudget, Env, Published, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
 use node_local::LocalStore;
 use node_membership::balancer::load;
@@ -271,7 +271,14 @@ fn spawn_maintenance(
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
     data_at_risk::log(&shared.published.load(), []);
-    watch_client_load(shared);
+    spawn_until_stopped(
+        tasks,
+        "background limit",
+        Box::pin(follow_background_limit(
+            shared.config.clone(),
+            shared.env.background.clone(),
+        )),
+    )?;
     spawn_until_stopped(
         tasks,
         "clock maintenance",
@@ -302,14 +309,13 @@ fn spawn_maintenance(
     )
 }
 
-/// Lets background jobs yield to clients.
-fn watch_client_load(shared: &NodeShared) {
-    let (counters, config) = (shared.counters.clone(), shared.config.clone());
-    shared.env.background.watch_clients(move || ClientLoad {
-        requests: counters.iter().map(|shard| shard.requests.get()).sum(),
-        shards: counters.len(),
-        limit_percent: config.load().options.background_work_limit_percent,
-    });
+/// Passes the live option on to the budget. Never ends.
+async fn follow_background_limit(config: Published<node_config::Config>, budget: BackgroundBudget) {
+    let mut configs = config.subscribe();
+    loop {
+        budget.set_limit(configs.load().options.background_work_limit_percent);
+        configs.changed().await;
+    }
 }
 
 /// What each shard starts from; the first one finishes the logged batches of earlier runs.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::try_join;
 use node_backup_format::{Blob, ExtentReader, Range};
-use node_env::{Env, offload};
+use node_env::Env;
 use node_snapshot::{Chunk, Cursor, Id, SavedRange, Scratch, Snapshots, StepError};
 
 /// No space has more.
@@ -92,8 +92,8 @@ impl RangeReader {
         job: impl FnOnce() -> Result<T, StepError> + Send + 'static,
     ) -> Result<T, ReadError> {
         let budget = self.env.background.parallel_throttle("restores");
-        let running = offload(&self.env.spawn, "read a saved range", job);
-        Ok(budget.pace(running).await.map_err(StepError::from)??)
+        let running = budget.offload(&self.env.spawn, "read a saved range", job);
+        Ok(running.await.map_err(StepError::from)??)
     }
 
     async fn read_whole(&self, blob: &Blob) -> Result<Bytes, ReadError> {

@@ -11,7 +11,6 @@ use node_archive::{RUN_OBJECTS, Selection, Unit, UnitReader};
 use node_backup_format::restore::{Destination, Failure, Found, Table, Writes};
 use node_backup_format::{Backups, ExtentReader, PartRef, Range};
 use node_cluster::ClusterState;
-use node_env::offload;
 use node_repository::Error;
 use node_snapshot::{Chunk, Id, Scratch};
 
@@ -237,7 +236,7 @@ impl TaskReader<'_> {
                     let chunks = next_chunks(&mut reader, &tables.0, &tables.1, &state);
                     (reader, chunks)
                 };
-                let decoding = budget.pace(offload(&env.spawn, "read archived writes", decode));
+                let decoding = budget.offload(&env.spawn, "read archived writes", decode);
                 let decoded = decoding.await;
                 let (same, chunks) = decoded.map_err(|error| Failure::Reader(error.into()))?;
                 reader = same;

@@ -201,8 +201,10 @@ impl Upload<'_> {
         &self,
         job: impl FnOnce() -> Result<T, StepError> + Send + 'static,
     ) -> Result<T, Failure> {
-        let reading = offload(&self.node.env.spawn, "read a snapshot for a backup", job);
-        let read = self.progress.budget.pace(reading).await;
+        let (budget, spawn) = (&self.progress.budget, &self.node.env.spawn);
+        let read = budget
+            .offload(spawn, "read a snapshot for a backup", job)
+            .await;
         let read = read.map_err(|error| Failure::Other(error.into()))?;
         let snapshots = &self.node.service.snapshots;
         read.map_err(|error| match error {

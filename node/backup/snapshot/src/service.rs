@@ -10,7 +10,7 @@ use cql_types::{HostId, TableId};
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use node_auth::{describe_grants, describe_roles};
 use node_cluster::{ClusterFeature, ClusterState};
-use node_env::{InjectionPoint, Published, offload};
+use node_env::{InjectionPoint, Published, Stopwatch, offload};
 use node_group0::Group0Handle;
 use node_replica::ShardHandle;
 use node_storage::{ExportCursor, SmallRows, SpaceRange};
@@ -390,16 +390,15 @@ impl BackupService {
                 .is_compaction_behind(ranges.iter().copied())
         };
         let imported = timeout.wait_unless("an import to be written", is_compacting, import);
-        // The pause follows the timed wait, so it cannot count as a stall.
-        let budget = snapshots.env.background.parallel_throttle("restores");
-        if let Err(error) = budget.pace(Box::pin(imported)).await.flatten() {
+        if let Err(error) = Box::pin(imported).await.flatten() {
             // The disk may have filled meanwhile.
             return lack_of_space(snapshots, bytes)
                 .await?
                 .map(Some)
                 .ok_or(error);
         }
-        self.pause(bytes).await;
+        let budget = snapshots.env.background.parallel_throttle("restores");
+        self.pause(bytes, budget.charge_import(bytes)).await;
         Ok(None)
     }
 
@@ -423,8 +422,9 @@ impl BackupService {
         passed.map_err(|error| StepError::Transient(error.to_string()))
     }
 
-    async fn pause(&self, bytes: u64) {
-        let pause = (self.throttle)(bytes);
+    /// Keeps to the throughput and to the budget. It follows the timed waits, so it cannot count as a stall.
+    async fn pause(&self, bytes: u64, for_budget: Duration) {
+        let pause = (self.throttle)(bytes).max(for_budget);
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
@@ -582,18 +582,16 @@ impl BackupService {
             .await?;
         }
         let _permit = self.permits.acquire().await;
-        let reading = offload(&env.spawn, "export a backup chunk", move || {
+        let (budget, watch) = (&env.background, Stopwatch::start());
+        let throttle = budget.parallel_throttle("backups");
+        let reading = budget.measure(&env.spawn, "export a backup chunk", move || {
             read_chunk(&snapshots, &manifest, table, first, cursor)
         });
-        let reading = timeout.wait("a read from the disk", reading);
-        let budget = env.background.parallel_throttle("backups");
-        let (chunk, next) = budget.pace(reading).await???;
-        self.pause(
-            chunk
-                .as_ref()
-                .map_or(0, |chunk| chunk.info.raw_bytes.into()),
-        )
-        .await;
+        let (read, work) = timeout.wait("a read from the disk", reading).await??;
+        let for_budget = throttle.charge_weighted(work, watch.elapsed());
+        let (chunk, next) = read?;
+        let bytes = chunk.as_ref().map_or(0, |chunk| chunk.info.raw_bytes);
+        self.pause(bytes.into(), for_budget).await;
         Ok((chunk, next))
     }
 

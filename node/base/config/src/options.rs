@@ -590,7 +590,7 @@ options! {
         /// Lets this node receive tablets as the blocks of data files, which takes less CPU time than their rows.
         /// Small tablets, tables with indexes or views, and nodes with different storage engines use rows anyway.
         enable_file_stream: bool = true, Yes;
-        /// Percentage of the shards' time that background jobs, such as repairs, streams, backups and index builds, may take together while clients keep the node busy; 0 means no limit.
+        /// Percentage of the shards' time that background jobs, such as repairs, streams, backups and index builds, may take while requests wait for a shard; 0 means no limit.
         /// See `docs/operations/background-jobs.md`.
         background_work_limit_percent: u32 = 25, Yes, in 0..=100;
         /// Tablet size that splits and merges aim at: on disk, or before compression without `load_based_balancing_enabled`.

@@ -62,13 +62,15 @@ impl Env {
     /// # Errors
     /// The operating system gives no threads for the offload pool.
     pub fn real(options: RealSpawnOptions) -> io::Result<Self> {
-        Ok(Self::new(
+        let mut env = Self::new(
             Arc::new(SystemClock::new()),
             Arc::new(RealFiles),
             Arc::new(SystemResolver),
             Arc::new(RealSpawn::new(options)?),
             SeededRng::from_system(),
-        ))
+        );
+        env.background = BackgroundBudget::on_real_threads();
+        Ok(env)
     }
 
     /// A world made of parts.

@@ -21,6 +21,7 @@
 mod backoff;
 pub mod clock;
 mod cold;
+mod cpu_watch;
 
 mod deadline;
 mod env;
@@ -58,6 +59,7 @@ pub use backoff::Backoff;
 pub use clock::SimClock;
 pub use clock::{Clock, SystemClock};
 pub use cold::{ColdCollect, ColdFromIter, ColdSort};
+pub use cpu_watch::CpuWatch;
 pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
 pub use encryption::Keyring;
 pub use env::Env;
@@ -88,7 +90,7 @@ pub use sim_machine::SimMachine;
 pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offload};
 pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
-pub use throttle::{BackgroundBudget, BudgetCounters, ClientLoad, Throttle};
+pub use throttle::{BackgroundBudget, BudgetCounters, Throttle};
 
 /// Whether this build has the `simulation` feature, which the program that ships lacks.
 pub const HAS_SIMULATION: bool = cfg!(feature = "simulation");

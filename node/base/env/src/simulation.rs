@@ -6,7 +6,7 @@ use std::future::Future;
 
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime, RngSeed};
 
-use crate::throttle::{BackgroundBudget, ClientLoad, SAMPLE_PERIOD};
+use crate::throttle::{BackgroundBudget, SAMPLE_PERIOD};
 
 /// Runs a future on a [`runtime`].
 ///
@@ -16,14 +16,10 @@ pub fn run<T>(future: impl Future<Output = T>) -> T {
     runtime(0).block_on(future)
 }
 
-/// Makes a budget see a node of one shard whose clients keep it busy from now on.
+/// Makes a budget see requests that wait from now on. A node whose own shards it does not watch has one shard.
 pub async fn keep_busy(budget: &BackgroundBudget, limit_percent: u32) {
-    let began = tokio::time::Instant::now();
-    budget.watch_clients(move || ClientLoad {
-        requests: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
-        shards: 1,
-        limit_percent,
-    });
+    budget.set_limit(limit_percent);
+    budget.simulate_waits();
     tokio::time::sleep(SAMPLE_PERIOD).await;
 }
 

@@ -1,8 +1,10 @@
-//! The throttle of a background job, and the budget that all jobs of a node share.
+//! The budget that the background jobs of a node share, and the throttle of one job.
 //!
-//! A job works in steps, and pauses after each for long enough to stay within its *share* of the
-//! node's time. On an idle node that is the share that the job asks for. While clients keep the
-//! node busy, the jobs divide the limit of the [`BackgroundBudget`] evenly, and what a modest job
+//! On a shard, jobs are one class of the scheduler, with [`BackgroundBudget::share`]. They never pause there.
+//!
+//! On other threads, a job works in steps, and pauses after each for long enough to stay within its *share* of the
+//! node's time. On an idle node that is the share that the job asks for, in wall time. While requests wait
+//! for a shard, the jobs divide the limit of the [`BackgroundBudget`] evenly, in CPU time, and what a modest job
 //! leaves goes to the others. Every job keeps a share, so none starves, and one with long steps
 //! does not hold up one with short steps.
 //!
@@ -10,8 +12,8 @@
 //! of all shards, can thus have the time of several threads.
 //!
 //! # Cost
-//! Requests pay nothing, because the budget samples counters that they keep anyway. A job takes one
-//! lock for each step. There is no timer besides the pauses.
+//! Requests pay nothing, because the budget samples counters that the schedulers keep anyway. A job takes one
+//! lock and a few reads of its thread's clock for each step. There is no timer besides the pauses.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +22,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use crate::cpu_watch::CpuWatch;
 use crate::metrics::{Counter, Metric};
+use crate::scheduler::Share;
+use crate::spawn::{OffloadError, Spawn, offload};
 
 /// Shares are counted in millionths of a thread's time, so that many jobs can divide one percent.
 const WHOLE: u32 = 1_000_000;
@@ -28,32 +33,24 @@ const PERCENT: u32 = WHOLE / 100;
 /// A job asks for this share if it takes all the threads that it can get.
 const UNLIMITED: u32 = u32::MAX;
 
-/// The request rate is measured over at least this time.
+/// The weight of a service level with all shares.
+const LEVEL_WEIGHT: u32 = 1_000;
+
+/// The waits of requests are measured over at least this time.
 pub(crate) const SAMPLE_PERIOD: Duration = Duration::from_millis(100);
-/// Clients keep a node busy from this rate on. Heartbeats and monitoring stay below it.
-const BUSY_REQUESTS_PER_SHARD_AND_SECOND: u128 = 100;
-/// The budget stretches no pause beyond this. A step that would need more has waited, not worked.
+/// A node is busy if the waits on one of its shards add up to this part of the time. A rare stall stays below it.
+const BUSY_WAIT_DIVISOR: u32 = 20;
+/// The budget stretches no pause beyond this, so that no job counts as stalled.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-
-/// What the budget reads from its node.
-#[derive(Clone, Copy, Debug)]
-pub struct ClientLoad {
-    /// The client requests that all shards have received since the start.
-    pub requests: u64,
-    /// The number of shards.
-    pub shards: usize,
-    /// The percentage of the shards' time that all jobs get while the node is busy; 0 is no limit.
-    pub limit_percent: u32,
-}
-
-type ReadLoad = Box<dyn Fn() -> ClientLoad + Send>;
+/// About what a flush worker takes to write a byte of rows into the engine.
+const IMPORT_NANOS_PER_BYTE: u64 = 10;
 
 crate::counters! {
-    /// What the throttled jobs of a node have done.
+    /// What the background jobs of a node have done.
     pub struct BudgetCounters {
-        /// Time that throttled background jobs have spent in their steps, including waits for replicas.
+        /// Time that background jobs have worked: their turns on the shards, and the CPU time of their steps on other threads.
         work_micros: Counter = "messina_background_work_microseconds_total",
-        /// Time that throttled background jobs have paused for clients, beyond their usual pauses.
+        /// Time that background jobs off the shards have paused because requests were waiting, beyond their usual pauses.
         yielded_micros: Counter = "messina_background_yielded_microseconds_total",
     }
 }
@@ -62,10 +59,23 @@ crate::counters! {
 #[derive(Clone, Default)]
 pub struct BackgroundBudget(Arc<Shared>);
 
-#[derive(Default)]
 struct Shared {
     state: Mutex<State>,
     counters: BudgetCounters,
+    share: Arc<Share>,
+    /// Whether its threads have CPU clocks, which those of a simulation lack.
+    is_real: bool,
+}
+
+impl Default for Shared {
+    fn default() -> Self {
+        Self {
+            state: Mutex::default(),
+            counters: BudgetCounters::default(),
+            share: Arc::new(Share::background()),
+            is_real: false,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -73,7 +83,9 @@ struct State {
     /// The jobs in ascending order of the shares that they ask for.
     jobs: Vec<Job>,
     last_id: u64,
-    clients: Option<Clients>,
+    load: Load,
+    /// How much of the time of the shards' class is in the counter of work.
+    counted_shard_micros: u64,
 }
 
 struct Job {
@@ -88,26 +100,75 @@ struct Job {
     throttles: usize,
 }
 
-/// The latest sample of the client load.
-struct Clients {
-    read: ReadLoad,
-    sampled: Instant,
-    requests: u64,
-    is_cpu_short: bool,
-    /// The share of all jobs together, while the node is busy.
-    limit: Option<u32>,
+/// The latest sample of the waits of requests.
+#[derive(Default)]
+struct Load {
+    /// The counter of each shard, and what it was at the sample.
+    delays: Vec<(Arc<Counter>, u64)>,
+    sampled: Option<Instant>,
+    is_busy: bool,
+    /// A test says that requests wait.
+    is_always_busy: bool,
+    limit_percent: u32,
 }
 
 impl BackgroundBudget {
-    /// Tells the budget where to read the client load. Until then the node counts as idle.
-    pub fn watch_clients(&self, read: impl Fn() -> ClientLoad + Send + 'static) {
-        self.0.state.lock().clients = Some(Clients {
-            sampled: Instant::now(),
-            requests: read().requests,
-            read: Box::new(read),
-            is_cpu_short: false,
-            limit: None,
-        });
+    pub(crate) fn on_real_threads() -> Self {
+        Self(Arc::new(Shared {
+            is_real: true,
+            ..Shared::default()
+        }))
+    }
+
+    /// The level in which the jobs take their turns on a shard.
+    #[must_use]
+    pub fn share(&self) -> Arc<Share> {
+        Arc::clone(&self.0.share)
+    }
+
+    /// Sets the percentage of a busy shard's time that the jobs get. It is 0 at first, which is no limit.
+    pub fn set_limit(&self, percent: u32) {
+        self.0.state.lock().load.limit_percent = percent;
+        self.0.share.set_weight(weight_of(percent));
+    }
+
+    /// Adds a shard, by the microseconds that its requests have waited.
+    pub fn watch_shard(&self, delay_micros: Arc<Counter>) {
+        let (load, so_far) = (&mut self.0.state.lock().load, delay_micros.get());
+        load.delays.push((delay_micros, so_far));
+        load.sampled.get_or_insert_with(Instant::now);
+    }
+
+    #[cfg(feature = "simulation")]
+    pub(crate) fn simulate_waits(&self) {
+        self.0.state.lock().load.is_always_busy = true;
+    }
+
+    /// Begins to measure a step on the calling thread.
+    #[must_use]
+    pub fn cpu_watch(&self) -> CpuWatch {
+        CpuWatch::start(self.0.is_real)
+    }
+
+    /// As [`offload`], and also returns the CPU time of the job.
+    ///
+    /// # Errors
+    /// As [`offload`].
+    ///
+    /// # Cancel safety
+    /// As that of [`offload`].
+    pub async fn measure<T: Send + 'static>(
+        &self,
+        spawn: &Arc<dyn Spawn>,
+        name: &'static str,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<(T, Duration), OffloadError> {
+        let mut watch = self.cpu_watch();
+        let measured = move || {
+            watch.resume();
+            (job(), watch.cpu_time())
+        };
+        offload(spawn, name, measured).await
     }
 
     /// Returns the throttle of a job that takes at most `percent` of a thread's time, even on an
@@ -156,7 +217,12 @@ impl BackgroundBudget {
     /// Returns what the jobs have done since the start.
     #[must_use]
     pub fn counters(&self) -> &BudgetCounters {
-        &self.0.counters
+        let mut state = self.0.state.lock();
+        let on_shards = self.0.share.counters.micros.get();
+        let counted = std::mem::replace(&mut state.counted_shard_micros, on_shards);
+        let counters = &self.0.counters;
+        counters.work_micros.add(on_shards.saturating_sub(counted));
+        counters
     }
 
     /// Returns how many jobs have a part of the budget.
@@ -174,7 +240,7 @@ impl BackgroundBudget {
             /// Background jobs that share the budget for background work.
             Gauge "messina_background_jobs" = self.jobs(),
         };
-        [now, self.0.counters.counts()].concat()
+        [now, self.counters().counts()].concat()
     }
 }
 
@@ -226,17 +292,24 @@ impl State {
 impl Job {
     /// Adds a step that ends now to the job's debt, and returns the time until that is paid. Steps
     /// that run in parallel are paid one after the other, so their sum keeps to the share.
-    fn pay(&mut self, work: Duration, share_max: Option<u32>, now: Instant) -> Duration {
+    fn pay(
+        &mut self,
+        work: Duration,
+        elapsed: Duration,
+        share_max: Option<u32>,
+        now: Instant,
+    ) -> Duration {
         let Some(share) = share_max.filter(|share| *share < self.wanted) else {
             self.paid_until = None;
             return Duration::ZERO;
         };
         let cost = work.saturating_mul(WHOLE) / share;
-        // The time of the step itself pays too, unless earlier steps have used it.
+        // The time of the step itself pays too, with its waits, unless earlier steps have used it.
+        let elapsed = elapsed.max(work);
         let pause = match self.paid_until {
             Some(paid) if paid > now => cost.saturating_add(paid - now),
-            Some(paid) => cost.saturating_sub(work.min(now - paid)),
-            None => cost.saturating_sub(work),
+            Some(paid) => cost.saturating_sub(elapsed.min(now - paid)),
+            None => cost.saturating_sub(elapsed),
         };
         let pause = pause.min(PAUSE_MAX);
         self.paid_until = Some(now + pause);
@@ -244,25 +317,22 @@ impl Job {
     }
 }
 
-impl Clients {
-    /// Takes a sample if one is due, and returns the limit that applies now.
+impl Load {
+    /// Takes a sample if one is due, and returns the share of all jobs together if requests wait.
     fn limit(&mut self, now: Instant) -> Option<u32> {
-        let period = now.saturating_duration_since(self.sampled);
+        let period = now.saturating_duration_since(self.sampled.unwrap_or(now));
         if period >= SAMPLE_PERIOD {
-            let load = (self.read)();
-            let requests = u128::from(load.requests.saturating_sub(self.requests));
-            let busy_from = if std::mem::take(&mut self.is_cpu_short) {
-                1
-            } else {
-                BUSY_REQUESTS_PER_SHARD_AND_SECOND * load.shards as u128 * period.as_millis()
-                    / 1_000
-            };
-            let shards = u32::try_from(load.shards).unwrap_or(u32::MAX);
-            let limit = load.limit_percent.saturating_mul(PERCENT);
-            self.limit = (requests >= busy_from && limit > 0).then(|| limit.saturating_mul(shards));
-            (self.sampled, self.requests) = (now, load.requests);
+            let mut longest: u64 = 0;
+            for (counter, sampled) in &mut self.delays {
+                let before = std::mem::replace(sampled, counter.get());
+                longest = (*sampled).saturating_sub(before).max(longest);
+            }
+            self.is_busy = longest >= micros(period / BUSY_WAIT_DIVISOR);
+            self.sampled = Some(now);
         }
-        self.limit
+        let shards = u32::try_from(self.delays.len().max(1)).unwrap_or(u32::MAX);
+        let limit = self.limit_percent.saturating_mul(PERCENT);
+        ((self.is_busy || self.is_always_busy) && limit > 0).then(|| limit.saturating_mul(shards))
     }
 }
 
@@ -274,14 +344,28 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Accounts for a step that took `work`, and returns how long the job must now pause.
+    /// Accounts for a step that took `work` of CPU time, and returns how long the job must now pause.
     #[must_use]
     pub fn charge(&self, work: Duration) -> Duration {
         self.charge_weighted(work, work)
     }
 
-    /// As [`Self::charge`], for one of several parts of a job that has a percentage. To stay within
-    /// that, the part pauses as if it had taken `weighted`, the work of all.
+    /// As [`Self::charge`], for the step that `watch` has measured.
+    #[must_use]
+    pub fn charge_step(&self, watch: &CpuWatch) -> Duration {
+        self.charge_weighted(watch.cpu_time(), watch.wall_time())
+    }
+
+    /// As [`Self::charge`], for rows that were imported. A flush worker does that between its flushes, so the time is an estimate.
+    #[must_use]
+    pub fn charge_import(&self, bytes: u64) -> Duration {
+        self.charge(Duration::from_nanos(
+            bytes.saturating_mul(IMPORT_NANOS_PER_BYTE),
+        ))
+    }
+
+    /// As [`Self::charge`], for a step whose wall time is `weighted`. A job that has a percentage keeps to it by that time, so
+    /// one of several parts passes the time of all.
     #[must_use]
     pub fn charge_weighted(&self, work: Duration, weighted: Duration) -> Duration {
         self.charge_within(Duration::MAX, work, weighted)
@@ -291,11 +375,11 @@ impl Throttle {
         let (shared, now) = (&self.budget.0, Instant::now());
         let mut state = shared.state.lock();
         state.remove_ended(now);
-        let limit = state.clients.as_mut().and_then(|one| one.limit(now));
+        let limit = state.load.limit(now);
         let share_max = limit.and_then(|limit| state.share_max(limit));
         let job = state.job(self.id);
         let usual = pause_for(weighted, job.wanted);
-        let pause = usual.max(job.pay(work, share_max, now));
+        let pause = usual.max(job.pay(work, weighted, share_max, now));
         job.paused_until = job.paused_until.max(now + pause.min(PAUSE_MAX));
         drop(state);
         let (usual, pause) = (usual.min(pause_max), pause.min(pause_max));
@@ -316,41 +400,58 @@ impl Throttle {
         }
     }
 
-    /// Runs a step, accounts for all of its time, and then pauses if that is due.
+    /// Runs a step on an offload thread, accounts for its CPU time, and then pauses if that is due.
+    ///
+    /// # Errors
+    /// As [`offload`].
     ///
     /// # Cancel safety
-    /// As safe as `step`, whose output is lost if it is cancelled in the pause.
-    pub async fn pace<T>(&self, step: impl Future<Output = T>) -> T {
-        self.pace_within(Duration::MAX, step).await
+    /// As that of [`offload`]; the output is also lost if it is cancelled in the pause.
+    pub async fn offload<T: Send + 'static>(
+        &self,
+        spawn: &Arc<dyn Spawn>,
+        name: &'static str,
+        step: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, OffloadError> {
+        self.offload_within(Duration::MAX, spawn, name, step).await
     }
 
-    /// As [`Self::pace`], with a limit for the pause. The following steps make up for the rest.
+    /// As [`Self::offload`], with a limit for the pause. The following steps make up for the rest.
+    ///
+    /// # Errors
+    /// As [`offload`].
     ///
     /// # Cancel safety
-    /// As that of [`Self::pace`].
-    pub async fn pace_within<T>(&self, pause_max: Duration, step: impl Future<Output = T>) -> T {
+    /// As that of [`Self::offload`].
+    pub async fn offload_within<T: Send + 'static>(
+        &self,
+        pause_max: Duration,
+        spawn: &Arc<dyn Spawn>,
+        name: &'static str,
+        step: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, OffloadError> {
         let began = Instant::now();
-        let output = step.await;
-        let work = began.elapsed();
-        let pause = self.charge_within(pause_max, work, work);
+        let (output, work) = self.budget.measure(spawn, name, step).await?;
+        let pause = self.charge_within(pause_max, work, began.elapsed());
         if !pause.is_zero() {
             sleep(pause).await;
         }
-        output
-    }
-
-    /// Reports that flushes compete for the CPU. Even a few requests would wait for it then, so in
-    /// the next sample any request makes the node busy.
-    pub fn report_cpu_shortage(&self) {
-        if let Some(clients) = &mut self.budget.0.state.lock().clients {
-            clients.is_cpu_short = true;
-        }
+        Ok(output)
     }
 }
 
 impl Drop for Throttle {
     fn drop(&mut self) {
         self.budget.0.state.lock().job(self.id).throttles -= 1;
+    }
+}
+
+/// The weight that has so many percent of a shard beside a level with all shares. No class outweighs such a level.
+fn weight_of(percent: u32) -> u32 {
+    if (1..50).contains(&percent) {
+        LEVEL_WEIGHT * percent / (100 - percent)
+    } else {
+        LEVEL_WEIGHT
     }
 }
 

@@ -604,6 +604,14 @@ impl Coordinator {
         &self.local.shard_client().scheduler
     }
 
+    /// Lets `work` take its turns on this shard in the class of background jobs. It must not be part of another flow.
+    pub fn in_background<T: 'static>(
+        &self,
+        work: LocalBoxFuture<'static, T>,
+    ) -> LocalBoxFuture<'static, T> {
+        Box::pin(Rc::clone(self.scheduler()).scope(self.background.share(), work))
+    }
+
     /// The memory of the reads in flight.
     #[must_use]
     pub fn read_memory(&self) -> &ReadMemory {

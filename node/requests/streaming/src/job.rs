@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime};
 use node_cluster::{ClusterState, Tablet};
-use node_env::{Env, injected_bug};
+use node_env::spawn::{OffloadError, offload};
+use node_env::{Env, Throttle, injected_bug};
 use node_storage::SpaceRange;
 use system_tables::types::TabletStage;
 
@@ -61,16 +62,37 @@ fn stored_ranges(
 }
 
 impl StreamJob {
-    /// Runs a step of this stream, on either side, within the budget for background work.
-    ///
-    /// The copy of a strongly consistent tablet is exempt. A slow one would let its leader cut the
+    /// The copy of a strongly consistent tablet has none. A slow one would let its leader cut the
     /// log meanwhile, and then have to begin again.
-    pub(crate) async fn pace<T>(&self, env: &Env, step: impl Future<Output = T>) -> T {
-        if self.members.is_some() {
-            return step.await;
+    fn throttle(&self, env: &Env) -> Option<Throttle> {
+        self.members
+            .is_none()
+            .then(|| env.background.parallel_throttle("streams"))
+    }
+
+    /// Runs a step of this stream, on either side, on an offload thread and within the budget for background work.
+    pub(crate) async fn offload<T: Send + 'static>(
+        &self,
+        env: &Env,
+        name: &'static str,
+        step: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, OffloadError> {
+        let Some(throttle) = self.throttle(env) else {
+            return offload(&env.spawn, name, step).await;
+        };
+        throttle
+            .offload_within(PAUSE_MAX, &env.spawn, name, step)
+            .await
+    }
+
+    /// Keeps to the budget after an import of so many bytes.
+    pub(crate) async fn pause_after_import(&self, env: &Env, bytes: usize) {
+        let pause = self
+            .throttle(env)
+            .map(|one| one.charge_import(bytes as u64));
+        if let Some(pause) = pause.filter(|pause| !pause.is_zero()) {
+            tokio::time::sleep(pause.min(PAUSE_MAX)).await;
         }
-        let throttle = env.background.parallel_throttle("streams");
-        throttle.pace_within(PAUSE_MAX, step).await
     }
 
     /// The job of the tablet with these tokens, while its session is open.

@@ -502,8 +502,8 @@ impl Stream<'_> {
         }
         let (env, storage) = (receiver.env.clone(), receiver.storage.clone());
         let describe = move || comparison.describe((&env, &storage), &request, range);
-        let describing = offload(&receiver.env.spawn, "hash a chunk", describe);
-        match self.job.pace(&receiver.env, describing).await? {
+        let describing = self.job.offload(&receiver.env, "hash a chunk", describe);
+        match describing.await? {
             Ok((known, bytes)) => {
                 receiver.streams.counters().compared_bytes.add(bytes);
                 Ok(Some(known))
@@ -734,8 +734,8 @@ impl Stream<'_> {
             Ok::<_, ChunkError>((batch, to_write, chunk.next, newest))
         };
         let env = &self.receiver.env;
-        let decoding = offload(&env.spawn, "decode a chunk", add);
-        let (batch, to_write, next, newest) = self.job.pace(env, decoding).await??;
+        let decoding = self.job.offload(env, "decode a chunk", add);
+        let (batch, to_write, next, newest) = decoding.await??;
         self.cover_time(newest).await?;
         self.batch = Some(batch);
         if !to_write.is_empty() {
@@ -762,7 +762,7 @@ impl Stream<'_> {
         self.await_disk(WriteBatch::bytes_of(&mutations)).await?;
         let is_open = |state: &ClusterState| receiver.is_open(&self.job, state);
         let writing = write_rows(&receiver.replica, &self.job, mutations, &is_open);
-        match self.job.pace(&receiver.env, writing).await {
+        match writing.await {
             Err(_) if !is_open(&receiver.states.load()) => Err(ReceiveError::SessionClosed),
             written => written.map_err(ReceiveError::Write),
         }
@@ -802,8 +802,10 @@ impl Stream<'_> {
         if !receiver.is_open(&self.job, &receiver.states.load()) {
             return Err(ReceiveError::SessionClosed);
         }
-        let installing = receiver.storage.install(batch);
-        Ok(self.job.pace(&receiver.env, installing).await?)
+        let bytes = batch.bytes();
+        receiver.storage.install(batch).await?;
+        self.job.pause_after_import(&receiver.env, bytes).await;
+        Ok(())
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
 use futures_util::future::try_join_all;
 use node_cluster::{ClusterState, RepairTimes};
-use node_env::spawn::{OffloadError, offload};
+use node_env::spawn::OffloadError;
 use node_env::{Deadline, Env, Published, injected_bug};
 use node_replica::{FetchError, ShardHandle};
 use node_rpc::body::{self, BadBody};
@@ -157,8 +157,7 @@ impl StreamSource {
             chunk.next = chunk.next.or(next_range.map(ExportCursor::before));
             Ok::<_, StorageError>(encode_chunk(chunk))
         };
-        let exporting = offload(&self.env.spawn, "export a chunk", export);
-        let chunk = job.pace(&self.env, exporting).await??;
+        let chunk = job.offload(&self.env, "export a chunk", export).await??;
         // A range that was discarded meanwhile may have returned anything.
         let state = self.states.load();
         if !job.is_current(&state) {

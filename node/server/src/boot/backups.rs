@@ -157,10 +157,11 @@ impl ShardBackups {
         tasks: &TaskGroup,
     ) -> Result<Handlers, BootError> {
         let service = self.service;
+        // Settlements and cuts hold keys and transactions that requests wait for, so they take no turns as background jobs.
         let settling = serve_settlements(Arc::clone(&service), coordinator, self.settlements);
         spawn_until_stopped(tasks, "Paxos for backups", settling)?;
         if let Some(scans) = self.scans {
-            let scanning = serve_undelivered(coordinator, scans);
+            let scanning = coordinator.in_background(serve_undelivered(coordinator, scans));
             spawn_until_stopped(tasks, "undelivered writes for backups", scanning)?;
         }
         Ok(handlers.with(&verb::BACKUP, move |request| {

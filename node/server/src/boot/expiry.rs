@@ -6,15 +6,11 @@ use std::sync::Arc;
 use cql_types::ShardId;
 use node_coordinator::Coordinator;
 use node_env::TaskGroup;
-use node_env::scheduler::Share;
 use node_expiry::{ExpiryContext, planner, worker};
 
 use super::shared::NodeShared;
 use crate::error::BootError;
 use crate::tasks::spawn_until_stopped;
-
-/// The worker takes its turns as a service level with this many of 1,000 shares would.
-const SHARES: u32 = 200;
 
 pub(super) fn start(
     node: &NodeShared,
@@ -33,9 +29,7 @@ pub(super) fn start(
         let planning = planner::run(context.clone(), Rc::clone(coordinator));
         spawn_until_stopped(tasks, "row expiry", planning)?;
     }
-    let share = Arc::<Share>::default();
-    share.set_weight(SHARES);
     let working = worker::run(context, Rc::clone(coordinator));
-    let working = Rc::clone(coordinator.scheduler()).scope(share, working);
-    spawn_until_stopped(tasks, "pages of row expiry", Box::pin(working))
+    let working = coordinator.in_background(working);
+    spawn_until_stopped(tasks, "pages of row expiry", working)
 }

@@ -121,6 +121,10 @@ pub(super) fn start_delivery(
         }),
     });
     let handlers = service.register_handlers(handlers);
-    spawn_until_stopped(tasks, "retained rows", service.run())?;
+    spawn_until_stopped(
+        tasks,
+        "retained rows",
+        coordinator.in_background(service.run()),
+    )?;
     Ok(handlers)
 }

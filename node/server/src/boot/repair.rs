@@ -48,6 +48,7 @@ pub(super) fn start(
         options: Box::new(options),
     });
     let handlers = service.register_handlers(handlers);
-    spawn_until_stopped(tasks, "repair", service.run(node.may_have_lost_writes))?;
+    let repairing = coordinator.in_background(service.run(node.may_have_lost_writes));
+    spawn_until_stopped(tasks, "repair", repairing)?;
     Ok(handlers)
 }

@@ -215,6 +215,8 @@ impl ShardInit {
             env,
         ));
         let shard_client = Rc::new(ShardClient::new(inbox.number, shared.requests.clone()));
+        env.background
+            .watch_shard(Arc::clone(&shard_client.scheduler.delay_micros));
         let receiving = Rc::clone(&shard_client).receive(inbox.others.responses);
         spawn_until_stopped(&tasks, "cross-shard responses", receiving)?;
         let long = Rc::new(TaskGroup::new(&format!("requests to {name}")));
@@ -258,7 +260,7 @@ impl ShardInit {
         let answers = super::views::start(&shared, &coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
         let answers = shared.profile_context().register_handlers(answers);
-        let (answers, streams) = start_streaming(&shared, &replica, answers, &tasks)?;
+        let (answers, streams) = start_streaming(&shared, &replica, &coordinator, answers, &tasks)?;
         let client = Rc::clone(coordinator.strong());
         let groups = group_host(&shared, &replica, client, peers, streams, inbox.groups);
         spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;
@@ -395,6 +397,7 @@ fn spawn_background_work(
 fn start_streaming(
     shared: &NodeShared,
     replica: &Rc<Replica>,
+    coordinator: &Coordinator,
     handlers: Handlers,
     tasks: &TaskGroup,
 ) -> Result<(Handlers, Rc<StreamReceiver>), BootError> {
@@ -413,7 +416,8 @@ fn start_streaming(
         takes_files: Box::new(move || file_options.load().receives_files),
         free_space: load::free_space(&shared.env, &shared.storage),
     });
-    spawn_until_stopped(tasks, "incoming streams", Rc::clone(&receiver).run())?;
+    let receiving = coordinator.in_background(Rc::clone(&receiver).run());
+    spawn_until_stopped(tasks, "incoming streams", receiving)?;
     let repairs = Arc::clone(&shared.repairs);
     let source = StreamSource {
         note_incomplete: Box::new(move |state, table, tokens, host| {

@@ -10,7 +10,7 @@ use node_views::{builds, checks};
 
 use super::shared::NodeShared;
 use crate::error::BootError;
-use crate::tasks::{scheduled, spawn_until_stopped};
+use crate::tasks::spawn_until_stopped;
 
 /// Adds the verb of view checks to the handlers.
 pub(super) fn start(
@@ -20,10 +20,10 @@ pub(super) fn start(
     tasks: &TaskGroup,
 ) -> Result<Handlers, BootError> {
     let building = builds::worker::run(node.view_build_context(), Rc::clone(coordinator));
-    let building = scheduled(coordinator, building);
+    let building = coordinator.in_background(building);
     spawn_until_stopped(tasks, "pages of view builds", building)?;
     let checking = checks::worker::run(node.view_check_context(), Rc::clone(coordinator));
-    let checking = scheduled(coordinator, checking);
+    let checking = coordinator.in_background(checking);
     spawn_until_stopped(tasks, "rounds of view checks", checking)?;
     Ok(checks::worker::register_handlers(
         Arc::clone(&node.view_checks),

@@ -3,7 +3,6 @@
 use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cql_mutation::{ColumnSet, PageLimit, Partitions, Position, ReadCommand, Statics};
@@ -11,7 +10,6 @@ use cql_types::{Consistency, TableId};
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt as _};
 use node_coordinator::Coordinator;
-use node_env::Stopwatch;
 use parking_lot::Mutex;
 
 use crate::context::ExpiryContext;
@@ -31,10 +29,6 @@ const PAGE: PageLimit = PageLimit {
 const DELETES_IN_FLIGHT: usize = 32;
 /// After so many retries, a page leaves its failing rows to the next scan.
 const RETRIES_MAX: u32 = 3;
-/// A page that took longer has waited, not worked.
-const IDLE_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Timers are too coarse for a pause after less work than this.
-const STEP_MIN: Duration = Duration::from_millis(2);
 
 /// Scans one page of each table in turn, so that a large table does not delay a small one. It runs
 /// on every shard, and never ends.
@@ -47,8 +41,8 @@ async fn scan_pages(node: ExpiryContext, coordinator: Rc<Coordinator>) {
     loop {
         // The planner repeats this while any scan is unfinished.
         node.expiry.has_work.notified().await;
-        let throttle = node.env.background.parallel_throttle("row expiry");
-        let (mut has_worked, mut step) = (true, Stopwatch::start());
+        let _job = node.env.background.parallel_throttle("row expiry");
+        let mut has_worked = true;
         while std::mem::take(&mut has_worked) {
             let scans = node.expiry.scans.lock().clone();
             for (table, scan) in scans {
@@ -61,14 +55,7 @@ async fn scan_pages(node: ExpiryContext, coordinator: Rc<Coordinator>) {
                 scan.lock()
                     .advance((shard, &cursor), outcome, clock.monotonic());
                 has_worked = true;
-                let work = step.elapsed();
-                if work < STEP_MIN {
-                    tokio::task::yield_now().await;
-                } else {
-                    // Even on an idle node, a shard spends only half of its time on this.
-                    tokio::time::sleep(throttle.charge(work).max(work.min(IDLE_PAUSE_MAX))).await;
-                    step = Stopwatch::start();
-                }
+                tokio::task::yield_now().await;
             }
         }
     }

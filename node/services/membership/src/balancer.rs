@@ -14,8 +14,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterFeature, ClusterState};
-use node_env::spawn::offload;
-use node_env::{Deadline, Env, Published, Stopwatch};
+use node_env::{Deadline, Env, Published};
 use node_group0::Group0Handle;
 use node_liveness::Liveness;
 use node_topology::{
@@ -64,20 +63,21 @@ impl BalancerContext {
     /// What the balancer would do now; `None` before the cluster has enabled it, or while the node stops.
     pub fn plan(&self) -> impl Future<Output = Option<Plan>> + Send + use<> {
         let planning = self.plan_all(None);
-        async { planning.await.map(|planned| planned.plan) }
+        async { planning.await.map(|(planned, _)| planned.plan) }
     }
 
-    /// Also searches for alignment if it gets the position at which to begin.
+    /// Also searches for alignment if it gets the position at which to begin. The time is the CPU time of planning.
     fn plan_all(
         &self,
         align_from: Option<usize>,
-    ) -> impl Future<Output = Option<Planned>> + Send + use<> {
+    ) -> impl Future<Output = Option<(Planned, Duration)>> + Send + use<> {
         let (state, down, loads) = (
             self.published.load(),
             self.liveness.down.load(),
             self.group0.reports().loads.load(),
         );
         let (spawn, options) = (Arc::clone(&self.env.spawn), *self.balancing.load());
+        let budget = self.env.background.clone();
         async move {
             if !state.feature_enabled(ClusterFeature::TabletMigration) {
                 return None;
@@ -116,7 +116,10 @@ impl BalancerContext {
                     alignment,
                 }
             };
-            offload(&spawn, "plan tablet moves", planning).await.ok()
+            budget
+                .measure(&spawn, "plan tablet moves", planning)
+                .await
+                .ok()
         }
     }
 }
@@ -216,21 +219,23 @@ async fn balance_once(
     failed: Vec<TopologyStep>,
 ) -> (bool, Begun) {
     let throttle = node.env.background.throttle(TIME_PERCENT);
-    let began = Stopwatch::start();
     let may_align = !alignment_pace.is_paused();
     let align_from = may_align.then_some(alignment_pace.start());
-    let Some(Planned {
-        mut plan,
-        steps,
-        alignment,
-    }) = node.plan_all(align_from).await
+    let Some((
+        Planned {
+            mut plan,
+            steps,
+            alignment,
+        },
+        work,
+    )) = node.plan_all(align_from).await
     else {
         alignment_pace.admit(false);
         return (true, Begun::Nothing);
     };
     let (is_settled, pause) = (
         plan.actions.is_empty() && steps.is_empty(),
-        throttle.charge(began.elapsed()),
+        throttle.charge(work),
     );
     // A commit may wait long for a quorum, and needs no share meanwhile.
     drop(throttle);

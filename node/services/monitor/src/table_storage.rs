@@ -77,13 +77,16 @@ impl TableStorage {
                 Arc::clone(&env.clock),
             );
             let throttle = env.background.throttle(TIME_PERCENT);
+            let mut watch = env.background.cpu_watch();
             let measure = move || {
+                watch.resume();
                 let sizes = Arc::new(measure(&state, &storage));
                 *this.sizes.lock() = sizes;
                 let now = clock.monotonic();
+                let slow = now.saturating_sub(began + QUICK);
                 *measured = Measured {
                     version,
-                    pause_until: now + throttle.charge(now.saturating_sub(began + QUICK)),
+                    pause_until: now + throttle.charge_weighted(watch.cpu_time().min(slow), slow),
                 };
             };
             offload(&env.spawn, "measure tables", measure).await

@@ -10,7 +10,7 @@ use cql_mutation::{CounterFold, Mutation, PurgePolicy};
 use cql_types::{HostId, Seconds, TableId, Token, WriteTime, length_usize};
 use futures_util::future::{join_all, try_join_all};
 use node_cluster::{ClusterState, RestoreMarker, SpaceAssignment, Tablet};
-use node_env::spawn::offload;
+use node_env::spawn::OffloadError;
 use node_env::{Deadline, Stopwatch, Throttle, injected_bug};
 use node_paxos::{ProposerId, state_row};
 use node_replica::{Fence, WriteBatch, WriteError};
@@ -91,8 +91,11 @@ pub(crate) struct LocalSession {
     /// For each range, when the oldest deletion was made that this node has stored, and that the snapshot may lack.
     pending_deletions: RefCell<BTreeMap<Tokens, Seconds>>,
     holds: Vec<TombstoneHold>,
-    /// The coordinator knows only its own clients, so every other replica throttles its reads too.
-    throttle: Option<Throttle>,
+    throttle: Throttle,
+    /// The coordinator knows only its own load, so every other replica delays its reads itself.
+    is_remote: bool,
+    /// The CPU time of its offloaded steps that is not charged yet.
+    cpu_time: Cell<Duration>,
     /// The time that writes have taken since the last read, which pays for them.
     applying: Cell<Duration>,
     next_read: Cell<Option<Deadline>>,
@@ -114,7 +117,9 @@ impl LocalSession {
             .ok_or(NodeError::TabletChanged)?;
         let is_remote = coordinator != node.states.load().local.host_id;
         let mut session = Self {
-            throttle: is_remote.then(|| node.throttle(&open)),
+            throttle: node.throttle(&open),
+            is_remote,
+            cpu_time: Cell::default(),
             applying: Cell::default(),
             next_read: Cell::new(None),
             node: Rc::clone(node),
@@ -369,7 +374,7 @@ impl LocalSession {
             }
             Ok::<_, NodeError>((found, page.next.or(behind).map(Cursor::from)))
         };
-        let (found, next) = offload(&self.node.env.spawn, "scan Paxos state", scan).await??;
+        let (found, next) = self.offload("scan Paxos state", scan).await??;
         let undecided = found
             .iter()
             .map(|(.., origin)| origin.0.0)
@@ -428,17 +433,33 @@ impl LocalSession {
             end: chunk.next.clone().or(behind),
             chunk: Arc::new(chunk),
         }));
-        if let Some(throttle) = &self.throttle {
-            let work = watch.elapsed() + self.applying.take();
-            let pause = throttle
-                .charge_weighted(work, work * sessions)
-                .min(READ_DELAY_MAX);
+        let (work, elapsed) = (self.cpu_time.take(), watch.elapsed() + self.applying.take());
+        let weighted = if self.is_remote {
+            elapsed * sessions
+        } else {
+            Duration::ZERO
+        };
+        let pause = self.throttle.charge_weighted(work, weighted);
+        if self.is_remote {
+            let pause = pause.min(READ_DELAY_MAX);
             self.next_read.set(Some(Deadline::after(pause)));
         }
         Ok(Summary {
             busy: watch.elapsed() * sessions,
             ..self.shorten(None)?
         })
+    }
+
+    /// Runs a step on an offload thread. The next read pays for it.
+    async fn offload<T: Send + 'static>(
+        &self,
+        name: &'static str,
+        step: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, OffloadError> {
+        let env = &self.node.env;
+        let (output, work) = env.background.measure(&env.spawn, name, step).await?;
+        self.cpu_time.update(|time| time + work);
+        Ok(output)
     }
 
     /// Drops the current chunk, and reads another.
@@ -474,7 +495,7 @@ impl LocalSession {
                 }
             })
         };
-        offload(&self.node.env.spawn, "read a chunk for repair", work).await?
+        self.offload("read a chunk for repair", work).await?
     }
 
     /// Checks the tablet again: a range that was discarded during the read may have returned anything.
@@ -510,10 +531,9 @@ impl LocalSession {
         work: impl FnOnce(&RepairChunk, Option<&ExportCursor>) -> T + Send + 'static,
     ) -> Result<T, NodeError> {
         let CurrentChunk { chunk, end, .. } = self.current_chunk()?;
-        Ok(offload(&self.node.env.spawn, "compare a chunk", move || {
-            work(&chunk, end.as_ref())
-        })
-        .await?)
+        Ok(self
+            .offload("compare a chunk", move || work(&chunk, end.as_ref()))
+            .await?)
     }
 
     pub(crate) async fn fetch(&self, hashes: ByteBuf) -> Result<Fragments, NodeError> {

@@ -72,7 +72,9 @@ impl RepairService {
         let local = Rc::clone(&self.local);
         handlers.with(&verb::REPAIR, move |request| {
             let local = Rc::clone(&local);
-            Reply::later(async move { Ok(local.serve(request.from.host_id, &request.body).await) })
+            let coordinator = Rc::clone(&local.node.coordinator);
+            let serving = async move { Ok(local.serve(request.from.host_id, &request.body).await) };
+            Reply::Later(coordinator.in_background(Box::pin(serving)))
         })
     }
 

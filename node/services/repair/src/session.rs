@@ -514,7 +514,8 @@ impl<'s> Session<'s> {
                 Some(next) if next > from => from = next,
                 Some(_) => return Err(RepairError::BadResponse("its cursor makes no progress")),
             }
-            self.pause(throttle.charge(watch.elapsed())).await?;
+            self.pause(throttle.charge_weighted(Duration::ZERO, watch.elapsed()))
+                .await?;
         }
     }
 
@@ -547,15 +548,14 @@ impl<'s> Session<'s> {
             },
         });
         loop {
-            let watch = Stopwatch::start();
             let Some(outcome) = walk.step(comparison).await? else {
                 return Ok(());
             };
             self.task
                 .job
                 .update(|progress| progress.rows_written += outcome.written);
-            let work = outcome.busy.min(watch.elapsed());
-            self.pause(throttle.charge_weighted(work, outcome.busy))
+            // Each replica has charged its own CPU time, this one too.
+            self.pause(throttle.charge_weighted(Duration::ZERO, outcome.busy))
                 .await?;
         }
     }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use backend::Direction;
 use cql_types::{Space, Token};
-use node_env::{Spawn, Stopwatch, Throttle};
+use node_env::{CpuWatch, Spawn, Throttle};
 use parking_lot::Mutex;
 
 use self::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
@@ -347,14 +347,14 @@ pub(crate) struct SliceJob {
     plan: SlicePlan,
     slice: Option<Slice>,
     /// Builds and sweeps draw on the budget for background work.
-    throttled: Option<(Throttle, Stopwatch)>,
+    throttled: Option<(Throttle, CpuWatch)>,
 }
 
 impl SliceJob {
     pub(crate) fn new(builder: Arc<IndexBuilder>, plan: SlicePlan, context: &FlushContext) -> Self {
         let throttled = (!plan.tasks.is_empty()).then(|| {
             let throttle = context.background.parallel_throttle("index builds");
-            (throttle, Stopwatch::start())
+            (throttle, context.background.cpu_watch())
         });
         Self {
             builder,
@@ -377,8 +377,17 @@ impl SliceJob {
 
 impl FlushJob for SliceJob {
     fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError> {
+        // The worker flushes between the steps of a slice.
+        if let Some((_, watch)) = &mut self.throttled {
+            watch.resume();
+        }
         let ended = match self.try_step(context) {
-            Ok(Step::More) => return Ok(Step::More),
+            Ok(Step::More) => {
+                if let Some((_, watch)) = &mut self.throttled {
+                    watch.suspend();
+                }
+                return Ok(Step::More);
+            }
             ended => ended,
         };
         let schedule = &mut *self.builder.schedule.lock();
@@ -403,8 +412,8 @@ impl FlushJob for SliceJob {
         schedule.last_error.clear();
         let span = self.slice.as_ref().and_then(|slice| slice.span);
         schedule.spans.extend(span);
-        if let Some((throttle, began)) = &self.throttled {
-            schedule.paused_until = now + throttle.charge(began.elapsed());
+        if let Some((throttle, watch)) = &self.throttled {
+            schedule.paused_until = now + throttle.charge_step(watch);
             // Steps that have run side by side are paid one after the other.
             let offloaded = self.slice.as_ref().map(|slice| slice.offloaded);
             if let Some(offloaded) = offloaded.filter(|time| !time.is_zero()) {

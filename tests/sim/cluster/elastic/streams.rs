@@ -90,10 +90,9 @@ fn a_stream_keeps_to_the_budget_of_either_node(#[values(true, false)] is_source_
         );
         // The last pause is cut short, and no later step makes up for it.
         assert!(75 * work <= elapsed, "{work} µs in {elapsed}");
-        // Most of the move's time is pauses.
         assert!(
-            2 * u128::from(yielded) > elapsed,
-            "{yielded} µs in {elapsed}"
+            work > 0 && u128::from(yielded) > 25 * work,
+            "{yielded} µs for {work}"
         );
         assert_eq!(to.run(One, "SELECT c FROM k.t").await.len(), 100);
     });

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, Slices};
-use cql_types::{HostId, Seconds, WriteTime};
+use cql_types::{HostId, Seconds, WriteTime, length_u32};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_cluster::{SystemTableCache, TabletReplica};
@@ -26,6 +26,9 @@ use super::only_copies::{self, stamps_of, warn_of_discarded_values};
 use crate::clock_check::await_checked_clock;
 use crate::remote_replicas::write_result;
 use crate::system_tables::ReplayError;
+
+/// About the CPU time in which a hint is read and sent.
+const HINT_TIME: Duration = Duration::from_micros(10);
 
 /// The most hints, and about the most bytes, that are sent at a time.
 const PAGE_HINTS: u64 = 256;
@@ -179,9 +182,10 @@ impl HintManager {
             sleep(RETRY_INTERVAL).await;
             return Ok(Some(until.previous()));
         }
-        // Only the read is this node's work; the rest of a page's time is that of its target.
+        // Writes wait for the task of hints, so it is not in the class of background jobs, and pays by an estimate.
         let throttle = self.background.parallel_throttle("hints");
-        let next_page = Deadline::after(throttle.charge(reading.elapsed()));
+        let work = HINT_TIME * length_u32(rows.len());
+        let next_page = Deadline::after(throttle.charge_weighted(work, reading.elapsed()));
         if let Some(first) = rows.first() {
             // Or a page that keeps failing would hold repair times back to before its oldest hint.
             let before = WriteTime(first.written_at).previous();

@@ -47,7 +47,8 @@ enum Step<'c> {
 pub struct ViewCheck {
     replicas: Replicas,
     strong: Rc<StrongViewWriter>,
-    throttle: Throttle,
+    /// The check counts as a job of the budget.
+    _job: Throttle,
     injections: Injections,
     bugs: InjectedBugs,
     view: TableId,
@@ -79,7 +80,7 @@ impl ViewCheck {
                 options: coordinator.options.clone(),
             },
             strong: Rc::clone(&coordinator.strong.views),
-            throttle: coordinator.background.parallel_throttle("view checks"),
+            _job: coordinator.background.parallel_throttle("view checks"),
             injections: coordinator.view_builder().injections.clone(),
             bugs: coordinator.local.state().local.bugs,
             view,
@@ -158,8 +159,7 @@ impl ViewCheck {
                 let watch = Stopwatch::start();
                 match self.try_step(&mut step).await {
                     Ok(()) => {
-                        let work = watch.elapsed();
-                        sleep(self.throttle.charge(work).max(work).max(PAUSE_MIN)).await;
+                        sleep(watch.elapsed().max(PAUSE_MIN)).await;
                         return Ok(());
                     }
                     Err(error) if matches!(error, ViewCheckError::Dropped) => return Err(error),

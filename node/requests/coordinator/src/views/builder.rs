@@ -20,7 +20,7 @@ use cql_mutation::{
 use cql_types::{Consistency, HostId, TableId, Token, WriteTime};
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use node_env::{Deadline, Injections, Throttle, injected_bug};
+use node_env::{Deadline, Injections, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, RequestContext, Route, ShardView, WriteError};
 use smallvec::SmallVec;
 
@@ -99,16 +99,15 @@ impl ViewBuilder {
         })
     }
 
-    /// Pauses after a page that took `work`, for the budget and for this shard's flushes.
+    /// Ends the turn after a page, and pauses if this shard's flushes are behind.
     ///
     /// # Cancel safety
     /// Safe; the rest of the pause is left out.
-    pub async fn pause(&self, throttle: &Throttle, work: Duration) {
+    pub async fn pause(&self) {
         if self.delivery.local.replica().store().is_flush_urgent() {
-            throttle.report_cpu_shortage();
-            tokio::time::sleep(throttle.charge(work).max(FLUSH_PAUSE)).await;
+            tokio::time::sleep(FLUSH_PAUSE).await;
         } else {
-            throttle.pause(work).await;
+            tokio::task::yield_now().await;
         }
     }
 

@@ -239,8 +239,8 @@ impl Stream<'_> {
             self.note_progress(part, bytes, received as f64 / expected_bytes.max(1) as f64);
             self.await_disk(bytes).await?;
             let add = move || files.add(&chunk).map(|()| files);
-            let adding = offload(&receiver.env.spawn, "store a chunk of files", add);
-            files = match job.pace(&receiver.env, adding).await? {
+            let adding = job.offload(&receiver.env, "store a chunk of files", add);
+            files = match adding.await? {
                 Ok(files) => files,
                 Err(error) => return outcome_of(error),
             };
@@ -255,7 +255,7 @@ impl Stream<'_> {
         if !receiver.is_open(&job, &receiver.states.load()) {
             return Err(ReceiveError::SessionClosed);
         }
-        if let Err(error) = job.pace(&receiver.env, files.install()).await {
+        if let Err(error) = files.install().await {
             return outcome_of(error);
         }
         receiver.streams.counters().file_bytes.add(received);

@@ -271,7 +271,10 @@ async fn watch_restores(node: &MonitorContext, add: impl Fn(Vec<Event>)) {
         if earlier.version() == schema.version() {
             continue;
         }
-        let (began, time) = (clock.monotonic(), clock.request_time().millis());
+        let (watch, time) = (
+            node.env.background.cpu_watch(),
+            clock.request_time().millis(),
+        );
         let before = restoring.clone();
         for (id, _, table) in schema.tables_changed_since(&earlier) {
             restoring.remove(&id);
@@ -299,9 +302,7 @@ async fn watch_restores(node: &MonitorContext, add: impl Fn(Vec<Event>)) {
         add(ended.collect());
         drop((state, earlier));
         let throttle = node.env.background.throttle(TIME_PERCENT);
-        throttle
-            .pause(clock.monotonic().saturating_sub(began))
-            .await;
+        throttle.pause(watch.cpu_time()).await;
     }
 }
 

@@ -9,14 +9,12 @@ use cql_mutation::{Mutation, PurgePolicy};
 use cql_schema::Table;
 use cql_types::{HostId, Seconds, WriteTime, length_usize};
 use node_cluster::{ClusterState, PurgeHold, RestoreMarker};
-use node_env::spawn::offload;
-use node_env::{Deadline, InjectedBugs, Stopwatch, injected_bug};
+use node_env::{Deadline, InjectedBugs, injected_bug};
 use node_replica::{Fence, LossCause, WriteBatch, WriteError};
 use node_rpc::body;
 use node_storage::{ExportCursor, RepairRead, SpaceRange, StorageError};
 use serde::Serialize;
 use serde_bytes::ByteBuf;
-use tokio::time::sleep;
 
 use super::context::DeliveryContext;
 use super::message::{Comparison, Request, Standing, Target};
@@ -105,10 +103,7 @@ async fn compare(
     comparison: Comparison,
 ) -> Result<ByteBuf, NodeError> {
     let (ranges, table) = (check(node, sender, target)?.ranges, target.table());
-    let (snapshot, watch) = (
-        node.storage.for_repair().snapshot(false),
-        Stopwatch::start(),
-    );
+    let snapshot = node.storage.for_repair().snapshot(false);
     let search = move || {
         let mut lacking = BTreeSet::from_iter(decode_hashes(&comparison.hashes));
         let (start, mut reads) = (ExportCursor::from(comparison.from), 0);
@@ -137,9 +132,9 @@ async fn compare(
         Ok::<_, StorageError>(encode_hashes(lacking.into_iter()))
     };
     let throttle = node.throttle();
-    let lacking = offload(&node.env.spawn, "compare retained rows", search).await??;
-    sleep(throttle.charge(watch.elapsed()).min(PAUSE_MAX)).await;
-    Ok(lacking)
+    let searching =
+        throttle.offload_within(PAUSE_MAX, &node.env.spawn, "compare retained rows", search);
+    Ok(searching.await??)
 }
 
 /// Leaves of rows that are too old only their tombstones, which bring nothing back. Returns how

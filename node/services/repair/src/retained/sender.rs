@@ -10,7 +10,6 @@ use cql_types::{HostId, Token, Uuid, length_usize};
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::{self, StreamExt as _};
 use node_cluster::{ClusterState, PurgeHold, RetainedRange, TokenRanges};
-use node_env::spawn::offload;
 use node_env::{Backoff, Deadline, Rng as _, Stopwatch, injected_bug};
 use node_group0::{DeliveryStatus, HealingChange};
 use node_replica::LossCause;
@@ -295,10 +294,11 @@ impl Sender<'_> {
             let (now, watch) = (read.policy.now.0, Stopwatch::start());
             let snapshot = node.storage.for_repair().snapshot(false);
             let reading = move || snapshot.read_chunk(&read);
-            let chunk = offload(&node.env.spawn, "read retained rows", reading).await;
+            let (budget, spawn) = (&node.env.background, &node.env.spawn);
+            let chunk = budget.measure(spawn, "read retained rows", reading).await;
+            let (chunk, work) = chunk.map_err(|error| error.to_string())?;
             let chunk = chunk.map_err(|error| error.to_string())?;
-            let chunk = chunk.map_err(|error| error.to_string())?;
-            let pause = throttle.charge(watch.elapsed());
+            let pause = throttle.charge_weighted(work, watch.elapsed());
             let hashes = encode_hashes(chunk.hashes(None));
             if !hashes.is_empty() {
                 let mut target = target?;

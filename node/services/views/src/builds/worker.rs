@@ -7,7 +7,6 @@ use cql_schema::{Change, DropIndex, FailedBuild};
 use cql_types::TableId;
 use futures_util::future::LocalBoxFuture;
 use node_coordinator::{BuildError, Coordinator, TablePause};
-use node_env::Stopwatch;
 use node_group0::Author;
 
 use super::ViewBuildContext;
@@ -24,9 +23,8 @@ async fn build_pages(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
     loop {
         let mut next = Some(queue.await_claim().await);
         // All views and shards are one job, which has a part of the budget only while it has work.
-        let throttle = node.background.parallel_throttle("view builds");
+        let _job = node.background.parallel_throttle("view builds");
         while let Some((view, mut claim)) = next {
-            let watch = Stopwatch::start();
             let outcome = builder.build_page(view, &mut claim.cursor).await;
             if let Err(BuildError::Violated(reason)) = &outcome {
                 Box::pin(drop_index(&node, &coordinator, view, reason)).await;
@@ -34,7 +32,7 @@ async fn build_pages(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
             let is_built = outcome.is_ok();
             queue.release(view, claim, outcome.map_err(|error| error.to_string()));
             if is_built {
-                builder.pause(&throttle, watch.elapsed()).await;
+                builder.pause().await;
             }
             next = queue.try_claim();
         }

@@ -15,7 +15,7 @@ use backend::Direction;
 use cql_schema::{Index, Table};
 use cql_types::Token;
 use node_env::spawn::yield_cpu;
-use node_env::{Spawn, Stopwatch};
+use node_env::{BackgroundBudget, Spawn};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
@@ -100,6 +100,7 @@ pub(super) struct Source {
 
 struct Shared {
     source: Source,
+    background: BackgroundBudget,
     /// An offload thread stops in a part that has so many rows, bytes, or bytes of postings.
     limit: WorkBudget,
     postings_limit: usize,
@@ -142,6 +143,7 @@ impl Parts {
         });
         let shared = Arc::new(Shared {
             source,
+            background: context.background.clone(),
             limit: WorkBudget {
                 rows: (2 * budget.rows).div_ceil(count),
                 bytes: (2 * budget.bytes).div_ceil(count),
@@ -226,7 +228,7 @@ impl Shared {
         let Some((table, index)) = indexes.definition(*id) else {
             unreachable!("a slice has no definition of its index")
         };
-        let (watch, mut step) = (Stopwatch::start(), WorkBudget::STEP);
+        let (watch, mut step) = (self.background.cpu_watch(), WorkBudget::STEP);
         let mut scan = part.take_scan(&self.source.reader)?;
         let has_room = |part: &Part| {
             part.rows < self.limit.rows
@@ -253,7 +255,7 @@ impl Shared {
         if !has_more {
             part.postings.sort(yield_cpu);
         }
-        part.time += watch.elapsed();
+        part.time += watch.cpu_time();
         Ok(has_more)
     }
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use node_env::spawn::yield_cpu;
-use node_env::{Env, NodeClock, Throttle};
+use node_env::{BackgroundBudget, CpuWatch, Env, Throttle};
 use parking_lot::{Condvar, Mutex};
 
 /// A thread works for at least this time between two pauses within a file.
@@ -46,10 +46,10 @@ impl Cancellation {
 
 /// Paces the verification of one file. The simulator's clock stands still meanwhile, so nothing blocks the simulator.
 pub(super) struct Pacer<'a> {
-    clock: &'a NodeClock,
+    budget: &'a BackgroundBudget,
     cancellation: &'a Cancellation,
     throttle: Throttle,
-    step_began: Duration,
+    step: CpuWatch,
     /// Those of the current slice.
     bytes: u64,
 }
@@ -57,10 +57,10 @@ pub(super) struct Pacer<'a> {
 impl<'a> Pacer<'a> {
     pub(super) fn start(env: &'a Env, cancellation: &'a Cancellation) -> Self {
         Self {
-            clock: &env.clock,
+            budget: &env.background,
             cancellation,
             throttle: env.background.parallel_throttle("verification"),
-            step_began: env.clock.monotonic(),
+            step: env.background.cpu_watch(),
             bytes: 0,
         }
     }
@@ -72,11 +72,11 @@ impl<'a> Pacer<'a> {
             return None;
         }
         yield_cpu();
-        if self.work() >= STEP_MIN {
+        if self.step.wall_time() >= STEP_MIN {
             if may_pause() {
                 self.pause();
             }
-            self.step_began = self.clock.monotonic();
+            self.step = self.budget.cpu_watch();
         }
         Some(self.take_bytes())
     }
@@ -88,17 +88,14 @@ impl<'a> Pacer<'a> {
 
     /// Charges the last step too, or many small files would cost nothing.
     pub(super) fn finish(self) {
-        if !self.work().is_zero() {
+        if !self.step.wall_time().is_zero() {
             self.pause();
         }
     }
 
-    fn work(&self) -> Duration {
-        self.clock.monotonic().saturating_sub(self.step_began)
-    }
-
     fn pause(&self) {
-        self.cancellation.pause(self.throttle.charge(self.work()));
+        self.cancellation
+            .pause(self.throttle.charge_step(&self.step));
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use backend::{CompactionGoal, DiskBudget as _, Engine, Progress};
 use cql_types::{Space, Token};
-use node_env::{BackgroundBudget, Backoff, LoopPoll, NodeClock, Stopwatch, Throttle};
+use node_env::{BackgroundBudget, Backoff, CpuWatch, LoopPoll, NodeClock, Throttle};
 
 use super::pass::{Pass, Waiter, answer};
 use crate::disk::{DiskSpace, DiskState};
@@ -55,7 +55,7 @@ pub(super) struct Step {
 /// A step during a pass that an operator waits for, which draws on the budget for background work.
 struct ThrottledStep {
     throttle: Throttle,
-    began: Stopwatch,
+    watch: CpuWatch,
     /// The bytes that the pass had left when the step began.
     left_bytes: Option<u64>,
 }
@@ -194,7 +194,7 @@ impl Schedule {
             failures: self.failures,
             throttled: self.is_pass_awaited().then(|| ThrottledStep {
                 throttle: self.background.parallel_throttle("major compaction"),
-                began: Stopwatch::start(),
+                watch: self.background.cpu_watch(),
                 left_bytes: self.node.engine.rewrite_backlog_bytes(),
             }),
         }
@@ -233,7 +233,7 @@ impl Schedule {
         if let (Some(step), Some(pass)) = (step.throttled, &mut self.pass)
             && self.node.engine.rewrite_backlog_bytes() < step.left_bytes
         {
-            let pause = step.throttle.charge(step.began.elapsed());
+            let pause = step.throttle.charge_step(&step.watch);
             pass.pause_until(self.node.clock.monotonic() + pause);
         }
         match progress {
