@@ -60,6 +60,7 @@ counters! {
 pub struct Share {
     weight: AtomicU32,
     is_background: bool,
+    name: Option<Arc<str>>,
     /// What it got.
     pub counters: LevelCounters,
 }
@@ -69,6 +70,7 @@ impl Default for Share {
         Self {
             weight: ALL_SHARES.into(),
             is_background: false,
+            name: None,
             counters: LevelCounters::default(),
         }
     }
@@ -82,6 +84,27 @@ impl Share {
             is_background: true,
             ..Self::default()
         }
+    }
+
+    /// The share of a service level, which other nodes know by its name.
+    #[must_use]
+    pub fn named(name: Arc<str>) -> Self {
+        Self {
+            name: Some(name),
+            ..Self::default()
+        }
+    }
+
+    /// The name of its service level.
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref()
+    }
+
+    /// Whether it is that of background jobs.
+    #[must_use]
+    pub fn is_background(&self) -> bool {
+        self.is_background
     }
 
     /// It has so many shares from now on.

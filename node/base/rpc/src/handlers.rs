@@ -73,6 +73,19 @@ impl Handlers {
         self
     }
 
+    /// Puts a wrapper around the handler of a verb, if there is one.
+    #[must_use]
+    pub fn around(
+        mut self,
+        verb: &Verb,
+        wrapper: impl Fn(Request, &dyn Fn(Request) -> Reply) -> Reply + 'static,
+    ) -> Self {
+        match self.by_number.remove(&verb.number) {
+            Some(inner) => self.with(verb, move |request| wrapper(request, &*inner)),
+            None => self,
+        }
+    }
+
     /// With the log that [`Reply::WhenDurable`] waits for: ready when a position is durable.
     #[must_use]
     pub fn with_commit_log(

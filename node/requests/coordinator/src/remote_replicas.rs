@@ -13,6 +13,7 @@ use cql_types::HostId;
 use futures_util::future::try_join_all;
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{Deadline, Reader};
+use node_replica::messages::level;
 use node_replica::messages::read;
 use node_replica::messages::response::{decode_read, decode_write};
 use node_replica::messages::row_digest;
@@ -123,7 +124,11 @@ impl RemoteReplicas {
         async move {
             let peer = peer.ok_or(CallError::NotSent(SendError::UnknownAddress))?;
             match trace {
-                None => self.peers.call(peer, verb, request, deadline).await,
+                None => {
+                    let named = self.with_level(verb, request);
+                    let request = named.as_deref().unwrap_or(request);
+                    self.peers.call(peer, verb, request, deadline).await
+                }
                 Some(trace) => {
                     Box::pin(self.call_traced(trace, peer, verb, request, deadline)).await
                 }
@@ -141,11 +146,21 @@ impl RemoteReplicas {
     ) -> Result<Bytes, CallError> {
         let call = TracedCall::begin(trace, peer, verb, request.len());
         let request = traced::encode(verb, request);
+        let request = self.with_level(&verb::TRACED, &request).unwrap_or(request);
         call.finish(
             self.peers
                 .call(peer, &verb::TRACED, &request, deadline)
                 .await,
         )
+    }
+
+    /// The request behind the service level that is being polled, if there is one and other nodes understand it.
+    #[inline]
+    fn with_level(&self, verb: &Verb, request: &[u8]) -> Option<Vec<u8>> {
+        let share = self.local.shard_client().scheduler.current()?;
+        let state = self.local.state();
+        let is_understood = state.feature_enabled(ClusterFeature::FINALIZED);
+        is_understood.then(|| level::encode(&share, verb, request))?
     }
 
     /// The trace of the current request, if it has one and other nodes can add to it.
@@ -168,6 +183,8 @@ impl RemoteReplicas {
     ) -> bool {
         let request = request.as_bytes();
         let Some(trace) = self.trace(state) else {
+            let named = self.with_level(&verb::WRITE, request);
+            let request = named.as_deref().unwrap_or(request);
             return self
                 .peers
                 .try_send(peer, &verb::WRITE, request, deadline, callback, tag);
@@ -346,6 +363,8 @@ impl RemoteReplicas {
         let (peers, not_sent) = (&self.peers, Fallback::ConnectionNotReady);
         let peer = peer(state, host).ok_or(not_sent)?;
         let Some(trace) = self.trace(state) else {
+            let named = self.with_level(verb, request);
+            let request = named.as_deref().unwrap_or(request);
             let is_sent = peers.try_send(peer, verb, request, deadline, callback, tag);
             return is_sent.then_some(None).ok_or(not_sent);
         };

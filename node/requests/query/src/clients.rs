@@ -138,7 +138,16 @@ impl Clients {
         if !levels.contains_key(name) {
             levels.retain(|known, _| access.levels().any(|level| level.name == *known));
         }
-        Arc::clone(levels.entry(Arc::clone(name)).or_default())
+        let new = || Arc::new(Share::named(Arc::clone(name)));
+        Arc::clone(levels.entry(Arc::clone(name)).or_insert_with(new))
+    }
+
+    /// The share of the level that another node names, with its present weight.
+    pub fn find_share(&self, access: &Access, name: &str) -> Option<Arc<Share>> {
+        let level = access.levels().find(|level| *level.name == *name)?;
+        let share = self.share(access, &level.name);
+        share.set_weight(level.shares.unsigned_abs());
+        Some(share)
     }
 
     /// The part of the response to OPTIONS that is the same on all shards.

@@ -1,6 +1,7 @@
 //! The replica's RPC handlers: a file for each kind of request that coordinators send.
 
 mod hints;
+mod levels;
 mod read;
 mod schema;
 mod service;
@@ -17,6 +18,7 @@ use node_storage::LogPosition;
 
 use crate::messages;
 
+pub use levels::{FindShare, PeerLevels};
 pub use service::ReplicaService;
 pub use traced::serve_traced;
 

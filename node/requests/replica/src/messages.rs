@@ -5,6 +5,7 @@
 pub mod fuzz;
 mod fuzz_updates;
 pub mod hints;
+pub mod level;
 pub(crate) mod mutations;
 pub mod read;
 pub mod response;

@@ -19,14 +19,12 @@ use crate::update::{Update, Updated};
 pub enum ReplicaRequest {
     /// Apply mutations, whole. Completes when they are durable.
     Write(Write),
-    /// Read a page at most. Completes when what was read is durable.
-    Read(Box<Read>),
-    /// A vector search. Unlike a page it may take long, so it ends at the deadline.
-    Search(Box<Read>, Deadline),
+    /// Read a page at most, or search for vectors, until the deadline. Completes when what was read is durable.
+    Read(Box<Read>, Deadline),
     /// A read, if it takes a few look-ups or is a short slice.
     ReadNow(Box<PointRead>),
     /// Read what is there, dead or alive, to compare it with what other nodes have. Completes as a read.
-    ReadMutations(Box<Read>),
+    ReadMutations(Box<Read>, Deadline),
     /// Read and write one partition under its lock, unless the deadline passes first. Completes when both are durable.
     Update(Arc<Update>, Deadline),
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cql_protocol::Events;
 use cql_types::{HostId, ShardId, Space, TableId};
 use node_cluster::{ClusterState, RetainedRange};
-use node_coordinator::{Coordinator, CoordinatorParts, ReadBarrier, VirtualTables};
+use node_coordinator::{Coordinator, CoordinatorParts, FindShare, ReadBarrier, VirtualTables};
 use node_env::{Env, Setting, TaskGroup, injected_bug};
 use node_group0::Group0Handle;
 use node_membership::balancer::load;
@@ -255,7 +255,7 @@ impl ShardInit {
             Rc::clone(&coordinator).run_write_handlers(),
         )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
-        let answers = coordinator.register_handlers(answers);
+        let answers = coordinator.register_handlers(answers, find_share(&shared));
         let answers = backups.start(&coordinator, answers, &tasks)?;
         let answers = super::views::start(&shared, &coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
@@ -430,6 +430,11 @@ fn start_streaming(
         streams: shared.streams.clone(),
     };
     Ok((source.register_handlers(handlers), receiver))
+}
+
+fn find_share(shared: &NodeShared) -> FindShare {
+    let clients = shared.clients.clone();
+    Box::new(move |state: &ClusterState, name: &str| clients.find_share(&state.access, name))
 }
 
 fn leader(group0: Group0Handle) -> Box<dyn Fn() -> HostId> {

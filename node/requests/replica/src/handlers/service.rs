@@ -8,7 +8,7 @@ use cql_schema::Table;
 use cql_types::{ShardId, TableId, WriteTime};
 use node_env::{Deadline, InjectedBugs, NodeClock, injected_bug};
 
-use crate::error::{ReadCause, ReadError, ReplicaBehind, WriteError};
+use crate::error::{FetchError, NoResponse, ReadCause, ReadError, ReplicaBehind, WriteError};
 use crate::fencing::Fence;
 use crate::known_columns::SCHEMA_TIMEOUT;
 use crate::local_shards::LocalShards;
@@ -76,6 +76,12 @@ impl ReplicaService {
         named: WriteTime,
         deadline: Deadline,
     ) -> Result<Arc<Table>, ReadError> {
+        // It may have waited long for its first turn.
+        if deadline.has_passed() {
+            return Err(ReadError::Timeout(
+                FetchError::NoResponse(NoResponse::TimedOut).into(),
+            ));
+        }
         let failed = |behind| ReadError::Failed(ReadCause::Behind(behind));
         let table = self.await_table(table, deadline).await.map_err(failed)?;
         let applied = self.await_truncation([table.id], |known| known >= named, deadline);

@@ -92,7 +92,7 @@ impl LocalShards {
             let rows = if shard == self.shard() {
                 self.replica.read_mutations(&read).await
             } else {
-                let request = ReplicaRequest::ReadMutations(read);
+                let request = ReplicaRequest::ReadMutations(read, deadline);
                 let response = self.shard_client.call(shard, request, deadline).await;
                 response
                     .map_err(FetchError::NoResponse)

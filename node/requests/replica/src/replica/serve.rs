@@ -116,6 +116,18 @@ async fn serve_queue(
     }
 }
 
+/// Drops a read at its deadline, and does not begin one that has waited until then.
+async fn read_until<T>(
+    deadline: Deadline,
+    read: impl Future<Output = Result<T, FetchError>>,
+) -> Result<T, FetchError> {
+    let late = || FetchError::NoResponse(NoResponse::TimedOut);
+    if deadline.has_passed() {
+        return Err(late());
+    }
+    deadline.run(read).await.map_err(|_| late())?
+}
+
 impl ShardServer {
     async fn dispatch_all(&mut self, batch: &mut Vec<Incoming>) {
         let shard_client = Rc::clone(&self.shard_client);
@@ -198,18 +210,13 @@ impl ShardServer {
                     Err(error) => responder.respond(ReplicaResponse::Now(point, Err(error))),
                 }
             }
-            ReplicaRequest::ReadMutations(read) => self.spawn(async move {
-                let rows = replica.read_mutations(&read).await;
+            ReplicaRequest::ReadMutations(read, deadline) => self.spawn_read(async move {
+                let rows = read_until(deadline, replica.read_mutations(&read)).await;
                 responder.respond(ReplicaResponse::Mutations(rows));
             }),
-            ReplicaRequest::Read(read) => self.spawn(async move {
-                let rows = replica.read_durable(&read).await;
+            ReplicaRequest::Read(read, deadline) => self.spawn_read(async move {
+                let rows = read_until(deadline, replica.read_durable(&read)).await;
                 responder.respond(ReplicaResponse::Rows(rows));
-            }),
-            ReplicaRequest::Search(read, deadline) => self.spawn(async move {
-                let late = Err(FetchError::NoResponse(NoResponse::TimedOut));
-                let rows = deadline.run(replica.read_durable(&read)).await;
-                responder.respond(ReplicaResponse::Rows(rows.unwrap_or(late)));
             }),
             ReplicaRequest::Update(update, deadline) => self.update(update, deadline, responder),
         }
@@ -333,6 +340,14 @@ impl ShardServer {
             Control::Stats(reply) => drop(reply.send(replica.stats())),
             Control::UnflushedSizes(reply) => drop(reply.send(replica.store.unflushed_sizes())),
         }
+    }
+
+    /// A read may take long, so it waits for turns even without a level.
+    fn spawn_read(&self, work: impl Future<Output = ()> + 'static) {
+        let scheduler = &self.shard_client.scheduler;
+        let work = Rc::clone(scheduler).scope(scheduler.current(), work);
+        // A closed group means that the shard stops; what is dropped tells the others.
+        let _ = self.tasks.spawn("cross-shard request", work);
     }
 
     fn spawn(&self, work: impl Future<Output = ()> + 'static) {
