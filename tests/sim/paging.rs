@@ -192,6 +192,29 @@ fn nobody_waits_for_a_long_read() {
     });
 }
 
+/// Most of these reads begin with a small permit, because they arrive together.
+#[test]
+fn pages_do_not_depend_on_the_first_permit() {
+    run(5, async {
+        let mut machine = Machine::new(5);
+        let (node, mut client) = boot(&mut machine).await;
+        write(&mut client, (0..3_000).map(insert)).await;
+        let mut readers = Vec::new();
+        for _ in 0..20 {
+            readers.push(node.connect(0).await.unwrap());
+        }
+        for select in ["SELECT * FROM ks.t", "SELECT * FROM ks.t WHERE pk = 1"] {
+            let alone = client.query(select).await.unwrap();
+            let reads = readers.iter_mut().map(|reader| reader.query(select));
+            for response in futures_util::future::join_all(reads).await {
+                assert_eq!(response.unwrap().cells(), alone.cells());
+            }
+        }
+        drop((client, readers));
+        node.stop().await;
+    });
+}
+
 #[test]
 fn a_thousand_scans_share_the_memory_of_reads() {
     const SCANS: i16 = 1_000;
@@ -229,8 +252,8 @@ fn a_thousand_scans_share_the_memory_of_reads() {
             }
         }
         let memory = node.shards[0].service.executor.coordinator().read_memory();
-        // All of it was used, so that most of them had to wait.
-        assert_eq!(memory.peak_bytes(), memory.limit_bytes());
+        // They are of one connection, so most of them had to wait.
+        assert!((1..=memory.limit_bytes() / 4).contains(&memory.peak_bytes()));
         drop((client, connection));
         node.stop().await;
     });

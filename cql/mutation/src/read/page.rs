@@ -28,6 +28,16 @@ impl PageLimit {
         row_bytes: u64::MAX,
     };
 
+    /// The row limit of a tentative read. The wire format has no other field for that.
+    pub const TENTATIVE_ROW_BYTES: u64 = (16 << 10) - 1;
+
+    /// Whether the reader has reserved little memory so far, and repeats the read with more if it is told that a row outgrows
+    /// the page. That is better than what would make do with the low limits, but give a weaker result.
+    #[must_use]
+    pub const fn is_tentative(&self) -> bool {
+        self.row_bytes == Self::TENTATIVE_ROW_BYTES
+    }
+
     /// What is left for the parts behind `part`; `None` if the page is full.
     #[must_use]
     pub fn remaining_after(&self, part: &ReadResult) -> Option<Self> {

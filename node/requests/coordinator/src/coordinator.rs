@@ -21,8 +21,9 @@ use node_env::{
     Rng, SeededRng, Setting, injected_bug,
 };
 use node_replica::{
-    LargeResponses, LocalShards, LogError, LogPosition, Mailbox, ReadMemory, Recording, Replica,
-    ReplicaService, RequestId, ShardClient, ShardResult, ShardView, Trace, ViewBacklog,
+    FindShare, LargeResponses, LocalShards, LogError, LogPosition, Mailbox, PeerLevels, ReadMemory,
+    Recording, Replica, ReplicaService, RequestId, ShardClient, ShardResult, ShardView, Trace,
+    ViewBacklog,
 };
 use node_rpc::{Handlers, Peers};
 use node_strong::{StrongClient, StrongHandle};
@@ -175,7 +176,9 @@ impl Coordinator {
         let virtual_tables: Rc<dyn VirtualTables> = virtual_tables.into();
         let ids = Rc::new(UniqueIds::new(rng.next_u64()));
 
-        let replica_memory = ReadMemory::new(read_bytes / REPLICA_PART, large.for_replica_reads());
+        let scheduler = Rc::clone(&shard_client.scheduler);
+        let memory = |bytes, large| ReadMemory::new(bytes, large, Rc::clone(&scheduler));
+        let replica_memory = memory(read_bytes / REPLICA_PART, large.for_replica_reads());
         let local = Rc::new(LocalShards::new(
             replica,
             shard_client,
@@ -216,7 +219,7 @@ impl Coordinator {
             local: Rc::clone(&local),
             schemas: peer_schemas.clone(),
             virtual_tables: Rc::clone(&virtual_tables),
-            virtual_memory: ReadMemory::new(virtual_bytes, large.clone()),
+            virtual_memory: memory(virtual_bytes, large.clone()),
             options: options.clone(),
         });
         let listed = Rc::clone(&virtual_tables);
@@ -237,8 +240,8 @@ impl Coordinator {
                 clock: Arc::clone(&clock),
                 leader,
             },
-            other_shard_memory: ReadMemory::new(read_bytes / OTHER_SHARD_PART, large.clone()),
-            memory: ReadMemory::new(read_bytes - virtual_bytes, large),
+            other_shard_memory: memory(read_bytes / OTHER_SHARD_PART, large.clone()),
+            memory: memory(read_bytes - virtual_bytes, large),
             options: options.clone(),
         });
         let tables = Rc::new(SystemTableStore {
@@ -492,9 +495,10 @@ impl Coordinator {
 
     /// Adds the verbs that other coordinators send to the handlers of this shard.
     #[must_use]
-    pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
-        self.strong()
-            .register_handlers(self.replica_service.register_handlers(handlers))
+    pub fn register_handlers(&self, handlers: Handlers, find_share: FindShare) -> Handlers {
+        let handlers = self.replica_service.register_handlers(handlers);
+        let levels = PeerLevels::new(Rc::clone(&self.local), self.background.share(), find_share);
+        levels.schedule(self.strong().register_handlers(handlers))
     }
 
     /// Counts this node's responses to replicated writes, and times these out; never ends.

@@ -74,9 +74,9 @@ pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
 pub use node_replica::{
-    Counts, LargeResponses, LogPosition, Mailbox, PART_BYTES_MAX, ReadCause, ReadError, ReadMemory,
-    ReadPage, ReadPermit, Recording, RequestId, ResponseCounts, ShardResponse, ShardResult,
-    ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
+    Counts, FindShare, LargeResponses, LargeSlot, LogPosition, Mailbox, PART_BYTES_MAX, ReadCause,
+    ReadError, ReadMemory, ReadPage, ReadPermit, Recording, RequestId, ResponseCounts,
+    ShardResponse, ShardResult, ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
 };
 pub use node_strong::{
     LockSet, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, TablePause,

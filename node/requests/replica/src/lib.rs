@@ -67,7 +67,7 @@ pub use error::{
 pub use fallback::{ApplyOutcome, Fallback, PointError};
 pub use fencing::{Fence, FencingToken, Origin};
 pub use full_disk::adds_data;
-pub use handlers::{ReplicaService, serve_traced};
+pub use handlers::{FindShare, PeerLevels, ReplicaService, serve_traced};
 pub use known_columns::SCHEMA_TIMEOUT;
 pub use local_shards::LocalShards;
 pub use mailbox::{Mailbox, ShardResponse, ShardResult};
@@ -78,7 +78,9 @@ pub use node_storage::{
 };
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};
-pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
+pub use read_memory::{
+    LargeResponses, LargeSlot, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit,
+};
 pub use read_routing::{ReadHosts, RoutedParts, Scope, route_read};
 pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, ViewWriter, serve_shards};
 pub use request::{PointRead, Read, ReplicaRequest, ReplicaResponse, Write};

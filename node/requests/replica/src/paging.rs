@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use node_env::Deadline;
 use node_storage::{LogPosition, StorageError};
 use system_tables::system::{batchlog_v2, messina_hints};
+use tokio::task::yield_now;
 
 use crate::error::{FetchError, ReadCause, ReadError};
 use crate::local_shards::LocalShards;
@@ -26,6 +27,9 @@ use crate::read_routing::{
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
 const VISITS_PER_RESPONSE: u64 = 2_048;
+
+/// Storage yields within a long part, but short parts of this shard would all be read in one poll.
+const PARTS_PER_POLL: u32 = 32;
 
 /// No commit log takes a longer write, whatever its options are.
 const LONGEST_WRITE: u64 = 256 << 20;
@@ -165,8 +169,11 @@ pub struct Pager<'p, R> {
 impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Pager<'_, R> {
     /// Reads one part after the other until the page is full.
     ///
+    /// One thing: the loop over the parts, whose steps all change what is left of the page.
+    ///
     /// # Errors
-    /// That of a part, too many tombstones, or no slot for a large response in time.
+    /// That of a part, too many tombstones, or no memory in time. [`ReadError::RowOutgrowsPage`] also if the permit cannot grow
+    /// because its flow [is blocked](ReadMemory::is_blocked).
     ///
     /// # Cancel safety
     /// Safe.
@@ -180,14 +187,23 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         let deadline = self.deadline.at;
         let mut limit = command.page;
         if may_end {
-            limit.bytes = limit.bytes.min(permit.response_bytes());
+            limit.bytes = limit.bytes.min(permit.page_bytes());
         }
         let limited = command.row_limit.is_some();
         let mut rows_left = command.rows_left();
         let mut left = Some(limit);
         let mut page = ReadPage::default();
         let mut prefetch = Prefetch::of(table, &command);
+        if prefetch.is_some() {
+            // A wave divides the permit among its parts.
+            self.grow(&mut permit, &page).await?;
+        }
+        let mut parts_read = 0_u32;
         while let Some(routed) = parts.pop_front() {
+            parts_read = parts_read.wrapping_add(1);
+            if parts_read.is_multiple_of(PARTS_PER_POLL) {
+                yield_now().await;
+            }
             let Some(mut page_left) = left.or_else(|| page.extended_limit(limit)) else {
                 page.more = page.behind_last_partition(limited.then_some(rows_left));
                 break;
@@ -211,7 +227,11 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             }
             loop {
                 debug_assert!(page_left.bytes <= limit.bytes, "the page has grown");
-                if limit.bytes - page_left.bytes >= permit.response_bytes() {
+                let filled = limit.bytes - page_left.bytes;
+                if filled >= permit.response_bytes() {
+                    self.grow(&mut permit, &page).await?;
+                }
+                if filled >= permit.response_bytes() {
                     memory
                         .acquire_large(&mut permit, page.byte_count(), deadline)
                         .await?;
@@ -235,6 +255,15 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                     // The limit is that of the coordinator that sent the read, which must get a larger permit itself.
                     return Err(ReadError::RowOutgrowsPage);
                 }
+                let is_cut = response
+                    .as_ref()
+                    .is_ok_and(|(rows, _)| rows.byte_count() as u64 >= permit.response_bytes());
+                if (is_too_long || is_cut) && permit.can_grow() {
+                    // The part is read again and not resumed, so that it still sees a write to a partition whole or not at all.
+                    drop(response);
+                    self.grow(&mut permit, &page).await?;
+                    continue;
+                }
                 if is_too_long && !permit.is_large() {
                     // Storage does not wait for memory itself: two shards could wait for each other.
                     memory
@@ -250,6 +279,9 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                 rows_left = rows_left.saturating_sub(response.row_count());
                 page.add(response, position);
                 check_tombstones(&page.stats, &limit)?;
+                if more.is_some() && page.parts.is_empty() {
+                    memory.release_unused(&mut permit);
+                }
                 match (more, left) {
                     (None, _) => break,
                     (Some(more), Some(left)) if !(may_end && self.deadline.is_half_over()) => {
@@ -269,6 +301,12 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         }
         page.permit = Some(permit);
         Ok(page)
+    }
+
+    async fn grow(&self, permit: &mut ReadPermit, page: &ReadPage) -> Result<(), ReadError> {
+        let (bytes, deadline) = (page.byte_count(), self.deadline.at);
+        // On the heap, so that short reads do not carry it.
+        Box::pin(self.memory.grow(permit, bytes, deadline)).await
     }
 
     /// Reads the next parts side by side, unless that was done. Together they get the bytes of one response.

@@ -1,20 +1,33 @@
 //! The memory budget of reads: what the responses and copies of all reads in flight on a shard take together.
 //!
-//! A read acquires a permit for its page before it begins, in the order of arrival, and requests no more while it holds it; so
-//! reads cannot deadlock.
-//! A response keeps its part of the permit until the client has it.
-//! Only a response without paging may exceed its permit, and one with a row that does.
-//! It then waits for one of the node's few slots for large responses, and needs nothing else once it has one.
+//! ```text
+//!  small permit ─ the rows exceed it ─► permit for the page ─ a row or an unpaged response exceeds it ─► large slot
+//! ```
+//!
+//! A read waits only for the next step, and there is always room for one read to take that, so reads cannot deadlock.
+//! While memory is plentiful, a read begins with the permit for its page, which saves a full page a round trip. It gives that back
+//! if its first part has no row.
+//!
+//! Nothing here waits for a client: a connection takes the memory of a finished response over, and a flow whose client takes no
+//! responses gets no more.
+
+mod budget;
+#[cfg(test)]
+mod tests;
 
 use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cql_mutation::PageLimit;
-use cql_types::length_usize;
 use node_env::Deadline;
-use node_env::scheduler::{ReadSlot, Scheduler};
-use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
+use node_env::scheduler::{FlowId, Scheduler};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use self::budget::{Admission, Budget, Claim, LARGEST_PART, Reservation, Size};
 use crate::error::{ReadCause, ReadError};
 
 /// Bytes with which a part of a page ends; only its last row may make it longer.
@@ -66,31 +79,74 @@ impl ReadMode {
     }
 }
 
-/// Bytes per unit of the semaphore.
-const UNIT: u64 = 1 << 10;
+/// The response that a small permit covers.
+const FIRST_BYTES: u64 = 16 << 10;
 /// With less memory than this no page would hold a useful number of rows.
 const MIN_BYTES: u64 = 1 << 20;
-/// So many reads of the largest pages always fit at the same time.
-const LARGEST_READS: u64 = 8;
 /// A read holds its response, and beside it either the copies of storage or the frame for the client, which are as large.
 const RESPONSES_PER_READ: u64 = 2;
 
 /// The slots for responses that exceed their permit; the shards of a node share them.
 #[derive(Debug, Clone)]
 pub struct LargeResponses {
-    slots: Arc<Semaphore>,
-    for_replica_reads: Arc<Semaphore>,
+    slots: Arc<Slots>,
+    for_replica_reads: Arc<Slots>,
     row_bytes: u64,
+}
+
+#[derive(Debug)]
+struct Slots {
+    free: Arc<Semaphore>,
+    waiting: AtomicUsize,
+}
+
+impl Slots {
+    fn new(slots: usize) -> Arc<Self> {
+        Arc::new(Self {
+            free: Arc::new(Semaphore::new(slots.clamp(1, Semaphore::MAX_PERMITS))),
+            waiting: AtomicUsize::new(0),
+        })
+    }
+}
+
+/// Counts a read as waiting for a slot until it is dropped.
+struct SlotWaiter<'s>(&'s Slots);
+
+impl<'s> SlotWaiter<'s> {
+    fn new(slots: &'s Slots) -> Self {
+        slots.waiting.fetch_add(1, Ordering::Relaxed);
+        Self(slots)
+    }
+}
+
+impl Drop for SlotWaiter<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// One of the node's slots for large responses; released when it is dropped.
+#[derive(Debug)]
+pub struct LargeSlot {
+    _taken: OwnedSemaphorePermit,
+    slots: Arc<Slots>,
+}
+
+impl LargeSlot {
+    /// Whether another read waits for such a slot.
+    #[must_use]
+    pub fn is_wanted(&self) -> bool {
+        self.slots.waiting.load(Ordering::Relaxed) > 0 && self.slots.free.available_permits() == 0
+    }
 }
 
 impl LargeResponses {
     /// So many slots, but at least one, for rows of at most `row_bytes`.
     #[must_use]
     pub fn new(slots: usize, row_bytes: u64) -> Self {
-        let slots = slots.clamp(1, Semaphore::MAX_PERMITS);
         Self {
-            slots: Arc::new(Semaphore::new(slots)),
-            for_replica_reads: Arc::new(Semaphore::new(1)),
+            slots: Slots::new(slots),
+            for_replica_reads: Slots::new(1),
             row_bytes,
         }
     }
@@ -112,108 +168,211 @@ impl LargeResponses {
 }
 
 /// The memory for the reads of one shard.
-#[derive(Debug)]
 pub struct ReadMemory {
-    budget: Arc<Semaphore>,
+    budget: Arc<Budget>,
     large: LargeResponses,
-    units: usize,
-    min_free: Cell<usize>,
+    /// Knows the level and the flow of the read that asks.
+    scheduler: Rc<Scheduler>,
+    /// Whether the future of [`ReadMemory::without_flow`] is being polled.
+    ignores_flow: Cell<bool>,
+}
+
+/// Restores a flag when it is dropped, so also after a panic.
+struct Restore<'c>(&'c Cell<bool>, bool);
+
+impl Drop for Restore<'_> {
+    fn drop(&mut self) {
+        self.0.set(self.1);
+    }
 }
 
 /// The memory reserved for one read; released when it is dropped.
 #[derive(Debug)]
 pub struct ReadPermit {
-    reserved: OwnedSemaphorePermit,
-    large: Option<OwnedSemaphorePermit>,
+    reserved: Reservation,
+    large: Option<Box<LargeSlot>>,
     response_bytes: u64,
+    /// What `response_bytes` can grow to.
+    page_bytes: u64,
+    /// Whether it covers the page only because memory was plentiful.
+    is_in_advance: bool,
 }
 
 impl ReadMemory {
-    /// A budget of so many bytes.
+    /// A budget of so many bytes, for the shard of `scheduler`.
     #[must_use]
-    pub fn new(bytes: u64, large: LargeResponses) -> Self {
-        let units = length_usize(bytes.max(MIN_BYTES) / UNIT).min(Semaphore::MAX_PERMITS);
+    pub fn new(bytes: u64, large: LargeResponses, scheduler: Rc<Scheduler>) -> Self {
         Self {
-            budget: Arc::new(Semaphore::new(units)),
+            budget: Budget::new(bytes.max(MIN_BYTES)),
             large,
-            units,
-            min_free: Cell::new(units),
+            scheduler,
+            ignores_flow: Cell::new(false),
         }
     }
 
     /// What all reads may take.
     #[must_use]
     pub fn limit_bytes(&self) -> u64 {
-        self.units as u64 * UNIT
+        self.budget.limit
     }
 
     /// What reads take now.
     #[must_use]
     pub fn used_bytes(&self) -> u64 {
-        let free = self.budget.available_permits();
-        assert!(
-            free <= self.units,
-            "more read memory was released than reserved"
-        );
-        (self.units - free) as u64 * UNIT
+        self.budget.used()
     }
 
     /// The most that reads have taken at one time.
     #[must_use]
     pub fn peak_bytes(&self) -> u64 {
-        (self.units - self.min_free.get()) as u64 * UNIT
+        self.budget.peak()
     }
 
-    /// Waits for a permit for a page of at most `page_bytes`; where memory is small, for a smaller one.
+    /// Notes whether the client of a flow has stopped taking its responses. Until that ends, the flow gets no memory and delays
+    /// nobody. A flow that ends while it is blocked must be unblocked.
+    pub fn set_blocked(&self, flow: FlowId, is_blocked: bool) {
+        self.budget.set_blocked(flow, is_blocked);
+    }
+
+    /// Whether the flow that is being polled is blocked.
+    #[must_use]
+    pub fn is_blocked(&self) -> bool {
+        self.budget.is_blocked(self.flow())
+    }
+
+    /// Runs reads that go on while their flow is blocked, because their caller holds something that others wait for.
+    ///
+    /// # Cancel safety
+    /// As `reads`.
+    pub async fn without_flow<F: Future>(&self, reads: F) -> F::Output {
+        let mut reads = pin!(reads);
+        poll_fn(|context| {
+            let _outer = Restore(&self.ignores_flow, self.ignores_flow.replace(true));
+            reads.as_mut().poll(context)
+        })
+        .await
+    }
+
+    /// Waits for a permit that a [`Pager`](crate::Pager) can grow to a page of at most `page_bytes`; where memory is small, to
+    /// a smaller one. The deadline moves by the time for which the flow is blocked.
     ///
     /// # Errors
     /// [`ReadError::Overloaded`] if there is none by the deadline.
     ///
     /// # Cancel safety
     /// Safe; the position in the queue is lost.
-    pub async fn acquire(
+    pub async fn begin(
         &self,
         page_bytes: u64,
-        deadline: Deadline,
+        deadline: &mut Deadline,
     ) -> Result<ReadPermit, ReadError> {
-        let response_bytes = self.response_bytes(page_bytes);
-        let units = (response_bytes * RESPONSES_PER_READ).div_ceil(UNIT);
-        debug_assert!(
-            units <= self.units as u64,
-            "a permit of {units} units exceeds the budget of {}",
-            self.units
-        );
-        // A page beyond 4 TB gets 4 TB.
-        let units = u32::try_from(units).unwrap_or(u32::MAX);
-        let waiting = Arc::clone(&self.budget).acquire_many_owned(units);
-        let reserved = self.acquire_before(deadline, waiting).await?;
-        let free = self.budget.available_permits();
-        debug_assert!(
-            free + reserved.num_permits() <= self.units,
-            "more read memory was released than reserved"
-        );
-        self.min_free.set(self.min_free.get().min(free));
+        let page_bytes = self.page_bytes(page_bytes);
+        if page_bytes > FIRST_BYTES
+            && let Some(reserved) = self.budget.admit_if_plentiful(&self.claim(page_bytes))
+        {
+            return Ok(ReadPermit {
+                is_in_advance: true,
+                ..ReadPermit::new(reserved, page_bytes)
+            });
+        }
+        let permit = self
+            .acquire_pausing(page_bytes.min(FIRST_BYTES), deadline)
+            .await?;
         Ok(ReadPermit {
-            reserved,
-            large: None,
-            response_bytes,
+            page_bytes,
+            ..permit
         })
     }
 
-    /// A permit for a response of so many bytes, if they are free now.
+    /// As [`ReadMemory::begin`], for a read that needs the permit for its whole page at once.
+    ///
+    /// # Errors
+    /// The same.
+    ///
+    /// # Cancel safety
+    /// The same.
+    pub async fn acquire_pausing(
+        &self,
+        page_bytes: u64,
+        deadline: &mut Deadline,
+    ) -> Result<ReadPermit, ReadError> {
+        let page_bytes = self.page_bytes(page_bytes);
+        loop {
+            match self.budget.admit(&self.claim(page_bytes)) {
+                Admission::Granted(reserved) => return Ok(ReadPermit::new(reserved, page_bytes)),
+                Admission::Queued(grant) => {
+                    if let Ok(reserved) = self.wait(*deadline, grant).await? {
+                        return Ok(ReadPermit::new(reserved, page_bytes));
+                    }
+                }
+                Admission::Blocked(unblocked) => {
+                    let left = deadline.remaining();
+                    let _closed = unblocked.await;
+                    *deadline = Deadline::after(left);
+                }
+            }
+        }
+    }
+
+    /// As [`ReadMemory::acquire_pausing`], in a budget whose flows are never blocked.
+    ///
+    /// # Errors
+    /// The same.
+    ///
+    /// # Cancel safety
+    /// The same.
+    pub async fn acquire(
+        &self,
+        page_bytes: u64,
+        mut deadline: Deadline,
+    ) -> Result<ReadPermit, ReadError> {
+        self.acquire_pausing(page_bytes, &mut deadline).await
+    }
+
+    /// Waits until a permit covers its page. Meanwhile it holds no more than the `bytes` that the read has.
+    ///
+    /// Fails with [`ReadError::RowOutgrowsPage`] only while the flow is blocked. The read then begins again, so that the many
+    /// small permits of such a flow do not all become pages.
+    pub(crate) async fn grow(
+        &self,
+        permit: &mut ReadPermit,
+        bytes: u64,
+        deadline: Deadline,
+    ) -> Result<(), ReadError> {
+        permit.is_in_advance = false;
+        while permit.can_grow() {
+            permit.reserved.release_above(bytes);
+            permit.reserved = match self.budget.admit(&self.claim(permit.page_bytes)) {
+                Admission::Granted(reserved) => reserved,
+                Admission::Queued(grant) => match self.wait(deadline, grant).await? {
+                    Ok(reserved) => reserved,
+                    Err(_blocked) => continue,
+                },
+                Admission::Blocked(_) => return Err(ReadError::RowOutgrowsPage),
+            };
+            permit.response_bytes = permit.page_bytes;
+        }
+        Ok(())
+    }
+
+    /// Makes the permit of a read that has found nothing so far a small one, if it has its page only in advance.
+    pub(crate) fn release_unused(&self, permit: &mut ReadPermit) {
+        if permit.is_in_advance
+            && let Some(reserved) = self.budget.try_admit(&self.claim(FIRST_BYTES))
+        {
+            permit.reserved = reserved;
+            permit.response_bytes = FIRST_BYTES;
+            permit.is_in_advance = false;
+        }
+    }
+
+    /// A permit for a response of so many bytes, if they are free now. It counts for no flow.
     #[must_use]
+    #[inline]
     pub fn try_acquire(&self, response_bytes: u64) -> Option<ReadPermit> {
-        let units = u32::try_from(response_bytes.div_ceil(UNIT)).ok()?;
-        let reserved = Arc::clone(&self.budget)
-            .try_acquire_many_owned(units)
-            .ok()?;
-        let free = self.budget.available_permits();
-        self.min_free.set(self.min_free.get().min(free));
-        Some(ReadPermit {
-            reserved,
-            large: None,
-            response_bytes,
-        })
+        let mut reserved = self.budget.empty();
+        (response_bytes == 0 || reserved.try_add(response_bytes))
+            .then(|| ReadPermit::new(reserved, response_bytes))
     }
 
     /// The most bytes that a single row may have in any response.
@@ -226,6 +385,8 @@ impl ReadMemory {
     pub fn row_bytes(&self, permit: &ReadPermit) -> u64 {
         if permit.is_large() {
             self.large.row_bytes
+        } else if permit.can_grow() {
+            PageLimit::TENTATIVE_ROW_BYTES
         } else {
             permit.response_bytes
         }
@@ -246,67 +407,89 @@ impl ReadMemory {
         deadline: Deadline,
     ) -> Result<(), ReadError> {
         if permit.large.is_none() {
-            permit.release_above(bytes);
-            let waiting = Arc::clone(&self.large.slots).acquire_owned();
-            permit.large = Some(self.acquire_before(deadline, waiting).await?);
+            permit.is_in_advance = false;
+            permit.reserved.release_above(bytes);
+            let slots = &self.large.slots;
+            let _waiter = SlotWaiter::new(slots);
+            let waiting = Arc::clone(&slots.free).acquire_owned();
+            let Ok(taken) = self.wait(deadline, waiting).await? else {
+                unreachable!("the slots for large responses are never closed");
+            };
+            permit.large = Some(Box::new(LargeSlot {
+                _taken: taken,
+                slots: Arc::clone(slots),
+            }));
         }
         Ok(())
     }
 
-    /// Waits until the service level whose turn it is, if any, has less than its share of the budget.
-    ///
-    /// # Errors
-    /// As [`ReadMemory::acquire`].
-    ///
-    /// # Cancel safety
-    /// The same.
-    pub async fn admit<'s>(
-        &self,
-        scheduler: &'s Scheduler,
-        page_bytes: u64,
-        deadline: Deadline,
-    ) -> Result<Option<ReadSlot<'s>>, ReadError> {
-        if scheduler.current().is_none() {
-            return Ok(None);
+    fn page_bytes(&self, wanted: u64) -> u64 {
+        wanted.min(self.limit_bytes() / LARGEST_PART / RESPONSES_PER_READ)
+    }
+
+    fn flow(&self) -> Option<FlowId> {
+        let flow = self.scheduler.current_flow();
+        flow.filter(|_| !self.ignores_flow.get())
+    }
+
+    fn claim(&self, response_bytes: u64) -> Claim {
+        Claim {
+            flow: self.flow(),
+            share: self.scheduler.current(),
+            size: if response_bytes <= FIRST_BYTES {
+                Size::Small
+            } else {
+                Size::Page
+            },
+            bytes: response_bytes * RESPONSES_PER_READ,
         }
-        let reads =
-            self.limit_bytes() / (self.response_bytes(page_bytes) * RESPONSES_PER_READ).max(UNIT);
-        deadline
-            .run(scheduler.read_slot(length_usize(reads)))
-            .await
-            .map_err(|_| self.exhausted())
     }
 
-    fn response_bytes(&self, page_bytes: u64) -> u64 {
-        page_bytes.min(self.limit_bytes() / LARGEST_READS / RESPONSES_PER_READ)
-    }
-
-    fn exhausted(&self) -> ReadError {
-        ReadError::Overloaded(ReadCause::MemoryExhausted(self.limit_bytes()))
-    }
-
-    async fn acquire_before(
-        &self,
-        deadline: Deadline,
-        waiting: impl Future<Output = Result<OwnedSemaphorePermit, AcquireError>>,
-    ) -> Result<OwnedSemaphorePermit, ReadError> {
-        match deadline.run(waiting).await {
-            Ok(Ok(permit)) => Ok(permit),
-            Ok(Err(closed)) => unreachable!("the read memory semaphore is never closed: {closed}"),
-            Err(_) => Err(self.exhausted()),
-        }
+    /// Memory that comes after the deadline is of no use, because nobody wants the rows any more.
+    async fn wait<F: Future>(&self, deadline: Deadline, grant: F) -> Result<F::Output, ReadError> {
+        let granted = deadline.run(grant).await.ok();
+        granted
+            .filter(|_| !deadline.has_passed())
+            .ok_or_else(|| ReadError::Overloaded(ReadCause::MemoryExhausted(self.limit_bytes())))
     }
 }
 
 impl ReadPermit {
+    #[inline]
+    fn new(reserved: Reservation, response_bytes: u64) -> Self {
+        Self {
+            reserved,
+            large: None,
+            response_bytes,
+            page_bytes: response_bytes,
+            is_in_advance: false,
+        }
+    }
+
     /// The most bytes that a page may hold in it.
     pub fn response_bytes(&self) -> u64 {
         self.response_bytes
     }
 
+    /// The same once it has grown.
+    pub(crate) fn page_bytes(&self) -> u64 {
+        self.page_bytes
+    }
+
+    /// Whether it is a small one that does not cover its page yet.
+    pub(crate) fn can_grow(&self) -> bool {
+        self.response_bytes < self.page_bytes
+    }
+
     /// Whether its response has one of the slots for large ones.
     pub fn is_large(&self) -> bool {
         self.large.is_some()
+    }
+
+    /// Gives the shard's memory back, and keeps only the slot of a large response.
+    #[must_use]
+    pub fn into_large_slot(self) -> Option<LargeSlot> {
+        self.large.map(|slot| *slot)
     }
 
     /// Makes it cover a response of so many bytes if they are free now, and returns whether it does.
@@ -319,102 +502,17 @@ impl ReadPermit {
 
     #[cold]
     fn try_grow(&mut self, bytes: u64) -> bool {
-        let units = u32::try_from((bytes - self.response_bytes).div_ceil(UNIT));
-        let budget = Arc::clone(self.reserved.semaphore());
-        let Ok(Ok(more)) = units.map(|units| budget.try_acquire_many_owned(units)) else {
-            return false;
-        };
-        self.reserved.merge(more);
-        self.response_bytes = bytes;
-        true
+        let has_grown = self.reserved.try_add(bytes - self.response_bytes);
+        if has_grown {
+            self.response_bytes = bytes;
+        }
+        has_grown
     }
 
     /// Nothing is left of the read but a response of so many bytes.
     #[must_use]
     pub fn shrink_to(mut self, bytes: usize) -> Self {
-        self.release_above(bytes as u64);
+        self.reserved.release_above(bytes as u64);
         self
-    }
-
-    /// Gives back what is more than so many bytes.
-    fn release_above(&mut self, bytes: u64) {
-        let kept = length_usize(bytes.div_ceil(UNIT));
-        // A response without paging may have exceeded its permit.
-        let rest = self.reserved.num_permits().saturating_sub(kept);
-        drop(self.reserved.split(rest));
-        debug_assert!(
-            self.reserved.num_permits() <= kept,
-            "a permit keeps more than its response needs"
-        );
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::pin::Pin;
-    use std::task::{Context, Waker};
-    use std::time::Duration;
-
-    use node_env::simulation::run;
-
-    use super::*;
-
-    fn waits<T>(future: Pin<&mut impl Future<Output = T>>) -> bool {
-        future
-            .poll(&mut Context::from_waker(Waker::noop()))
-            .is_pending()
-    }
-
-    #[test]
-    fn reads_wait_for_permits_in_order_and_time_out() {
-        run(async {
-            let memory = ReadMemory::new(1 << 20, LargeResponses::new(1, 5_000));
-            let deadline = Deadline::after(Duration::from_secs(5));
-            let mut reserved = Vec::new();
-            for _ in 0..LARGEST_READS {
-                reserved.push(memory.acquire(u64::MAX, deadline).await.unwrap());
-            }
-            assert_eq!(memory.peak_bytes(), memory.limit_bytes());
-            let rejected = memory.acquire(10, deadline).await.unwrap_err();
-            assert!(
-                matches!(rejected, ReadError::Overloaded { .. }),
-                "{rejected}"
-            );
-            assert!(deadline.has_passed());
-
-            let deadline = Deadline::after(Duration::from_secs(5));
-            let mut large = std::pin::pin!(memory.acquire(u64::MAX, deadline));
-            let mut small = std::pin::pin!(memory.acquire(1, deadline));
-            assert!(waits(large.as_mut()));
-            assert!(waits(small.as_mut()));
-            reserved.pop();
-            // The small one came later.
-            assert!(waits(small.as_mut()));
-            drop(large.await.unwrap());
-            small.await.unwrap();
-        });
-    }
-
-    #[test]
-    fn one_response_at_a_time_exceeds_its_permit() {
-        run(async {
-            let memory = ReadMemory::new(1 << 20, LargeResponses::new(1, 5_000));
-            let deadline = Deadline::after(Duration::from_secs(5));
-            let mut one = memory.acquire(1_000, deadline).await.unwrap();
-            let mut other = memory.acquire(1_000, deadline).await.unwrap();
-            assert_eq!(memory.row_bytes(&other), 1_000);
-            memory.acquire_large(&mut other, 0, deadline).await.unwrap();
-            assert_eq!(memory.row_bytes(&other), 5_000);
-            let mut waiting = Box::pin(memory.acquire_large(&mut one, 0, deadline));
-            assert!(waits(waiting.as_mut()));
-            assert_eq!(
-                memory.used_bytes(),
-                0,
-                "a read that waits for a slot holds no memory"
-            );
-            memory.acquire_large(&mut other, 0, deadline).await.unwrap();
-            drop(other);
-            waiting.await.unwrap();
-        });
     }
 }

@@ -81,6 +81,8 @@ impl ReplicatedReader {
         // Mismatches are rare, and their futures large: other reads need not carry them.
         let rows = match (matched.transpose(), condition) {
             (Some(rows), _) => rows,
+            // A comparison holds all that it scans, and repairs a row whole only within the limits of a page.
+            (None, _) if command.page.is_tentative() => Err(ReadError::RowOutgrowsPage),
             (None, Some(condition)) => {
                 Box::pin(deadline.run(self.read_candidates(read, command, condition)))
                     .await

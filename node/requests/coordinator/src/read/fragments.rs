@@ -25,12 +25,10 @@ pub(crate) async fn read(
 ) -> Result<ReadPage, ReadError> {
     let PagedReader { local, memory, .. } = &*reader;
     let timeout = reader.page_timeout(&command, options);
-    let deadline = ReadDeadline::after(timeout);
-    let scheduler = &local.shard_client().scheduler;
-    let _admitted = memory
-        .admit(scheduler, command.page.bytes, deadline.at)
+    let mut deadline = ReadDeadline::after(timeout);
+    let mut permit = memory
+        .acquire_pausing(command.page.bytes, &mut deadline.at)
         .await?;
-    let mut permit = memory.acquire(command.page.bytes, deadline.at).await?;
     let is_paged = command.page.rows != u64::MAX;
     if is_paged {
         command.page.bytes = command.page.bytes.min(permit.response_bytes());

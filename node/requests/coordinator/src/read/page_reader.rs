@@ -43,8 +43,31 @@ impl PageReader<'_> {
         self.read_parts(table, command, parts, permit).await
     }
 
+    /// Reserves memory for a command that is routed, as its rows need it, and reads a page.
+    pub(super) async fn read_growing(
+        &mut self,
+        table: &Arc<Table>,
+        command: ReadCommand,
+        mut parts: RoutedParts,
+    ) -> Result<ReadPage, ReadError> {
+        loop {
+            let (memory, bytes) = (self.memory, command.page.bytes);
+            let permit = memory.begin(bytes, &mut self.context.deadline).await?;
+            let reading = self.read_parts(table, command.clone(), parts, permit);
+            match self.context.deadline.run(reading).await {
+                // It has given back what it held, and begins again once its client takes responses.
+                Ok(Err(ReadError::RowOutgrowsPage)) if memory.is_blocked() => {}
+                Ok(page) => return page,
+                Err(_) => return Err(self.deadline().timed_out()),
+            }
+            let state = self.local.state();
+            self.context = self.context.at_version(state.topology.version);
+            parts = route_read(&state, table, &command, self.replicas.scope())?;
+        }
+    }
+
     /// Reads a page of a command that is routed.
-    pub(super) async fn read_parts(
+    async fn read_parts(
         &self,
         table: &Arc<Table>,
         command: ReadCommand,

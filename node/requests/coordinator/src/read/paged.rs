@@ -77,13 +77,18 @@ impl PagedReader {
         self.begin(read, options, None)
     }
 
-    /// Reads a page for a request that has begun earlier.
+    /// Reads a page for a request that has begun earlier. That may hold a lock, so the read does not wait for its client.
     pub(crate) fn read_within(
         self: &Rc<Self>,
         read: PagedRead,
         context: RequestContext,
     ) -> PendingRead {
-        self.begin(read, context.level.into(), Some(context.deadline))
+        self.without_flow(self.begin(read, context.level.into(), Some(context.deadline)))
+    }
+
+    fn without_flow(self: &Rc<Self>, page: PendingRead) -> PendingRead {
+        let reader = Rc::clone(self);
+        Box::pin(async move { reader.memory.without_flow(page).await })
     }
 
     /// Reads what a fast path could not, in the newest state.
@@ -98,7 +103,7 @@ impl PagedReader {
         let read = PagedRead::of_partitions(self.local.state(), table, command, context.level);
         self.local
             .note_fallback(ReadPath::Paged(read.replicas), why);
-        self.read_within(read, context)
+        self.begin(read, context.level.into(), Some(context.deadline))
     }
 
     /// Reads a page of a system table that the shards of this node store.
@@ -109,7 +114,7 @@ impl PagedReader {
     ) -> PendingRead {
         let (state, level) = (self.local.state(), Consistency::One);
         let read = PagedRead::of_partitions(state, Arc::clone(table), command, level);
-        self.read(read, level.into())
+        self.without_flow(self.read(read, level.into()))
     }
 
     /// How long a page may take.
@@ -171,35 +176,34 @@ impl PagedReader {
             if is_by_index(&source) && replicas != Replicas::Nearest {
                 dropped_index.check_available(&state, &table, &parts, level)?;
             }
-            let pages = PageReader {
+            let context = RequestContext::new(&state, level, deadline.at);
+            // A read may take long, and the state is large.
+            drop(state);
+            let mut pages = PageReader {
                 local,
                 replicated,
                 memory,
                 replicas,
-                context: RequestContext::new(&state, level, deadline.at),
+                context,
                 timeout: deadline.timeout,
             };
-            // A read may take long, and the state is large.
-            drop(state);
-            let scheduler = &local.shard_client().scheduler;
-            let _admitted = memory
-                .admit(scheduler, command.page.bytes, deadline.at)
+            let lookup = match source {
+                RowSource::Partitions => return pages.read_growing(&table, command, parts).await,
+                RowSource::GlobalIndex(lookup) => Some(lookup),
+                RowSource::VectorSearch => None,
+            };
+            let permit = memory
+                .acquire_pausing(command.page.bytes, &mut pages.context.deadline)
                 .await?;
-            let permit = memory.acquire(command.page.bytes, deadline.at).await?;
-            let page = match source {
-                RowSource::Partitions => {
-                    deadline
-                        .at
-                        .run(pages.read_parts(&table, command, parts, permit))
-                        .await
-                }
-                RowSource::GlobalIndex(lookup) => {
+            let until = pages.context.deadline;
+            let page = match lookup {
+                Some(lookup) => {
                     let reading = Box::pin(lookup.read_page(&pages, &table, command, permit));
-                    deadline.at.run(reading).await
+                    until.run(reading).await
                 }
-                RowSource::VectorSearch => {
+                None => {
                     let search = Box::pin(nearest::read_page(&pages, &table, &command, permit));
-                    deadline.at.run(search).await
+                    until.run(search).await
                 }
             };
             page.map_err(|_| deadline.timed_out())?

@@ -417,7 +417,8 @@ impl WriteExecution {
             .coordinator
             .read(&self.state, draft.table(), &command, options);
         let reading = reading.map_err(|error| failed(&error))?;
-        let page = self.coordinator.await_read(reading, options).await;
+        let reading = self.coordinator.await_read(reading, options);
+        let page = self.coordinator.read_memory().without_flow(reading).await;
         let page = page.map_err(|error| failed(&error))?;
         let position = page.depends_on;
         let found = page.into_result();

@@ -176,10 +176,7 @@ impl LocalShards {
             command: command.clone(),
             moves,
         });
-        let read = match command.nearest {
-            None => ReplicaRequest::Read(read),
-            Some(_) => ReplicaRequest::Search(read, deadline),
-        };
+        let read = ReplicaRequest::Read(read, deadline);
         let response = self.shard_client.call(shard, read, deadline).await;
         let rows = response.map_err(FetchError::NoResponse)?.rows()?;
         // The other shard responds when what it read is durable there.
@@ -239,7 +236,7 @@ impl LocalShards {
         table: &Arc<Table>,
         command: &ReadCommand,
         mode: ReadMode,
-        deadline: Deadline,
+        mut deadline: Deadline,
     ) -> Result<(ReadResult, LogPosition), ReadError> {
         let parts = route_read(&self.state(), table, command, Scope::Node)?;
         let pager = Pager {
@@ -258,7 +255,7 @@ impl LocalShards {
                 timeout: deadline.remaining(),
             },
         };
-        let permit = self.memory.acquire(command.page.bytes, deadline).await?;
+        let permit = self.memory.begin(command.page.bytes, &mut deadline).await?;
         let page = deadline
             .run(pager.read_page(command.clone(), parts, permit))
             .await;

@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, Rounds};
+use cql_mutation::{
+    DirectRead, PartitionUpdate, Partitions, ReadCommand, ReadResult, ReplicaRows, Rounds,
+};
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token};
 
@@ -358,6 +360,10 @@ impl ShardStore {
                 let result = rounds.finish();
                 return Ok(ReadOutput { result, depends_on });
             };
+            // The next round sees later writes. With the limits of a whole page, one round may cover the partition.
+            if command.page.is_tentative() && matches!(command.partitions, Partitions::Keys(_)) {
+                return Err(StorageError::RowOutgrowsPage);
+            }
             command.resume = Some(position);
             command.page = page_left;
             round += 1;

@@ -97,7 +97,8 @@ pub(super) fn write(
         if let [only] = &mut write.mutations[..]
             && let Some((_, table, outcome)) = reads.pop()
         {
-            let page = coordinator.await_read(outcome, read_options).await;
+            let reading = coordinator.await_read(outcome, read_options);
+            let page = coordinator.read_memory().without_flow(reading).await;
             let (table, clock) = (&table, &*coordinator.clock);
             CapturedWrite {
                 table,
@@ -143,7 +144,9 @@ async fn capture_with_images(
     options: RequestOptions,
 ) -> Result<(), WriteError> {
     let read = async |(index, table, outcome)| {
-        (index, table, coordinator.await_read(outcome, options).await)
+        let reading = coordinator.await_read(outcome, options);
+        let page = coordinator.read_memory().without_flow(reading).await;
+        (index, table, page)
     };
     let (mut pages, mut bytes) = (
         stream::iter(reads).map(read).buffer_unordered(CONCURRENCY),
