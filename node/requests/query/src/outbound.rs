@@ -120,9 +120,7 @@ impl Outbound {
             .earlier
             .iter()
             .flat_map(|earlier| &earlier.read_permits);
-        earlier
-            .chain(&self.read_permits)
-            .any(ReadPermit::has_large_slot)
+        earlier.chain(&self.read_permits).any(ReadPermit::is_large)
     }
 
     /// The slots of oversized responses, of which the node has few, as far as their permits were given back.

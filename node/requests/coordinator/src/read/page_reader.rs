@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cql_mutation::ReadCommand;
 use cql_schema::Table;
+use node_cluster::ClusterFeature;
 use node_replica::{
     LocalShards, Pager, ReadDeadline, ReadError, ReadHosts, ReadMemory, ReadMode, ReadPage,
     ReadPermit, RequestContext, RoutedParts, route_read,
@@ -52,7 +53,17 @@ impl PageReader<'_> {
     ) -> Result<ReadPage, ReadError> {
         loop {
             let (memory, bytes) = (self.memory, command.page.bytes);
-            let permit = memory.begin(bytes, &mut self.context.deadline).await?;
+            // A replica of 0.5 would answer a small permit with rows from several snapshots of one partition.
+            let may_grow = self
+                .local
+                .state()
+                .feature_enabled(ClusterFeature::FINALIZED);
+            let deadline = &mut self.context.deadline;
+            let permit = if may_grow {
+                memory.begin(bytes, deadline).await?
+            } else {
+                memory.acquire_pausing(bytes, deadline).await?
+            };
             let reading = self.read_parts(table, command.clone(), parts, permit);
             match self.context.deadline.run(reading).await {
                 // It has given back what it held, and begins again once its client takes responses.
