@@ -88,6 +88,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "backends/sstable/src/block/frame.rs",
             "backends/sstable/src/cache/lookups.rs",
             "backends/sstable/src/table/source.rs",
+            "node/base/env/src/polls.rs",
             "node/storage/storage/src/engine/compression/catalog.rs",
         ],
     ),

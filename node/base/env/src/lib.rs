@@ -16,6 +16,7 @@
 //! ([`Published`]), [`metrics`](mod@metrics), fault injection ([`Injections`], [`InjectedBugs`]) and stopping on a fatal
 //! error ([`FailStop`]). Retries take their delays from [`Backoff`].
 //! A [`TaskManager`] lists long jobs, and a [`Throttle`] keeps each to the [`BackgroundBudget`].
+//! [`polls`] measures how long tasks keep a shard, and a [`YieldTimer`] tells long work when to yield.
 //! Nothing here is global: many nodes live in one process when simulated.
 
 mod backoff;
@@ -37,6 +38,7 @@ mod memory_budget;
 pub mod metrics;
 mod node_clock;
 mod pause;
+pub mod polls;
 mod process_memory;
 mod published;
 mod resolver;
@@ -53,6 +55,7 @@ pub mod spawn;
 pub mod task_manager;
 mod tasks;
 mod throttle;
+mod yield_timer;
 
 pub use backoff::Backoff;
 #[cfg(feature = "simulation")]
@@ -91,6 +94,7 @@ pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offlo
 pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
 pub use throttle::{BackgroundBudget, BudgetCounters, Throttle};
+pub use yield_timer::YieldTimer;
 
 /// Whether this build has the `simulation` feature, which the program that ships lacks.
 pub const HAS_SIMULATION: bool = cfg!(feature = "simulation");

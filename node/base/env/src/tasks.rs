@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::deadline::Deadline;
 use crate::fail_stop::FailStop;
+use crate::polls;
 use crate::spawn::panic_text;
 
 /// The group is closing: nothing new is begun.
@@ -132,7 +133,12 @@ impl TaskGroup {
         let task = tokio::task::spawn_local(async move {
             let mut future = pin!(future);
             let ended = poll_fn(|context| {
-                match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
+                let start = polls::begin();
+                let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context)));
+                if let Some(start) = start {
+                    polls::end(start, || guard.name());
+                }
+                match polled {
                     Ok(Poll::Pending) => Poll::Pending,
                     Ok(Poll::Ready(())) => Poll::Ready(None),
                     Err(payload) => Poll::Ready(Some(panic_text(&*payload))),
@@ -247,13 +253,15 @@ struct TaskGuard {
 }
 
 impl TaskGuard {
+    fn name(&self) -> String {
+        let state = self.inner.state.borrow();
+        let running = state.running.get(&self.number);
+        running.map_or_else(String::new, |running| running.name.clone())
+    }
+
     fn panicked(&self, text: String) {
-        let group = &self.inner.name;
+        let (group, task) = (&self.inner.name, self.name());
         let mut state = self.inner.state.borrow_mut();
-        let task = state
-            .running
-            .get(&self.number)
-            .map_or_else(String::new, |running| running.name.clone());
         match &self.inner.fail_stop {
             Some(fail_stop) => {
                 fail_stop.end(format_args!(
