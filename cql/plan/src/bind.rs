@@ -28,7 +28,7 @@ pub use calls::ComputedValues;
 pub use conditional::{BoundConditional, ConditionalBinder};
 pub use describe::DescribedObject;
 pub use feed::{BoundFeed, FeedFrom};
-pub use project::{Groups, PlainRows, RowContext};
+pub use project::{Groups, PlainRows, RowContext, RowCursor};
 pub use read::Paging;
 pub use read_before_write::{ListUpdates, ReadBeforeWrite, Writes};
 pub use row_sink::RowSink;

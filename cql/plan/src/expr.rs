@@ -51,7 +51,7 @@ pub(crate) use number::is_number;
 pub(crate) use overload::{Argument, call};
 pub(crate) use references::{Clause, NamedRow, Reference, References};
 pub(crate) use signature::{aggregate_signature, token_signature};
-pub(crate) use term::{NoRow, Row, Term};
+pub(crate) use term::{Memo, NoRow, Row, Term};
 pub(crate) use typed::{Typed, assignable};
 pub(crate) use user_call::{CallResults, Inputs, UserCall, compile_body};
 pub(crate) use values::OwnedValues;

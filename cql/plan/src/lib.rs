@@ -23,7 +23,7 @@ mod plan;
 pub use bind::{
     APPLIED, BoundConditional, BoundFeed, BoundTransaction, ComputedValues, ConditionalBinder,
     DescribedObject, FailureResult, FailureRows, FeedFrom, Groups, ListUpdates, Paging, PlainRows,
-    ReadBeforeWrite, RowContext, RowSink, TransactionKeys, Writes,
+    ReadBeforeWrite, RowContext, RowCursor, RowSink, TransactionKeys, Writes,
 };
 pub use compile::{BatchContents, PlanSummary, prepare, prepare_parameterized};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};

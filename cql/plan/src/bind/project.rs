@@ -7,19 +7,22 @@
 
 mod calls;
 mod context;
+mod cursor;
 mod groups;
+mod memos;
 mod plain;
 mod row;
 mod totals;
 
 pub use context::RowContext;
+pub use cursor::RowCursor;
 pub(super) use groups::GroupLimits;
 pub use groups::Groups;
 pub use plain::PlainRows;
 
-use cql_mutation::{ReadResult, ResultRow};
+use cql_mutation::{ReadResult, ResultRow, RowRef};
 use cql_schema::Table;
-use cql_types::{Seconds, WriteTime};
+use cql_types::{Seconds, WriteTime, length_usize};
 
 use crate::bind::row_sink::RowSink;
 use crate::error::PlanError;
@@ -28,7 +31,35 @@ use crate::plan::Projection;
 use calls::RowCalls;
 use row::{RowCells, View};
 
+/// A row takes as long as so many more bytes.
+const ROW_BYTES: usize = 64;
+
+/// A function takes about so many times as long for a byte as a copy does.
+const FUNCTION_WEIGHT: usize = 8;
+
+/// The bytes of a row with the static cells of its partition.
+fn row_bytes(row: &ResultRow<'_>) -> usize {
+    let bytes = |row: Option<RowRef<'_>>| row.map_or(0, |row| row.as_bytes().len());
+    let keys = row.partition.key.len() + row.clustering.map_or(0, <[u8]>::len);
+    ROW_BYTES + keys + bytes(row.row) + bytes(row.partition.static_row)
+}
+
 impl Projection {
+    /// The work that a byte of a row takes at most, in bytes that are copied.
+    #[inline]
+    fn weight(&self) -> usize {
+        length_usize(self.repeats).max(self.passes.saturating_mul(FUNCTION_WEIGHT))
+    }
+
+    /// Whether a single row may take more work than copying so many bytes.
+    #[must_use]
+    #[inline]
+    pub fn has_row_above(&self, result: &ReadResult, work: usize) -> bool {
+        let is_above = |bytes: usize| bytes.saturating_mul(self.weight()) > work;
+        is_above(ROW_BYTES + result.byte_count())
+            && result.iter().any(|row| is_above(row_bytes(&row)))
+    }
+
     /// Clock, randomness and bound values for the rows of one request.
     pub(crate) fn context<V: BindValues + ?Sized>(
         &self,
@@ -134,34 +165,64 @@ impl Projection {
         ctx: &RowContext,
         sink: &mut S,
     ) -> Result<(), PlanError> {
+        self.rows_until(table, &mut RowCursor::new(result), ctx, sink, |_| false)
+    }
+
+    /// As [`Projection::rows`], but stops before a row for which `should_yield` holds. That is told the work of the row, in
+    /// bytes that are copied. Another call with the same cursor goes on there.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn rows_until<'r, S: RowSink>(
+        &'r self,
+        table: &'r Table,
+        cursor: &mut RowCursor<'r>,
+        ctx: &'r RowContext,
+        sink: &mut S,
+        mut should_yield: impl FnMut(usize) -> bool,
+    ) -> Result<(), PlanError> {
         debug_assert!(!self.has_calls(), "calls need a meter");
-        let mut rows = result.iter();
-        let mut other = rows.next();
+        let weight = self.weight();
         if let Some(mut plain) = PlainRows::of(self, table, ctx.ctx.now) {
             // A partition that stands alone has neither clustering nor row.
             while let Some(ResultRow {
                 partition,
                 clustering: Some(clustering),
                 row: Some(row),
-            }) = other
+            }) = cursor.next
             {
+                if should_yield((ROW_BYTES + row.as_bytes().len()).saturating_mul(weight)) {
+                    return Ok(());
+                }
                 plain.write(partition.key, clustering, row, sink);
-                other = rows.next();
+                cursor.next = cursor.rest.next();
             }
         }
-        let Some(other) = other else { return Ok(()) };
+        if cursor.is_done() {
+            return Ok(());
+        }
         let mut cells = RowCells::new(self);
         let mut view = View::new(self, table, ctx, &mut cells);
-        for row in std::iter::once(other).chain(rows) {
+        (view.rows, view.memos) = (cursor.computed, std::mem::take(&mut cursor.memos));
+        // Constants and bound values are no part of a row, but they count once they are written.
+        let mut written = 0;
+        while let Some(row) = cursor.next {
+            let work = row_bytes(&row).saturating_mul(weight);
+            if should_yield(work.max(std::mem::take(&mut written))) {
+                break;
+            }
             view.enter(&row);
             sink.begin_row();
             for item in &self.items {
                 view.emit(&item.term, |value| {
+                    written += value.map_or(0, <[u8]>::len);
                     sink.cell(value);
                     Ok(())
                 })?;
             }
+            cursor.next = cursor.rest.next();
         }
+        (cursor.computed, cursor.memos) = (view.rows, view.memos);
         Ok(())
     }
 }

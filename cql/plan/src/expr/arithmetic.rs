@@ -116,6 +116,7 @@ fn calculation<C>(
         types: vec![left.ty, right.ty],
         returns: ty.clone(),
         serial: 0,
+        memo: None,
     };
     Ok(Typed {
         term: Term::Call(Box::new(call)),

@@ -172,6 +172,7 @@ pub(crate) fn call<C>(
         types,
         returns: returns.clone(),
         serial: u64::from(span.start),
+        memo: None,
     };
     Typed {
         term: Term::Call(Box::new(call)),

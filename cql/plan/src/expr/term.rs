@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use cql_types::{
     Bound, CqlType, normalize, push_count, push_element, push_vector_element, validate,
@@ -14,6 +14,12 @@ use cql_types::{
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::functions::{Function, Invocation};
 use crate::expr::values::{BindContext, BindValues};
+
+/// A larger result of a call is not kept for the other rows of its partition.
+const MEMO_BYTES_MAX: usize = 512 << 10;
+
+/// A value or null, once it is computed.
+pub(crate) type Memo = OnceLock<Option<Vec<u8>>>;
 
 /// A compiled term; `C` is what it can read of a row, nothing outside of selections.
 #[derive(Debug, Clone)]
@@ -55,9 +61,54 @@ pub(crate) struct Call<C> {
     pub(crate) returns: CqlType,
     /// Tells the calls of one statement apart.
     pub(crate) serial: u64,
+    /// The index of its [`Memo`], if its result is the same for all rows of a partition.
+    pub(crate) memo: Option<usize>,
 }
 
 impl<C> Call<C> {
+    #[inline]
+    fn run<V: BindValues + ?Sized, R: Row<C>>(
+        &self,
+        row: &R,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<Option<Vec<u8>>, PlanError> {
+        let inside = (!self.function.takes_unset()).then_some(ARGUMENTS);
+        let arguments = all_set(&self.arguments, inside, row, values, ctx)?;
+        let given = Invocation {
+            values: &arguments,
+            types: &self.types,
+            returns: &self.returns,
+            ctx,
+            serial: self.serial,
+        };
+        let result = self.function.call(&given);
+        result.map_err(|error| self.failed(error))
+    }
+
+    /// Runs the call unless `memo` has its result.
+    fn run_once<'m, V: BindValues + ?Sized, R: Row<C>>(
+        &self,
+        memo: &'m Memo,
+        row: &R,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<Bound<Cow<'m, [u8]>>, PlanError> {
+        let kept = match memo.get() {
+            Some(kept) => kept,
+            None => match self.run(row, values, ctx)? {
+                Some(bytes) if bytes.len() > MEMO_BYTES_MAX => {
+                    return Ok(Bound::Value(Cow::Owned(bytes)));
+                }
+                result => memo.get_or_init(|| result),
+            },
+        };
+        Ok(match kept {
+            Some(bytes) => Bound::Value(Cow::Borrowed(bytes.as_slice())),
+            None => Bound::Null,
+        })
+    }
+
     /// Names the function in its error.
     #[cold]
     fn failed(&self, mut error: PlanError) -> PlanError {
@@ -75,6 +126,11 @@ impl<C> Call<C> {
 pub(crate) trait Row<C> {
     /// The serialized value; `None` is null.
     fn value(&self, column: &C) -> Option<Cow<'_, [u8]>>;
+
+    /// Where the result of a call is kept for the other rows of the partition.
+    fn memo(&self, _index: usize) -> Option<&Memo> {
+        None
+    }
 }
 
 /// Where there is no row.
@@ -114,6 +170,17 @@ impl<C> Term<C> {
             Self::Column(column) => wanted(column),
             Self::Parts { parts, .. } => parts.iter().any(|part| part.reads(wanted)),
             Self::Call(call) => call.arguments.iter().any(|term| term.reads(wanted)),
+        }
+    }
+
+    /// Whether it calls a function without arguments, such as `uuid()`. Only those can give another result each time.
+    pub(crate) fn is_volatile(&self) -> bool {
+        match self {
+            Self::Null | Self::Constant(_) | Self::Marker { .. } | Self::Column(_) => false,
+            Self::Parts { parts, .. } => parts.iter().any(Self::is_volatile),
+            Self::Call(call) => {
+                call.arguments.is_empty() || call.arguments.iter().any(Self::is_volatile)
+            }
         }
     }
 
@@ -215,24 +282,13 @@ impl<C> Term<C> {
                 let parts = all_set(parts, Some(inside), row, values, ctx)?;
                 Bound::Value(Cow::Owned(serialize(ty, &parts)?))
             }
-            Self::Call(call) => {
-                let inside = (!call.function.takes_unset()).then_some(ARGUMENTS);
-                let given = Invocation {
-                    values: &all_set(&call.arguments, inside, row, values, ctx)?,
-                    types: &call.types,
-                    returns: &call.returns,
-                    ctx,
-                    serial: call.serial,
-                };
-                match call
-                    .function
-                    .call(&given)
-                    .map_err(|error| call.failed(error))?
-                {
+            Self::Call(call) => match call.memo.and_then(|index| row.memo(index)) {
+                Some(memo) => call.run_once(memo, row, values, ctx)?,
+                None => match call.run(row, values, ctx)? {
                     Some(bytes) => Bound::Value(Cow::Owned(bytes)),
                     None => Bound::Null,
-                }
-            }
+                },
+            },
         };
         Ok(evaluated)
     }
@@ -247,6 +303,7 @@ impl<C> Term<C> {
             types: Vec::new(),
             returns: CqlType::Blob,
             serial: 0,
+            memo: None,
         }))
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Every static and regular column has a slot; terms read slots.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use cql_mutation::ColumnSet;
@@ -38,6 +39,12 @@ pub struct Projection {
     /// The items again, if it computes nothing and shows no static column.
     pub(crate) plain_items: Option<Vec<PlainItem>>,
     pub(crate) repeats: u64,
+    /// The most functions and constructors that the value of one column passes through.
+    pub(crate) passes: usize,
+    /// What is assembled of static collections. Each has the memo with its index.
+    pub(crate) static_sources: Vec<Source>,
+    /// How many values are kept for the rows of a partition: those, and the results of calls.
+    pub(crate) memos: usize,
 }
 
 #[derive(Debug)]
@@ -49,6 +56,9 @@ pub(crate) struct Slot {
 
 /// So many columns of the key are shown without a thought; a statement names the others on purpose.
 const KEY_COLUMNS: usize = 8;
+
+/// The most calls whose results are kept for the rows of a partition.
+const MEMOIZED_CALLS_MAX: usize = 32;
 
 /// Marks a column that nothing reads.
 const NO_SLOT: u16 = u16::MAX;
@@ -174,6 +184,9 @@ impl Projection {
             has_marker: false,
             plain_items: None,
             repeats: 1,
+            passes: 0,
+            static_sources: Vec::new(),
+            memos: 0,
         }
     }
 
@@ -189,6 +202,12 @@ impl Projection {
         let work: usize = self.terms().map(Term::size).sum();
         let beside_key = work.saturating_sub(KEY_COLUMNS);
         self.repeats = (beside_key / self.slots.len().max(1)).max(1) as u64;
+        let mut passes = vec![0; self.slots.len()];
+        for term in self.terms() {
+            count_passes(term, 0, &mut passes);
+        }
+        self.passes = passes.into_iter().max().unwrap_or(0);
+        self.assign_memos();
         if !self.is_aggregate() {
             return;
         }
@@ -197,6 +216,27 @@ impl Projection {
             self.pin(&mut item.term, &item.ty);
         }
         self.items = items;
+    }
+
+    /// Finds what is the same for all rows of a partition, and takes work to compute.
+    fn assign_memos(&mut self) {
+        if !self.slots.iter().any(|slot| slot.is_static) {
+            return;
+        }
+        let slots = self.slots.iter().enumerate();
+        self.static_sources = slots
+            .filter(|(_, slot)| slot.is_static && slot.ty.is_multi_cell())
+            .flat_map(|(at, _)| [Source::Cell(at), Source::WriteTime(at), Source::Ttl(at)])
+            .collect();
+        let first = self.static_sources.len();
+        let mut free = first..first + MEMOIZED_CALLS_MAX;
+        let shown = self.items.iter_mut().map(|item| &mut item.term);
+        let aggregated = self.aggregates.iter_mut().map(|one| &mut one.of);
+        let arguments = (self.calls.iter_mut()).flat_map(|one| &mut one.call.arguments);
+        for term in shown.chain(aggregated).chain(arguments) {
+            memoize(term, &self.slots, &mut free);
+        }
+        self.memos = free.start;
     }
 
     fn find_plain_items(&self) -> Option<Vec<PlainItem>> {
@@ -287,6 +327,13 @@ impl Projection {
         self.repeats
     }
 
+    /// Whether a result can be much larger than its rows, which repeat their static cells or pass through functions.
+    #[must_use]
+    #[inline]
+    pub fn may_expand(&self) -> bool {
+        self.plain_items.is_none() || self.repeats > 1
+    }
+
     /// The static and regular columns that the result needs, and of collections only the elements if it shows no more.
     pub(crate) fn columns(&self) -> ColumnSet {
         let mut columns = ColumnSet::new();
@@ -375,6 +422,50 @@ impl Projection {
             ColumnKind::Clustering => Source::Clustering(usize::from(column.position)),
             ColumnKind::Static | ColumnKind::Regular => Source::Cell(self.slot(column)),
         }
+    }
+}
+
+/// Adds to each slot how many functions and constructors its value passes through, if the term lies within `depth` of them.
+fn count_passes(term: &Term<Source>, depth: usize, passes: &mut [usize]) {
+    let parts = match term {
+        Term::Column(Source::Cell(slot) | Source::WriteTime(slot) | Source::Ttl(slot)) => {
+            if let Some(count) = passes.get_mut(*slot) {
+                *count += depth;
+            }
+            return;
+        }
+        Term::Null | Term::Constant(_) | Term::Marker { .. } | Term::Column(_) => return,
+        Term::Parts { parts, .. } => parts,
+        Term::Call(call) => &call.arguments,
+    };
+    for part in parts {
+        count_passes(part, depth + 1, passes);
+    }
+}
+
+/// Gives the `free` memos to the outermost calls that read nothing but their partition.
+fn memoize(term: &mut Term<Source>, slots: &[Slot], free: &mut Range<usize>) {
+    let differs_by_row = |source: &Source| match source {
+        Source::Cell(slot) | Source::WriteTime(slot) | Source::Ttl(slot) => {
+            slots.get(*slot).is_none_or(|slot| !slot.is_static)
+        }
+        Source::Partition(_) | Source::Token => false,
+        Source::Clustering(_) | Source::Accumulator(_) | Source::Call(_) => true,
+    };
+    let is_static = term.reads(&|_| true) && !term.reads(&differs_by_row) && !term.is_volatile();
+    let parts = match term {
+        Term::Null | Term::Constant(_) | Term::Marker { .. } | Term::Column(_) => return,
+        Term::Parts { parts, .. } => parts,
+        Term::Call(call) => {
+            if is_static {
+                call.memo = free.next();
+                return;
+            }
+            &mut call.arguments
+        }
+    };
+    for part in parts {
+        memoize(part, slots, free);
     }
 }
 

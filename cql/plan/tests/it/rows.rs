@@ -17,7 +17,7 @@ use cql_mutation::{
 };
 use cql_plan::{
     BindContext, Computation, ComputedValues, Paging, PlanError, PreparedKind, ReadPlan,
-    ResultColumn, RowSink, Writes,
+    ResultColumn, RowCursor, RowSink, Writes,
 };
 use cql_schema::Table;
 use cql_types::{Bound, PartitionKey, Partitioner, Seconds, TableId, Token, WriteTime, to_literal};
@@ -127,7 +127,16 @@ fn select(
     let ctx = &plan.row_context(values, ctx);
     complete(Computation::new(|mut meter| async move {
         match (plan.is_aggregate(), projection.has_calls()) {
-            (false, false) => return projection.rows(table, &result, ctx, sink),
+            (false, false) => {
+                // Each slice has two rows, so the scripts also show that the projection resumes.
+                let mut cursor = RowCursor::new(&result);
+                while !cursor.is_done() {
+                    let mut rows = 0..2;
+                    let should_yield = |_| rows.next().is_none();
+                    projection.rows_until(table, &mut cursor, ctx, sink, should_yield)?;
+                }
+                return Ok(());
+            }
             (false, true) => {
                 return projection
                     .rows_with_calls(table, &result, ctx, sink, &mut meter)

@@ -9,8 +9,9 @@ use cql_schema::Table;
 use cql_types::{Bound, ClusteringDecoder, Components, CqlType, PartitionKey, TupleIter};
 
 use crate::bind::project::context::RowContext;
+use crate::bind::project::memos::Memos;
 use crate::error::PlanError;
-use crate::expr::{BindContext, CallResults, Inputs, OwnedValues, Row, Term, mix};
+use crate::expr::{BindContext, CallResults, Inputs, Memo, OwnedValues, Row, Term, mix};
 use crate::plan::{Projection, Source};
 
 /// Results that look at more columns than this cost an allocation.
@@ -52,7 +53,8 @@ pub(super) struct View<'r, 'c> {
     splits_key: bool,
     row: Option<ResultRow<'r>>,
     /// How many rows came so far.
-    rows: u64,
+    pub(super) rows: u64,
+    pub(super) memos: Memos<'r>,
     /// The clustering values of the row, back to back, and where each ends.
     clustering: Vec<u8>,
     ends: Vec<usize>,
@@ -77,6 +79,7 @@ impl<'r, 'c> View<'r, 'c> {
             splits_key: projection.reads_partition && table.partition_key().len() > 1,
             row: None,
             rows: 0,
+            memos: Memos::default(),
             clustering: Vec::new(),
             ends: Vec::new(),
             scratch: Vec::new(),
@@ -97,6 +100,7 @@ impl<'r, 'c> View<'r, 'c> {
         self.fill(row.row, false);
         if !same || row.row.is_none() {
             self.fill(row.partition.static_row, true);
+            self.memos.enter(row.partition.key, self.projection.memos);
         }
         if self.needs_clustering {
             self.decode_clustering(row);
@@ -151,7 +155,13 @@ impl<'r, 'c> View<'r, 'c> {
             // Most terms are columns that lie in the row as they are shown.
             Term::Column(Source::Cell(slot)) => match self.cells.get(*slot) {
                 Some(Some(ColumnRef::Simple(cell))) => cell.live_value(self.ctx.ctx.now),
-                Some(Some(ColumnRef::Complex(_))) => self.assemble(*slot),
+                Some(Some(ColumnRef::Complex(_))) => {
+                    let source = Source::Cell(*slot);
+                    if self.projection.static_sources.contains(&source) {
+                        return give(self.value(&source).as_deref());
+                    }
+                    self.assemble(*slot)
+                }
                 Some(None) | None => None,
             },
             Term::Column(Source::Clustering(index)) => self.clustering_value(*index),
@@ -209,24 +219,48 @@ impl<'r, 'c> View<'r, 'c> {
         Some((&self.projection.slots.get(slot)?.ty, *column))
     }
 
+    /// What `assemble` makes of a collection; that of a static one is kept for its partition.
+    fn assembled(
+        &self,
+        source: &Source,
+        assemble: impl FnOnce(&mut Vec<u8>) -> bool,
+    ) -> Option<Cow<'_, [u8]>> {
+        let build = || {
+            let mut value = Vec::new();
+            assemble(&mut value).then_some(value)
+        };
+        let sources = &self.projection.static_sources;
+        let index = sources.iter().position(|one| one == source);
+        match index.and_then(|index| self.memos.get(index)) {
+            Some(memo) => memo.get_or_init(build).as_deref().map(Cow::Borrowed),
+            None => build().map(Cow::Owned),
+        }
+    }
+
     /// What is said of a cell, or the list of it for all parts of a collection.
     fn metadata<const N: usize>(
         &self,
+        source: &Source,
         slot: usize,
         metadata: impl Fn(&CellRef<'_>) -> Option<[u8; N]>,
     ) -> Option<Cow<'_, [u8]>> {
         match self.column(slot)? {
             (_, ColumnRef::Simple(cell)) => Some(Cow::Owned(metadata(&cell)?.to_vec())),
             (ty, ColumnRef::Complex(complex)) => {
-                let (now, mut element_metadata) = (self.ctx.ctx.now, Vec::new());
-                assemble_cell_metadata(ty, &complex, now, metadata, &mut element_metadata)
-                    .then_some(Cow::Owned(element_metadata))
+                let now = self.ctx.ctx.now;
+                self.assembled(source, |out| {
+                    assemble_cell_metadata(ty, &complex, now, metadata, out)
+                })
             }
         }
     }
 }
 
 impl Row<Source> for View<'_, '_> {
+    fn memo(&self, index: usize) -> Option<&Memo> {
+        self.memos.get(index)
+    }
+
     fn value(&self, source: &Source) -> Option<Cow<'_, [u8]>> {
         let now = self.ctx.ctx.now;
         match source {
@@ -242,14 +276,13 @@ impl Row<Source> for View<'_, '_> {
             Source::Cell(slot) => match self.column(*slot)? {
                 (_, ColumnRef::Simple(cell)) => cell.live_value(now).map(Cow::Borrowed),
                 (ty, ColumnRef::Complex(complex)) => {
-                    let mut value = Vec::new();
-                    assemble_collection(ty, &complex, now, &mut value).then_some(Cow::Owned(value))
+                    self.assembled(source, |out| assemble_collection(ty, &complex, now, out))
                 }
             },
             Source::WriteTime(slot) => {
-                self.metadata(*slot, |cell| Some(cell.timestamp.0.to_be_bytes()))
+                self.metadata(source, *slot, |cell| Some(cell.timestamp.0.to_be_bytes()))
             }
-            Source::Ttl(slot) => self.metadata(*slot, |cell| {
+            Source::Ttl(slot) => self.metadata(source, *slot, |cell| {
                 Some(i32::try_from(cell.ttl_left(now)?).ok()?.to_be_bytes())
             }),
             Source::Token => {
