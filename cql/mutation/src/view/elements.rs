@@ -34,15 +34,14 @@ impl IndexedElements<'_> {
         now: Seconds,
         mut add: impl FnMut(&Term<'_>, RowBuf, bool),
     ) {
-        let winners = Vec::from_iter(self.elements(change.new));
+        let named = self.named_paths(change.written);
+        let changed = |row| self.elements(row, named.as_deref());
+        let winners = Vec::from_iter(changed(change.new));
         let winner = |path: &[u8]| {
             let at = winners.binary_search_by(|(found, _)| (*found).cmp(path));
             winners.get(at.ok()?).map(|(_, cell)| *cell)
         };
-        for (path, cell) in self
-            .elements(change.old)
-            .chain(self.elements(change.written))
-        {
+        for (path, cell) in changed(change.old).chain(changed(change.written)) {
             let winner = winner(path);
             if winner != Some(cell)
                 && let Some(term) = self.term(path, &cell)
@@ -52,7 +51,7 @@ impl IndexedElements<'_> {
                 add(&term, row, true);
             }
         }
-        for (path, _) in self.elements(change.written) {
+        for (path, _) in changed(change.written) {
             if let Some(cell) = winner(path)
                 && let Some(term) = self.term(path, &cell)
             {
@@ -63,14 +62,33 @@ impl IndexedElements<'_> {
         }
     }
 
-    fn elements<'r>(&self, row: RowRef<'r>) -> impl Iterator<Item = (&'r [u8], CellRef<'r>)> {
+    /// The sorted paths of a write. Returns `None` if its deletions can change other elements too.
+    fn named_paths<'r>(&self, written: RowRef<'r>) -> Option<Vec<&'r [u8]>> {
+        match written.cell(self.column.number) {
+            Some(ColumnRef::Complex(complex))
+                if complex.deletion.is_none() && written.deletion().is_none() =>
+            {
+                Some(complex.elements().map(|(path, _)| path).collect())
+            }
+            Some(ColumnRef::Complex(_) | ColumnRef::Simple(_)) | None => None,
+        }
+    }
+
+    /// The elements of a row at these sorted paths, or all.
+    fn elements<'r>(
+        &self,
+        row: RowRef<'r>,
+        paths: Option<&[&[u8]]>,
+    ) -> impl Iterator<Item = (&'r [u8], CellRef<'r>)> {
         let Column { number, ty, .. } = self.column;
         let elements = match row.cell(*number) {
             Some(ColumnRef::Complex(complex)) => Some(complex.elements()),
             Some(ColumnRef::Simple(_)) | None => None,
         };
-        elements.into_iter().flatten().filter(|(path, cell)| {
-            !is_key_as_written(ty, path) && !is_void(self.base, *number, cell)
+        elements.into_iter().flatten().filter(move |(path, cell)| {
+            paths.is_none_or(|paths| paths.binary_search_by(|named| (**named).cmp(*path)).is_ok())
+                && !is_key_as_written(ty, path)
+                && !is_void(self.base, *number, cell)
         })
     }
 
