@@ -135,6 +135,7 @@ async fn run(
             return;
         }
     };
+    shard.service.executor.measure_polls();
     shard.replay_batchlog().await;
     let Shard {
         service,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use cql_protocol::Version;
 use node_env::Counter;
@@ -40,6 +41,16 @@ pub struct ConnectedClient {
     pub keyspace: Option<Arc<str>>,
     /// The requests that it has sent.
     pub requests: Arc<Counter>,
+    /// The bytes of its requests in flight and of its responses that wait.
+    pub memory_bytes: Arc<AtomicU64>,
+}
+
+impl ConnectedClient {
+    /// The bytes that it holds now.
+    #[must_use]
+    pub fn memory(&self) -> u64 {
+        self.memory_bytes.load(Ordering::Relaxed)
+    }
 }
 
 /// The clients of a shard, in the order in which they came.
@@ -62,12 +73,13 @@ pub(crate) struct ClientRegistration {
     /// As listed, so that a request takes no lock.
     keyspace: Option<Arc<str>>,
     pub(crate) requests: Arc<Counter>,
+    pub(crate) memory_bytes: Arc<AtomicU64>,
 }
 
 impl ConnectedClients {
     /// Registers a client before its STARTUP.
     pub(crate) fn register(self: &Arc<Self>, address: SocketAddr) -> ClientRegistration {
-        let requests = Arc::default();
+        let (requests, memory_bytes) = (Arc::default(), Arc::default());
         let client = ConnectedClient {
             address,
             version: None,
@@ -78,6 +90,7 @@ impl ConnectedClients {
             is_control: false,
             keyspace: None,
             requests: Arc::clone(&requests),
+            memory_bytes: Arc::clone(&memory_bytes),
         };
         let mut registry = self.registry.lock();
         let number = registry.next;
@@ -88,7 +101,14 @@ impl ConnectedClients {
             number,
             keyspace: None,
             requests,
+            memory_bytes,
         }
+    }
+
+    /// The most bytes that one client holds.
+    #[must_use]
+    pub fn largest_memory(&self) -> u64 {
+        self.iter().map(|client| client.memory()).max().unwrap_or(0)
     }
 
     /// The clients. Those that come or go meanwhile may be among them or not.
@@ -182,6 +202,20 @@ mod tests {
         assert_eq!(clients.iter().count(), count - 2);
         connected.clear();
         assert!(clients.iter().next().is_none());
+    }
+
+    #[test]
+    fn the_memory_of_a_client_is_listed_until_it_leaves() {
+        let clients = Arc::<ConnectedClients>::default();
+        let [small, large] = [1, 2].map(|port| clients.register(address(port)));
+        // This copies the entry, because it is being listed.
+        let _listed = Vec::from_iter(clients.iter());
+        large.update(|client| client.is_control = true);
+        small.memory_bytes.store(10, Ordering::Relaxed);
+        large.memory_bytes.store(500, Ordering::Relaxed);
+        assert_eq!(clients.largest_memory(), 500);
+        drop(large);
+        assert_eq!(clients.largest_memory(), 10);
     }
 
     #[test]

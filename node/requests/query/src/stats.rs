@@ -10,6 +10,7 @@
 mod description;
 mod failures;
 mod hot_keys;
+mod long_polls;
 mod passwords;
 mod profile;
 mod recorder;
@@ -21,6 +22,7 @@ mod statements;
 pub use description::Description;
 pub use failures::Failure;
 pub use hot_keys::{HotKey, KeySample, KeySampler, KeyWatch};
+pub use long_polls::DescribedPoll;
 pub use profile::{ErrorClass, RequestClass};
 pub(crate) use profile::{Profile, Subject};
 pub(crate) use recorder::{Completed, Recorder};

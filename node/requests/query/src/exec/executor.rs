@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use cql_plan::BindContext;
 use cql_protocol::{Batch, ErrorBody, ErrorKind, Execute, Prepare, Query};
-use cql_syntax::DescribeTarget;
 use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, ShardView};
 use node_env::{Setting, Spawn};
@@ -19,7 +18,7 @@ use super::calls::DeferredExecution;
 use super::completion::Completer;
 use super::conditional::{self, Conditionals};
 use super::ddl::DdlExecutor;
-use super::describe::{self, Page};
+use super::describe::{DescribeRequest, Page};
 use super::execution::Execution;
 use super::feed::FeedPoll;
 use super::offload::OffloadQueue;
@@ -107,6 +106,11 @@ impl Executor {
     #[must_use]
     pub fn coordinator(&self) -> &Rc<Coordinator> {
         &self.coordinator
+    }
+
+    /// Measures the polls of the shard from now on. It must have a thread of its own, and call this on that thread.
+    pub fn measure_polls(&self) {
+        self.recorder.measure_polls();
     }
 
     /// The node's clock and RNG for one request.
@@ -554,7 +558,7 @@ impl Executor {
         responder: Responder,
         requester: Requester,
         page: &Page,
-        utility: &Utility,
+        utility: &Arc<Utility>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         match &utility.kind {
@@ -582,13 +586,15 @@ impl Executor {
             }
             UtilityKind::PruneView(plan) => return self.prune_view(responder, plan, &utility.text),
             UtilityKind::Nothing => responder.void(&[], out),
-            UtilityKind::Describe(columns, plan) => {
-                let state = self.coordinator.state();
-                if plan.target == DescribeTarget::Cluster {
-                    describe::cluster(&state, &self.clients.snitch, responder, columns, plan, out)?;
-                } else {
-                    describe::schema(&state, responder, &utility.text, columns, plan, page, out)?;
-                }
+            UtilityKind::Describe(..) => {
+                let request = DescribeRequest {
+                    state: self.coordinator.state().shared(),
+                    clients: Rc::clone(&self.clients),
+                    responder,
+                    utility: Arc::clone(utility),
+                    page: page.clone(),
+                };
+                return Ok(Outcome::later(responder, request.respond(requester)));
             }
         }
         Ok(Outcome::READY)

@@ -209,15 +209,12 @@ pub(super) fn reply_with(
         recorder.read(result.row_count(), &result.stats);
     }
     match read {
-        Ok(ReadOutcome::Local(result, position))
-            if reply.pacer.is_some() || reply.needs_offload(&result) =>
-        {
+        Ok(ReadOutcome::Local(result, position)) => {
+            if reply.try_write(&result, out) {
+                return Ok(Outcome::Ready(SyncWait::read(position, level)));
+            }
             let page = ReadPage::of(result, position);
             Ok(Outcome::later(responder, reply.respond(page, offload())))
-        }
-        Ok(ReadOutcome::Local(result, position)) => {
-            reply.write(&result, out);
-            Ok(Outcome::Ready(SyncWait::read(position, level)))
         }
         Ok(ReadOutcome::OtherShard(ticket)) => {
             let reply = Reply::Rows(reply, ticket.deadline());

@@ -9,13 +9,14 @@ use cql_mutation::{
     CrossPartitionMerge, CrossPartitionOrder, Position, ReadCommand, ReadResult, ReadStats,
     WrittenRows,
 };
-use cql_plan::{Computation, Groups, Meter, PlainRows, PlanError, RowContext, RowSink};
+use cql_plan::{Computation, Groups, Meter, PlainRows, PlanError, RowContext, RowCursor, RowSink};
 use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
 use cql_types::{Seconds, length_u32, length_usize};
 use node_coordinator::{
     Coordinator, PART_BYTES_MAX, ReadError, ReadOutcome, ReadPage, RequestOptions, ShardView,
 };
+use node_env::YieldTimer;
 use tokio::task::yield_now;
 
 use crate::exec::execution::Execution;
@@ -29,8 +30,15 @@ use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::Select;
 
-/// A part of a page with more bytes than this is encoded in a time slice of its own.
-const READ_BYTES_PER_SLICE: usize = 256 << 10;
+/// About so many bytes of a page are merged in one time slice.
+const READ_BYTES_PER_SLICE: usize = 128 << 10;
+
+/// A row cannot be divided, so one that takes more work than copying so many bytes is written on an offload thread.
+const HUGE_ROW_WORK: usize = 2 << 20;
+
+/// A response that outgrows its rows by this factor and by [`PART_BYTES_MAX`] is written on an offload thread. There only one
+/// grows at a time, and the copies of its buffer stall nobody.
+const EXPANSION_MAX: u64 = 4;
 
 /// A scan for want of an index is worth a warning above this many rows and partitions; a smaller table is indexed in a moment.
 const NOTICEABLE_SCAN: u64 = 1_000;
@@ -206,7 +214,7 @@ impl RowsReply {
         encoder.max_body = encoder.max_body.min(length_usize(most));
     }
 
-    /// Whether rows keep the shard for long.
+    /// Whether rows keep the shard for long if they are aggregated or passed to functions, which do not yield by time.
     ///
     /// One has more bytes than a part of a page has without it, or the result looks at them again and again.
     pub(super) fn needs_offload(&self, rows: &ReadResult) -> bool {
@@ -217,13 +225,32 @@ impl RowsReply {
         bytes.saturating_mul(self.select.plan.projection().repeats()) > 2 * PART_BYTES_MAX
     }
 
-    /// Writes a response that was found immediately.
-    pub(super) fn write(&self, result: &ReadResult, out: &mut BytesMut) {
-        let written = self.write_result(result, out);
-        self.check_written(written, out);
+    #[inline]
+    fn has_huge_row(&self, rows: &ReadResult) -> bool {
+        let projection = self.select.plan.projection();
+        projection.has_row_above(rows, HUGE_ROW_WORK)
     }
 
-    fn write_result(&self, result: &ReadResult, out: &mut BytesMut) -> Result<(), ErrorBody> {
+    /// Writes a response that was found immediately. If that takes more than a time slice, it writes nothing and returns `false`.
+    #[inline]
+    pub(super) fn try_write(&self, result: &ReadResult, out: &mut BytesMut) -> bool {
+        self.pacer.is_none()
+            && !self.has_huge_row(result)
+            && self.write(result, YieldTimer::default(), out)
+    }
+
+    /// Returns `false` if it has given up because of the timer.
+    fn write(&self, result: &ReadResult, mut timer: YieldTimer, out: &mut BytesMut) -> bool {
+        let written = self.write_result(result, &mut timer, out);
+        self.check_finished(written, out)
+    }
+
+    fn write_result(
+        &self,
+        result: &ReadResult,
+        timer: &mut YieldTimer,
+        out: &mut BytesMut,
+    ) -> Result<bool, ErrorBody> {
         let end = self.end_of_full_page(std::slice::from_ref(result), result.more.as_deref());
         let summary = Summary {
             rows: result.row_count(),
@@ -236,8 +263,12 @@ impl RowsReply {
         let ordered = self
             .across
             .map(|across| result.sort_across_partitions(table, across));
-        self.write_rows(ordered.as_ref().unwrap_or(result), &mut writer)?;
-        finish(writer)
+        let mut cursor = RowCursor::new(ordered.as_ref().unwrap_or(result));
+        self.write_rows(&mut cursor, timer, &mut writer)?;
+        if !cursor.is_done() {
+            return Ok(false);
+        }
+        finish(writer).map(|()| true)
     }
 
     #[inline]
@@ -248,20 +279,21 @@ impl RowsReply {
         full_page.end(parts, parts.iter().map(ReadResult::row_count).sum())
     }
 
-    /// The response that a page becomes. One that takes long to encode is written on another thread.
+    /// The response that a page becomes. It yields between rows, and leaves huge rows and responses to another thread.
     pub(super) async fn respond(
         mut self,
-        page: ReadPage,
+        mut page: ReadPage,
         offload: Rc<OffloadQueue>,
     ) -> Result<Response, ErrorBody> {
-        let is_heavy = page.parts.iter().any(|part| self.needs_offload(part));
+        let has_huge_row = page.parts.iter().any(|part| self.has_huge_row(part));
         if let Some(pacer) = self.pacer.take() {
-            Box::pin(self.respond_with_calls(page, pacer, &offload, is_heavy)).await
-        } else if is_heavy {
-            self.respond_offloaded(page, &offload).await
-        } else {
-            Ok(self.respond_in_parts(page).await)
+            let is_heavy = has_huge_row || page.parts.iter().any(|part| self.needs_offload(part));
+            return Box::pin(self.respond_with_calls(page, pacer, &offload, is_heavy)).await;
         }
+        if !has_huge_row && let Some(response) = self.respond_in_parts(&mut page).await {
+            return Ok(response);
+        }
+        self.respond_offloaded(page, &offload).await
     }
 
     async fn respond_with_calls(
@@ -329,7 +361,7 @@ impl RowsReply {
         let writing = offload.run(move || {
             let permit = page.permit.take();
             let mut bytes = frame_for(page.byte_count());
-            self.write(&page.into_result(), &mut bytes);
+            self.write(&page.into_result(), YieldTimer::disabled(), &mut bytes);
             (bytes, permit)
         });
         let (bytes, permit) = writing.await?;
@@ -341,45 +373,61 @@ impl RowsReply {
         })
     }
 
-    async fn respond_in_parts(&mut self, mut page: ReadPage) -> Response {
+    /// Returns `None`, and leaves the page as it was, if the response grows too large for the shard.
+    async fn respond_in_parts(&mut self, page: &mut ReadPage) -> Option<Response> {
         let mut bytes = frame_for(page.byte_count());
-        let written = self.write_parts(&mut page, &mut bytes).await;
-        self.check_written(written, &mut bytes);
+        let written = self.write_parts(page, &mut bytes).await;
+        if !self.check_finished(written, &mut bytes) {
+            return None;
+        }
         let sync = SyncWait::read(page.depends_on, self.options.level);
-        let permit = page
-            .permit
-            .map(|permit| Box::new(permit.shrink_to(bytes.len())));
-        Response {
+        let permit = page.permit.take();
+        let permit = permit.map(|permit| Box::new(permit.shrink_to(bytes.len())));
+        Some(Response {
             bytes,
             sync,
             permit,
-        }
+        })
     }
 
-    /// Writes a page part by part, each of which gives its memory back; other tasks run in between.
+    /// Writes a page part by part, and yields between rows. Returns `false` if it has given up because of the response's size.
     async fn write_parts(
         &mut self,
         page: &mut ReadPage,
         out: &mut BytesMut,
-    ) -> Result<(), ErrorBody> {
+    ) -> Result<bool, ErrorBody> {
         let end = self.end_of_full_page(&page.parts, page.more.as_deref());
         let summary = Summary {
             more: end.as_ref().or(page.more.as_deref()),
             ..Summary::of(page)
         };
         let mut writer = self.begin(&summary, out)?;
-        let mut parts = std::mem::take(&mut page.parts);
+        let (mut parts, bytes_max) = if self.select.plan.projection().may_expand() {
+            let bytes_max = summary.bytes * EXPANSION_MAX + PART_BYTES_MAX;
+            (page.parts.clone(), length_usize(bytes_max))
+        } else {
+            // Each part gives its memory back when it is written.
+            (std::mem::take(&mut page.parts), usize::MAX)
+        };
         if let Some(across) = self.across {
             parts = in_order(parts, self.select.plan.table(), across).await;
         }
-        for (index, part) in parts.into_iter().enumerate() {
-            if index > 0 || part.byte_count() > READ_BYTES_PER_SLICE {
-                yield_now().await;
+        let mut timer = YieldTimer::default();
+        for part in parts {
+            let mut cursor = RowCursor::new(&part);
+            loop {
+                self.write_rows(&mut cursor, &mut timer, &mut writer)?;
+                if cursor.is_done() {
+                    break;
+                }
+                if writer.len() > bytes_max {
+                    return Ok(false);
+                }
+                timer.yield_now().await;
             }
-            self.write_rows(&part, &mut writer)?;
             self.context.advance(part.row_count());
         }
-        finish(writer)
+        finish(writer).map(|()| true)
     }
 
     /// Writes the rows of an aggregate.
@@ -448,17 +496,31 @@ impl RowsReply {
         Ok(self.responder.encoder.rows(out, head, &metadata))
     }
 
-    fn write_rows(
-        &self,
-        result: &ReadResult,
+    /// Writes rows until the timer ends the time slice.
+    fn write_rows<'r>(
+        &'r self,
+        cursor: &mut RowCursor<'r>,
+        timer: &mut YieldTimer,
         writer: &mut RowsWriter<'_>,
     ) -> Result<(), ErrorBody> {
-        let plan = &self.select.plan;
-        let mut sink = Sink(writer);
-        let filled = plan
-            .projection()
-            .rows(plan.table(), result, &self.context, &mut sink);
+        let (plan, mut sink) = (&self.select.plan, Sink(writer));
+        let should_yield = |bytes| timer.should_yield(bytes);
+        let filled = plan.projection().rows_until(
+            plan.table(),
+            cursor,
+            &self.context,
+            &mut sink,
+            should_yield,
+        );
         filled.map_err(|error| self.failure(&error))
+    }
+
+    /// Whether `out` has a response, which is an error if the rows could not be written.
+    fn check_finished(&self, written: Result<bool, ErrorBody>, out: &mut BytesMut) -> bool {
+        written.unwrap_or_else(|error| {
+            self.responder.error(&error, out);
+            true
+        })
     }
 
     /// A response that cannot be written to its end becomes an error.
@@ -497,7 +559,7 @@ async fn in_order(
     }
     let mut merging = CrossPartitionMerge::new(&sorted, table, across);
     let mut merged = Vec::with_capacity(sorted.len());
-    while let Some(part) = merging.next_part(READ_BYTES_PER_SLICE / 2) {
+    while let Some(part) = merging.next_part(READ_BYTES_PER_SLICE) {
         merged.push(part);
         yield_now().await;
     }

@@ -10,6 +10,7 @@ use cql_mutation::{Mutation, ReadResult, ReadStats};
 use cql_schema::Schema;
 use cql_types::{TableId, Token, Uuid, length_u32};
 use node_coordinator::{ReadError, ReadPage, Recording, Step, TracedRequest};
+use node_env::polls::{self, LongPoll};
 use node_env::{LatencyHistogram, NodeClock, Sampling, Setting};
 
 use super::description::Description;
@@ -49,9 +50,38 @@ struct Known {
     table_slot: u32,
 }
 
+/// The profile of the request that the shard works on.
+#[derive(Default)]
+pub(crate) struct CurrentProfile(Cell<Profile>);
+
+impl CurrentProfile {
+    #[inline]
+    pub(crate) fn get(&self) -> Profile {
+        self.0.get()
+    }
+
+    #[inline]
+    pub(crate) fn set(&self, profile: Profile) {
+        self.0.set(profile);
+    }
+
+    #[inline]
+    pub(crate) fn update(&self, change: impl FnOnce(Profile) -> Profile) {
+        self.0.update(change);
+    }
+
+    /// Ends a step of the request. If the present poll turns out long, it is reported with the request's statement.
+    #[inline]
+    pub(crate) fn take(&self) -> Profile {
+        let profile = self.0.take();
+        polls::note_statement(profile.statement);
+        profile
+    }
+}
+
 /// Holds the profile of the request that the shard works on. Its connection puts it here before each step, and takes it after.
 pub(crate) struct Recorder {
-    pub(crate) current: Cell<Profile>,
+    pub(crate) current: CurrentProfile,
     recent: [Cell<Known>; RECENT],
     /// The partitions of a batch, each with the index of its mutation.
     partitions: RefCell<Vec<(Token, TableId, usize)>>,
@@ -69,7 +99,7 @@ impl Recorder {
         clock: Arc<NodeClock>,
     ) -> Self {
         Self {
-            current: Cell::default(),
+            current: CurrentProfile::default(),
             recent: std::array::from_fn(|_| Cell::default()),
             partitions: RefCell::default(),
             stats,
@@ -77,6 +107,13 @@ impl Recorder {
             limits,
             clock,
         }
+    }
+
+    /// Measures the polls of this thread from now on.
+    pub(crate) fn measure_polls(&self) {
+        let (stats, clock) = (Arc::clone(&self.stats), Arc::clone(&self.clock));
+        let report = move |poll: LongPoll| stats.add_long_poll(clock.request_time(), poll);
+        polls::measure_thread(Arc::clone(&self.stats.polls), Box::new(report));
     }
 
     #[inline]

@@ -1,14 +1,17 @@
 //! The statistics of one shard, as operators read them.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use cql_types::TableId;
+use cql_types::{TableId, WriteTime};
+use node_env::polls::{LongPoll, PollStats};
 use parking_lot::Mutex;
 use slab::Slab;
 
 use super::failures::{Failure, Failures};
 use super::hot_keys::KeySampler;
+use super::long_polls::{self, DescribedPoll};
 use super::profile::{ErrorClass, RequestClass};
 use super::requests::{ClassStats, TableRequests};
 use super::slow_queries::SlowQuery;
@@ -22,6 +25,8 @@ pub struct ShardStats {
     pub(super) generation: AtomicU64,
     /// Their partitions.
     pub keys: KeySampler,
+    /// The polls of all tasks of the shard.
+    pub polls: Arc<PollStats>,
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +38,7 @@ pub(super) struct Recorded {
     pub(super) statements: BTreeMap<u64, Tracked>,
     pub(super) failures: Failures,
     pub(super) slow_queries: VecDeque<SlowQuery>,
+    long_polls: VecDeque<DescribedPoll>,
 }
 
 impl ShardStats {
@@ -84,6 +90,26 @@ impl ShardStats {
     #[must_use]
     pub fn slow_queries(&self) -> VecDeque<SlowQuery> {
         self.recorded.lock().slow_queries.clone()
+    }
+
+    /// Oldest first.
+    #[must_use]
+    pub fn long_polls(&self) -> VecDeque<DescribedPoll> {
+        self.recorded.lock().long_polls.clone()
+    }
+
+    /// Keeps a long poll with those of its statements that are still known.
+    pub(super) fn add_long_poll(&self, time: WriteTime, poll: LongPoll) {
+        let recorded = &mut *self.recorded.lock();
+        let digests = poll.statements.iter();
+        let known = digests.filter_map(|digest| recorded.statements.get(digest));
+        let statements = Vec::from_iter(known.map(|one| Arc::clone(&one.stats.description)));
+        let described = DescribedPoll {
+            time,
+            poll,
+            statements,
+        };
+        long_polls::push(&mut recorded.long_polls, described);
     }
 
     /// Forgets the tables that were dropped, and their statements.
