@@ -35,6 +35,7 @@ async fn commands_print_json_and_settings_take_effect() {
         "version",
         "ready",
         "clientstats",
+        "clientstats --all",
         "netstats",
         "tasks",
         "viewcheck k",

@@ -29,6 +29,8 @@ const ERRORS = {
   server: "warn",
 };
 
+const BYTES = { text: format.bytes, steps: Array.from({ length: 60 }, (_, power) => 2 ** power) };
+
 /** @type {Chart[]} */
 const REQUESTS = [
   {
@@ -67,9 +69,33 @@ const REQUESTS = [
       ),
     ],
   },
+  {
+    title: "Queue time",
+    unit: "before execution",
+    text: format.micros,
+    leastTop: 1000,
+    lines: [line("queue_p99", "p99", "reads"), line("queue_p50", "p50", "reads", DASH)],
+  },
+  {
+    title: "Overload",
+    unit: "per second",
+    text: format.rate,
+    lines: [
+      line("shed", "Shed", "bad"),
+      line("expired", "Expired", "orange"),
+      line("long_polls", "Long polls", "warn"),
+    ],
+  },
+  {
+    title: "Client memory",
+    unit: "largest connection",
+    ...BYTES,
+    leastTop: 2 ** 20,
+    link: { href: pageUrl("clients", {}), text: "Show the clients" },
+    lines: [line("client_memory_largest_bytes", "Held", "reads")],
+  },
 ];
 
-const BYTES = { text: format.bytes, steps: Array.from({ length: 60 }, (_, power) => 2 ** power) };
 const RESOURCES = [
   { name: "cpu", title: "CPU", unit: "cores", used: "cpu_cores", text: format.rate },
   { name: "memory", title: "Memory", unit: "resident", used: "memory_bytes", ...BYTES },

@@ -3,7 +3,7 @@
 import { report } from "./api.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
-import { gather, groups, sum } from "./merge.js";
+import { gather, groups, max, sum } from "./merge.js";
 import { empty, missingNodes, nodeLink } from "./widgets.js";
 
 /** @import {Grid} from "./grid.js" */
@@ -28,7 +28,13 @@ function clients(cluster, grid) {
     driver(row),
     row.protocol_version,
     row.tls,
-  ]).map((same) => ({ ...same[0], connections: same.length, shards: new Set(same.map((row) => row.shard)).size }));
+  ]).map((same) => ({
+    ...same[0],
+    connections: same.length,
+    shards: new Set(same.map((row) => row.shard)).size,
+    memory: sum(same, (row) => row.memory_bytes),
+    largest: max(same, (row) => row.memory_bytes),
+  }));
   return [
     missingNodes(cluster),
     total > connections.length &&
@@ -37,7 +43,7 @@ function clients(cluster, grid) {
       ),
     grid.render(rows, {
       ifEmpty: "No client is connected.",
-      descendingBy: "Connections",
+      descendingBy: "Memory",
       columns: [
         { title: "Client", value: (row) => row.address },
         { title: "Application", style: "wide", value: application },
@@ -48,6 +54,8 @@ function clients(cluster, grid) {
         { title: "TLS", value: (row) => (row.tls ? "Yes" : "No") },
         numeric("Connections", (row) => row.connections),
         numeric("Shards", (row) => row.shards),
+        numeric("Memory", (row) => row.memory, format.bytes),
+        numeric("Largest", (row) => row.largest, format.bytes),
       ],
     }),
   ];
@@ -56,9 +64,6 @@ function clients(cluster, grid) {
 /** @param {View} view */
 export function clientsPage(view) {
   view.title("Clients");
-  view.protectedPanel(
-    { title: "Connections", note: "Grouped by client, application, node, role and driver." },
-    () => report("clients"),
-    clients,
-  );
+  const note = "Grouped by client, application, node, role and driver. Memory holds requests and unread responses.";
+  view.protectedPanel({ title: "Connections", note }, () => report("clients"), clients);
 }

@@ -1,4 +1,4 @@
-// The statements that fail, those that cost most, and slow queries with their traces.
+// The statements that fail, those that cost most, slow queries with their traces, and long polls.
 
 import { report } from "./api.js";
 import { h } from "./dom.js";
@@ -187,11 +187,50 @@ function slowQueriesPanel(view, filter) {
   filter.observe(reload);
 }
 
+/** @param {View} view @param {StatementFilter} filter */
+function longPollsPanel(view, filter) {
+  const note = "A task used over 20 ms of CPU without yielding. Of several statements, one is the cause.";
+  const reload = view.protectedPanel(
+    { title: "Long polls", note },
+    () => report("slow_queries"),
+    (cluster, grid) => {
+      const rows = gather(cluster, ({ long_polls }) => long_polls ?? []).filter(
+        (row) =>
+          row.time >= filter.since &&
+          (row.statements.length > 0 ? row.statements : [{ text: row.task }]).some(filter.includes),
+      );
+      return [
+        missingNodes(cluster),
+        grid.render(rows, {
+          ifEmpty: filter.isNarrowed ? "No long poll matches." : "No task has kept a shard for long.",
+          descendingBy: "Time",
+          key: (row) => `${row.node.host_id} ${row.shard} ${row.time}`,
+          columns: [
+            { title: "Time", value: (row) => row.time, cell: (row) => format.time(row.time) },
+            {
+              title: "Statement",
+              style: "wide",
+              value: (row) => row.statements.map(({ text }) => text).join("; "),
+              cell: (row) => row.statements.flatMap(statement),
+            },
+            { title: "Task", value: (row) => row.task },
+            numeric("Duration", (row) => row.micros, format.micros),
+            numeric("CPU", (row) => row.cpu_micros, format.micros),
+            { title: "Node", value: (row) => row.node.address, cell: (row) => nodeLink(row.node) },
+            numeric("Shard", (row) => row.shard),
+          ],
+        }),
+      ];
+    },
+  );
+  filter.observe(reload);
+}
+
 /** @param {View} view */
 export function statementsPage(view) {
   view.title(view.scope.table ? `Statements on ${format.tableName(view.scope)}` : "Statements");
   const filter = new StatementFilter(view);
   const panels = [failuresPanel, costliestPanel];
   if (view.finding === "full_scan" || view.finding === "tombstones") panels.reverse();
-  for (const panel of [...panels, slowQueriesPanel]) panel(view, filter);
+  for (const panel of [...panels, slowQueriesPanel, longPollsPanel]) panel(view, filter);
 }

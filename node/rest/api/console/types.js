@@ -54,7 +54,9 @@
  *   error: string | null, trace_id: string | null, events: TraceEvent[]}} SlowQuery
  * @typedef {{address: string, port: number, shard: Figure, role: string | null, driver_name: string | null,
  *   driver_version: string | null, protocol_version: Figure, tls: boolean, application_name?: string | null,
- *   application_version?: string | null}} Client
+ *   application_version?: string | null, memory_bytes?: Figure}} Client
+ * @typedef {{time: number, shard: number, task: string, micros: Figure, cpu_micros: Figure,
+ *   statements: (Scope & {text: string})[]}} LongPoll
  * @typedef {Scope & {id: string, module: string, kind: string, state: string, error: string | null, started: Figure,
  *   ended: Figure, description: string, progress: {units: string, completed: Figure, total: Figure} | null}} Task
  * @typedef {{time: number, level: string, logger: string, message: string}} Warning
@@ -74,7 +76,7 @@
  * @property {{records: LargeData[]}} large_data
  * @property {{statements: Statement[], system_statements?: Statement[], total?: number}} statements
  * @property {{kinds: Record<string, number>, total: number, failures: Failure[]}} errors
- * @property {{threshold_micros: Figure, queries: SlowQuery[]}} slow_queries
+ * @property {{threshold_micros: Figure, queries: SlowQuery[], long_polls?: LongPoll[]}} slow_queries
  * @property {{total: number, clients: Client[]}} clients
  * @property {{tasks: Task[], waiting: string[]}} tasks
  * @property {{warnings: Warning[]}} warnings

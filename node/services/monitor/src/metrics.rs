@@ -101,7 +101,7 @@ pub async fn node_status(
     let mut problems = Vec::from_iter(engine_problem(engine));
     let tablets = tablets_by_shard(&state);
     let mut shards = Vec::with_capacity(node.requests.len());
-    for (handle, requests) in node.requests.iter().zip(&node.counters) {
+    for (index, (handle, requests)) in node.requests.iter().zip(&node.counters).enumerate() {
         let Some(store) = handle.stats().await else {
             continue;
         };
@@ -119,7 +119,8 @@ pub async fn node_status(
             /// Tablet replicas of user tables owned by the shard.
             Gauge "messina_shard_tablets" = tablets.get(&shard).copied().unwrap_or(0),
         };
-        let metrics = [tablets, requests.metrics(), store.metrics].concat();
+        let load = shard_load_metrics(node, index);
+        let metrics = [tablets, requests.metrics(), load, store.metrics].concat();
         let shard = shard.0;
         shards.push(ShardStatus { shard, metrics });
     }
@@ -194,6 +195,19 @@ fn system_table_problems(local: &LocalStatus) -> Vec<String> {
         problems.push(format!("The system tables reject writes: {refusal}"));
     }
     problems
+}
+
+/// The polls of a shard, and the memory of its clients.
+fn shard_load_metrics(node: &MonitorContext, shard: usize) -> Vec<Metric> {
+    let clients = node.clients.connected.get(shard);
+    let mut metrics = metrics! {
+        /// The most bytes of requests in flight and unread responses that one client connection holds.
+        Gauge "messina_client_memory_largest_bytes" = clients.map(|clients| clients.largest_memory()),
+    };
+    if let Some(stats) = node.clients.stats.get(shard) {
+        metrics.extend(stats.polls.metrics());
+    }
+    metrics
 }
 
 fn client_metrics(node: &MonitorContext) -> Vec<Metric> {

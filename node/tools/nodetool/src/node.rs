@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::arguments::flag;
 use crate::client::{Client, Message};
-use crate::output::Output;
+use crate::output::{Output, table};
 use crate::progress::size;
 
 const NATIVE_TRANSPORT: &str = "/storage_service/native_transport";
@@ -21,7 +21,8 @@ pub(crate) fn commands() -> [Command; 12] {
             .arg(flag("verbose", "Also print its Messina version").short('v')),
         Command::new("health").about("Print the node's problems; exit with 1 unless it is ok or degraded"),
         Command::new("ready").about("Print the node's problems; exit with 1 unless it is ready for clients"),
-        Command::new("clientstats").about("Print client connection counts by service level and role"),
+        Command::new("clientstats").about("Print client connection counts by service level and role")
+            .arg(flag("all", "List the connections instead, the one with the most memory first")),
         Command::new("disablebinary").about("Close the CQL ports and connections; the node stays a replica"),
         Command::new("enablebinary").about("Open the CQL ports again"),
         Command::new("statusbinary").about("Print whether the node accepts CQL connections"),
@@ -73,6 +74,7 @@ pub(crate) async fn run(
                 Client::parse::<Value>(&body)?,
             ))
         }
+        "clientstats" if given.get_flag("all") => connections(node).await,
         "clientstats" => {
             let levels = node.get("/service_levels/count_connections").await?;
             Ok(Output::new(client_stats(&levels), levels))
@@ -115,6 +117,45 @@ fn client_stats(levels: &BTreeMap<String, BTreeMap<String, u64>>) -> Vec<String>
         .into_iter()
         .chain(rows)
         .collect()
+}
+
+/// The connections of this node, which lists them by their memory.
+async fn connections(node: &Client<'_>) -> Result<Output, String> {
+    let id: String = node.get("/storage_service/hostid/local").await?;
+    let cluster: Value = node.get("/messina/cluster/clients").await?;
+    let nodes = cluster.get("nodes").and_then(Value::as_array);
+    let is_own = |one: &&Value| one.get("host_id").and_then(Value::as_str) == Some(id.as_str());
+    let own = nodes.into_iter().flatten().find(is_own);
+    let report = own.and_then(|own| own.get("report"));
+    let Some(report) = report.filter(|report| report.is_object()) else {
+        return Err("the node has not reported its connections; try again".to_owned());
+    };
+    let clients = report.get("clients").and_then(Value::as_array);
+    let rows = clients.into_iter().flatten().map(|client| {
+        let memory = client.get("memory_bytes").and_then(Value::as_u64);
+        [
+            cell(client, "address"),
+            cell(client, "port"),
+            cell(client, "shard"),
+            cell(client, "role"),
+            cell(client, "driver_name"),
+            memory.map_or_else(|| "-".to_owned(), size),
+        ]
+    });
+    let header = ["Address", "Port", "Shard", "Role", "Driver", "Memory"];
+    let mut lines = table("  ", header, rows);
+    let total = cell(report, "total");
+    lines.push(format!("Total connected clients: {total}"));
+    Ok(Output::new(lines, report))
+}
+
+/// A field as text. Clients choose some of them, so control characters are left out.
+fn cell(object: &Value, field: &str) -> String {
+    match object.get(field) {
+        Some(Value::String(text)) => text.replace(char::is_control, ""),
+        None | Some(Value::Null) => "-".to_owned(),
+        Some(other) => other.to_string(),
+    }
 }
 
 async fn info(node: &Client<'_>) -> Result<Output, String> {

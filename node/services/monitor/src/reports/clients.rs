@@ -1,15 +1,20 @@
 //! The client connections of a node.
 
+use std::cmp::Reverse;
+
 use node_api::reports::ROWS_MAX;
+use node_env::ColdSort as _;
 use serde_json::{Value, json};
 
 use crate::context::MonitorContext;
 
 pub(super) fn report(node: &MonitorContext) -> Value {
     let shards = node.clients.connected.iter().enumerate();
-    let mut all =
-        shards.flat_map(|(shard, clients)| clients.iter().map(move |client| (shard, client)));
-    let listed = Vec::from_iter(all.by_ref().take(ROWS_MAX).map(|(shard, client)| {
+    let all = shards.flat_map(|(shard, clients)| clients.iter().map(move |client| (shard, client)));
+    let mut all = Vec::from_iter(all.map(|(shard, client)| (client.memory(), shard, client)));
+    // The list may be cut, and must not lack the clients that hold memory.
+    all.cold_sort_by_key(|(memory, ..)| Reverse(*memory));
+    let listed = Vec::from_iter(all.iter().take(ROWS_MAX).map(|(memory, shard, client)| {
         let option = |name: &str| {
             client
                 .options
@@ -27,7 +32,8 @@ pub(super) fn report(node: &MonitorContext) -> Value {
             "application_version": option("APPLICATION_VERSION"),
             "protocol_version": client.version.map(|version| version.number()),
             "tls": client.encrypted.is_some(),
+            "memory_bytes": memory,
         })
     }));
-    json!({ "total": listed.len() + all.count(), "clients": listed })
+    json!({ "total": all.len(), "clients": listed })
 }

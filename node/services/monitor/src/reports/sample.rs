@@ -12,7 +12,7 @@ enum Merge {
 use Merge::{Highest, Lowest, Sum};
 
 /// Rates are per second, and latencies in microseconds.
-const FIGURES: [(&str, Merge); 34] = [
+const FIGURES: [(&str, Merge); 40] = [
     ("reads", Sum),
     ("writes", Sum),
     ("others", Sum),
@@ -29,6 +29,12 @@ const FIGURES: [(&str, Merge); 34] = [
     ("errors_unauthorized", Sum),
     ("errors_invalid", Sum),
     ("errors_server", Sum),
+    ("queue_p50", Highest),
+    ("queue_p99", Highest),
+    ("shed", Sum),
+    ("expired", Sum),
+    ("long_polls", Sum),
+    ("client_memory_largest_bytes", Highest),
     ("cpu_cores", Sum),
     ("cpu_limit", Sum),
     ("cpu_percent", Highest),

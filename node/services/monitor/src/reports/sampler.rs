@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
+use node_env::metrics::{Metric, Reading, Value};
 use node_env::{ColdCollect as _, Deadline, LatencyHistogram, offload};
 use node_query::stats::{ClassStats, ErrorClass, RequestClass};
 
@@ -77,9 +78,89 @@ impl Requests {
     }
 }
 
+/// The signs of overload on all shards, since the node started.
+#[derive(Default)]
+struct Overload {
+    /// Where each bucket of the queue time ends, in seconds, and its requests.
+    queued: Vec<(f64, u64)>,
+    shed: u64,
+    expired: u64,
+    long_polls: u64,
+}
+
+impl Overload {
+    fn of(node: &MonitorContext) -> Self {
+        let mut all = Self::default();
+        for metric in node.counters.iter().flat_map(|shard| shard.counts()) {
+            all.add(metric);
+        }
+        let shards = node.clients.stats.iter();
+        all.long_polls = shards.map(|shard| shard.polls.long.get()).sum();
+        all
+    }
+
+    fn add(&mut self, metric: Metric) {
+        match (metric.name, metric.reading) {
+            ("messina_requests_shed_total", Reading::Counter(Value::Integer(count))) => {
+                self.shed += count;
+            }
+            ("messina_requests_expired_total", Reading::Counter(Value::Integer(count))) => {
+                self.expired += count;
+            }
+            ("messina_request_queue_seconds", Reading::Histogram(histogram)) => {
+                self.queued.resize(histogram.buckets.len(), (0.0, 0));
+                for (sum, (end, count)) in self.queued.iter_mut().zip(histogram.buckets) {
+                    *sum = (end, sum.1 + count);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn since(&self, before: &Self, elapsed: Duration) -> Figures {
+        let mut queued = self.queued.clone();
+        for ((_, count), (_, earlier)) in queued.iter_mut().zip(&before.queued) {
+            *count = count.saturating_sub(*earlier);
+        }
+        let micros = |fraction: f64| quantile(&queued, fraction).map(|seconds| seconds * 1e6);
+        let long_polls = self.long_polls - before.long_polls;
+        named([
+            ("queue_p50", micros(0.5)),
+            ("queue_p99", micros(0.99)),
+            ("shed", rate(self.shed - before.shed, elapsed)),
+            ("expired", rate(self.expired - before.expired, elapsed)),
+            ("long_polls", rate(long_polls, elapsed)),
+        ])
+    }
+}
+
+/// Interpolates within a bucket, as Prometheus does. Returns `None` if all are empty.
+fn quantile(buckets: &[(f64, u64)], fraction: f64) -> Option<f64> {
+    let all: u64 = buckets.iter().map(|(_, count)| count).sum();
+    let (mut rank, mut start) = (fraction * all as f64, 0.0);
+    for &(end, count) in buckets {
+        if count > 0 && rank <= count as f64 {
+            let width = if end.is_finite() { end - start } else { 0.0 };
+            return Some(start + width * rank / count as f64);
+        }
+        (rank, start) = (rank - count as f64, end);
+    }
+    None
+}
+
+fn client_memory(node: &MonitorContext) -> Figures {
+    let shards = node.clients.connected.iter();
+    let largest = shards.map(|clients| clients.largest_memory()).max();
+    named([(
+        "client_memory_largest_bytes",
+        largest.map(|bytes| bytes as f64),
+    )])
+}
+
 /// Remembers the counters of the last sample.
 pub(super) struct Sampler {
     requests: Requests,
+    overload: Overload,
     cpu_seconds: Option<f64>,
     hints: [u64; 3],
     down_since: BTreeMap<HostId, Duration>,
@@ -91,6 +172,7 @@ impl Sampler {
     pub(super) fn new() -> Self {
         Self {
             requests: Requests::default(),
+            overload: Overload::default(),
             cpu_seconds: cpu_time(),
             hints: [0; 3],
             down_since: BTreeMap::new(),
@@ -101,8 +183,11 @@ impl Sampler {
     /// `elapsed` is the time since the last sample.
     pub(super) async fn take(&mut self, node: &MonitorContext, elapsed: Duration) -> Sample {
         let before = std::mem::replace(&mut self.requests, Requests::of(by_class(node)));
+        let overload = std::mem::replace(&mut self.overload, Overload::of(node));
         let figures = [
             self.requests.since(&before, elapsed),
+            self.overload.since(&overload, elapsed),
+            client_memory(node),
             self.process(node, elapsed),
             self.hints(node, elapsed),
             compaction(node),
@@ -214,6 +299,22 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_queue_time_of_a_sample_is_that_of_its_own_interval() {
+        let overload = |fast, slow, shed| Overload {
+            queued: vec![(0.001, fast), (0.003, slow), (f64::INFINITY, 0)],
+            shed,
+            ..Overload::default()
+        };
+        let figures = overload(900, 10, 25).since(&overload(900, 0, 5), Duration::from_secs(5));
+        let sample = Sample::of(figures).json(0);
+        assert_eq!(
+            json!(["queue_p50", "shed", "expired"].map(|name| &sample[name])),
+            json!([2_000.0, 4.0, 0.0])
+        );
+        assert_eq!(quantile(&[(0.001, 0)], 0.5), None);
+    }
 
     #[test]
     fn a_sample_shows_its_own_interval_with_each_kind_of_error() {

@@ -123,6 +123,7 @@ impl Monitor {
         let (mut sampler, own) = (Sampler::new(), self.node.published.load().local.host_id);
         let (node, clock) = (&self.node, &self.node.env.clock);
         let (mut last, mut warned) = (clock.monotonic(), WriteTime::MIN);
+        let mut long_polls = statements::LongPollLog::default();
         loop {
             for _ in 0..SAMPLES_PER_CLEANUP {
                 // All nodes sample at the same times, so that their rates add up.
@@ -140,6 +141,7 @@ impl Monitor {
                 self.statements.collect(node);
                 self.moves.observe(node);
                 warned = statements::warn_of_tombstones(node, warned);
+                long_polls.check(node);
             }
             tables::forget_dropped(node);
         }

@@ -2,13 +2,14 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cql_schema::Table;
 use cql_types::WriteTime;
 use node_api::reports::{ROWS_MAX, Selection};
 use node_cluster::ClusterState;
 use node_env::{ColdCollect as _, ColdSort as _, LatencyHistogram};
-use node_query::stats::{Description, ErrorClass, SlowQuery, StatementStats};
+use node_query::stats::{DescribedPoll, Description, ErrorClass, SlowQuery, StatementStats};
 use serde_json::{Value, json};
 
 use super::statement_history::Activity;
@@ -17,6 +18,9 @@ use crate::context::MonitorContext;
 use crate::names::table_name;
 
 const LISTED_MAX: usize = 100;
+
+/// The least time between two log lines about long polls.
+const LONG_POLL_LOG_PERIOD: Duration = Duration::from_secs(60);
 
 fn text(first: &str, begins_batch: bool) -> String {
     if begins_batch {
@@ -190,6 +194,72 @@ pub(super) fn warn_of_tombstones(node: &MonitorContext, since: WriteTime) -> Wri
     queries.first().map_or(since, |query| query.time)
 }
 
+/// The latest long polls with their shards, newest first.
+fn long_polls(node: &MonitorContext) -> Vec<(usize, DescribedPoll)> {
+    let mut all = Vec::new();
+    for (shard, stats) in node.clients.stats.iter().enumerate() {
+        all.extend(stats.long_polls().into_iter().map(|poll| (shard, poll)));
+    }
+    all.cold_sort_by_key(|(_, poll)| Reverse(poll.time));
+    all.truncate(LISTED_MAX);
+    all
+}
+
+/// Logs the longest poll since its last line, at most once a minute.
+#[derive(Default)]
+pub(super) struct LongPollLog {
+    /// When it has last logged, and the time of the newest poll by then.
+    last: Option<(Duration, WriteTime)>,
+}
+
+impl LongPollLog {
+    pub(super) fn check(&mut self, node: &MonitorContext) {
+        let now = node.env.clock.monotonic();
+        let since = match self.last {
+            Some((logged, _)) if now < logged + LONG_POLL_LOG_PERIOD => return,
+            Some((_, newest)) => newest,
+            None => WriteTime::MIN,
+        };
+        let polls = long_polls(node);
+        let unlogged = polls.iter().filter(|(_, one)| one.time > since);
+        let Some((shard, longest)) = unlogged.max_by_key(|(_, one)| one.poll.cpu) else {
+            return;
+        };
+        self.last = polls.first().map(|(_, newest)| (now, newest.time));
+        let statements = longest.statements.iter();
+        let texts = Vec::from_iter(statements.map(|one| text(&one.text, one.begins_batch)));
+        let statement = texts.join("; ");
+        tracing::warn!(
+            target: LOGGER,
+            shard = *shard,
+            task = longest.poll.task.as_str(),
+            micros = LatencyHistogram::micros(longest.poll.took),
+            cpu_micros = LatencyHistogram::micros(longest.poll.cpu),
+            statement = statement.as_str(),
+            "a task ran for long without yielding, and delayed the other requests of its shard"
+        );
+    }
+}
+
+fn long_poll_json(state: &ClusterState, shard: usize, described: &DescribedPoll) -> Value {
+    let statements = Value::from_iter(described.statements.iter().map(|statement| {
+        let table = table_of(state, statement);
+        json!({
+            "text": text(&statement.text, statement.begins_batch),
+            "keyspace": table.map_or("", |table| &table.keyspace),
+            "table": table.map_or("", |table| &table.name),
+        })
+    }));
+    json!({
+        "time": described.time.millis(),
+        "shard": shard,
+        "task": described.poll.task,
+        "micros": LatencyHistogram::micros(described.poll.took),
+        "cpu_micros": LatencyHistogram::micros(described.poll.cpu),
+        "statements": statements,
+    })
+}
+
 pub(super) fn slow(node: &MonitorContext) -> Value {
     let state = node.published.load();
     let queries = slow_queries(node).into_iter().map(|query| {
@@ -219,5 +289,11 @@ pub(super) fn slow(node: &MonitorContext) -> Value {
         })
     });
     let threshold = LatencyHistogram::micros(node.clients.sampling.load().threshold);
-    json!({ "threshold_micros": threshold, "queries": Value::from_iter(queries) })
+    let polls = long_polls(node).into_iter();
+    let polls = Value::from_iter(polls.map(|(shard, poll)| long_poll_json(&state, shard, &poll)));
+    json!({
+        "threshold_micros": threshold,
+        "queries": Value::from_iter(queries),
+        "long_polls": polls,
+    })
 }
