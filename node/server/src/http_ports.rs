@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use node_api::HttpTls;
 use node_config::{ClientEncryption, Config};
-use node_env::{Env, SerialOffload};
+use node_env::{Env, FairOffload};
 use node_query::AccessCounters;
 
 use crate::certificates::watch_client_tls;
@@ -36,7 +36,7 @@ impl HttpPorts {
     pub(crate) fn open(env: &Env, config: &Config) -> Result<(Self, LateCounters), BootError> {
         let counters = LateCounters::default();
         // The queue is not that of CQL, so that a flood of clients cannot lock out the operator.
-        let handshakes = SerialOffload::new("HTTP TLS handshake", &env.spawn);
+        let handshakes = FairOffload::serial("HTTP TLS handshake", &env.spawn);
         let port = |listener: Option<TcpListener>,
                     option: &'static str,
                     encryption: &ClientEncryption|

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_config::{Config, Limit};
-use node_env::{Deadline, Env, Published, SerialOffload};
+use node_env::{Deadline, Env, FairOffload, Published};
 use node_query::{AccessCounters, CloseReason, Service, reject_connection, serve};
 use node_tls::{ClientTls, TLS_HANDSHAKE};
 use parking_lot::Mutex;
@@ -27,7 +27,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connection limits and TLS, shared by all shards.
 pub(crate) struct ClientListener {
     tls: Option<Published<ClientTls>>,
-    handshakes: SerialOffload,
+    handshakes: FairOffload,
     config: Published<Config>,
     counters: Arc<AccessCounters>,
     open: Mutex<OpenConnections>,
@@ -81,7 +81,7 @@ impl ClientListener {
                 budget.served as usize + budget.refused as usize,
             )),
             tls,
-            handshakes: SerialOffload::new("client TLS handshake", &node.env.spawn),
+            handshakes: FairOffload::new("client TLS handshake", &node.env.spawn),
             config: node.config,
             counters: node.counters,
             open: Mutex::default(),
@@ -174,7 +174,7 @@ impl ClientListener {
             Ok(_) if first == [TLS_HANDSHAKE] => match Box::pin(with_deadline(
                 deadline,
                 &stop,
-                tls.load().accept(socket, &self.handshakes),
+                tls.load().accept(socket, peer.ip(), &self.handshakes),
             ))
             .await?
             {

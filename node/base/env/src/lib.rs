@@ -27,6 +27,7 @@ mod cpu_watch;
 mod deadline;
 mod env;
 mod fail_stop;
+mod fair_offload;
 mod fast_paths;
 pub mod files;
 mod injected_bug;
@@ -45,7 +46,6 @@ mod resolver;
 pub mod rng;
 mod sampling;
 pub mod scheduler;
-mod serial_offload;
 mod shard_scope;
 #[cfg(feature = "simulation")]
 mod sim_machine;
@@ -67,6 +67,7 @@ pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
 pub use encryption::Keyring;
 pub use env::Env;
 pub use fail_stop::FailStop;
+pub use fair_offload::{FairOffload, client_network};
 pub use fast_paths::FastPaths;
 #[cfg(feature = "simulation")]
 pub use files::SimFiles;
@@ -86,7 +87,6 @@ pub use resolver::SimResolver;
 pub use resolver::{Resolver, SystemResolver};
 pub use rng::{Rng, SeededRng};
 pub use sampling::Sampling;
-pub use serial_offload::SerialOffload;
 pub use shard_scope::ShardScope;
 #[cfg(feature = "simulation")]
 pub use sim_machine::SimMachine;

@@ -125,6 +125,11 @@ pub trait Spawn: Send + Sync + fmt::Debug {
         self.offload_job(name, job)
     }
 
+    /// How many jobs of [`Spawn::offload_job`] can use a CPU at once.
+    fn offload_threads(&self) -> usize {
+        1
+    }
+
     /// Ended when a loop, a shard or a job panics: the rest of the node relies on each of them.
     fn fail_stop(&self) -> &FailStop;
 }

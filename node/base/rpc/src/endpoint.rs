@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use cql_types::HostId;
-use node_env::{Env, Injections, NodeClock, Published, SeededRng, SerialOffload};
+use node_env::{Env, FairOffload, Injections, NodeClock, Published, SeededRng};
 use node_tls::NodeTls;
 use parking_lot::Mutex;
 use tokio::sync::broadcast;
@@ -70,7 +70,7 @@ pub(crate) struct EndpointInner {
     /// The bytes of outbound connections that count against their own limit.
     pub(crate) outbound_bytes: Arc<AtomicUsize>,
     pub(crate) options: ConnectionOptions,
-    pub(crate) handshakes: SerialOffload,
+    pub(crate) handshakes: FairOffload,
     /// Where each node was last heard, and when.
     last_seen: Mutex<BTreeMap<HostId, (SocketAddr, Duration)>>,
     /// The reasons of the rejections that were logged lately, and when.
@@ -117,7 +117,7 @@ impl Endpoint {
             inbound_bytes: Arc::default(),
             outbound_bytes: Arc::default(),
             options,
-            handshakes: SerialOffload::new("internode TLS handshake", &spawn),
+            handshakes: FairOffload::serial("internode TLS handshake", &spawn),
             last_seen: Mutex::default(),
             logged_rejections: Mutex::default(),
             disconnects,

@@ -9,7 +9,7 @@ use node_env::{FailStop, Loop, LoopHandle, Priority, Spawn};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// A [`node_env::SerialOffload`] hands over one job at a time.
+/// [`node_env::FairOffload::serial`] hands over one job at a time.
 const QUEUE_MAX: usize = 1;
 
 /// Runs offloaded jobs on one thread of normal priority, which ends when this is dropped.

@@ -1,9 +1,10 @@
 //! TLS for clients, and what their certificates say of them.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use node_env::SerialOffload;
+use node_env::FairOffload;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -97,9 +98,10 @@ impl ClientTls {
     pub async fn accept<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
         &self,
         socket: S,
-        lane: &SerialOffload,
+        client: IpAddr,
+        lane: &FairOffload,
     ) -> io::Result<(TlsStream<S>, TlsSession)> {
-        let stream = offloaded(lane, self.0.accept(socket)).await?;
+        let stream = offloaded(lane, Some(client), self.0.accept(socket)).await?;
         let (_, session) = stream.get_ref();
         let Some((protocol, cipher_suite)) = session.negotiated_cipher_suite().map(names) else {
             unreachable!("a completed handshake has a cipher suite")

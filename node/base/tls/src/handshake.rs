@@ -1,10 +1,11 @@
 //! Runs handshakes off the shards.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use node_env::SerialOffload;
+use node_env::FairOffload;
 use tokio::sync::Notify;
 
 use crate::errors::explain_error;
@@ -16,7 +17,8 @@ pub const TLS_HANDSHAKE_FAILURE: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 
 /// Polls a handshake on the offload pool, and waits for its socket here.
 pub(crate) async fn offloaded<T: Send + 'static>(
-    lane: &SerialOffload,
+    lane: &FairOffload,
+    client: Option<IpAddr>,
     handshake: impl Future<Output = io::Result<T>> + Send + 'static,
 ) -> io::Result<T> {
     struct Readiness(Notify);
@@ -35,7 +37,7 @@ pub(crate) async fn offloaded<T: Send + 'static>(
                 handshake,
             )
         };
-        match lane.run(step).await.map_err(io::Error::other)? {
+        match lane.run_for(client, step).await.map_err(io::Error::other)? {
             (Poll::Ready(stream), _) => return stream.map_err(explain_error),
             (Poll::Pending, rest) => handshake = rest,
         }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use node_env::SerialOffload;
+use node_env::FairOffload;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
@@ -74,10 +74,10 @@ impl NodeTls {
         &self,
         dialed: Option<IpAddr>,
         socket: S,
-        lane: &SerialOffload,
+        lane: &FairOffload,
     ) -> io::Result<TlsStream<S>> {
         let (connector, acceptor) = (self.connector.clone(), self.acceptor.clone());
-        offloaded(lane, async move {
+        offloaded(lane, None, async move {
             match dialed {
                 Some(address) => connector
                     .connect(address.into(), socket)

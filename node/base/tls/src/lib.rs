@@ -1,6 +1,6 @@
 //! TLS for clients and between nodes; the only crate that names the library.
 //!
-//! A handshake signs and verifies for up to some milliseconds, so its steps run in a [`SerialOffload`](node_env::SerialOffload) beside the shards.
+//! A handshake signs and verifies for up to some milliseconds, so its steps run in a [`FairOffload`](node_env::FairOffload) beside the shards.
 //! Records are encrypted on the thread of their connection, one for all frames of a write.
 //!
 //! [`ClientTls`] and [`NodeTls`] are values. New certificates make new ones, and connections that are open keep theirs.

@@ -8,7 +8,7 @@ use cql_protocol::{Compression, ErrorCode, LWT_MARK, Version};
 use cql_types::length_usize;
 use node_auth::{Access, GuardrailCounters, IdentityProvider};
 use node_env::scheduler::Share;
-use node_env::{Env, Published, Sampling, SerialOffload};
+use node_env::{Env, FairOffload, Published, Sampling};
 use parking_lot::Mutex;
 
 use crate::client_registry::ConnectedClients;
@@ -41,7 +41,7 @@ pub struct Clients {
     pub guardrail_counters: Arc<GuardrailCounters>,
     levels: Arc<Mutex<BTreeMap<Arc<str>, Arc<Share>>>>,
     /// Where the passwords of logins are checked.
-    pub passwords: SerialOffload,
+    pub passwords: FairOffload,
     /// The external identity providers, in the order in which they are offered a password.
     pub providers: Published<Vec<Arc<dyn IdentityProvider>>>,
     login_delay: Arc<PerKind<LoginDelay>>,
@@ -78,7 +78,7 @@ impl Clients {
             counters: Arc::default(),
             guardrail_counters: Arc::default(),
             levels: Arc::default(),
-            passwords: SerialOffload::new("password check", &env.spawn),
+            passwords: FairOffload::new("password check", &env.spawn),
             login_delay: Arc::default(),
             providers: Published::new(Vec::new()),
             rate_limiter: RateLimiter::default(),

@@ -10,11 +10,11 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use node_env::Deadline;
+use node_env::{Deadline, client_network};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
@@ -144,11 +144,7 @@ impl LoginDelay {
 
     /// Returns `None` if the table is full, and every address in it has a login in progress.
     fn source(&self, client: IpAddr) -> Option<Arc<Source>> {
-        let network = match client.to_canonical() {
-            // One machine can use every address of its /64.
-            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (!0 << 64)).into(),
-            address @ IpAddr::V4(_) => address,
-        };
+        let network = client_network(client);
         let mut sources = self.sources.lock();
         if sources.len() >= SOURCES_MAX && !sources.contains_key(&network) {
             evict(&mut sources);

@@ -154,7 +154,11 @@ impl<F: Fn() -> Access> PasswordLogin<'_, F> {
         let before = (self.access)();
         let (name, password) = (self.username.to_owned(), self.password.to_owned());
         let verify = move || before.verify_password(&name, &password).then_some(before);
-        let verified = self.clients.passwords.run(verify).await;
+        let verified = self
+            .clients
+            .passwords
+            .run_for(Some(self.client), verify)
+            .await;
         let verified = verified.map_err(|error| PasswordError::Overloaded(error.to_string()))?;
         // The role may have been dropped or changed while the hash was computed.
         let access = (self.access)();

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::header::CONNECTION;
-use node_env::{Deadline, Published, SerialOffload};
+use node_env::{Deadline, FairOffload, Published};
 use node_tls::{ClientTls, TLS_HANDSHAKE, TLS_HANDSHAKE_FAILURE};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -31,7 +31,7 @@ pub struct HttpTls {
     /// Whether connections without encryption are served too.
     pub is_optional: bool,
     /// Where the steps of handshakes run.
-    pub handshakes: SerialOffload,
+    pub handshakes: FairOffload,
     /// Counts a connection that has failed its handshake, or lacks TLS where it is required.
     pub count_failure: Box<dyn Fn() + Send>,
 }
@@ -103,7 +103,7 @@ impl HttpTls {
         // TLS sends several small records in a row, and each would wait for the acknowledgment of the last.
         drop(socket.set_nodelay(true));
         let certificates = self.certificates.load();
-        let handshake = deadline.run(certificates.accept(socket, &self.handshakes));
+        let handshake = deadline.run(certificates.accept(socket, peer.ip(), &self.handshakes));
         let why = match handshake.await {
             Ok(Ok((stream, _))) => return Some((boxed(stream), router)),
             Ok(Err(error)) => error.to_string(),

@@ -10,7 +10,7 @@ use node_auth::{Access, AccessChange};
 use node_cluster::ClusterState;
 use node_config::checks::{DEFAULT_PASSWORD, PERMISSIONS_IGNORED, ROLES_IGNORED};
 use node_config::{Authenticator, Authorizer, Config, Options, Secret};
-use node_env::{Published, SerialOffload};
+use node_env::{FairOffload, Published};
 use node_group0::Group0Handle;
 
 use crate::LOGGER;
@@ -28,7 +28,7 @@ pub struct SuperuserContext {
     /// The options that the node runs with.
     pub config: Published<Config>,
     /// The queue in which passwords are checked.
-    pub passwords: SerialOffload,
+    pub passwords: FairOffload,
 }
 
 /// The superuser that the options describe, if there are logins. The error says what is wrong with

@@ -55,6 +55,7 @@ pub fn local_runtime() -> io::Result<LocalRuntime> {
 #[derive(Debug)]
 pub struct RealSpawn {
     pool: Pool,
+    offload_threads: usize,
     readers: Pool,
     fail_stop: FailStop,
 }
@@ -68,6 +69,7 @@ impl RealSpawn {
         let fail_stop = FailStop::default();
         Ok(Self {
             pool: Pool::start(options.offload_threads, options.offload_queue, &fail_stop)?,
+            offload_threads: options.offload_threads,
             readers: Pool::on_demand("read", READ_THREADS_MAX, options.offload_queue, &fail_stop),
             fail_stop,
         })
@@ -109,6 +111,10 @@ impl Spawn for RealSpawn {
 
     fn read_job(&self, name: &'static str, job: Job) -> Result<(), OffloadError> {
         self.readers.push(name, job)
+    }
+
+    fn offload_threads(&self) -> usize {
+        self.offload_threads
     }
 
     fn fail_stop(&self) -> &FailStop {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{SerialOffload, SimMachine};
+use node_env::{FairOffload, SimMachine};
 use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::sign::CertifiedKey;
@@ -22,12 +22,12 @@ const ADDRESS: [u8; 4] = [127, 0, 0, 1];
 
 /// Runs both ends of a connection, and returns the result of the first.
 fn connect<T>(
-    tested: impl AsyncFnOnce(DuplexStream, &SerialOffload) -> io::Result<T>,
-    peer: impl AsyncFnOnce(DuplexStream, &SerialOffload),
+    tested: impl AsyncFnOnce(DuplexStream, &FairOffload) -> io::Result<T>,
+    peer: impl AsyncFnOnce(DuplexStream, &FairOffload),
 ) -> Result<T, String> {
     run(async {
         let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
-        let (lane, (near, far)) = (SerialOffload::new("handshake", &env.spawn), duplex(1 << 16));
+        let (lane, (near, far)) = (FairOffload::new("handshake", &env.spawn), duplex(1 << 16));
         let (result, ()) = tokio::join!(tested(near, &lane), peer(far, &lane));
         result.map_err(|error| error.to_string())
     })
@@ -69,7 +69,10 @@ impl Peer {
     fn as_client_of(&self, node: &Files) -> Result<CertificateNames, String> {
         let node = node.for_clients().unwrap();
         connect(
-            async |socket, lane| Ok(node.accept(socket, lane).await?.1.names.unwrap()),
+            async |socket, lane| {
+                let (_, session) = node.accept(socket, ADDRESS.into(), lane).await?;
+                Ok(session.names.unwrap())
+            },
             async |socket, _| self.dial(socket).await,
         )
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use http::{HeaderValue, StatusCode, Uri};
 use node_config::OidcIssuer;
-use node_env::{Env, SerialOffload};
+use node_env::{Env, FairOffload};
 use node_tls::HttpsTls;
 use serde_json::Value;
 
@@ -114,7 +114,7 @@ impl Client {
 pub(super) struct Source {
     options: Arc<OidcIssuer>,
     /// A file system that hangs blocks one thread of the pool, however often a load is tried.
-    reader: SerialOffload,
+    reader: FairOffload,
 }
 
 impl Source {
@@ -126,7 +126,7 @@ impl Source {
         Ok(Self {
             options: Arc::new(options.clone()),
 
-            reader: SerialOffload::new("oidc files", &env.spawn),
+            reader: FairOffload::serial("oidc files", &env.spawn),
         })
     }
 
