@@ -1,6 +1,7 @@
 //! Roles and service levels on several nodes, and what a connection is refused.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
@@ -577,6 +578,23 @@ fn a_password_that_changes_while_its_login_waits_lets_nobody_in() {
             admin.query("ALTER ROLE ann WITH PASSWORD = 'new'")
         );
         assert!(changed.is_ok() && login.is_err());
+    });
+}
+
+#[test]
+fn a_login_does_not_wait_behind_the_password_checks_of_another_address() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let (node, began) = (&members[0].node, Instant::now());
+        let (passwords, other) = (&node.shared.clients.passwords, IpAddr::from([10, 9, 9, 9]));
+        let crowd = join_all((0..1_000).map(|_| passwords.run_for(Some(other), || ())));
+        let login = async {
+            node.log_in(0, "ann").await.unwrap();
+            began.elapsed()
+        };
+        let (checks, waited) = tokio::join!(crowd, login);
+        assert!(checks.iter().all(Result::is_ok));
+        assert!(10 * waited < began.elapsed(), "{waited:?}");
     });
 }
 

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
+use crate::cpu_watch::thread_time;
 use crate::metrics::{Counter, Histogram, Metric, Reading};
 
 /// A poll is long if it uses this much CPU time.
@@ -147,17 +147,13 @@ impl PollMeter {
     }
 }
 
-fn thread_cpu_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
-}
-
 /// Measures the polls of all [`TaskGroup`](crate::TaskGroup)s of this thread from now on, and reports the long ones.
 pub fn measure_thread(stats: Arc<PollStats>, report: Box<dyn Fn(LongPoll)>) {
     METER.set(Some(PollMeter {
         stats,
         report,
         cpu_read_at: Instant::now(),
-        cpu: thread_cpu_time(),
+        cpu: thread_time(),
         polled: Duration::ZERO,
     }));
 }
@@ -191,7 +187,7 @@ pub(crate) fn end(start: Instant, task: impl FnOnce() -> String) {
     let took = now.saturating_duration_since(start);
     METER.with_borrow_mut(|meter| {
         if let Some(meter) = meter
-            && let Some(cpu) = meter.record(took, now, thread_cpu_time)
+            && let Some(cpu) = meter.record(took, now, thread_time)
         {
             meter.report_long(task(), took, cpu);
         }
@@ -244,8 +240,8 @@ mod tests {
                 note_statement(5);
                 tokio::task::yield_now().await;
                 [7, 0, 9, 7].into_iter().for_each(note_statement);
-                let end = thread_cpu_time() + LONG_POLL * 2;
-                while thread_cpu_time() < end {
+                let end = thread_time() + LONG_POLL * 2;
+                while thread_time() < end {
                     std::hint::spin_loop();
                 }
                 done.send(()).unwrap();

@@ -61,6 +61,16 @@ impl TokenRanges {
         });
         overlaps.collect()
     }
+
+    /// The tokens that it has and `other` lacks.
+    #[must_use]
+    pub fn difference(&self, other: &Self) -> Self {
+        let gaps = self.iter().flat_map(|(first, last)| {
+            let next = move |(_, end): &(Token, Token)| other.first_gap(end.next()?, last);
+            std::iter::successors(other.first_gap(first, last), next)
+        });
+        gaps.collect()
+    }
 }
 
 impl FromIterator<(Token, Token)> for TokenRanges {
@@ -105,6 +115,10 @@ mod tests {
             assert_eq!(
                 tokens(one.intersection(&other).iter()),
                 &tokens(a) & &tokens(b)
+            );
+            assert_eq!(
+                tokens(one.difference(&other).iter()),
+                &tokens(a) - &tokens(b)
             );
             let (first, last) = range();
             let lacks = |token: &i64| !tokens(a).contains(token);

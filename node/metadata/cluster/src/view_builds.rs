@@ -1,23 +1,33 @@
 //! How far materialized views and global indexes are built, as `system.messina_view_builds` says.
 //!
-//! Each node reports the base tokens that it has built. A view is built once every replica that is read has reported its
-//! tablet, in the state to which that command is applied. So a tablet that moves before it is built is built by its new replica.
-//! A strongly consistent tablet is built by only one of its replicas.
+//! Each node reports the base tokens that it has built. A token is built once a node has built it for all replicas, or once
+//! every replica that is read has reported it, in the state to which that command is applied. The replicas of a tablet take
+//! turns, so as a rule only the first one has work. A strongly consistent tablet is built by only one of its replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_mutation::digest_128;
 use cql_schema::Table;
-use cql_types::{HostId, TableId, Token, WriteTime};
+use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
 use node_env::injected_bug;
 use system_tables::system::messina_indexes;
-use system_tables::system::messina_view_builds::{self, Clustering, Key, Row};
+use system_tables::system::messina_view_builds::{self, Key, Row};
 use system_tables::{Change, Group0};
 
+use crate::feature::ClusterFeature;
 use crate::state::ClusterState;
 use crate::tablet::Tablet;
 use crate::token_ranges::TokenRanges;
+
+/// The base tokens from which one node has built a view.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BuiltTokens {
+    /// The view has the rows of this node's replicas of them.
+    pub own: TokenRanges,
+    /// The view has the rows of all their replicas. That stays true wherever their tablets move.
+    pub for_all: TokenRanges,
+}
 
 /// The build of a view that is not complete.
 #[derive(Debug)]
@@ -25,7 +35,9 @@ pub struct ViewBuild {
     view: TableId,
     /// The base tokens of which each node is a complete replica.
     stored: BTreeMap<HostId, TokenRanges>,
-    reported: BTreeMap<HostId, TokenRanges>,
+    reported: BTreeMap<HostId, BuiltTokens>,
+    /// The base tokens that any node has built for all replicas.
+    for_all: TokenRanges,
 }
 
 /// One node's part in the build of a view.
@@ -33,13 +45,29 @@ pub struct ViewBuild {
 pub struct NodeViewBuild {
     /// The base tokens of which it is a complete replica.
     pub stored: TokenRanges,
-    /// The base tokens that it has last reported as built.
-    pub reported: TokenRanges,
+    /// Those of them that no node has reported for all replicas.
+    pub needed: TokenRanges,
+    /// Those of the needed ones for which it waits for no other replica.
+    pub due: TokenRanges,
+    /// Its last report.
+    pub reported: BuiltTokens,
+}
+
+/// The key of the row with the tokens that a node has built for all replicas. Release 0.5 takes that row for the report of
+/// a node without tablets, and ignores it.
+fn for_all_row(host: HostId) -> Uuid {
+    Uuid::from_u128(!host.0.as_u128())
 }
 
 fn reported_ranges(row: Row) -> TokenRanges {
     let ranges = row.ranges.into_iter();
     TokenRanges::from_iter(ranges.map(|(first, last)| (Token(first), Token(last))))
+}
+
+/// Rendezvous hashing spreads the tablets evenly, and mostly keeps the builder when another replica moves.
+fn builder_rank(tablet: &Tablet, host: HostId) -> u128 {
+    let name = host.0.as_u128() ^ u128::from(tablet.last_token.unsigned());
+    digest_128(&name.to_le_bytes())
 }
 
 impl ClusterState {
@@ -68,19 +96,23 @@ impl ClusterState {
             .build_failure
     }
 
-    /// The nodes that must build a base tablet.
+    /// Whether one replica may build a view for all. A node of release 0.5 never does, so nobody must wait for it.
+    #[must_use]
+    pub fn builds_views_for_all(&self) -> bool {
+        self.feature_enabled(ClusterFeature::DataFormat6)
+    }
+
+    /// The nodes whose rows of a base tablet the view needs.
     fn view_builders(&self, tablet: &Tablet) -> impl Iterator<Item = HostId> {
         let hosts = tablet
             .replica_sets()
             .read
             .iter()
             .map(|replica| replica.host);
-        // Rendezvous hashing spreads the tablets evenly, and mostly keeps the builder when another replica moves.
         let weight = |host: &HostId| {
-            let name = host.0.as_u128() ^ u128::from(tablet.last_token.unsigned());
             (
                 !self.topology.is_excluded(*host),
-                digest_128(&name.to_le_bytes()),
+                builder_rank(tablet, *host),
             )
         };
         let only = tablet
@@ -90,9 +122,8 @@ impl ClusterState {
         hosts.filter(move |host| only.is_none_or(|only| only == *host))
     }
 
-    /// `None` if the view is built, or gone. It looks at all tablets of the base.
-    #[must_use]
-    pub fn view_build(&self, view: TableId) -> Option<ViewBuild> {
+    /// Returns the base table, and a build that has all reports and no stored tokens yet.
+    fn view_build_reports(&self, view: TableId) -> Option<(TableId, ViewBuild)> {
         let base = self.schema.table_by_id(view)?.view.as_ref()?.base;
         if self.is_view_built(view) {
             return None;
@@ -101,12 +132,28 @@ impl ClusterState {
         let rows = messina_view_builds::read(&*self.system_cache, &Key { view_id: view.0 })
             .unwrap_or_default();
         let rows = rows.into_iter().flat_map(|(_, rows)| rows);
-        let reported = rows.map(|row| (HostId(row.host_id), reported_ranges(row)));
-        let mut build = ViewBuild {
+        let mut rows = BTreeMap::from_iter(rows.map(|row| (row.host_id, reported_ranges(row))));
+        let mut reported = BTreeMap::new();
+        for host in self.topology.nodes.keys() {
+            if let Some(own) = rows.remove(&host.0) {
+                let for_all = rows.remove(&for_all_row(*host)).unwrap_or_default();
+                reported.insert(*host, BuiltTokens { own, for_all });
+            }
+        }
+        let for_all = reported.values().flat_map(|built| built.for_all.iter());
+        let build = ViewBuild {
             view,
             stored: BTreeMap::new(),
-            reported: reported.collect(),
+            for_all: for_all.collect(),
+            reported,
         };
+        Some((base, build))
+    }
+
+    /// `None` if the view is built, or gone. It looks at all tablets of the base.
+    #[must_use]
+    pub fn view_build(&self, view: TableId) -> Option<ViewBuild> {
+        let (base, mut build) = self.view_build_reports(view)?;
         for (first, tablet) in self.tablets.get(base)?.ranges() {
             for host in self.view_builders(tablet) {
                 let is_forgotten = injected_bug!(self.local.bugs, BuildForgetsRange)
@@ -123,25 +170,45 @@ impl ClusterState {
         Some(build)
     }
 
-    /// What [`Self::view_build`] says of one node, without the ranges and reports of all others.
+    /// What [`Self::view_build`] says of one node, and which tokens it is to build now.
+    ///
+    /// It waits for the replicas of a higher rank that are up, until they have reported. The view cannot be complete without
+    /// them in any case, and as a rule their reports leave it nothing to do.
     #[must_use]
-    pub fn view_build_on(&self, view: TableId, host: HostId) -> Option<NodeViewBuild> {
-        let base = self.schema.table_by_id(view)?.view.as_ref()?.base;
-        if self.is_view_built(view) {
-            return None;
-        }
-        let (key, own) = (Key { view_id: view.0 }, Clustering { host_id: host.0 });
-        let row = messina_view_builds::read_row(&*self.system_cache, &key, &own);
-        let reported = row.ok().flatten().map(reported_ranges);
+    pub fn view_build_on(
+        &self,
+        view: TableId,
+        host: HostId,
+        is_up: impl Fn(HostId) -> bool,
+    ) -> Option<NodeViewBuild> {
+        let (base, mut build) = self.view_build_reports(view)?;
+        let reported = build.reported.remove(&host);
         let is_forgotten = injected_bug!(self.local.bugs, BuildForgetsRange) && reported.is_some();
         let may_store = !self.topology.is_excluded(host) && !is_forgotten;
-        let mut stored = TokenRanges::default();
+        let takes_turns = self.builds_views_for_all();
+        let (mut stored, mut due) = (TokenRanges::default(), TokenRanges::default());
         for (first, tablet) in self.tablets.get(base)?.ranges() {
-            if may_store && self.view_builders(tablet).any(|one| one == host) {
-                stored.add(first, tablet.last_token);
+            if !may_store || !self.view_builders(tablet).any(|one| one == host) {
+                continue;
+            }
+            stored.add(first, tablet.last_token);
+            let rank = builder_rank(tablet, host);
+            let mut tokens = TokenRanges::from_iter([(first, tablet.last_token)]);
+            for other in self.view_builders(tablet) {
+                if takes_turns && builder_rank(tablet, other) > rank && is_up(other) {
+                    tokens = match build.reported.get(&other) {
+                        Some(built) => tokens.intersection(&built.own),
+                        None => TokenRanges::default(),
+                    };
+                }
+            }
+            for (start, end) in tokens.iter() {
+                due.add(start, end);
             }
         }
         Some(NodeViewBuild {
+            needed: stored.difference(&build.for_all),
+            due: due.difference(&build.for_all),
             stored,
             reported: reported.unwrap_or_default(),
         })
@@ -149,7 +216,7 @@ impl ClusterState {
 }
 
 impl ViewBuild {
-    /// The base tokens that a node has to build, or has built.
+    /// The base tokens whose rows the view needs from a node, or has.
     #[must_use]
     pub fn stored_on(&self, host: HostId) -> TokenRanges {
         self.stored.get(&host).cloned().unwrap_or_default()
@@ -158,15 +225,17 @@ impl ViewBuild {
     /// The base tokens that a node has last reported as built.
     #[must_use]
     pub fn reported_by(&self, host: HostId) -> TokenRanges {
-        self.reported.get(&host).cloned().unwrap_or_default()
+        let built = self.reported.get(&host);
+        built.map(|built| built.own.clone()).unwrap_or_default()
     }
 
-    /// The first token that a node has yet to report; `None` if it is done.
+    /// The first token whose rows on a node the view may still lack; `None` if it has all.
     #[must_use]
     pub fn next_token(&self, host: HostId) -> Option<Token> {
         let reported = self.reported_by(host);
-        let mut stored = self.stored.get(&host)?.iter();
-        stored.find_map(|(first, last)| Some(reported.first_gap(first, last)?.0))
+        let needed = self.stored.get(&host)?.difference(&self.for_all);
+        let mut ranges = needed.iter();
+        ranges.find_map(|(first, last)| Some(reported.first_gap(first, last)?.0))
     }
 
     /// Whether all nodes are done, so that any report marks the view as built.
@@ -178,32 +247,35 @@ impl ViewBuild {
     }
 
     /// The rows for a node's report of all that it has built.
-    pub fn report(mut self, host: HostId, built: &TokenRanges, at: WriteTime) -> Change<Group0> {
-        let (key, is_news) = (
-            Key {
-                view_id: self.view.0,
-            },
-            self.reported_by(host) != *built,
-        );
-        self.reported.insert(host, built.clone());
+    pub fn report(mut self, host: HostId, built: &BuiltTokens, at: WriteTime) -> Change<Group0> {
+        let key = Key {
+            view_id: self.view.0,
+        };
+        let before = self
+            .reported
+            .insert(host, built.clone())
+            .unwrap_or_default();
+        for (first, last) in built.for_all.iter() {
+            self.for_all.add(first, last);
+        }
         if self.is_complete() {
             return messina_view_builds::delete_partition(&key, at.previous())
                 .and(messina_view_builds::set_is_built(&key, true, at));
         }
-        if !is_news {
+        if before == *built {
             return Change::new();
         }
-        let ranges = built
-            .iter()
-            .map(|(first, last)| (first.0, last.0))
-            .collect();
-        messina_view_builds::upsert(
-            &key,
-            &Row {
-                host_id: host.0,
-                ranges,
-            },
-            at,
-        )
+        let upsert = |host_id: Uuid, tokens: &TokenRanges| {
+            let ranges = tokens
+                .iter()
+                .map(|(first, last)| (first.0, last.0))
+                .collect();
+            messina_view_builds::upsert(&key, &Row { host_id, ranges }, at)
+        };
+        let own = upsert(host.0, &built.own);
+        if before.for_all == built.for_all {
+            return own;
+        }
+        own.and(upsert(for_all_row(host), &built.for_all))
     }
 }

@@ -8,7 +8,7 @@ use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, AccessVersion, Login};
 use node_cluster::backups::BackupChange;
-use node_cluster::{ClusterState, Drain, ProfileChange, RepairRecord, TokenRanges};
+use node_cluster::{BuiltTokens, ClusterState, Drain, ProfileChange, RepairRecord};
 use node_env::{Deadline, Published};
 use node_topology::{
     Action, HealingChange, NodeOperation, TabletMove, TopologyStep, describe_actions,
@@ -294,7 +294,7 @@ impl Group0Handle {
     pub async fn report_view_build(
         &self,
         view: TableId,
-        built: TokenRanges,
+        built: BuiltTokens,
     ) -> Result<(), Group0Error> {
         let (description, timeout) = (format!("build view {view}"), self.timeouts.load().change);
         self.request(ChangeKind::ViewBuild(view, built), &description, timeout)

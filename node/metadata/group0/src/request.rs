@@ -9,7 +9,7 @@ use cql_schema::{Change, SchemaChange};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::backups::BackupChange;
-use node_cluster::{ProfileChange, RepairRecord, TokenRanges};
+use node_cluster::{BuiltTokens, ProfileChange, RepairRecord};
 use node_topology::{
     Action, HealingChange, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep,
     TopologyStep,
@@ -53,7 +53,7 @@ pub(crate) enum ChangeKind {
     /// Removes all rows of a table.
     Truncate(TableId),
     /// Reports the base tokens from which this node has built a view.
-    ViewBuild(TableId, TokenRanges),
+    ViewBuild(TableId, BuiltTokens),
     /// Records a repair.
     Repair(RepairRecord),
     /// Puts the later ballots of a table above a time.

@@ -1,4 +1,4 @@
-//! Builds new materialized views and global indexes from this node's base rows, and reports how far it is to group 0.
+//! Builds new materialized views and global indexes from the base tablets that this node stores, and reports how far it is to group 0.
 //!
 //! [`run`] follows the state of the cluster, and reports for the whole node. The [`worker`] of each
 //! shard builds the pages. The last report is where a build resumes after a restart.
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cql_types::TableId;
 use futures_util::future::LocalBoxFuture;
-use node_cluster::{ClusterState, NodeViewBuild, TokenRanges};
+use node_cluster::{BuiltTokens, ClusterState, NodeViewBuild};
 use node_coordinator::Coordinator;
 use node_env::task_manager::Progress;
 use node_env::{BackgroundBudget, ColdFromIter as _, Deadline, Published, Reader, Stopwatch};
@@ -54,7 +54,7 @@ pub struct ViewBuildContext {
 struct LocalBuild {
     view: TableId,
     /// What is to be reported now.
-    report: Option<TokenRanges>,
+    report: Option<BuiltTokens>,
     next_report: Deadline,
     /// Why the last report has failed.
     report_error: Option<String>,
@@ -74,7 +74,7 @@ async fn plan_and_report(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
     let mut builds = BTreeMap::<TableId, LocalBuild>::new();
     loop {
         let watch = Stopwatch::start();
-        plan(&node, states.load(), &mut builds);
+        plan(&node, &coordinator, states.load(), &mut builds);
         let pause = watch.elapsed().saturating_mul(PAUSE_FACTOR);
         let in_progress = builds.values().filter(|one| one.task.is_some()).count();
         coordinator.view_backlog().builds.set(in_progress);
@@ -118,7 +118,12 @@ async fn await_work(states: &mut Reader<ClusterState>, has_builds: bool) {
 }
 
 /// Begins, updates and ends the builds as `state` requires.
-fn plan(node: &ViewBuildContext, state: &ClusterState, builds: &mut BTreeMap<TableId, LocalBuild>) {
+fn plan(
+    node: &ViewBuildContext,
+    coordinator: &Coordinator,
+    state: &ClusterState,
+    builds: &mut BTreeMap<TableId, LocalBuild>,
+) {
     let views = state.views().map(|view| view.id);
     let unbuilt = BTreeSet::cold_from_iter(views.filter(|view| !state.is_view_built(*view)));
     for (view, mut local) in builds.extract_if(.., |view, _| !unbuilt.contains(view)) {
@@ -126,7 +131,8 @@ fn plan(node: &ViewBuildContext, state: &ClusterState, builds: &mut BTreeMap<Tab
         local.end_task(node, state.schema.table_by_id(view).is_some());
     }
     for view in unbuilt {
-        if let Some(build) = state.view_build_on(view, state.local.host_id) {
+        let is_up = |host| coordinator.view_builder().is_up(state, host);
+        if let Some(build) = state.view_build_on(view, state.local.host_id, is_up) {
             let begin = || LocalBuild::begin(node, state, view, &build);
             let local = builds.entry(view).or_insert_with(begin);
             local.update(node, state, &build);
@@ -162,8 +168,14 @@ impl LocalBuild {
 
     /// Gives the shards their work, shows how far they are, and notes whether a report is due.
     fn update(&mut self, node: &ViewBuildContext, state: &ClusterState, build: &NodeViewBuild) {
-        let (view, NodeViewBuild { stored, reported }) = (self.view, build);
-        let is_reported = reported.intersection(stored) == *stored;
+        let NodeViewBuild {
+            stored,
+            needed,
+            due,
+            reported,
+        } = build;
+        let view = self.view;
+        let is_reported = reported.own.intersection(needed) == *needed;
         if is_reported {
             self.end_task(node, true);
         } else if self.task.is_none() {
@@ -175,7 +187,7 @@ impl LocalBuild {
             self.next_retry = Deadline::after(POLL_PERIOD);
         }
         let (built, is_done, error) = node.view_builds.queue.update(view, |parts| {
-            parts.set_stored(stored);
+            parts.set_tokens(stored, due);
             if retries {
                 parts.retry();
             }
@@ -192,7 +204,8 @@ impl LocalBuild {
         }
         self.is_failing = error.is_some();
         if let Some(task) = &self.task {
-            task.set_progress(tasks::progress(&built, stored));
+            let done = stored.difference(&needed.difference(&built.own));
+            task.set_progress(tasks::progress(&done, stored));
             task.set_waiting(error);
         }
         if has_news && (is_done || self.next_report.has_passed()) {

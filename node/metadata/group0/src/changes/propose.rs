@@ -14,7 +14,7 @@ use node_auth::{
 };
 use node_cluster::backups::{BackupChange, table_rows};
 use node_cluster::{
-    ClusterFeature, ClusterState, RestoreMarker, TokenRanges, ViewBuild, rows_of_delta,
+    BuiltTokens, ClusterFeature, ClusterState, RestoreMarker, ViewBuild, rows_of_delta,
     truncation_id,
 };
 use node_env::{Rng, SeededRng};
@@ -354,7 +354,7 @@ fn founding_draft(
 
 fn view_build_draft(
     view: TableId,
-    built: &TokenRanges,
+    built: &BuiltTokens,
     state: &ClusterState,
     state_id: Uuid,
 ) -> Draft {

@@ -16,18 +16,19 @@ use crate::read::REPAIR_BYTES;
 use crate::remote_replicas::FencedWriter;
 
 /// Writes to each replica what its page lacks, up to the end of the shortest page. The pages answer `command` in `state`.
+/// Returns whether no replica was left out.
 pub(super) async fn repair_base<'p>(
     delivery: &ViewDelivery,
     state: &ShardView,
     base: &Table,
     command: &ReadCommand,
     pages: impl Iterator<Item = (HostId, &'p ReplicaRows)>,
-) -> Result<(), WriteError> {
+) -> Result<bool, WriteError> {
     let (hosts, pages): (Vec<HostId>, Vec<&ReplicaRows>) = pages.unzip();
     if pages.iter().skip(1).all(|page| Some(page) == pages.first())
         || injected_bug!(state.local.bugs, BuildWithoutRepair)
     {
-        return Ok(());
+        return Ok(true);
     }
     // Together the pages may have more rows than the limit, and the build passes all of them.
     let unlimited = ReadCommand {
@@ -53,11 +54,12 @@ pub(super) async fn repair_base<'p>(
         };
         match written {
             // As with a node that is down, its own build repairs it, unless that has passed these rows.
-            Err(error) if error.is_full_disk() && *host != state.local.host_id => Ok(()),
-            written => written,
+            Err(error) if error.is_full_disk() && *host != state.local.host_id => Ok(false),
+            written => written.map(|()| true),
         }
     });
-    join_all(repairs).await.into_iter().collect()
+    let mut outcomes = join_all(repairs).await.into_iter();
+    outcomes.try_fold(true, |all, outcome| outcome.map(|one| all && one))
 }
 
 /// Writes the mutations that a replica takes. No retry of the others would succeed, so a check of the views follows.

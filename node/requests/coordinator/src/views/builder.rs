@@ -1,4 +1,4 @@
-//! Builds a view from the base rows that this node stores, a page at a time.
+//! Builds a view from the base tablets that this node stores, a page at a time.
 //!
 //! A build takes no lock and stores no pending update. A write that comes after a page was read derives its own updates, which
 //! commute with those of the page, and the cursor moves only when a page is delivered.
@@ -6,6 +6,9 @@
 //! A replica may have missed a write before the view existed, and then nobody has retracted the row that it asserts. So the page
 //! of a materialized view is compared with those of the other base replicas, and their differences are repaired. A global index
 //! needs neither: its reads check the base.
+//!
+//! A page yields the updates that each of the replicas that were read would derive. If those are all replicas of its tablet, the
+//! page is built *for all*, and no other replica builds it.
 
 use std::cmp;
 use std::ops::Bound;
@@ -14,19 +17,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{
-    ColumnSet, Mutation, Narrowing, PageLimit, PartitionUpdate, Partitions, ReadCommand,
-    ReplicaRows, Statics, ViewUpdater, ViewUpdates,
+    ColumnSet, Mutation, Narrowing, PageLimit, Partitions, ReadCommand, ReplicaRows, Statics,
+    ViewUpdater, ViewUpdates,
 };
 use cql_types::{Consistency, HostId, TableId, Token, WriteTime};
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use node_cluster::ClusterState;
 use node_env::{Deadline, Injections, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, RequestContext, Route, ShardView, WriteError};
-use smallvec::SmallVec;
+use node_rpc::verb;
 
 use super::base_repair::repair_base;
 use super::cursor::{BuildCursor, BuildError};
 use super::delivery::ViewDelivery;
+use super::page_versions::{derive_partition, versions_of};
 use super::strong_builder::build_strong_page;
 use crate::injection_points::BUILD_VIEW_PAGE;
 use crate::strong_views::{Rewriter, StrongViewWriter};
@@ -48,6 +53,7 @@ struct Page {
     truncation: WriteTime,
     base_rows: usize,
     next: BuildCursor,
+    is_for_all: bool,
 }
 
 /// Builds pages of views on one shard. The shard that owns their base rows only reads those.
@@ -92,7 +98,7 @@ impl ViewBuilder {
             // One after the other: a read beside the writes would keep the shard from looking at its sockets between their turns.
             let page = self.read_page(view, cursor.clone()).await?;
             self.deliver(page.mutations, page.truncation).await?;
-            *cursor = page.next;
+            cursor.advance(page.next, page.is_for_all);
             let counters = &self.delivery.local.replica().view_backlog().counters;
             counters.built_rows.add(page.base_rows as u64);
             Ok(())
@@ -109,6 +115,12 @@ impl ViewBuilder {
         } else {
             tokio::task::yield_now().await;
         }
+    }
+
+    /// Whether a node is neither excluded nor missed by the failure detector.
+    #[must_use]
+    pub fn is_up(&self, state: &ClusterState, host: HostId) -> bool {
+        self.delivery.remote.is_up(state, host)
     }
 
     async fn deliver(
@@ -146,8 +158,21 @@ impl ViewBuilder {
             return Err(BuildError::NotStored);
         }
         let end = cursor.last.min(base.tablet(token).last_token);
-        let mut peers = self.peers(&state, &base, updater, token);
-        let (backlog, mut derived) = (local.replica().view_backlog(), ViewUpdates::default());
+        let (mut peers, tablet) = (
+            self.peers(&state, &base, updater, token),
+            base.tablet(token),
+        );
+        // A pending replica may have a write from before the view that no other has, so it builds for itself.
+        let mut is_for_all = state.builds_views_for_all()
+            && tablet.transition.is_none()
+            && !peers.is_empty()
+            && peers.len() + 1 == tablet.replicas.len()
+            && self.await_schema(&state, &peers).await;
+        let is_index = updater.view().is_index();
+        if is_index && !is_for_all {
+            peers.clear();
+        }
+        let backlog = local.replica().view_backlog();
         let read = async |cursor: &BuildCursor, columns| {
             let command = self.command(updater, cursor, end, columns);
             local
@@ -176,53 +201,65 @@ impl ViewBuilder {
             }
         };
         let command = self.command(updater, &cursor, end, updater.columns().collect());
-        let others = self
-            .read_peers(&peers, updater, &command, state.topology.version)
-            .await?;
-        let pages = others.iter().map(|(host, page)| (*host, page));
-        let pages = pages.chain([(host, &rows)]);
-        repair_base(&self.delivery, &state, updater.base(), &command, pages)
-            .await
-            .map_err(BuildError::Repair)?;
+        let version = state.topology.version;
+        let others = match self.read_peers(&peers, updater, &command, version).await {
+            // They build these rows themselves then.
+            Err(_) if is_index => Vec::new(),
+            others => others?,
+        };
+        // A node that a tablet has left has none of its rows.
+        let has_stayed = |route: Rc<Route>| route.tablet(token) == tablet;
+        is_for_all &= others.len() + 1 == tablet.replicas.len()
+            && local
+                .state()
+                .route(updater.base().id)
+                .is_some_and(has_stayed);
+        if !is_index {
+            let pages = others.iter().map(|(host, page)| (*host, page));
+            let pages = pages.chain([(host, &rows)]);
+            is_for_all &= repair_base(&self.delivery, &state, updater.base(), &command, pages)
+                .await
+                .map_err(BuildError::Repair)?;
+        }
         let ends = others.iter().map(|(_, page)| cursor.behind(page, end));
         let next = ends.fold(cursor.behind(&rows, end), |a, b| {
             cmp::min_by_key(a, b, BuildCursor::progress)
         });
-        let (now, mut turn, mut base_rows) = (self.delivery.clock.expiry_seconds(), 0, 0);
-        for partition in rows.partitions {
-            let own = Mutation::new(updater.base(), partition.key, partition.update);
-            updater.assert_rows(&own, now, &mut derived);
-            let mut compared = SmallVec::<[&PartitionUpdate; 4]>::from_slice(&[&own.update]);
-            for other in others
-                .iter()
-                .filter_map(|(_, page)| partition_of(page, &own))
-            {
-                if !compared.contains(&other) {
-                    compared.push(other);
-                    // What this replica would derive from a repair by the other; that retracts the losers of both.
-                    let repair = Mutation::new(updater.base(), own.key.clone(), other.clone());
-                    updater.derive_streamed(&repair, &own.update, now, &mut derived);
-                }
-            }
-            drop(compared);
-            base_rows += own.update.rows.len();
-            turn += own.update.rows.len();
+        // What lies behind the shortest page is compared with the next one.
+        let last = next.remaining().map_or(end, |(first, _)| first);
+        let pages = std::iter::once(rows).chain(others.into_iter().map(|(_, page)| page));
+        let (mutations, base_rows) = self.derive(updater, pages, last).await;
+        Ok(Page {
+            mutations,
+            truncation: state.last_truncation([view]),
+            base_rows,
+            next,
+            is_for_all,
+        })
+    }
+
+    /// Returns the view updates of these pages up to the token `last`, and the number of their base rows.
+    async fn derive(
+        &self,
+        updater: &ViewUpdater,
+        pages: impl Iterator<Item = ReplicaRows>,
+        last: Token,
+    ) -> (Vec<Mutation>, usize) {
+        let (now, mut derived) = (self.delivery.clock.expiry_seconds(), ViewUpdates::default());
+        let (mut turn, mut base_rows) = (0, 0);
+        for versions in versions_of(updater.base(), pages, last) {
+            let count = derive_partition(updater, &versions, now, &mut derived);
+            base_rows += count;
+            turn += count;
             if turn >= TURN_ROWS {
                 turn = 0;
                 tokio::task::yield_now().await;
             }
         }
-        backlog.counters.skipped.add(derived.skipped.len() as u64);
-        Ok(Page {
-            mutations: derived
-                .updates
-                .into_iter()
-                .map(|update| update.mutation)
-                .collect(),
-            truncation: state.last_truncation([view]),
-            base_rows,
-            next,
-        })
+        let counters = &self.delivery.local.replica().view_backlog().counters;
+        counters.skipped.add(derived.skipped.len() as u64);
+        let updates = derived.updates.into_iter();
+        (updates.map(|update| update.mutation).collect(), base_rows)
     }
 
     /// The live replicas to compare a page with that begins at `token`.
@@ -234,12 +271,7 @@ impl ViewBuilder {
         token: Token,
     ) -> Vec<HostId> {
         let view = updater.view().id;
-        let is_index = updater
-            .base()
-            .indexes()
-            .iter()
-            .any(|index| index.table == Some(view));
-        if is_index || injected_bug!(state.local.bugs, BuildFromOwnRows) {
+        if injected_bug!(state.local.bugs, BuildFromOwnRows) {
             return Vec::new();
         }
         let hosts = base
@@ -251,11 +283,21 @@ impl ViewBuilder {
             hosts.filter(|host| *host != state.local.host_id && !state.topology.is_excluded(*host));
         let (up, down): (Vec<_>, Vec<_>) =
             others.partition(|host| self.delivery.remote.is_up(state, *host));
-        if down.len() > up.len() {
+        if down.len() > up.len() && !updater.view().is_index() {
             let losses = &self.delivery.local.replica().view_backlog().losses;
             losses.note(Some(view), LossCause::BuiltByMinority);
         }
         up
+    }
+
+    /// Whether these nodes know the view. One that does not would derive nothing from a write after its page was read.
+    async fn await_schema(&self, state: &ShardView, peers: &[HostId]) -> bool {
+        let deadline = Deadline::after(self.delivery.options.get().range_timeout);
+        let (remote, version) = (&self.delivery.remote, state.schema.version());
+        let calls = peers
+            .iter()
+            .map(|host| remote.call(*host, &verb::AWAIT_SCHEMA, version.as_bytes(), deadline));
+        join_all(calls).await.iter().all(Result::is_ok)
     }
 
     /// Leaves out a replica whose page has a row that is too large; its own build reports that.
@@ -314,12 +356,4 @@ impl ViewBuilder {
             ..ReadCommand::all_of(updater.base(), tokens, self.delivery.clock.expiry_seconds())
         }
     }
-}
-
-/// What a page has of the partition of `own`.
-fn partition_of<'p>(page: &'p ReplicaRows, own: &Mutation) -> Option<&'p PartitionUpdate> {
-    let at = page
-        .partitions
-        .binary_search_by(|one| (one.token, &one.key).cmp(&(own.token, &own.key)));
-    Some(&page.partitions.get(at.ok()?)?.update)
 }

@@ -53,6 +53,7 @@ pub struct BuildCursor {
     pub(super) rows: u64,
     /// In a strongly consistent table: no write without the view can be committed up to this token any more.
     pub(super) fenced_to: Option<Token>,
+    for_all_from: Option<Token>,
 }
 
 impl BuildCursor {
@@ -66,6 +67,7 @@ impl BuildCursor {
             is_done: false,
             rows: PAGE_ROWS,
             fenced_to: None,
+            for_all_from: None,
         }
     }
 
@@ -73,6 +75,25 @@ impl BuildCursor {
     #[must_use]
     pub fn remaining(&self) -> Option<(Token, Token)> {
         (!self.is_done).then_some((self.next_token(), self.last))
+    }
+
+    /// The token from which on every page has had the rows of all replicas; `None` if the last page has not.
+    #[must_use]
+    pub const fn for_all_from(&self) -> Option<Token> {
+        self.for_all_from
+    }
+
+    /// Moves it to `next`, behind a page that has had the rows of all replicas, or only of some.
+    pub(super) fn advance(&mut self, next: Self, is_for_all: bool) {
+        // An earlier page may have had a part of the first partition.
+        let first = match &self.resume {
+            Some(position) => position.token.next(),
+            None => Some(self.first),
+        };
+        *self = Self {
+            for_all_from: self.for_all_from.or(first).filter(|_| is_for_all),
+            ..next
+        };
     }
 
     /// Keeps the lower half of the tokens that are left, and returns a cursor for the upper half.
@@ -134,6 +155,35 @@ impl BuildCursor {
             resume,
             rows: PAGE_ROWS.min(2 * self.rows),
             fenced_to: self.fenced_to,
+            for_all_from: self.for_all_from,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::PartitionKey;
+
+    use super::*;
+
+    #[test]
+    fn a_partition_counts_for_all_replicas_only_if_each_of_its_pages_does() {
+        let mut cursor = BuildCursor::new(Token(0), Token(99));
+        for (ends_in, is_for_all, from) in [
+            (5, true, Some(0)),
+            (7, true, Some(0)),
+            (7, false, None),
+            (7, true, Some(8)),
+            (20, true, Some(8)),
+        ] {
+            let key = PartitionKey::from_components(&[b"key"]).unwrap();
+            let page = ReplicaRows {
+                partitions: Vec::new(),
+                complete_to: Some((Token(ends_in), key)),
+            };
+            let next = cursor.behind(&page, Token(99));
+            cursor.advance(next, is_for_all);
+            assert_eq!(cursor.for_all_from(), from.map(Token));
         }
     }
 }

@@ -2,12 +2,12 @@
 //!
 //! A claim lasts for one page. Only the lowest parts can be claimed, one for each shard, and a part
 //! is split only while there are fewer. So the built tokens form at most as many ranges as the
-//! stored ones, and one more for each shard, however many tablets they span.
+//! due ones, and one more for each shard, however many tablets they span.
 
 use std::collections::BTreeMap;
 
 use cql_types::Token;
-use node_cluster::TokenRanges;
+use node_cluster::{BuiltTokens, TokenRanges};
 use node_coordinator::BuildCursor;
 use node_env::{InjectedBugs, injected_bug};
 
@@ -38,7 +38,7 @@ pub(super) struct Claim {
 
 /// What a node has built of one view, and what is left.
 pub(super) struct Parts {
-    built: TokenRanges,
+    built: BuiltTokens,
     /// The parts by their last tokens. They are disjoint, and none is empty.
     left: BTreeMap<Token, Part>,
     shards: usize,
@@ -47,8 +47,8 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    /// It has no parts until it knows the [stored](Self::set_stored) tokens.
-    pub(super) const fn new(built: TokenRanges, shards: usize, bugs: InjectedBugs) -> Self {
+    /// It has no parts until it knows the [tokens](Self::set_tokens).
+    pub(super) const fn new(built: BuiltTokens, shards: usize, bugs: InjectedBugs) -> Self {
         Self {
             built,
             left: BTreeMap::new(),
@@ -58,7 +58,7 @@ impl Parts {
         }
     }
 
-    pub(super) const fn built(&self) -> &TokenRanges {
+    pub(super) const fn built(&self) -> &BuiltTokens {
         &self.built
     }
 
@@ -71,17 +71,17 @@ impl Parts {
         self.left.values().find_map(|part| part.error.as_deref())
     }
 
-    /// Follows the tokens of which this node is a complete replica.
-    pub(super) fn set_stored(&mut self, stored: &TokenRanges) {
+    /// Follows the tokens of which this node is a complete replica, and those of them that it is to build now.
+    pub(super) fn set_tokens(&mut self, stored: &TokenRanges, due: &TokenRanges) {
         // A range that has left and comes back has another replica's rows.
-        self.built = self.built.intersection(stored);
+        self.built.own = self.built.own.intersection(stored);
         self.left.retain(|_, part| {
             let tokens = part.cursor.remaining();
-            tokens.is_some_and(|(first, last)| stored.first_gap(first, last).is_none())
+            tokens.is_some_and(|(first, last)| due.first_gap(first, last).is_none())
         });
         let in_parts = self.left.values().filter_map(|one| one.cursor.remaining());
-        let mut covered = TokenRanges::from_iter(self.built.iter().chain(in_parts));
-        for (first, last) in stored.iter() {
+        let mut covered = TokenRanges::from_iter(self.built.own.iter().chain(in_parts));
+        for (first, last) in due.iter() {
             while let Some((start, end)) = covered.first_gap(first, last) {
                 covered.add(start, end);
                 self.add(BuildCursor::new(start, end));
@@ -128,11 +128,11 @@ impl Parts {
             claim.first = Token::MIN;
         }
         let Some((next, _)) = claim.cursor.remaining() else {
-            self.built.add(claim.first, claim.last);
+            self.add_built(&claim, claim.last);
             return false;
         };
         if next > claim.first {
-            self.built.add(claim.first, Token(next.0 - 1));
+            self.add_built(&claim, Token(next.0 - 1));
         }
         let upper = if self.left.len() + 1 < self.shards {
             claim.cursor.split_off()
@@ -145,6 +145,13 @@ impl Parts {
         };
         self.add(upper);
         true
+    }
+
+    fn add_built(&mut self, claim: &Claim, last: Token) {
+        self.built.own.add(claim.first, last);
+        if let Some(first) = claim.cursor.for_all_from() {
+            self.built.for_all.add(first, last);
+        }
     }
 
     fn add(&mut self, cursor: BuildCursor) {
@@ -183,8 +190,8 @@ mod tests {
     }
 
     fn parts_of(stored: &TokenRanges, shards: usize) -> Parts {
-        let mut parts = Parts::new(TokenRanges::default(), shards, InjectedBugs::NONE);
-        parts.set_stored(stored);
+        let mut parts = Parts::new(BuiltTokens::default(), shards, InjectedBugs::NONE);
+        parts.set_tokens(stored, stored);
         parts
     }
 
@@ -217,11 +224,11 @@ mod tests {
                 assert!(page.into_iter().all(|token| built.insert(token)));
                 parts.release(claim, Ok(()));
                 if rng.one_in(20) {
-                    assert_eq!(tokens(parts.built()), built);
+                    assert_eq!(tokens(&parts.built().own), built);
                 }
-                assert!(parts.built().iter().count() <= stored.iter().count() + SHARDS);
+                assert!(parts.built().own.iter().count() <= stored.iter().count() + SHARDS);
             }
-            assert_eq!((parts.built(), running_max), (&stored, SHARDS));
+            assert_eq!((&parts.built().own, running_max), (&stored, SHARDS));
         }
     }
 
@@ -234,11 +241,11 @@ mod tests {
         parts.release(first, Ok(()));
         let mut late = parts.claim().unwrap();
         build_page(&mut late);
-        parts.set_stored(&ranges([(0, 4)]));
-        parts.set_stored(&all);
+        parts.set_tokens(&ranges([(0, 4)]), &ranges([(0, 4)]));
+        parts.set_tokens(&all, &all);
         let again = parts.claim().unwrap();
         parts.release(late, Ok(()));
-        assert_eq!(parts.built(), &ranges([(0, 4)]));
+        assert_eq!(parts.built().own, ranges([(0, 4)]));
         assert_eq!(again.cursor.remaining(), Some((Token(5), Token(99))));
         assert!(parts.claim().is_none());
     }

@@ -30,7 +30,7 @@ pub(super) async fn filled(
     cluster
 }
 
-async fn statuses(member: &Member) -> Vec<String> {
+pub(super) async fn statuses(member: &Member) -> Vec<String> {
     let rows = member
         .select(
             One,
@@ -57,34 +57,22 @@ fn a_view_of_an_empty_table_is_built_at_once() {
 fn a_build_goes_on_beside_writes_and_shows_its_progress() {
     run(1, async {
         let cluster = filled(InjectedBugs::NONE, 4, 3, 60).await;
-        let (first, slow) = (cluster.node(1), cluster.node(2));
-        slow.inject("view_build_step", Action::Delay(5 * SECOND));
+        let (first, slow) = (cluster.node(1), cluster.replicas(0).0[0]);
+        for member in &cluster.members {
+            member.inject("view_build_step", Action::Delay(60 * SECOND));
+        }
         for view in [BY_A, BY_C, INDEX] {
             first.run(One, view).await;
         }
         sleep(SECOND).await;
-        assert_eq!(
-            statuses(first).await,
-            [["STARTED"; 2].as_slice(), &["SUCCESS"; 6]].concat()
-        );
-        for (member, in_progress) in [(first, 0), (slow, 2)] {
-            assert_eq!(
-                member
-                    .select(One, "SELECT * FROM system.views_builds_in_progress")
-                    .await
-                    .len(),
-                in_progress
-            );
-            assert_eq!(
-                member
-                    .select(One, "SELECT * FROM system.built_views")
-                    .await
-                    .len(),
-                0
-            );
+        // A replica that waits for another one is not done either.
+        assert_eq!(statuses(first).await[..6], ["STARTED"; 6]);
+        for (table, rows) in [("views_builds_in_progress", 2), ("built_views", 0)] {
+            let select = format!("SELECT * FROM system.{table}");
+            assert_eq!(slow.select(One, &select).await.len(), rows);
         }
         assert!(slow.metric(BUILDS) > 0);
-        slow.end_injections();
+        cluster.members.iter().for_each(Member::end_injections);
         for p in 0..60 {
             let write = match p % 3 {
                 0 => format!("DELETE FROM k.t WHERE p = {p}"),
