@@ -62,7 +62,7 @@ class Bench:
         with ThreadPoolExecutor(1) as pool:
             reads = pool.submit(self.read_p99_ms)
             loops = self.client.run_until(ENDLESS, reads.done, in_flight)
-        if others := [error for error in loops.errors if "steps" not in error]:
+        if others := [error for error in loops.errors if "endless loop" not in error]:
             raise BenchmarkError(f"an endless loop has not reached its limit: {others[0]}")
         if loops.latencies_s:
             raise BenchmarkError("an endless loop has returned a result")

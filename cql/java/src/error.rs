@@ -59,6 +59,10 @@ enum Cause {
         "the call needs more than {STEPS_MAX} steps; look for an endless loop, or pass smaller values"
     )]
     Steps,
+    #[error(
+        "one library method needs more steps than the size of its values allows; pass smaller values"
+    )]
+    MethodSteps,
     #[error("the call allocates more than {} MiB; pass or build smaller values", MEMORY_MAX >> 20)]
     Memory,
 }
@@ -88,6 +92,11 @@ impl Failure {
     #[cold]
     pub(crate) fn steps() -> Self {
         Self(Box::new(Cause::Steps))
+    }
+
+    #[cold]
+    pub(crate) fn method_steps() -> Self {
+        Self(Box::new(Cause::MethodSteps))
     }
 
     #[cold]

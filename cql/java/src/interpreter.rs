@@ -79,14 +79,24 @@ pub(crate) fn stack_size(code: &[Op]) -> usize {
     most
 }
 
-/// Runs code in a frame that holds the variables below `top`, and the stack from there on.
+/// Where a call goes on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Place {
+    /// The index of an instruction.
+    pub(crate) next: usize,
+    /// The frame holds the variables and the stack below this index.
+    pub(crate) top: usize,
+}
+
+/// Runs code until it returns. `None` means that it has paused, and has moved `place`.
 pub(crate) fn run(
     code: &[Op],
     frame: &mut [Value],
-    mut top: usize,
+    place: &mut Place,
     heap: &mut Heap,
-) -> Outcome<Value> {
-    let (mut next, mut unpaid) = (0, 0);
+) -> Outcome<Option<Value>> {
+    let Place { mut next, mut top } = *place;
+    let mut unpaid = 0;
     loop {
         let op = &code[next];
         next += 1;
@@ -127,6 +137,14 @@ pub(crate) fn run(
                 top -= 1;
                 frame[top - 1] = operator.apply(frame[top - 1], frame[top])?;
             }
+            // A method and the conversion of the result cannot pause, so they begin with fresh steps.
+            Op::Call(..) | Op::Return if heap.is_pause_due() => {
+                *place = Place {
+                    next: next - 1,
+                    top,
+                };
+                return Ok(None);
+            }
             Op::Call(native, count) => {
                 let first = top - count;
                 frame[first] = native(heap, &frame[first..top])?;
@@ -144,6 +162,10 @@ pub(crate) fn run(
                 heap.charge(unpaid / INSTRUCTIONS_PER_STEP)?;
                 unpaid %= INSTRUCTIONS_PER_STEP;
                 next = next.wrapping_add_signed(by);
+                if heap.is_pause_due() {
+                    *place = Place { next, top };
+                    return Ok(None);
+                }
             }
             Op::JumpIf(wanted, by) => {
                 top -= 1;
@@ -155,7 +177,7 @@ pub(crate) fn run(
             Op::Skip(by) | Op::SkipIf(_, by) => next = next.wrapping_add_signed(by),
             Op::Return => {
                 heap.charge(unpaid.div_ceil(INSTRUCTIONS_PER_STEP))?;
-                return Ok(frame[top - 1]);
+                return Ok(Some(frame[top - 1]));
             }
             Op::Throw(class) => return Err(exception(heap, class, frame[top - 1])),
         }

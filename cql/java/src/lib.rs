@@ -36,5 +36,5 @@ pub use check::Signature;
 pub use error::{CompileError, Failure};
 pub use library::library_members;
 pub use limits::{BODY_BYTES_MAX, MEMORY_MAX, STEPS_MAX};
-pub use program::{Program, State, compile};
+pub use program::{Budget, Program, State, compile};
 pub use runtime::float_text::float_text;

@@ -31,9 +31,11 @@ mod select;
 mod selector;
 mod token;
 mod transaction;
+mod user_code;
 mod view;
 
 pub use counter::BatchContents;
 pub use explain::PlanSummary;
 pub use parameterize::prepare_parameterized;
 pub use prepare::prepare;
+pub use user_code::UserCode;

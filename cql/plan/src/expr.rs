@@ -53,6 +53,6 @@ pub(crate) use references::{Clause, NamedRow, Reference, References};
 pub(crate) use signature::{aggregate_signature, token_signature};
 pub(crate) use term::{Memo, NoRow, Row, Term};
 pub(crate) use typed::{Typed, assignable};
-pub(crate) use user_call::{CallResults, Inputs, UserCall, compile_body};
+pub(crate) use user_call::{CallResults, Inputs, UserCall};
 pub(crate) use values::OwnedValues;
 pub(crate) use values::constant;

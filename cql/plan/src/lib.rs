@@ -14,6 +14,7 @@
 //! Everything that a statement says is resolved when it is prepared, so that a bound request only evaluates terms.
 
 mod bind;
+mod code;
 mod compile;
 mod error;
 mod expr;
@@ -25,7 +26,8 @@ pub use bind::{
     DescribedObject, FailureResult, FailureRows, FeedFrom, Groups, ListUpdates, Paging, PlainRows,
     ReadBeforeWrite, RowContext, RowCursor, RowSink, TransactionKeys, Writes,
 };
-pub use compile::{BatchContents, PlanSummary, prepare, prepare_parameterized};
+pub use code::CodeCache;
+pub use compile::{BatchContents, PlanSummary, UserCode, prepare, prepare_parameterized};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{
     BindContext, BindValues, Computation, KeyLimits, LiteralTypes, LiteralValues, Meter,

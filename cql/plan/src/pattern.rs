@@ -1,12 +1,17 @@
 //! The regular expressions of constraints, which match in linear time.
 
+mod alphabet;
 mod parser;
+
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{NFA, WhichCaptures};
 use regex_automata::util::pool::Pool;
 use regex_automata::{Anchored, Input, MatchKind};
 use regex_syntax::hir::{Hir, Look};
+
+use self::alphabet::Alphabet;
 
 const TEXT_BYTES_MAX: usize = 4 << 10;
 
@@ -23,7 +28,11 @@ const CACHE_CLEARS_MAX: usize = 2;
 #[derive(Debug)]
 pub struct Pattern {
     automaton: DFA,
-    caches: Pool<Option<Cache>>,
+    /// If there is one, the automaton reads its symbols instead of UTF-8.
+    alphabet: Option<Alphabet>,
+    /// Each with the size that `bytes` includes for it.
+    caches: Pool<Option<(Cache, usize)>>,
+    bytes: AtomicUsize,
 }
 
 impl Pattern {
@@ -32,17 +41,16 @@ impl Pattern {
     /// # Errors
     /// The text says why it is malformed, unsupported or too large.
     pub fn new(text: &str) -> Result<Self, String> {
-        if text.len() > TEXT_BYTES_MAX {
-            return Err(format!("it must not exceed {TEXT_BYTES_MAX} bytes"));
-        }
-        let whole = Hir::concat(vec![parser::parse(text)?, Hir::look(Look::End)]);
-        let config = NFA::config()
-            .which_captures(WhichCaptures::None)
-            .nfa_size_limit(Some(AUTOMATON_BYTES_MAX));
-        let nfa = NFA::compiler()
-            .configure(config)
-            .build_from_hir(&whole)
-            .map_err(|_| "it is too large; use LENGTH() instead of counted repetitions")?;
+        let tree = parse(text, false)?;
+        let translated = Alphabet::of(&tree)
+            .and_then(|(alphabet, translated)| Some((alphabet, build(&translated).ok()?)));
+        let (alphabet, nfa) = match translated {
+            Some((alphabet, nfa)) => (Some(alphabet), nfa),
+            None => (None, build(&tree)?),
+        };
+        let bytes = size_of::<Self>()
+            + nfa.memory_usage()
+            + alphabet.as_ref().map_or(0, Alphabet::memory_usage);
         let config = DFA::config()
             .match_kind(MatchKind::All)
             .minimum_cache_clear_count(Some(CACHE_CLEARS_MAX));
@@ -54,24 +62,64 @@ impl Pattern {
             .build_from_nfa(nfa);
         Ok(Self {
             automaton: automaton.map_err(|error| error.to_string())?,
+            alphabet,
             caches: Pool::new(|| None),
+            bytes: AtomicUsize::new(bytes),
         })
+    }
+
+    /// Parses a pattern, in a time that is proportional to its length.
+    pub(crate) fn check_syntax(text: &str) -> Result<(), String> {
+        parse(text, true).map(drop)
+    }
+
+    /// Builds the automaton over UTF-8, which nodes of release 0.5 need for every stored pattern.
+    pub(crate) fn check_size(text: &str) -> Result<(), String> {
+        build(&parse(text, false)?).map(drop)
+    }
+
+    /// Its bytes, which grow with the states that matches build.
+    pub(crate) fn memory_usage(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     /// Whether it matches a whole UTF-8 text; `None` if that takes too many states to decide.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> Option<bool> {
+        let symbols = self.alphabet.as_ref().map(|one| one.translate(text));
+        let input = Input::new(symbols.as_deref().unwrap_or(text)).anchored(Anchored::Yes);
         let mut slot = self.caches.get();
-        let cache = slot.get_or_insert_with(|| self.automaton.create_cache());
-        let found = self
-            .automaton
-            .try_search_fwd(cache, &Input::new(text).anchored(Anchored::Yes));
-        // The count would otherwise carry over to the next text.
+        let (cache, counted) = slot.get_or_insert_with(|| (self.automaton.create_cache(), 0));
+        let found = self.automaton.try_search_fwd(cache, &input);
+        let bytes = cache.memory_usage();
+        // The count of clears would otherwise carry over to the next text.
         if cache.clear_count() > 0 {
+            self.bytes.fetch_sub(*counted, Ordering::Relaxed);
             *slot = None;
+        } else if bytes > *counted {
+            self.bytes.fetch_add(bytes - *counted, Ordering::Relaxed);
+            *counted = bytes;
         }
         Some(found.ok()?.is_some())
     }
+}
+
+fn parse(text: &str, checks_only: bool) -> Result<Hir, String> {
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(format!("it must not exceed {TEXT_BYTES_MAX} bytes"));
+    }
+    let tree = parser::parse(text, checks_only)?;
+    Ok(Hir::concat(vec![tree, Hir::look(Look::End)]))
+}
+
+fn build(tree: &Hir) -> Result<NFA, String> {
+    let config = NFA::config()
+        .which_captures(WhichCaptures::None)
+        .nfa_size_limit(Some(AUTOMATON_BYTES_MAX));
+    NFA::compiler()
+        .configure(config)
+        .build_from_hir(tree)
+        .map_err(|_| "it is too large; use LENGTH() instead of counted repetitions".to_owned())
 }
 
 #[cfg(test)]
@@ -96,6 +144,30 @@ mod tests {
         let text = Vec::from_iter((0..100_000).map(|at| b'a' + u8::from(mix(at) > u64::MAX / 2)));
         assert_eq!(pattern.matches(&text), None);
         assert_eq!(pattern.matches(&[b'a'; 31]), Some(true));
+    }
+
+    #[test]
+    fn a_repeated_category_is_small_and_keeps_its_meaning() {
+        let pattern = Pattern::new(r"[\p{L} -]{1,100}(é1|\P{L})").unwrap();
+        assert!(pattern.memory_usage() < 64 << 10);
+        for (text, expected) in [
+            ("Zoë-李 é1", true),
+            ("a😀", true),
+            ("ab", false),
+            ("a1é1", false),
+            ("😀", false),
+        ] {
+            assert_eq!(pattern.matches(text.as_bytes()), Some(expected), "{text}");
+        }
+        let long = "я".repeat(101) + "1";
+        assert_eq!(pattern.matches(long.as_bytes()), Some(false));
+    }
+
+    #[test]
+    fn only_the_check_of_the_size_builds_an_automaton() {
+        assert_eq!(Pattern::check_syntax(r"\p{L}{9999}"), Ok(()));
+        assert!(Pattern::check_size(r"\p{L}{9999}").is_err());
+        assert!(Pattern::check_syntax(r"\p{Nothing}").is_err());
     }
 
     #[test]

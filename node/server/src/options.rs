@@ -110,6 +110,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 tombstone_warn: u64::from(options.tombstone_warn_threshold),
                 tombstone_fail: u64::from(options.tombstone_failure_threshold),
             },
+            code_bytes: config.memory().0 / 64,
             statement_bytes: memory.requests / 4,
             frame_bytes: length_usize(options.native_transport_max_frame_size.0),
             request_bytes: memory.large_requests,

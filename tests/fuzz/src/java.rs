@@ -1,6 +1,6 @@
 //! The body of a function, which is compiled, called, and run as an aggregate.
 
-use cql_java::{STEPS_MAX, Signature, State, compile};
+use cql_java::{Budget, STEPS_MAX, Signature, State, compile};
 use cql_types::{CqlType, parse_type, validate};
 
 const RETURNS: [&str; 5] = [
@@ -63,19 +63,22 @@ pub(crate) fn body(bytes: &[u8]) {
         [&[Some(&*zero)], &*row].concat(),
         vec![None; parameters.len()],
     ] {
-        let (mut out, mut steps) = (Vec::new(), 0);
-        if program.call(&arguments, 0, &mut out, &mut steps) == Ok(true) {
+        let (mut out, mut budget) = (Vec::new(), Budget::default());
+        if program.call(&arguments, 0, &mut out, &mut budget) == Ok(true) {
             assert_eq!(validate(&returns, &out), Ok(()));
         }
-        assert!(steps <= STEPS_MAX);
+        assert!(budget.steps <= STEPS_MAX);
     }
     let (mut state, mut out) = (
         State::new(&returns, Some(&zero)).expect("zeros are a value"),
         Vec::new(),
     );
     // So many rows allocate enough for a garbage collection.
-    if (0..12).all(|_| program.accumulate(&mut state, &row, 0, &mut 0).is_ok())
-        && state.serialize(&mut out, &mut 0) == Ok(true)
+    if (0..12).all(|_| {
+        program
+            .accumulate(&mut state, &row, 0, &mut Budget::default())
+            .is_ok()
+    }) && state.serialize(&mut out, &mut 0) == Ok(true)
     {
         assert_eq!(validate(&returns, &out), Ok(()));
     }

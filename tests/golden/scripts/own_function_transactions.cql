@@ -36,3 +36,13 @@ BEGIN TRANSACTION UPDATE t USING TIMEOUT 1ms SET v = 0 WHERE k IN (slow(3), slow
 SELECT v FROM t WHERE k = 3;
 -- v int
 -- 10
+
+# Such a call has no limit on its steps. An endless loop fails at the timeout, or at the limit of a call that cannot pause.
+CREATE FUNCTION count_to(n int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE java AS 'int i = 0; while (i != n) i += 2; return i;';
+-- created function $KS.count_to
+BEGIN TRANSACTION UPDATE t SET v = count_to(1000000) WHERE k = 3; COMMIT TRANSACTION;
+-- ok
+BEGIN TRANSACTION UPDATE t USING TIMEOUT 1s SET v = count_to(1) WHERE k = 3; COMMIT TRANSACTION;
+-- error FUNCTION_FAILURE: execution of '$KS.count_to[int]' failed: the call did not finish within the timeout of its request; look for an endless loop, or add USING TIMEOUT [errors#function]
+BEGIN TRANSACTION SELECT count_to(k) FROM t WHERE k = 3; COMMIT TRANSACTION;
+-- error FUNCTION_FAILURE: execution of '$KS.count_to[int]' failed: the call needs more than 200000 steps; look for an endless loop, or pass smaller values [errors#function]

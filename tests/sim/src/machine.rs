@@ -162,6 +162,7 @@ fn options(seed: u64) -> NodeOptions {
             snitch: "SimpleSnitch".to_owned(),
             limits: QueryLimits::default(),
             statement_bytes: 1 << 20,
+            code_bytes: 4 << 20,
             frame_bytes: 1 << 20,
             request_bytes: 4 << 20,
             shard_awareness: None,

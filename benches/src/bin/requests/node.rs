@@ -336,6 +336,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
             snitch: "SimpleSnitch".to_owned(),
             limits: QueryLimits::default(),
             statement_bytes: 1 << 20,
+            code_bytes: 4 << 20,
             frame_bytes: 16 << 20,
             request_bytes: 64 << 20,
             shard_awareness: None,

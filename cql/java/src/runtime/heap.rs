@@ -4,7 +4,9 @@ use std::cell::Cell;
 use std::mem;
 
 use crate::error::{Failure, ILLEGAL_STATE, Outcome, require};
-use crate::limits::{DEPTH_MAX, MEMORY_MAX, STEPS_MAX};
+use crate::limits::{
+    DEPTH_MAX, MEMORY_MAX, METHOD_STEPS_MAX, METHOD_STEPS_PER_BYTE, PAUSE_STEPS, STEPS_MAX,
+};
 use crate::runtime::object::{Buffer, Cursor, List, MapEntry, Object, Part, Record, Validity};
 use crate::runtime::table::Table;
 use crate::types::Class;
@@ -17,10 +19,15 @@ pub(crate) type Native = fn(&mut Heap, &[Value]) -> Outcome<Value>;
 const ITEMS_PER_STEP: usize = 16;
 
 /// Nothing is freed during a call. The counters are cells, so that work can be charged while an object is borrowed.
+#[derive(Debug)]
 pub(crate) struct Heap {
     objects: Vec<Object>,
     steps: Cell<usize>,
     steps_max: usize,
+    /// `usize::MAX` if the call cannot pause.
+    pause_at: usize,
+    /// The size of the aggregate's state with which the call began.
+    pub(crate) state_bytes: usize,
     bytes: Cell<usize>,
     bytes_max: usize,
     depth: usize,
@@ -55,6 +62,8 @@ impl Heap {
             objects,
             steps: Cell::new(0),
             steps_max: STEPS_MAX as usize,
+            pause_at: usize::MAX,
+            state_bytes: 0,
             bytes: Cell::new(0),
             bytes_max: MEMORY_MAX,
             depth: 0,
@@ -80,12 +89,52 @@ impl Heap {
         self.bytes_max += bytes * 2;
     }
 
+    /// Lets the call pause instead of running out of steps, and copy its state.
+    #[inline]
+    pub(crate) fn allow_pauses(&mut self, argument_bytes: usize) {
+        self.bytes_max += self.state_bytes * 2;
+        self.renew_steps(argument_bytes);
+    }
+
+    /// Grants the steps up to the next pause, and those of one library method.
+    #[inline]
+    pub(crate) fn renew_steps(&mut self, argument_bytes: usize) {
+        let by_size = (self.held_bytes() + argument_bytes) * METHOD_STEPS_PER_BYTE;
+        self.steps.set(0);
+        self.pause_at = PAUSE_STEPS;
+        self.steps_max = PAUSE_STEPS + STEPS_MAX as usize + by_size.min(METHOD_STEPS_MAX);
+    }
+
+    /// Makes the call pause before its first library method.
+    pub(crate) fn pause_at_once(&mut self) {
+        self.pause_at = 0;
+    }
+
+    #[inline]
+    pub(crate) fn is_pause_due(&self) -> bool {
+        self.steps.get() >= self.pause_at
+    }
+
+    #[inline]
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.state_bytes + self.bytes.get()
+    }
+
+    #[cold]
+    fn out_of_steps(&self) -> Failure {
+        if self.pause_at == usize::MAX {
+            Failure::steps()
+        } else {
+            Failure::method_steps()
+        }
+    }
+
     #[inline]
     pub(crate) fn charge(&self, steps: usize) -> Outcome<()> {
         let used = self.steps.get().saturating_add(steps);
         self.steps.set(used.min(self.steps_max));
         if used > self.steps_max {
-            Err(Failure::steps())
+            Err(self.out_of_steps())
         } else {
             Ok(())
         }

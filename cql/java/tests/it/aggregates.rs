@@ -1,6 +1,6 @@
 //! States that stay decoded between rows.
 
-use cql_java::{Program, State};
+use cql_java::{Budget, Program, State};
 use cql_types::{MapIter, to_literal};
 
 use crate::support::{function, ty};
@@ -15,7 +15,10 @@ fn fold(
     rows: impl IntoIterator<Item = Option<i32>>,
 ) -> (State, u64) {
     let program = function(&[("s", state_type), ("v", "int")], state_type, false, body).unwrap();
-    let (mut state, mut steps) = (State::new(&ty(state_type), initcond).unwrap(), 0);
+    let (mut state, mut budget) = (
+        State::new(&ty(state_type), initcond).unwrap(),
+        Budget::default(),
+    );
     for row in rows {
         let bytes = row.map(i32::to_be_bytes);
         program
@@ -23,11 +26,11 @@ fn fold(
                 &mut state,
                 &[bytes.as_ref().map(|it| &it[..])],
                 0,
-                &mut steps,
+                &mut budget,
             )
             .unwrap();
     }
-    (state, steps)
+    (state, budget.steps)
 }
 
 fn serialized(state: State) -> Option<Vec<u8>> {
@@ -76,7 +79,10 @@ fn an_average_allocates_nothing_for_a_row() {
     )
     .unwrap();
     let mut out = Vec::new();
-    assert_eq!(last.finish(after(100), 0, &mut out, &mut 0), Ok(true));
+    assert_eq!(
+        last.finish(after(100), 0, &mut out, &mut Budget::default()),
+        Ok(true)
+    );
     assert_eq!(out, 49.5_f64.to_be_bytes());
 }
 
@@ -121,4 +127,54 @@ fn a_blob_in_a_state_is_changed_in_place_across_garbage_collections() {
     let body = "ByteBuffer b = s.getBytes(0); b.put(0, (byte) (b.get(0) + v)); return s;";
     let (state, _) = fold("tuple<blob>", Some(&[0, 0, 0, 1, 0]), body, [Some(1); 999]);
     assert_eq!(serialized(state), Some(vec![0, 0, 0, 1, 231]));
+}
+
+#[test]
+fn final_functions_pause_until_they_have_worked_through_a_large_state() {
+    let list = "list<int>";
+    let rows = (0..100_000).map(|row| Some(row * 7_919 % 100_000));
+    let (state, _) = fold(list, EMPTY, "s.add(v); return s;", rows);
+    for (body, expected) in [
+        (
+            "Collections.sort(s); return s.get(s.size() / 2);",
+            50_000_i32,
+        ),
+        (
+            "int odd = 0; for (int v : s) odd += v % 2; return odd;",
+            50_000,
+        ),
+    ] {
+        let last = function(&[("s", list)], "int", true, body).unwrap();
+        let (mut out, mut budget) = (Vec::new(), Budget::with_pauses());
+        let mut result = last.finish(state.clone(), 0, &mut out, &mut budget);
+        assert!(budget.is_paused_call_large());
+        while budget.is_paused() {
+            result = last.resume(&mut out, &mut budget);
+        }
+        assert_eq!(result, Ok(true));
+        assert_eq!(out, expected.to_be_bytes());
+    }
+}
+
+#[test]
+fn a_state_function_that_pauses_changes_its_state_once() {
+    let list = "list<int>";
+    let body = "s.add(v); int n = 0; for (int i = 0; i < 100000; i++) n++; s.add(n); return s;";
+    let program = function(&[("s", list), ("v", "int")], list, false, body).unwrap();
+    let (mut state, mut budget) = (State::new(&ty(list), EMPTY).unwrap(), Budget::with_pauses());
+    program
+        .accumulate(&mut state, &[EMPTY], 0, &mut budget)
+        .unwrap();
+    let mut was_long = false;
+    while budget.is_paused() {
+        was_long = budget.is_paused_call_long();
+        program
+            .resume_accumulating(&mut state, &mut budget)
+            .unwrap();
+    }
+    assert!(was_long);
+    assert_eq!(
+        to_literal(&ty(list), &serialized(state).unwrap()),
+        "[0, 100000]"
+    );
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_java::{CompileError, Failure, Program, Signature, compile};
+use cql_java::{Budget, CompileError, Failure, Program, Signature, compile};
 use cql_types::{CqlType, UdtType, parse_type, to_literal};
 
 pub(crate) const NOW_MILLIS: i64 = 1_700_000_000_123;
@@ -54,9 +54,9 @@ pub(crate) fn call(
     program: &Program,
     arguments: &[Option<&[u8]>],
 ) -> Result<Option<Vec<u8>>, Failure> {
-    let (mut out, mut steps) = (vec![7], 0);
-    let result = program.call(arguments, NOW_MILLIS, &mut out, &mut steps);
-    assert!(steps <= cql_java::STEPS_MAX);
+    let (mut out, mut budget) = (vec![7], Budget::default());
+    let result = program.call(arguments, NOW_MILLIS, &mut out, &mut budget);
+    assert!(budget.steps <= cql_java::STEPS_MAX);
     assert_eq!(out.remove(0), 7);
     assert!(result == Ok(true) || out.is_empty());
     Ok(result?.then_some(out))

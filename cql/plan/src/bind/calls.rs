@@ -19,6 +19,15 @@ pub struct ComputedValues {
 }
 
 impl ComputedValues {
+    /// A copy of the values, without any results.
+    #[must_use]
+    pub fn new(values: &dyn BindValues) -> Self {
+        Self {
+            bound: OwnedValues::copy(values),
+            results: CallResults::default(),
+        }
+    }
+
     /// The bytes of all values.
     #[must_use]
     pub fn byte_count(&self) -> usize {
@@ -54,10 +63,7 @@ impl UserFunctions {
         ctx: BindContext,
     ) -> Computation<'static, Result<ComputedValues, PlanError>> {
         let functions = Arc::clone(self);
-        let mut values = ComputedValues {
-            bound: OwnedValues::copy(values),
-            results: CallResults::default(),
-        };
+        let mut values = ComputedValues::new(values);
         Computation::new(move |mut meter| async move {
             let (mut buffer, bound_bytes) = (Vec::new(), values.byte_count());
             meter.count_value(bound_bytes);
@@ -70,7 +76,11 @@ impl UserFunctions {
                     values: &values,
                     ctx,
                 };
-                let result = call.evaluate(&inputs, &mut buffer, &mut meter)?;
+                let mut result = call.evaluate(&inputs, &mut buffer, &mut meter)?;
+                if meter.has_paused_call() {
+                    let bytes = bound_bytes + values.results.byte_count();
+                    result = call.resume(&mut buffer, bytes, &mut meter).await?;
+                }
                 values.results.push(result)?;
                 if meter.is_due() {
                     meter

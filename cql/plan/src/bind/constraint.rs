@@ -3,14 +3,13 @@
 //! No message shows a value, which may have been read from a masked column.
 
 use std::cmp::Ordering;
-use std::sync::Arc;
 
-use cql_schema::{Column, Compiled, Constraint};
+use cql_schema::{Column, Constraint};
 use cql_types::{CqlType, compare};
 use serde_json::value::RawValue;
 
+use crate::code::pattern_matches;
 use crate::error::{DiagnosticCode, PlanError};
-use crate::pattern::Pattern;
 
 /// Tests a value; `None` is null, which satisfies no constraint.
 #[inline]
@@ -93,7 +92,7 @@ fn holds(constraint: &Constraint, ty: &CqlType, value: &[u8]) -> Option<bool> {
             is_negated,
             pattern,
             compiled,
-        } => matches(pattern, compiled, value)? != *is_negated,
+        } => pattern_matches(pattern, compiled, value)? != *is_negated,
     })
 }
 
@@ -118,16 +117,4 @@ fn begins_with_json(text: &[u8]) -> bool {
         || text
             .get(values.byte_offset())
             .is_none_or(u8::is_ascii_whitespace)
-}
-
-/// The schema keeps the automaton, so all statements and shards share it.
-#[inline(never)]
-fn matches(pattern: &str, compiled: &Compiled, text: &[u8]) -> Option<bool> {
-    let compiled = compiled
-        .0
-        .get_or_init(|| Arc::new(Pattern::new(pattern).ok()));
-    compiled
-        .downcast_ref::<Option<Pattern>>()?
-        .as_ref()?
-        .matches(text)
 }

@@ -164,7 +164,7 @@ fn function(
         }
         ("regexp", Some((op @ (Equal | NotEqual), value))) => {
             let pattern = text_of(value)?.to_owned();
-            Pattern::new(&pattern)
+            Pattern::check_syntax(&pattern)
                 .map_err(|why| invalid(format!("Invalid regular expression: {why}"), value.span))?;
             Constraint::Regexp {
                 is_negated: *op == NotEqual,

@@ -1,6 +1,6 @@
 //! CREATE and DROP of functions and aggregates.
 //!
-//! Bodies and INITCOND are checked here. All that concerns other objects is checked when the change is applied.
+//! INITCOND is checked here, and bodies after authorization. All that concerns other objects is checked when the change is applied.
 
 use cql_schema::{Change, CreateAggregate, CreateFunction, DropFunction, Keyspace, function_type};
 use cql_syntax::{self as ast, Expr, Name, OnNull, StatementKind, TypeName};
@@ -9,7 +9,7 @@ use cql_types::CqlType;
 use crate::compile::ddl::type_text;
 use crate::compile::resolve::Scope;
 use crate::error::{DiagnosticCode, PlanError};
-use crate::expr::{Receiver, Term, compile_body};
+use crate::expr::{Receiver, Term};
 
 const LANGUAGE: &str = "java";
 
@@ -28,41 +28,8 @@ pub(super) fn plan(
         }
         StatementKind::DropFunction(drop) => Change::DropFunction(dropped(drop, scope)?),
         StatementKind::DropAggregate(drop) => Change::DropAggregate(dropped(drop, scope)?),
-        StatementKind::DropType(drop) => return check_bodies(&drop.name, scope).map(|()| None),
         _ => return Ok(None),
     }))
-}
-
-/// Refuses to drop a type that a body names, because no restore could create that function again.
-fn check_bodies(ty: &ast::QualifiedName, scope: &Scope<'_>) -> Result<(), PlanError> {
-    let Ok(keyspace) = scope.existing_keyspace(ty) else {
-        return Ok(());
-    };
-    let mut without = Keyspace::clone(keyspace);
-    without.types.remove(ty.name.as_str());
-    for (signature, function) in &keyspace.functions {
-        let compiles = |keyspace: &Keyspace| {
-            let names = function.argument_names.iter().map(String::as_str);
-            let parameters = Vec::from_iter(names.zip(function.argument_types.clone()));
-            compile_body(
-                &parameters,
-                &function.return_type,
-                function.called_on_null_input,
-                &function.body,
-                keyspace,
-            )
-            .is_ok()
-        };
-        if function.body.contains("udfContext") && !compiles(&without) && compiles(keyspace) {
-            return Err(PlanError::invalid(format!(
-                "Cannot drop user type {}, because the body of function {signature} names it",
-                ty.name
-            ))
-            .at(ty.name.span)
-            .help("drop or replace the function first"));
-        }
-    }
-    Ok(())
 }
 
 fn function(create: &ast::CreateFunction, scope: &Scope<'_>) -> Result<CreateFunction, PlanError> {
@@ -74,33 +41,18 @@ fn function(create: &ast::CreateFunction, scope: &Scope<'_>) -> Result<CreateFun
                 .help(format!("the only supported language is {LANGUAGE}")),
         );
     }
-    let (mut parameters, mut arguments) = (Vec::new(), Vec::new());
+    let mut arguments = Vec::new();
     for (name, ty) in &create.parameters {
-        parameters.push((name.as_str(), resolved(ty, keyspace)?));
+        resolved(ty, keyspace)?;
         arguments.push((owned(name), type_text(ty)?));
     }
-    let (returns, called_on_null_input) = (
-        resolved(&create.returns, keyspace)?,
-        create.on_null == OnNull::Called,
-    );
-    compile_body(
-        &parameters,
-        &returns,
-        called_on_null_input,
-        &create.body.node,
-        keyspace,
-    )
-    .map_err(|error| {
-        PlanError::invalid(format!("Java source compilation failed: {error}"))
-            .with_code(DiagnosticCode::Function)
-            .at(create.body.span)
-    })?;
+    resolved(&create.returns, keyspace)?;
     Ok(CreateFunction {
         keyspace: keyspace.name.to_string(),
         name: owned(&create.name.name),
         arguments,
         return_type: type_text(&create.returns)?,
-        called_on_null_input,
+        called_on_null_input: create.on_null == OnNull::Called,
         language: LANGUAGE.to_owned(),
         body: create.body.node.to_string(),
         or_replace: create.or_replace,

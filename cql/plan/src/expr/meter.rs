@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 
+use cql_java::Budget;
+
 use crate::error::{DiagnosticCode, PlanError};
 
-/// A slice ends with the call that passes this many steps, after some tenths of a millisecond.
+/// A slice ends with the first call or pause in a call after this many steps, after some tenths of a millisecond.
 const STEPS_PER_SLICE: u64 = 20_000;
 
 /// The steps of all calls that cannot pause, such as those on the locked rows of a transaction.
@@ -26,12 +28,14 @@ const LARGE_VALUE_BYTES: usize = 512 << 10;
 struct Demand {
     bytes: AtomicUsize,
     has_large_values: AtomicBool,
+    is_in_long_call: AtomicBool,
+    is_interrupted: AtomicBool,
 }
 
 /// Counts the steps of a [`Computation`].
 #[derive(Debug)]
 pub struct Meter {
-    pub(super) steps: u64,
+    pub(super) budget: Budget,
     /// The bytes of the rows or groups that are finished.
     pub(crate) kept_bytes: usize,
     /// `None` if it cannot pause.
@@ -42,7 +46,7 @@ impl Meter {
     /// A meter that fails instead of pausing.
     pub(crate) fn unpaused() -> Self {
         Self {
-            steps: 0,
+            budget: Budget::default(),
             kept_bytes: 0,
             demand: None,
         }
@@ -51,17 +55,17 @@ impl Meter {
     /// Counts the handling of a value outside of a function's body.
     #[inline]
     pub(crate) fn count_value(&mut self, bytes: usize) {
-        self.steps += 1 + (bytes / BYTES_PER_STEP) as u64;
+        self.budget.steps += 1 + (bytes / BYTES_PER_STEP) as u64;
     }
 
     #[inline]
     pub(crate) fn is_due(&self) -> bool {
-        self.steps >= STEPS_PER_SLICE
+        self.budget.steps >= STEPS_PER_SLICE
     }
 
     /// Checks the limit of a meter that cannot pause.
     pub(crate) fn check(&self) -> Result<(), PlanError> {
-        if self.steps <= UNPAUSED_STEPS_MAX {
+        if self.budget.steps <= UNPAUSED_STEPS_MAX {
             return Ok(());
         }
         Err(PlanError::invalid(format!("the functions on the rows of a transaction may take at most {UNPAUSED_STEPS_MAX} steps in all"))
@@ -87,10 +91,41 @@ impl Meter {
             return self.check();
         }
         self.report(value_bytes);
-        self.steps = 0;
+        self.end_slice().await;
+        Ok(())
+    }
+
+    /// Whether the last call has paused, and has yet to give its result.
+    #[inline]
+    pub(crate) fn has_paused_call(&self) -> bool {
+        self.budget.is_paused()
+    }
+
+    /// Ends the slice in the middle of a call, if it is over or the call must leave the shard. Returns whether the call may go on.
+    pub(super) async fn pause_call(&mut self, value_bytes: usize) -> bool {
+        let Some(demand) = self.demand.clone() else {
+            unreachable!("the calls of an unpaused meter cannot pause")
+        };
+        let is_large = self.budget.is_paused_call_large();
+        let is_misplaced = is_large && !demand.has_large_values.load(Ordering::Relaxed);
+        if !self.is_due() && !is_misplaced {
+            return true;
+        }
+        self.report(value_bytes + self.budget.paused_bytes());
+        demand
+            .has_large_values
+            .fetch_or(is_large, Ordering::Relaxed);
+        let is_long = self.budget.is_paused_call_long();
+        demand.is_in_long_call.store(is_long, Ordering::Relaxed);
+        self.end_slice().await;
+        demand.is_in_long_call.store(false, Ordering::Relaxed);
+        !demand.is_interrupted.load(Ordering::Relaxed)
+    }
+
+    async fn end_slice(&mut self) {
+        self.budget.steps = 0;
         let mut next = Poll::Pending;
         poll_fn(|_| std::mem::replace(&mut next, Poll::Ready(()))).await;
-        Ok(())
     }
 }
 
@@ -113,8 +148,9 @@ impl<'a, T> Computation<'a, T> {
     pub fn new<F: Future<Output = T> + Send + 'a>(work: impl FnOnce(Meter) -> F) -> Self {
         let demand = Arc::<Demand>::default();
         let meter = Meter {
+            budget: Budget::with_pauses(),
+            kept_bytes: 0,
             demand: Some(Arc::clone(&demand)),
-            ..Meter::unpaused()
         };
         Self {
             work: Box::pin(work(meter)),
@@ -129,13 +165,24 @@ impl<'a, T> Computation<'a, T> {
             .poll(&mut Context::from_waker(Waker::noop()))
     }
 
-    /// The bytes of the results and states that it has made and still holds.
+    /// Whether it has paused in a call that alone has taken many slices.
+    #[must_use]
+    pub fn is_in_long_call(&self) -> bool {
+        self.demand.is_in_long_call.load(Ordering::Relaxed)
+    }
+
+    /// Makes the paused call fail in the next slice, because the request has no time left.
+    pub fn interrupt(&self) {
+        self.demand.is_interrupted.store(true, Ordering::Relaxed);
+    }
+
+    /// The bytes of the results, states and heap that it has made and still holds.
     #[must_use]
     pub fn retained_bytes(&self) -> usize {
         self.demand.bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the next slice may take long, because it converts large values.
+    /// Whether the next slice may take long, because it works on large values.
     #[must_use]
     pub fn has_large_values(&self) -> bool {
         self.demand.has_large_values.load(Ordering::Relaxed)

@@ -9,10 +9,12 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use cql_java::{CompileError, Program, State};
+use arc_swap::Guard;
+use cql_java::{Budget, Program, State};
 use cql_schema::{Keyspace, Signature, UserAggregate, UserFunction};
 use cql_types::CqlType;
 
+use crate::code::{Code, Source};
 use crate::error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 use crate::expr::meter::Meter;
 use crate::expr::term::{Row, Term};
@@ -27,8 +29,8 @@ const INLINE_ARGUMENTS: usize = 4;
 /// The steps that entering and leaving a body count as.
 const CALL_STEPS: u64 = 8;
 
-/// The steps that compiling a byte of a body counts as.
-const COMPILE_STEPS: u64 = 4;
+/// The cause with which a call fails that has used up the time of its request.
+const INTERRUPTED: &str = "the call did not finish within the timeout of its request; look for an endless loop, or add USING TIMEOUT";
 
 /// What a call means.
 #[derive(Debug, Clone)]
@@ -92,23 +94,6 @@ impl Callee {
     }
 }
 
-/// Compiles a body of a function in `keyspace`.
-pub(crate) fn compile_body(
-    parameters: &[(&str, CqlType)],
-    returns: &CqlType,
-    called_on_null_input: bool,
-    body: &str,
-    keyspace: &Keyspace,
-) -> Result<Program, CompileError> {
-    let signature = cql_java::Signature {
-        parameters,
-        returns,
-        called_on_null_input,
-        user_types: &|name| keyspace.types.get(name).cloned(),
-    };
-    cql_java::compile(&signature, body)
-}
-
 /// What the arguments of a call may read.
 pub(crate) struct Inputs<'a, R, V: ?Sized> {
     pub(crate) row: &'a R,
@@ -132,7 +117,7 @@ impl<C: fmt::Debug> fmt::Debug for UserCall<C> {
 }
 
 impl<C> UserCall<C> {
-    /// Calls a function. Its result is in `buffer`.
+    /// Calls a function. Its result is in `buffer`, unless the call pauses and needs [`Self::resume`].
     #[inline]
     pub(crate) fn evaluate<'b, R: Row<C>, V: BindValues + ?Sized>(
         &self,
@@ -141,8 +126,8 @@ impl<C> UserCall<C> {
         meter: &mut Meter,
     ) -> Result<Option<&'b [u8]>, PlanError> {
         buffer.clear();
-        let has_value = self.run(inputs, meter, |program, arguments, steps| {
-            program.call(arguments, millis(&inputs.ctx), buffer, steps)
+        let has_value = self.run(inputs, meter, |program, arguments, budget| {
+            program.call(arguments, millis(&inputs.ctx), buffer, budget)
         })?;
         meter.count_value(buffer.len());
         Ok(has_value.then_some(buffer))
@@ -161,7 +146,7 @@ impl<C> UserCall<C> {
         Ok(state)
     }
 
-    /// Adds a row to the state of an aggregate.
+    /// Adds a row to the state of an aggregate. If the call pauses, it needs [`Self::resume_accumulating`].
     #[inline]
     pub(crate) fn accumulate<R: Row<C>, V: BindValues + ?Sized>(
         &self,
@@ -169,12 +154,12 @@ impl<C> UserCall<C> {
         inputs: &Inputs<'_, R, V>,
         meter: &mut Meter,
     ) -> Result<(), PlanError> {
-        self.run(inputs, meter, |program, arguments, steps| {
-            program.accumulate(state, arguments, millis(&inputs.ctx), steps)
+        self.run(inputs, meter, |program, arguments, budget| {
+            program.accumulate(state, arguments, millis(&inputs.ctx), budget)
         })
     }
 
-    /// Turns the state of an aggregate into its result, which is in `buffer`.
+    /// Turns the state of an aggregate into its result, as [`Self::evaluate`] does with arguments.
     pub(crate) fn finish<'b>(
         &self,
         state: State,
@@ -183,16 +168,14 @@ impl<C> UserCall<C> {
         meter: &mut Meter,
     ) -> Result<Option<&'b [u8]>, PlanError> {
         buffer.clear();
-        let last = self
-            .callee
-            .aggregate()
-            .and_then(|aggregate| aggregate.final_function.as_deref());
+        let last = self.final_function();
         let finished = match last {
             Some(function) => {
-                self.program(function, meter)?
-                    .finish(state, millis(ctx), buffer, &mut meter.steps)
+                let code = Source::Body(function, &self.keyspace).code();
+                self.program(function, &code)?
+                    .finish(state, millis(ctx), buffer, &mut meter.budget)
             }
-            None => state.serialize(buffer, &mut meter.steps),
+            None => state.serialize(buffer, &mut meter.budget.steps),
         };
         let has_value = finished
             .map_err(|cause| self.failed(last.unwrap_or(self.callee.function()), &cause))?;
@@ -200,15 +183,63 @@ impl<C> UserCall<C> {
         Ok(has_value.then_some(buffer))
     }
 
+    /// Runs a paused [`Self::evaluate`] or [`Self::finish`] to its end. The caller holds `value_bytes` meanwhile.
+    pub(crate) async fn resume<'b>(
+        &self,
+        buffer: &'b mut Vec<u8>,
+        value_bytes: usize,
+        meter: &mut Meter,
+    ) -> Result<Option<&'b [u8]>, PlanError> {
+        let function = self.final_function().unwrap_or(self.callee.function());
+        let code = Guard::into_inner(Source::Body(function, &self.keyspace).code());
+        let (program, mut has_value) = (self.program(function, &code)?, false);
+        while meter.has_paused_call() {
+            if !meter.pause_call(value_bytes).await {
+                return Err(self.failed(function, &INTERRUPTED));
+            }
+            has_value = program
+                .resume(buffer, &mut meter.budget)
+                .map_err(|cause| self.failed(function, &cause))?;
+        }
+        meter.count_value(buffer.len());
+        Ok(has_value.then_some(buffer.as_slice()))
+    }
+
+    /// Runs a paused [`Self::accumulate`] to its end. The caller holds `value_bytes` meanwhile.
+    pub(crate) async fn resume_accumulating(
+        &self,
+        state: &mut State,
+        value_bytes: usize,
+        meter: &mut Meter,
+    ) -> Result<(), PlanError> {
+        let function = self.callee.function();
+        let code = Guard::into_inner(Source::Body(function, &self.keyspace).code());
+        let program = self.program(function, &code)?;
+        while meter.has_paused_call() {
+            if !meter.pause_call(value_bytes).await {
+                return Err(self.failed(function, &INTERRUPTED));
+            }
+            program
+                .resume_accumulating(state, &mut meter.budget)
+                .map_err(|cause| self.failed(function, &cause))?;
+        }
+        Ok(())
+    }
+
+    fn final_function(&self) -> Option<&UserFunction> {
+        self.callee.aggregate()?.final_function.as_deref()
+    }
+
     #[inline]
     fn run<T, R: Row<C>, V: BindValues + ?Sized>(
         &self,
         Inputs { row, values, ctx }: &Inputs<'_, R, V>,
         meter: &mut Meter,
-        run: impl FnOnce(&Program, &[Option<&[u8]>], &mut u64) -> Result<T, cql_java::Failure>,
+        run: impl FnOnce(&Program, &[Option<&[u8]>], &mut Budget) -> Result<T, cql_java::Failure>,
     ) -> Result<T, PlanError> {
         let (function, count) = (self.callee.function(), self.arguments.len());
-        let program = self.program(function, meter)?;
+        let code = Source::Body(function, &self.keyspace).code();
+        let program = self.program(function, &code)?;
         let (mut few_buffers, mut many_buffers) =
             ([const { Vec::<u8>::new() }; INLINE_ARGUMENTS], Vec::new());
         let (mut few, mut many) = ([None::<&[u8]>; INLINE_ARGUMENTS], Vec::new());
@@ -225,38 +256,25 @@ impl<C> UserCall<C> {
             };
             meter.count_value(slot.map_or(0, <[u8]>::len));
         }
-        meter.steps += CALL_STEPS;
-        run(program, arguments, &mut meter.steps).map_err(|cause| self.failed(function, &cause))
+        meter.budget.steps += CALL_STEPS;
+        run(program, arguments, &mut meter.budget).map_err(|cause| self.failed(function, &cause))
     }
 
-    /// The first call on a node compiles a body. The schema then keeps the program for all statements and shards.
     #[inline]
-    fn program<'f>(
+    fn program<'c>(
         &self,
-        function: &'f UserFunction,
-        meter: &mut Meter,
-    ) -> Result<&'f Program, PlanError> {
-        let compiled = function.compiled.0.get_or_init(|| {
-            meter.steps += function.body.len() as u64 * COMPILE_STEPS;
-            let names = function.argument_names.iter().map(String::as_str);
-            let parameters = Vec::from_iter(names.zip(function.argument_types.iter().cloned()));
-            Arc::new(compile_body(
-                &parameters,
-                &function.return_type,
-                function.called_on_null_input,
-                &function.body,
-                &self.keyspace,
-            ))
-        });
-        match compiled.downcast_ref::<Result<Program, CompileError>>() {
-            Some(Ok(program)) => Ok(program),
-            Some(Err(cause)) => Err(self
+        function: &UserFunction,
+        code: &'c Code,
+    ) -> Result<&'c Program, PlanError> {
+        match code {
+            Code::Body(Ok(program)) => Ok(program),
+            Code::Body(Err(cause)) => Err(self
                 .failed(
                     function,
                     &format_args!("this node cannot compile the body: {cause}"),
                 )
                 .help("replace it with CREATE OR REPLACE FUNCTION")),
-            None => unreachable!("only this module compiles functions"),
+            Code::Missing | Code::Pattern(_) => unreachable!("a body compiles to a program"),
         }
     }
 

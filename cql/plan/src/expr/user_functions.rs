@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cql_schema::{Keyspace, Schema, Signature, Table};
+use cql_schema::{Keyspace, Schema, Signature, Table, UserFunction};
 
 use crate::expr::term::Term;
 use crate::expr::user_call::{Callee, UserCall};
@@ -43,6 +43,19 @@ impl UserFunctions {
     #[inline]
     pub fn precede_binding(&self) -> bool {
         !self.calls.is_empty()
+    }
+
+    /// The functions that it may call, also through aggregates and masks, each with its keyspace.
+    pub(crate) fn bodies(&self) -> Vec<(Arc<UserFunction>, Arc<Keyspace>)> {
+        let mut bodies = Vec::new();
+        for ((_, name), keyspace) in &self.resolved {
+            let parts = keyspace
+                .aggregates_named(name)
+                .flat_map(|one| one.final_function.iter().chain([&one.state_function]));
+            let functions = keyspace.functions_named(name).chain(parts);
+            bodies.extend(functions.map(|one| (Arc::clone(one), Arc::clone(keyspace))));
+        }
+        bodies
     }
 
     pub(crate) fn is_empty(&self) -> bool {

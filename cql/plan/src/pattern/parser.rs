@@ -8,13 +8,14 @@ const DEPTH_MAX: u8 = 20;
 
 type Parsed<T> = Result<T, &'static str>;
 
-/// The error names the position, and what is wrong there.
-pub(super) fn parse(text: &str) -> Result<Hir, String> {
+/// The error names the position, and what is wrong there. With `checks_only`, the tree lacks the ranges of named classes.
+pub(super) fn parse(text: &str, checks_only: bool) -> Result<Hir, String> {
     let mut parser = Parser {
         rest: text,
         ignores_case: false,
         dot_matches_all: false,
         depth: 0,
+        checks_only,
     };
     let why = match parser.alternatives() {
         Ok(hir) if !parser.eat(")") => return Ok(hir),
@@ -31,6 +32,7 @@ struct Parser<'t> {
     ignores_case: bool,
     dot_matches_all: bool,
     depth: u8,
+    checks_only: bool,
 }
 
 /// What can stand both inside and outside of brackets.
@@ -114,11 +116,12 @@ impl<'t> Parser<'t> {
         } else if self.eat("$") || self.eat(r"\z") || self.eat(r"\Z") {
             Hir::look(Look::End)
         } else if self.eat(".") {
-            class(named(if self.dot_matches_all {
+            let name = if self.dot_matches_all {
                 "(?s)."
             } else {
                 r"[^\n\r\x85\u2028\u2029]"
-            })?)
+            };
+            class(named(name, self.checks_only)?)
         } else if self.eat("[") {
             class(self.brackets()?)
         } else if self.rest.starts_with(['*', '+', '?', '{']) {
@@ -238,11 +241,11 @@ impl<'t> Parser<'t> {
         if !self.eat(r"\") {
             return self.character().map(Item::Character);
         }
-        let letter = self.character()?;
+        let (letter, checks_only) = (self.character()?, self.checks_only);
         let set = |name| {
             Ok(Item::Class(negated_if(
                 letter.is_ascii_uppercase(),
-                named(name)?,
+                named(name, checks_only)?,
             )))
         };
         let code = |digits| {
@@ -282,9 +285,12 @@ impl<'t> Parser<'t> {
         if self.ignores_case && is_in("Lower Upper Lu Ll Lt") {
             Err("a class of one case is not supported with the flag i")
         } else if is_in(POSIX) {
-            named(&format!("[[:{}:]]", name.to_ascii_lowercase()))
+            named(
+                &format!("[[:{}:]]", name.to_ascii_lowercase()),
+                self.checks_only,
+            )
         } else if is_in(CATEGORIES) {
-            named(&format!(r"\p{{gc={name}}}"))
+            named(&format!(r"\p{{gc={name}}}"), self.checks_only)
         } else {
             Err(r"only POSIX classes and general categories are supported in \p")
         }
@@ -320,8 +326,11 @@ fn negated_if(is_negated: bool, mut set: ClassUnicode) -> ClassUnicode {
     set
 }
 
-/// A class in Rust's syntax.
-fn named(name: &str) -> Parsed<ClassUnicode> {
+/// A class in Rust's syntax. It can have hundreds of ranges, on which the validity of a pattern does not depend.
+fn named(name: &str, checks_only: bool) -> Parsed<ClassUnicode> {
+    if checks_only {
+        return Ok(ClassUnicode::new([ClassUnicodeRange::new('a', 'b')]));
+    }
     if let Ok(HirKind::Class(Class::Unicode(set))) = regex_syntax::parse(name).map(Hir::into_kind) {
         Ok(set)
     } else {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use cql_plan::CodeCache;
 use cql_protocol::{Compression, ErrorCode, LWT_MARK, Version};
 use cql_types::length_usize;
 use node_auth::{Access, GuardrailCounters, IdentityProvider};
@@ -48,6 +49,7 @@ pub struct Clients {
     pub(crate) rate_limiter: RateLimiter,
     /// Prepared statements.
     pub statements: StatementCache,
+    pub(crate) code: CodeCache,
     /// Those who are connected, by shard.
     pub connected: Arc<[Arc<ConnectedClients>]>,
     /// The statistics of their requests, by shard.
@@ -83,6 +85,7 @@ impl Clients {
             providers: Published::new(Vec::new()),
             rate_limiter: RateLimiter::default(),
             statements: StatementCache::new(options.statement_bytes),
+            code: CodeCache::new(length_usize(options.code_bytes)),
             connected: (0..shards).map(|_| Arc::default()).collect(),
             stats: (0..shards).map(|_| Arc::default()).collect(),
             requests: RequestMemory::new(options.request_bytes).within(env.memory.clone()),

@@ -17,6 +17,7 @@ mod batch;
 mod batch_limits;
 mod bound;
 mod calls;
+mod compilation;
 mod completion;
 mod conditional;
 mod conditional_batch;
@@ -43,7 +44,6 @@ mod retry;
 mod schema_sync;
 mod trace;
 mod transaction;
-mod turns;
 mod write;
 mod write_reply;
 

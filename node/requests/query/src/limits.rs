@@ -16,6 +16,8 @@ pub struct QueryOptions {
     pub policy: Policy,
     /// Bytes of prepared statements.
     pub statement_bytes: u64,
+    /// Bytes of compiled patterns and function bodies.
+    pub code_bytes: u64,
     /// The longest frame of a client.
     pub frame_bytes: usize,
     /// Bytes of large requests in flight, over all shards.

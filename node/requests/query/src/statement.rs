@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cql_plan::{
     BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, LiteralTypes, PlanSummary, Prepared,
-    PreparedKind, ReadPlan, ResultColumn, TransactionPlan, UserFunctions, Variable, WritePlan,
+    PreparedKind, ReadPlan, ResultColumn, TransactionPlan, UserCode, UserFunctions, Variable,
+    WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Schema, Table};
@@ -46,6 +47,8 @@ pub(crate) struct Statement {
     tables: Vec<(TableId, Uuid)>,
     /// Its user-defined functions, if it has any.
     pub(crate) functions: Option<Arc<UserFunctions>>,
+    /// The patterns and function bodies that it runs or defines, if there are any.
+    pub(crate) code: Option<Arc<UserCode>>,
     /// The schema it was planned against.
     schema: Uuid,
     /// See [`Statement::redacted`].
@@ -202,13 +205,7 @@ impl Statement {
             ))
             .with_code(DiagnosticCode::Limit.as_str()));
         }
-        Ok(Self::new(
-            text,
-            digest,
-            prepared,
-            access,
-            state.schema.version(),
-        ))
+        Ok(Self::new(text, digest, prepared, access, &state.schema))
     }
 
     /// Plans a valid read or write with markers in place of its `literals`; `None` if it cannot
@@ -224,7 +221,7 @@ impl Statement {
         let (prepared, types) =
             cql_plan::prepare_parameterized(parsed, literals, &state.schema, keyspace)?;
         let normalized = cql_syntax::normalized(text.trim_end());
-        let statement = Self::new(&normalized, digest, prepared, None, state.schema.version());
+        let statement = Self::new(&normalized, digest, prepared, None, &state.schema);
         Some((statement, types))
     }
 
@@ -233,8 +230,9 @@ impl Statement {
         digest: u64,
         prepared: Prepared,
         access: Option<AccessStatement>,
-        schema: Uuid,
+        schema: &Schema,
     ) -> Self {
+        let code = UserCode::of(&prepared, schema);
         let Prepared {
             variables: markers,
             pk_indexes,
@@ -298,7 +296,8 @@ impl Statement {
             partition_key: pk_indexes,
             tables,
             functions,
-            schema,
+            code,
+            schema: schema.version(),
             redacted: OnceLock::new(),
             described: Default::default(),
         }
@@ -357,6 +356,18 @@ impl Statement {
         self.functions
             .as_ref()
             .filter(|functions| functions.precede_binding())
+    }
+
+    /// Its code, if some must be compiled before it is bound.
+    #[inline]
+    pub(crate) fn unready_code(&self) -> Option<&Arc<UserCode>> {
+        self.code.as_ref().filter(|code| !code.is_ready())
+    }
+
+    /// Its code, if PREPARE compiles that. Tools prepare the definition of a function to learn whether the node can run it. That
+    /// needs no permission, and costs no more than in proportion to the text.
+    pub(crate) fn defined_function(&self) -> Option<&Arc<UserCode>> {
+        self.code.as_ref().filter(|code| code.defines_function())
     }
 
     /// Whether the tables and functions it was planned against are still the same.

@@ -1,4 +1,4 @@
-//! Runs the user-defined functions and aggregates of a selection, and pauses between two calls when a time slice is over.
+//! Runs the user-defined functions and aggregates of a selection, and pauses when a time slice is over.
 
 use cql_java::State;
 
@@ -38,12 +38,20 @@ impl RowCalls {
             if let Some(state) = one.call.callee.aggregate().and_then(|_| states.next()) {
                 let before = state.retained_bytes();
                 one.call.accumulate(state, &view.inputs(), meter)?;
+                if meter.has_paused_call() {
+                    let bytes = self.state_bytes + view.results.byte_count();
+                    Box::pin(one.call.resume_accumulating(state, bytes, meter)).await?;
+                }
                 self.state_bytes = self.state_bytes + state.retained_bytes() - before;
                 check_aggregate_bytes(self.state_bytes)?;
             } else if one.has_aggregate || one.is_per_group {
                 meter.count_value(0);
             } else {
                 result = one.call.evaluate(&view.inputs(), &mut self.buffer, meter)?;
+                if meter.has_paused_call() {
+                    let bytes = self.state_bytes + view.results.byte_count();
+                    result = Box::pin(one.call.resume(&mut self.buffer, bytes, meter)).await?;
+                }
             }
             view.results.push(result)?;
         }
@@ -89,7 +97,7 @@ impl RowCalls {
                     .pause(state_bytes.max(totals.calls.byte_count()))
                     .await?;
             }
-            let result = match one.call.callee.aggregate().and_then(|_| states.next()) {
+            let mut result = match one.call.callee.aggregate().and_then(|_| states.next()) {
                 Some(state) => one.call.finish(state, &ctx, &mut self.buffer, meter)?,
                 None if one.is_per_group => {
                     let inputs = Inputs {
@@ -101,6 +109,10 @@ impl RowCalls {
                 }
                 None => None,
             };
+            if meter.has_paused_call() {
+                let bytes = state_bytes + totals.calls.byte_count();
+                result = Box::pin(one.call.resume(&mut self.buffer, bytes, meter)).await?;
+            }
             totals.calls.push(result)?;
         }
         if meter.is_due() {

@@ -20,6 +20,7 @@ use crate::authorization::Caller;
 use crate::clients::Clients;
 use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
 use crate::exec::calls::TermCalls;
+use crate::exec::compilation::compile;
 use crate::exec::conditional::{self, Conditionals};
 use crate::exec::offload::OffloadQueue;
 use crate::exec::outcome::Outcome;
@@ -30,13 +31,16 @@ use crate::failure;
 use crate::plan_cache::{PlanCache, Planned};
 use crate::response::Response;
 use crate::session::Session;
-use crate::statement::{StatementKind, WriteStatement};
+use crate::statement::{Statement, StatementKind, WriteStatement};
 use crate::statement_cache::{LastStatement, StatementCache};
 use crate::stats::RequestClass;
 use crate::values::MarkerValues;
 
 /// Statements that are bound in one time slice; some tenths of a millisecond.
 const STATEMENTS_PER_SLICE: usize = 128;
+
+const NOT_A_WRITE: &str =
+    "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.";
 
 /// The write type that errors report for a batch.
 pub(super) fn write_type(batch: &Batch<'_>) -> WriteType {
@@ -65,6 +69,8 @@ pub(super) struct BatchBinder {
     conditional: Option<Box<ConditionalBinder>>,
     /// So many statements were authorized and audited before that.
     admitted: usize,
+    /// The code of so many statements was compiled, whether or not the cache still has it.
+    compiled: usize,
     /// The values of the statements whose functions have returned, by index.
     computed: BTreeMap<usize, ComputedValues>,
     /// All calls of a batch share one timeout and one reservation.
@@ -79,6 +85,8 @@ enum Added {
     Restart,
     /// It must be added again when its functions have returned.
     Calls(Box<TermCalls>),
+    /// It must be added again when its code is compiled.
+    Uncompiled(Arc<Statement>),
 }
 
 impl BatchBinder {
@@ -111,6 +119,7 @@ impl BatchBinder {
             serial_consistency: batch.serial_consistency,
             conditional: None,
             admitted: 0,
+            compiled: 0,
             computed: BTreeMap::new(),
             pacer: None,
             offload,
@@ -146,7 +155,7 @@ impl BatchBinder {
         self.writing.run(self.writes.mutations, self.drafts, out)
     }
 
-    /// Binds a small batch. Returns `false`, with nothing bound, if it calls functions.
+    /// Binds a small batch. Returns `false`, with nothing bound, if it calls functions or needs code compiled.
     #[inline]
     fn add_all(
         &mut self,
@@ -160,7 +169,7 @@ impl BatchBinder {
                 match self.add(cache, caller, index, &one)? {
                     Added::Bound => {}
                     Added::Restart => continue 'batch,
-                    Added::Calls(_) => {
+                    Added::Calls(_) | Added::Uncompiled(_) => {
                         (self.writes, self.drafts, self.conditional) = Default::default();
                         return Ok(false);
                     }
@@ -239,9 +248,7 @@ impl BatchBinder {
         let sent = parameterized.map(|(text, _)| text);
         let StatementKind::Write(WriteStatement::One(plan)) = &statement.kind else {
             reject(sent.unwrap_or(&statement.text));
-            return Err(failure::invalid(
-                "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.",
-            ));
+            return Err(failure::invalid(NOT_A_WRITE));
         };
         if index == 0
             && let Some(subject) = statement.subject
@@ -251,11 +258,14 @@ impl BatchBinder {
         if index >= self.admitted {
             caller.admit(statement, sent, self.writing.reply.options.level, state)?;
         }
+        if statement.unready_code().is_some() && index >= self.compiled {
+            self.admitted = self.admitted.max(index + 1);
+            return Ok(Added::Uncompiled(Arc::clone(statement)));
+        }
         let failed = |error| failure::plan(&error, &statement.text);
         let is_logged = self.kind == BatchKind::Logged;
         let is_counter = self.kind == BatchKind::Counter;
-        let added = self.contents.add(plan, is_logged, is_counter);
-        added.map_err(failed)?;
+        (self.contents.add(plan, is_logged, is_counter)).map_err(failed)?;
         if plan.is_conditional() && self.conditional.is_none() {
             self.conditional = Some(Box::new(ConditionalBinder::for_batch(is_logged)));
             (self.writes, self.drafts) = Default::default();
@@ -330,6 +340,7 @@ impl BatchBinder {
                     self.contents,
                     self.conditional,
                     self.admitted,
+                    self.compiled,
                     self.computed,
                     self.pacer,
                 ) = Default::default();
@@ -387,6 +398,13 @@ impl BatchBinder {
                     Added::Bound => break,
                     Added::Restart => return Ok(None),
                     Added::Calls(calls) => self.call(index, *calls).await.inspect_err(count)?,
+                    Added::Uncompiled(statement) => {
+                        let state = self.writing.state.shared();
+                        compile(&statement, &clients.code, &state, &self.offload)
+                            .await
+                            .inspect_err(count)?;
+                        self.compiled = index + 1;
+                    }
                 }
             }
             for mutation in self.writes.mutations.drain(..) {

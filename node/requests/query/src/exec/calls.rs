@@ -1,13 +1,15 @@
-//! A statement whose terms call user-defined functions: it is bound in a later time slice, once they have returned.
+//! A statement that is bound in a later time slice: once its code is compiled, and the user-defined functions in its terms have returned.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_plan::{BindContext, Computation, ComputedValues, PlanError, UserFunctions};
+use cql_plan::{BindContext, CodeCache, Computation, ComputedValues, PlanError, UserFunctions};
 use cql_protocol::{Consistency, ErrorBody, QueryParameters, Values, WriteType};
+use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 
 use super::bound::Bound;
+use super::compilation::compile;
 use super::execution::Execution;
 use super::offload::{OffloadQueue, VALUES_PER_SLICE};
 use super::pacer::Pacer;
@@ -74,9 +76,15 @@ impl TermCalls {
     }
 }
 
+/// The values of a [`DeferredExecution`].
+enum DeferredValues {
+    Copied(ComputedValues),
+    Calls(TermCalls),
+}
+
 /// An admitted [`Execution`] that has outlived its frame.
 pub(super) struct DeferredExecution {
-    calls: TermCalls,
+    values: DeferredValues,
     pub(super) responder: Responder,
     caller: Caller,
     statement: Arc<Statement>,
@@ -90,15 +98,13 @@ impl DeferredExecution {
     /// `None` if the statement can be bound immediately.
     #[inline]
     pub(super) fn of(statement: &Arc<Statement>, execution: &Execution<'_>) -> Option<Box<Self>> {
-        Some(Self::new(statement.term_functions()?, statement, execution))
+        let code = statement.code.as_ref()?;
+        (statement.term_functions().is_some() || !code.is_ready())
+            .then(|| Self::new(statement, execution))
     }
 
     #[cold]
-    fn new(
-        functions: &Arc<UserFunctions>,
-        statement: &Arc<Statement>,
-        execution: &Execution<'_>,
-    ) -> Box<Self> {
+    fn new(statement: &Arc<Statement>, execution: &Execution<'_>) -> Box<Self> {
         let Execution {
             responder,
             caller,
@@ -106,8 +112,14 @@ impl DeferredExecution {
             context,
             ..
         } = *execution;
+        let values = &execution.values;
         Box::new(Self {
-            calls: TermCalls::new(functions, statement, caller, &execution.values, context),
+            values: match statement.term_functions() {
+                Some(functions) => DeferredValues::Calls(TermCalls::new(
+                    functions, statement, caller, values, context,
+                )),
+                None => DeferredValues::Copied(ComputedValues::new(values)),
+            },
             responder,
             caller: caller.to_detached(),
             statement: Arc::clone(statement),
@@ -124,16 +136,27 @@ impl DeferredExecution {
         })
     }
 
-    /// Calls the functions and binds the statement. The pacer holds the memory of the results.
+    /// Compiles the code, calls the functions and binds the statement. The pacer holds the memory of the results.
     pub(super) async fn bind(
         self,
         coordinator: &Coordinator,
+        cache: &CodeCache,
+        state: Arc<ClusterState>,
         offload: &OffloadQueue,
         limits: QueryLimits,
-    ) -> Result<(Bound, Box<Pacer>), ErrorBody> {
-        let mut pacer = self.calls.pacer(coordinator, self.parameters.consistency);
-        let values = self.calls.run(&mut pacer, offload).await?;
-        let is_large = values.byte_count() + self.statement.text.len() > VALUES_PER_SLICE;
+    ) -> Result<(Bound, Option<Box<Pacer>>), ErrorBody> {
+        compile(&self.statement, cache, &state, offload).await?;
+        let (values, pacer) = match self.values {
+            DeferredValues::Copied(values) => (values, None),
+            DeferredValues::Calls(calls) => {
+                coordinator.note(|| "Calling user-defined functions".to_owned());
+                let mut pacer = calls.pacer(coordinator, self.parameters.consistency);
+                (calls.run(&mut pacer, offload).await?, Some(pacer))
+            }
+        };
+        // Binding compiles what has not fitted into the cache.
+        let is_large = values.byte_count() + self.statement.text.len() > VALUES_PER_SLICE
+            || (self.statement.code.as_ref()).is_some_and(|code| !code.is_compiled());
         let bind = move || {
             let parameters = QueryParameters {
                 paging_state: self.paging_state.as_deref(),

@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use super::batch::{self, BatchBinder};
 use super::bound::Bound;
 use super::calls::DeferredExecution;
+use super::compilation::compile;
 use super::completion::Completer;
 use super::conditional::{self, Conditionals};
 use super::ddl::DdlExecutor;
@@ -35,7 +36,7 @@ use crate::clients::Clients;
 use crate::counters::RequestCounters;
 use crate::failure;
 use crate::limits::QueryLimits;
-use crate::plan_cache::PlanCache;
+use crate::plan_cache::{PlanCache, Planned};
 use crate::responder::Responder;
 use crate::session::Session;
 use crate::statement::{
@@ -160,10 +161,14 @@ impl Executor {
         check_keyspace(&state, parameters.keyspace).inspect_err(rejected)?;
         let has_values = !parameters.values.is_empty();
         let note = |activity: &'static str| self.coordinator.note(|| activity.to_owned());
-        let planned = self
+        let mut planned = self
             .plans
             .plan(&state, keyspace, query.text, has_values, note)
             .inspect_err(rejected)?;
+        if planned.statement.unready_code().is_some() && planned.literals.is_some() {
+            // A statement that is bound later needs the places of its own text for its errors.
+            planned = Planned::exact(&state, keyspace, query.text).inspect_err(rejected)?;
+        }
         let (statement, caller) = (&*planned.statement, &session.caller);
         self.begin(statement, keyspace, &state);
         let context = self.context();
@@ -306,7 +311,23 @@ impl Executor {
             .admit_prepare(&statement)
             .inspect_err(rejected)?;
         session.known_columns.learn(&id, &statement);
-        Ok(self.prepared(responder, id, statement, out))
+        if statement.defined_function().is_none() {
+            return Ok(self.prepared(responder, id, statement, out));
+        }
+        let (executor, state) = (self.clone(), state.shared());
+        Ok(Outcome::later(responder, async move {
+            compile(
+                &statement,
+                &executor.clients.code,
+                &state,
+                &executor.offload,
+            )
+            .await
+            .inspect_err(|error| executor.clients.counters.count(error))?;
+            let mut bytes = BytesMut::new();
+            let outcome = executor.prepared(responder, id, statement, &mut bytes);
+            executor.completer.complete(outcome, bytes).await
+        }))
     }
 
     /// Keeps a statement, and tells the client how to ask for it.
@@ -364,7 +385,7 @@ impl Executor {
         }
     }
 
-    /// Executes a statement once the functions in its terms have returned.
+    /// Executes a statement once its code is compiled, and the functions in its terms have returned.
     #[cold]
     pub(super) fn run_deferred(
         &self,
@@ -373,12 +394,11 @@ impl Executor {
     ) -> Outcome {
         let (executor, responder) = (self.clone(), deferred.responder);
         Outcome::later(responder, async move {
-            executor
-                .coordinator
-                .note(|| "Calling user-defined functions".to_owned());
             let count = |error: &ErrorBody| executor.clients.counters.count(error);
             let binding = deferred.bind(
                 &executor.coordinator,
+                &executor.clients.code,
+                state.shared(),
                 &executor.offload,
                 executor.limits.get(),
             );

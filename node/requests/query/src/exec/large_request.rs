@@ -20,6 +20,7 @@ use node_coordinator::ShardView;
 
 use super::bound::Bound;
 use super::calls::DeferredExecution;
+use super::compilation::compile;
 use super::offload::VALUES_PER_SLICE;
 use crate::authorization::Caller;
 use crate::exec::execution::Execution;
@@ -63,7 +64,7 @@ enum Parsed {
     Prepare(StatementId, Arc<Statement>),
     /// To carry it out.
     Run(Bound, Option<(Subject, Arc<Description>)>),
-    /// To call its functions, and then bind it.
+    /// To compile its code or call its functions, and then bind it.
     Call(Box<DeferredExecution>, Option<(Subject, Arc<Description>)>),
 }
 
@@ -217,7 +218,19 @@ impl Executor {
                 .begin(*subject, false, || Arc::clone(description));
         }
         let outcome = match parsed {
-            Parsed::Prepare(id, statement) => self.prepared(responder, id, statement, &mut bytes),
+            Parsed::Prepare(id, statement) => {
+                if statement.defined_function().is_some() {
+                    compile(
+                        &statement,
+                        &self.clients.code,
+                        &state.shared(),
+                        &self.offload,
+                    )
+                    .await
+                    .inspect_err(|error| self.clients.counters.count(error))?;
+                }
+                self.prepared(responder, id, statement, &mut bytes)
+            }
             Parsed::Run(bound, _) => self.run_bound(responder, state, bound, &mut bytes)?,
             Parsed::Call(deferred, _) => self.run_deferred(state, deferred),
         };

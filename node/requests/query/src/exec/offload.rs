@@ -13,8 +13,6 @@ use node_env::Spawn;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
-use super::turns::Turns;
-
 /// With more bytes than this values take a time slice's time to bind; a text takes that with a quarter of it.
 pub(super) const VALUES_PER_SLICE: usize = 256 << 10;
 
@@ -25,8 +23,6 @@ type Job = Box<dyn FnOnce() + Send>;
 pub(crate) struct OffloadQueue {
     spawn: Arc<dyn Spawn>,
     queue: Arc<Mutex<Queue>>,
-    /// Long work that can pause stays on the shard, and takes these turns.
-    pub(super) turns: Arc<Turns>,
 }
 
 #[derive(Default)]
@@ -37,11 +33,9 @@ struct Queue {
 
 impl OffloadQueue {
     pub(crate) fn new(spawn: Arc<dyn Spawn>) -> Self {
-        let (queue, turns) = Default::default();
         Self {
             spawn,
-            queue,
-            turns,
+            queue: Arc::default(),
         }
     }
 

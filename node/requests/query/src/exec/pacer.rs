@@ -1,7 +1,8 @@
 //! Runs the user-defined functions of a request in time slices, within its timeout and the read memory of its shard.
 //!
-//! The slices run on the shard, so functions scale with the cores and count against their service level. A call cannot pause, so its
-//! own heap exists once for each thread. Only what outlives a slice is reserved.
+//! The slices run on the shard, so functions scale with the cores and count against their service level. A slice with large values
+//! runs on an offload thread, behind the other work that the shard has there. What outlives a slice is reserved, also the heap of a
+//! paused call.
 
 use std::task::Poll;
 use std::time::Duration;
@@ -10,10 +11,14 @@ use cql_plan::Computation;
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_coordinator::{Coordinator, ReadPermit};
 use node_env::Deadline;
+use tokio::task::yield_now;
 
 use super::offload::OffloadQueue;
 use crate::failure;
 use crate::response::RequestKind;
+
+/// No processor runs a slice faster. Counting it ends an endless loop also in the simulator, whose clock stands still during a slice.
+const SLICE_TIME_MIN: Duration = Duration::from_micros(10);
 
 /// The time and memory for the functions of one request.
 pub(super) struct Pacer {
@@ -52,6 +57,8 @@ impl Pacer {
 
     /// Runs a computation to its end; on an offload thread if it `is_heavy` even without its functions.
     ///
+    /// A long call that meets the timeout fails as if it had thrown, so that drivers do not retry an endless loop.
+    ///
     /// # Errors
     /// A timeout, or `OVERLOADED`. It never waits for memory, because requests that hold some would wait for each other.
     pub(super) async fn run<T: Send + 'static>(
@@ -60,10 +67,14 @@ impl Pacer {
         offload: &OffloadQueue,
         is_heavy: bool,
     ) -> Result<T, ErrorBody> {
-        let mut is_first = true;
+        let mut least_spent = Duration::ZERO;
         loop {
-            offload.turns.wait(is_first).await;
-            if self.deadline.has_passed() {
+            if computation.is_in_long_call() {
+                least_spent += SLICE_TIME_MIN;
+                if self.deadline.has_passed() || least_spent > self.timeout {
+                    computation.interrupt();
+                }
+            } else if self.deadline.has_passed() {
                 return Err(failure::function_timeout(self.kind, self.timeout));
             }
             let progress;
@@ -73,9 +84,6 @@ impl Pacer {
                     .await?;
             } else {
                 progress = computation.resume();
-                if progress.is_pending() {
-                    offload.turns.spend(is_first);
-                }
             }
             let bytes = self.kept_bytes + computation.retained_bytes();
             if !self.permit.try_cover(bytes as u64) {
@@ -86,7 +94,7 @@ impl Pacer {
             }
             match progress {
                 Poll::Ready(done) => return Ok(done),
-                Poll::Pending => is_first = false,
+                Poll::Pending => yield_now().await,
             }
         }
     }
