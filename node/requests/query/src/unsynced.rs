@@ -34,10 +34,6 @@ impl UnsyncedResponses {
         self.responses.len()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.responses.is_empty()
-    }
-
     /// Bytes of the frames.
     pub(crate) fn byte_count(&self) -> usize {
         self.bytes.len()
@@ -151,7 +147,7 @@ mod tests {
             unsynced.release(|position| position.0 <= durable, &mut out);
             assert_eq!(&out.bytes[..], sent.as_bytes());
         }
-        assert!(unsynced.is_empty());
+        assert_eq!(unsynced.len(), 0);
         assert_eq!(unsynced.byte_count(), 0);
     }
 }

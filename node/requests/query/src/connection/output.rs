@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use node_coordinator::LargeSlot;
 use node_env::Deadline;
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::state::{Blocked, CloseReason, Connection};
 use crate::outbound::{Observers, WriteEnd};
@@ -26,7 +26,7 @@ const STALL_MAX: Duration = Duration::from_secs(1);
 /// decode such a response.
 const LARGE_STALL_MAX: Duration = Duration::from_secs(3);
 
-impl<S: AsyncWrite + Unpin> Connection<'_, S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     /// Writes what the socket takes at once; gives whether more could be written now.
     #[inline]
     pub(super) fn write(&mut self) -> Result<bool, CloseReason> {
