@@ -213,7 +213,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     /// Waits in the shard's admission queue, and meanwhile notes when further requests arrive.
     async fn wait_for_turn(&mut self) -> Result<(), CloseReason> {
         loop {
-            let can_read = self.closing.is_none() && self.inbound.wants_more(false);
+            let can_read = self.can_read(false);
             tokio::select! {
                 biased;
                 () = poll_fn(|context| self.slice.poll_turn(context)) => return Ok(()),
@@ -226,14 +226,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     fn on_read(&mut self, read: io::Result<bool>) -> Result<(), CloseReason> {
         match read {
             Ok(true) => self.inbound.stamp(self.queue_clock.at(self.slice.start())),
-            Ok(false) => return Err(CloseReason::ByClient),
+            Ok(false) => return self.on_end_of_input(),
             // Few clients end TLS before they close their socket.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                return Err(CloseReason::ByClient);
+                return self.on_end_of_input();
             }
             Err(error) => self.reject_segment(&error.downcast().map_err(CloseReason::Io)?),
         }
         Ok(())
+    }
+
+    /// A client that has closed only its own half still gets the responses that are on their way.
+    fn on_end_of_input(&mut self) -> Result<(), CloseReason> {
+        if self.outbound.byte_count() == 0 {
+            return Err(CloseReason::ByClient);
+        }
+        self.closing = Some(CloseReason::ByClient);
+        Ok(())
+    }
+
+    /// Whether to read the socket. A client that holds up its own requests gets none of the shard's memory for reading ahead.
+    #[inline]
+    fn can_read(&self, takes_frames: bool) -> bool {
+        self.closing.is_none()
+            && (!self.queue_clock.is_paused() || self.inbound.is_reserving())
+            && self.inbound.wants_more(takes_frames)
     }
 
     /// Whether a frame that is whole would be executed or shed now.
@@ -261,7 +278,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             return true;
         }
         if self.session.stage != Stage::Ready {
-            if self.is_output_full() {
+            if self.is_output_full() && !self.inbound.is_reserving() {
                 return true;
             }
             return self.execute_first_frame();
@@ -300,7 +317,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                     }
                 }
                 Ok(None) => break false,
-                Err(error) => self.reject(&error),
+                Err(error) => {
+                    self.slice.count_frame();
+                    self.reject(&error);
+                }
             }
         };
         self.count_queued(&queued);
@@ -455,7 +475,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     async fn wait(&mut self, stop: &CancellationToken) -> Result<(), CloseReason> {
         let coordinator = self.service.executor.coordinator();
         let first = self.unsynced.first();
-        let can_read = self.closing.is_none() && self.inbound.wants_more(self.takes_frames());
+        let can_read = self.can_read(self.takes_frames());
         let takes_events = !self.queue_clock.is_paused();
         let shed_at = self
             .shed_after

@@ -306,6 +306,7 @@ impl Inbound {
 
     async fn read_small(&mut self, socket: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
         let bytes = if self.has_room_in_buffer() {
+            self.ahead.release_unused();
             if self.buffer.capacity() - self.buffer.len() < BUFFER_BYTES / 4 {
                 self.buffer.reserve(BUFFER_BYTES);
             }
@@ -348,7 +349,12 @@ impl Inbound {
                 let (frame, deadline) = (*frame, *deadline);
                 let missing = frame.length - self.buffer.len();
                 let mut rest = (&mut self.buffer).limit(missing.min(READ_PER_SLICE));
-                let check = deadline.or_earlier(progress.next_check(STALL_MAX));
+                // A busy connection cancels this read again and again, so the time of the check must not move.
+                let check = deadline.or_earlier(if self.memory.is_wanted() {
+                    progress.deadline(STALL_MAX)
+                } else {
+                    progress.next_check(STALL_MAX)
+                });
                 let read = check.run(self.source.read(socket, &mut rest)).await;
                 if let Ok(read) = read {
                     let bytes = read?;
@@ -443,6 +449,40 @@ mod tests {
         };
         tokio::join!(receiving, sending);
         (lengths, taken)
+    }
+
+    #[test]
+    fn a_stalled_frame_gives_way_although_its_reads_are_cancelled() {
+        run(async {
+            let memory = RequestMemory::new(1 << 20);
+            let budget = InputBudget::new(0);
+            let mut inbound =
+                Inbound::new(Limits::default(), memory.clone(), budget, Arc::default());
+            inbound.lift_size_limit();
+            let encoder = RequestEncoder {
+                version: Version::V4,
+                compression: None,
+            };
+            let mut request = BytesMut::new();
+            encoder.frame(&mut request, 0, Opcode::Options, |out| {
+                out.put_bytes(0, 2 << 20);
+            });
+            let (mut ours, mut theirs) = tokio::io::duplex(1 << 20);
+            theirs.write_all(&request[..100_000]).await.unwrap();
+            while memory.taken_bytes() == 0 {
+                assert!(inbound.read(&mut ours).await.unwrap());
+                assert!(inbound.next().unwrap().is_none());
+            }
+            let busy = async {
+                for _ in 0..300 {
+                    let pause = Deadline::after(Duration::from_millis(10));
+                    let _cancelled = pause.run(inbound.read(&mut ours)).await;
+                }
+            };
+            let (other, ()) = tokio::join!(memory.acquire(100_000, 2 * STALL_MAX), busy);
+            assert!(other.is_ok());
+            assert_eq!(inbound.counters.dropped.get(), 1);
+        });
     }
 
     #[test]

@@ -37,6 +37,11 @@ impl Progress {
         self.since.elapsed() >= time
     }
 
+    /// When it has stalled for `time`, which may have passed.
+    pub(crate) fn deadline(&self, time: Duration) -> Deadline {
+        self.since.deadline(time)
+    }
+
     /// When it will have stalled for `time`, or the time of the next look if it has already.
     pub(crate) fn next_check(&self, time: Duration) -> Deadline {
         let left = time.saturating_sub(self.since.elapsed());

@@ -90,6 +90,14 @@ impl ReadAhead {
         self.bytes += bytes;
     }
 
+    /// Gives back the chunk of a read that has brought nothing.
+    #[inline]
+    pub(crate) fn release_unused(&mut self) {
+        if self.chunks.pop_back_if(|last| last.is_empty()).is_some() {
+            self.budget.taken.update(|taken| taken - CHUNK_BYTES);
+        }
+    }
+
     /// Moves up to `limit` bytes to the end of `out`; gives how many.
     pub(crate) fn move_into(&mut self, out: &mut BytesMut, limit: usize) -> usize {
         let mut left = limit;
@@ -147,6 +155,8 @@ mod tests {
                 .enumerate()
                 .all(|(at, byte)| usize::from(*byte) == at / 1_024 % 251)
         );
+        assert!(first.room().is_empty());
+        first.release_unused();
         drop((second, third));
         assert_eq!(budget.taken.get(), 0);
     }

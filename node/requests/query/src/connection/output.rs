@@ -3,14 +3,18 @@
 //! The responses of a blocked connection are charged to it alone, as far as the budget for blocked connections goes. Beyond
 //! that they keep their read memory, and the connections that have stalled are closed to make room.
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use node_coordinator::LargeSlot;
 use node_env::Deadline;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::coop::unconstrained;
 
 use super::state::{Blocked, CloseReason, Connection};
 use crate::outbound::{Observers, WriteEnd};
@@ -41,10 +45,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 client: self.session.client,
             };
             self.writable.take();
-            let (socket, context) = (Pin::new(&mut self.socket), &mut self.writable.context());
-            let result = self
-                .outbound
-                .write(socket, context, || self.slice.now(), &observers);
+            let writing = poll_fn(|_| {
+                let (socket, now) = (Pin::new(&mut self.socket), || self.slice.now());
+                let context = &mut self.writable.context();
+                Poll::Ready(self.outbound.write(socket, context, now, &observers))
+            });
+            // The requests may have spent the task's coop budget, and the socket would then look blocked.
+            let Some(result) = unconstrained(writing).now_or_never() else {
+                unreachable!("a write never waits");
+            };
             (end, written) = result.map_err(CloseReason::Io)?;
         }
         if self.outbound.bytes.is_empty() {
@@ -108,17 +117,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     /// Moves the charge for the output from the shard's read memory to the budget for blocked connections, if that has room.
     fn charge_blocked(&mut self) {
         self.client_memory.update(0, self.unsynced.byte_count());
-        if !self.client_memory.exceeds_blocked_budget() || self.outbound.has_oversized() {
-            self.outbound.release_read_memory();
-        }
         // The slots bound oversized responses.
-        let has_slot = self.outbound.large_slots().next().is_some();
+        let has_slot =
+            self.outbound.has_oversized() || self.outbound.large_slots().next().is_some();
         let bytes = if has_slot {
             0
         } else {
             self.outbound.byte_count()
         };
         self.client_memory.update_blocked(bytes);
+        if !self.client_memory.exceeds_blocked_budget() {
+            self.outbound.release_read_memory();
+        }
     }
 
     /// When a blocked socket must be looked at again, even if nothing happens.

@@ -71,6 +71,9 @@ const NO_AUTHENTICATOR: &str =
 /// A request in flight, and its response.
 pub(super) type Pending = std::pin::Pin<Box<dyn Future<Output = (RequestMeta, Response)>>>;
 
+/// The response of [`Outcome::Later`].
+type Responding = std::pin::Pin<Box<dyn Future<Output = Response>>>;
+
 /// A request that was sent to another shard.
 pub(super) struct ShardRequest {
     pub(super) request: RequestMeta,
@@ -173,7 +176,12 @@ impl<S> Connection<'_, S> {
         match permit.take_if(|_| needs_offload(frame)) {
             Some(permit) => {
                 let executor = &self.service.executor;
-                Ok(executor.large(&self.session, responder, frame, permit))
+                match executor.large(&self.session, responder, frame, permit) {
+                    Outcome::Later(request) => Ok(Outcome::Later(self.without_flow(request))),
+                    outcome @ (Outcome::Ready(_) | Outcome::Sent(..) | Outcome::InFlight(_)) => {
+                        Ok(outcome)
+                    }
+                }
             }
             None => match &Request::decode(frame) {
                 Ok(request) => self.dispatch(responder, request).or_else(|error| {
@@ -183,6 +191,13 @@ impl<S> Connection<'_, S> {
                 Err(error) => Err(ErrorBody::from(error)),
             },
         }
+    }
+
+    /// A large request holds memory that others wait for, so its reads go on while its client takes no responses.
+    #[cold]
+    fn without_flow(&self, request: Responding) -> Responding {
+        let coordinator = Rc::clone(self.service.executor.coordinator());
+        Box::pin(async move { coordinator.read_memory().without_flow(request).await })
     }
 
     fn dispatch(
@@ -273,6 +288,9 @@ impl<S> Connection<'_, S> {
                 });
             }
             Outcome::Later(mut request) => {
+                if permit.is_some() {
+                    request = self.without_flow(request);
+                }
                 let slice = Rc::clone(&self.slice);
                 self.pending.push(Box::pin(poll_fn(move |context| {
                     let _held = &permit;

@@ -87,6 +87,8 @@ impl Executor {
         let (coordinator, view) = (Rc::clone(&self.coordinator), Arc::clone(plan.table()));
         Ok(Outcome::later(responder, async move {
             let pruning = deadline.run(prune_view(&coordinator, &view, &partitions));
+            // Others need the permit, so the reads must not wait for the client.
+            let pruning = coordinator.read_memory().without_flow(Box::pin(pruning));
             pruning
                 .await
                 .map_err(|_| timed_out())?
