@@ -38,6 +38,17 @@ tests:
           - { labels: '{alertname="MessinaStrongGroupFailed", instance="failed"}', value: 1 }
           - { labels: '{alertname="MessinaPartitionsBlocked", instance="blocked"}', value: 1 }
 
+  - name: lasting shedding alerts, and a burst does not
+    interval: 1m
+    input_series:
+      - { series: 'messina_requests_shed_total{instance="lasting", shard="0"}', values: 0+100x8 }
+      - { series: 'messina_requests_shed_total{instance="burst", shard="0"}', values: 0 0 0 0 0 0 0 500 500 }
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="MessinaShedding", instance="lasting"}', value: 1 }
+
   - name: self-healing alerts when it stays blocked, and when rows were too old
     interval: 1m
     input_series:

@@ -15,6 +15,22 @@ fn monitor(member: &Member) -> HealthMonitor {
 }
 
 #[test]
+fn a_node_that_sheds_says_so_and_stays_in_service() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[]).await;
+        let monitor = monitor(&members[0]);
+        assert_eq!(monitor.now().problems(), [""; 0]);
+        members[0].node.shared.counters[0].shed.add(3);
+        let health = monitor.now();
+        let problems = health.problems().concat();
+        assert!(problems.contains("shed 3 client requests"), "{problems}");
+        assert!(!health.is_impaired() && !health.is_isolated());
+        sleep(std::time::Duration::from_secs(31)).await;
+        assert_eq!(monitor.now().problems(), [""; 0]);
+    });
+}
+
+#[test]
 fn a_node_that_is_cut_off_knows_it_and_the_others_name_it() {
     run(1, async {
         let (network, members) = cluster(1, &[]).await;

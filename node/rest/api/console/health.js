@@ -91,6 +91,11 @@ const CAUSES = [
     remedy: "Check that all nodes can write to the location, and that no other cluster uses it.",
   },
   {
+    pattern: /^This node is overloaded/,
+    label: "Overload",
+    remedy: "Find the busiest clients and statements, and lower their load or their shares.",
+  },
+  {
     pattern: /restarted/,
     label: "Storage failure",
     remedy: "Check the disk and restart the node. Acknowledged writes are replayed.",

@@ -234,6 +234,21 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail"
           description: "Look for nodes that are down or overloaded. Clients' own mistakes are not counted."
 
+      - alert: MessinaShedding
+        expr: sum without (shard) (rate(messina_requests_shed_total[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded and sheds requests"
+          description: "Send fewer requests at a time, give bulk jobs a `batch` service level, or add nodes."
+
+      - alert: MessinaStalledClients
+        expr: sum without (shard) (increase(messina_connections_stalled_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has closed connections that did not read their responses"
+          description: "The log names the clients. Lower their concurrency or their page size."
+
       - alert: MessinaHighLatency
         expr: >-
           histogram_quantile(0.99,

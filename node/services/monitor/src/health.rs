@@ -6,6 +6,7 @@ mod cluster;
 mod freezes;
 mod outages;
 mod restores;
+mod shedding;
 mod stalls;
 mod stop;
 mod stop_check;
@@ -29,6 +30,7 @@ use availability::Assessment;
 use freezes::Freezes;
 use outages::Outages;
 use restores::{Restore, Restores};
+use shedding::{Shed, Shedding};
 
 pub use availability::DataHealth;
 pub(crate) use availability::lacking_series;
@@ -46,6 +48,7 @@ pub struct HealthMonitor {
     assessment: Arc<Mutex<Arc<Assessment>>>,
     restores: Arc<Mutex<Restores>>,
     freezes: Arc<Mutex<Freezes>>,
+    shedding: Arc<Mutex<Shedding>>,
 }
 
 impl HealthMonitor {
@@ -58,13 +61,19 @@ impl HealthMonitor {
             assessment: Arc::default(),
             restores: Arc::default(),
             freezes: Arc::default(),
+            shedding: Arc::default(),
         }
     }
 
     /// The cluster at this moment.
     #[must_use]
     pub fn now(&self) -> ClusterHealth {
-        ClusterHealth::of(&self.node, self.is_election_overdue.load(Ordering::Relaxed))
+        let node = &self.node;
+        let shed = self
+            .shedding
+            .lock()
+            .observe(Shed::of(node), node.env.clock.monotonic());
+        ClusterHealth::of(node, self.is_election_overdue.load(Ordering::Relaxed), shed)
     }
 
     /// What clients can do at this moment. It looks at tablets only if they or the nodes have changed since the last call.

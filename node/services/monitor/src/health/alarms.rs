@@ -70,6 +70,7 @@ impl Alarms {
                     Fault::NoQuorum => "The Raft log has a quorum again".to_owned(),
                     Fault::Stalled => "Writes to the Raft log have resumed".to_owned(),
                     Fault::ShardStalled => "All shards acknowledge writes again".to_owned(),
+                    Fault::Shedding => "This node no longer sheds requests".to_owned(),
                     Fault::NoLeader => format!(
                         "The Raft log has a leader again: {}",
                         health.name(health.leader)
@@ -84,7 +85,7 @@ impl Alarms {
                 Fault::NodeDown(host) => (SILENCE_DELAY, is_expected(host)),
                 Fault::NoQuorum => (SILENCE_DELAY, voter_is_expected),
                 Fault::NoLeader => (ELECTION_DELAY, voter_is_expected),
-                Fault::Stalled | Fault::ShardStalled => (Duration::ZERO, false),
+                Fault::Stalled | Fault::ShardStalled | Fault::Shedding => (Duration::ZERO, false),
             };
             let alarm = self.alarms.entry(fault).or_insert(Alarm {
                 since: now,

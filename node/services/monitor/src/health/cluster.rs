@@ -6,6 +6,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_env::{Metric, metrics};
 
+use super::shedding::Shed;
 use super::words;
 use crate::context::MonitorContext;
 
@@ -20,6 +21,7 @@ pub(super) enum Fault {
     NoLeader,
     Stalled,
     ShardStalled,
+    Shedding,
 }
 
 /// Whether a node answers.
@@ -56,10 +58,12 @@ pub struct ClusterHealth {
     /// Whether this node's Raft log waits for its disk.
     is_stalled: bool,
     has_stalled_shard: bool,
+    /// What this node has shed lately. That does not impair it, because without it the others would have more load.
+    shed: Shed,
 }
 
 impl ClusterHealth {
-    pub(super) fn of(node: &MonitorContext, is_election_overdue: bool) -> Self {
+    pub(super) fn of(node: &MonitorContext, is_election_overdue: bool, shed: Shed) -> Self {
         let (state, down, reports) = (
             node.published.load(),
             node.liveness.down.load(),
@@ -92,6 +96,7 @@ impl ClusterHealth {
         Self {
             is_stalled: writing_since.is_some_and(|since| now.saturating_sub(since) >= STALL),
             has_stalled_shard: *node.has_stalled_shard.load(),
+            shed,
             members: members.collect(),
             voters: state.voters(),
             leader: node.group0.leader(),
@@ -184,6 +189,9 @@ impl ClusterHealth {
             let text = "A shard or its commit log is stalled, so it acknowledges no writes: check the disks and the load of this node";
             faults.insert(Fault::ShardStalled, text.to_owned());
         }
+        if let Some(text) = self.shed.problem() {
+            faults.insert(Fault::Shedding, text);
+        }
         if !self.has_leader() {
             let text = "The Raft log has no leader, so schema and roles cannot change";
             faults.insert(Fault::NoLeader, text.to_owned());
@@ -220,7 +228,11 @@ impl ClusterHealth {
                     "{text}, and has been {how}: {first} replace it with `--replace-node-first-boot`, or run `messina nodetool removenode`"
                 )
             }
-            Fault::NoQuorum | Fault::NoLeader | Fault::Stalled | Fault::ShardStalled => text,
+            Fault::NoQuorum
+            | Fault::NoLeader
+            | Fault::Stalled
+            | Fault::ShardStalled
+            | Fault::Shedding => text,
         };
         faults.into_iter().map(with_remedy).collect()
     }
@@ -282,6 +294,7 @@ pub(super) mod tests {
             is_election_overdue: false,
             is_stalled: false,
             has_stalled_shard: false,
+            shed: Shed::default(),
         }
     }
 

@@ -18,7 +18,7 @@ use crate::warnings::warnings;
 const TASKS_PER_MODULE_MAX: usize = 50;
 
 /// The beginnings of the problems that are made of names and figures. Any other may end in an error, which may quote a key.
-const WHOLE_PROBLEMS: [&str; 12] = [
+const WHOLE_PROBLEMS: [&str; 13] = [
     "A factor exceeds the nodes",
     "A write to the Raft log is stalled",
     "Data is ",
@@ -30,6 +30,7 @@ const WHOLE_PROBLEMS: [&str; 12] = [
     "The node is not ready until ",
     "The restore of ",
     "The wall clock ",
+    "This node is overloaded",
     "these nodes were recovered apart ",
 ];
 
