@@ -114,6 +114,12 @@ impl Outbound {
         }
     }
 
+    /// Whether it holds some of the shard's read memory.
+    pub(crate) fn has_read_memory(&self) -> bool {
+        let earlier = self.earlier.as_ref();
+        !self.read_permits.is_empty() || earlier.is_some_and(|earlier| earlier.has_read_memory())
+    }
+
     /// Whether one of its permits is that of an oversized response.
     pub(crate) fn has_oversized(&self) -> bool {
         let earlier = self

@@ -228,6 +228,12 @@ impl ReadMemory {
         self.budget.peak()
     }
 
+    /// Whether some read waits for memory that other flows hold.
+    #[must_use]
+    pub fn is_wanted(&self) -> bool {
+        self.budget.is_wanted()
+    }
+
     /// Notes whether the client of a flow has stopped taking its responses. Until that ends, the flow gets no memory and delays
     /// nobody. A flow that ends while it is blocked must be unblocked.
     pub fn set_blocked(&self, flow: FlowId, is_blocked: bool) {

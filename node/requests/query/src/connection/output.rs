@@ -1,7 +1,7 @@
 //! Writes a connection's responses, and deals with a client that does not take them.
 //!
 //! The responses of a blocked connection are charged to it alone, as far as the budget for blocked connections goes. Beyond
-//! that they keep their read memory, and the connections that have stalled are closed to make room.
+//! that they keep their read memory, and connections are closed to make room.
 
 use std::future::poll_fn;
 use std::io;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use node_coordinator::LargeSlot;
-use node_env::Deadline;
+use node_env::{Deadline, Stopwatch};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::coop::unconstrained;
 
@@ -23,7 +23,7 @@ use crate::progress::Progress;
 /// How long a client may take nothing of what it is sent.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a client may stall while blocked connections exceed their budget.
+/// How long a client may stall, or keep read memory that others wait for, while blocked connections exceed their budget.
 const STALL_MAX: Duration = Duration::from_secs(1);
 
 /// How long a client may stall in an oversized response while another waits for its slot. A driver pauses for a while to
@@ -85,17 +85,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             self.set_held_up(false);
             return Ok(());
         }
+        self.charge_blocked();
+        self.set_held_up(self.is_output_full());
         let blocked = self.blocked.get_or_insert_with(|| Blocked {
             progress: Progress::begin(),
             deadline: Deadline::after(WRITE_TIMEOUT),
+            keeps_read_memory: None,
         });
+        let since = blocked.keeps_read_memory.unwrap_or_else(Stopwatch::start);
+        blocked.keeps_read_memory = self.outbound.has_read_memory().then_some(since);
         blocked.progress.count(written);
         if written > 0 {
             blocked.deadline = Deadline::after(WRITE_TIMEOUT);
         }
-        let Blocked { progress, deadline } = *blocked;
-        self.charge_blocked();
-        self.set_held_up(self.is_output_full());
+        let Blocked {
+            progress,
+            deadline,
+            keeps_read_memory,
+        } = *blocked;
         if deadline.has_passed() {
             let why = format!("the client read no response for {WRITE_TIMEOUT:?}");
             return Err(CloseReason::Io(io::Error::new(
@@ -103,7 +110,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 why,
             )));
         }
+        let read_memory = self.service.executor.coordinator().read_memory();
         let is_in_the_way = self.client_memory.exceeds_blocked_limit()
+            || keeps_read_memory.is_some_and(|since| since.elapsed() >= STALL_MAX)
+                && read_memory.is_wanted()
             || self.client_memory.exceeds_blocked_budget() && progress.has_stalled_for(STALL_MAX)
             || self.outbound.large_slots().any(LargeSlot::is_wanted)
                 && progress.has_stalled_for(LARGE_STALL_MAX);

@@ -12,7 +12,7 @@ use cql_protocol::{
 };
 use futures_util::stream::FuturesUnordered;
 use node_coordinator::{Mailbox, ShardResponse};
-use node_env::Deadline;
+use node_env::{Deadline, Stopwatch};
 use node_tls::CertificateNames;
 use slab::Slab;
 use tokio::sync::mpsc;
@@ -94,6 +94,8 @@ pub(super) struct Blocked {
     pub(super) progress: Progress,
     /// The client is given up if it takes nothing until then.
     pub(super) deadline: Deadline,
+    /// For how long its responses have kept their read memory, if they do.
+    pub(super) keeps_read_memory: Option<Stopwatch>,
 }
 
 pub(super) struct Connection<'s, S> {

@@ -166,6 +166,12 @@ impl Budget {
         self.ledger.lock().peak
     }
 
+    /// Whether a read waits that is within the limits of its flow.
+    pub(super) fn is_wanted(&self) -> bool {
+        let waits = |level: &Level| SIZES.iter().any(|size| !level.turns.of(*size).is_empty());
+        self.ledger.lock().levels.values().any(waits)
+    }
+
     /// A reservation of nothing, which belongs to no flow.
     #[inline]
     pub(super) fn empty(self: &Arc<Self>) -> Reservation {
