@@ -98,25 +98,29 @@ fn large_requests_share_their_memory() {
         let mut modest = node.connect(0).await.unwrap();
         let service = &node.shards[0].service;
 
-        // Those that find no room wait until others are answered.
+        // Those that find no room wait until others are answered. A pause below a second is no stall.
         let begun = Instant::now();
-        let pause = Duration::from_secs(2);
+        let pause = Duration::from_millis(500);
         let clients = Clients::new(&node, CLIENTS, pause);
         sleep(pause / 2).await;
-        assert_eq!(clients.almost_there(), RESERVATIONS);
+        // A few more are read ahead, without a reservation.
+        let almost_there = clients.almost_there();
+        assert!(
+            (RESERVATIONS..CLIENTS).contains(&almost_there),
+            "{almost_there}"
+        );
         modest.options().await.unwrap();
         assert_eq!(begun.elapsed(), pause / 2, "small ones do not wait");
         assert_eq!(clients.responses().await, [None; CLIENTS]);
         assert_eq!(service.taken_bytes(), 0);
         assert_eq!(service.counters.dropped.get(), 0);
 
-        // Nobody keeps its room for ever, or waits for ever.
+        // A stalled request loses its room after a second if another waits, and otherwise after 30 s.
         let pause = Duration::from_secs(60);
         let clients = Clients::new(&node, CLIENTS, pause);
         sleep(pause / 10).await;
-        assert_eq!(clients.almost_there(), RESERVATIONS);
-        sleep(pause / 10).await;
         assert_eq!(clients.almost_there(), CLIENTS);
+        assert!((1..CLIENTS as u64).contains(&service.counters.dropped.get()));
         sleep(pause / 2).await;
         assert_eq!(service.taken_bytes(), 0);
         let another = Clients::new(&node, 1, Duration::ZERO);

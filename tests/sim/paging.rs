@@ -260,7 +260,7 @@ fn a_thousand_scans_share_the_memory_of_reads() {
 }
 
 #[test]
-fn a_response_takes_memory_until_its_client_has_it() {
+fn a_response_that_its_client_does_not_take_holds_no_read_memory() {
     const ROWS: i32 = 1_000;
     run(4, async {
         let mut machine = Machine::new(4);
@@ -274,22 +274,17 @@ fn a_response_takes_memory_until_its_client_has_it() {
         let mut requests = BytesMut::new();
         encoder.startup(&mut requests, 0, &[("CQL_VERSION", "3.0.0")]);
         encoder.query(&mut requests, 1, "SELECT * FROM ks.t", &paged(5_000));
-        for reads in [true, false] {
-            let mut connection = node.pipe(0, 1 << 10);
-            connection.write_all(&requests).await.unwrap();
-            sleep(Duration::from_secs(1)).await;
-            let taken = memory.used_bytes();
-            assert!((20_000..100_000).contains(&taken), "{taken} bytes");
-            if reads {
-                let mut responses = Vec::new();
-                while connection.read_buf(&mut responses).await.unwrap() > 0
-                    && memory.used_bytes() > 0
-                {}
-            }
-            // A client that reads nothing is disconnected.
-            sleep(Duration::from_secs(if reads { 0 } else { 30 })).await;
-            assert_eq!(memory.used_bytes(), 0);
-        }
+        let mut connection = node.pipe(0, 1 << 10);
+        connection.write_all(&requests).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(memory.used_bytes(), 0);
+        // The connection answers for it instead.
+        let connected = &node.shared.clients.connected[0];
+        let held = || -> u64 { connected.iter().map(|it| it.memory()).sum() };
+        assert!((10_000..100_000).contains(&held()), "{} bytes", held());
+        // A client that reads nothing is disconnected.
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(held(), 0);
         drop(client);
         node.stop().await;
     });
