@@ -25,7 +25,7 @@ use tokio::time::sleep;
 use crate::churn::{self, Operator};
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, TIMEOUT, Variant, World, random_duration, until};
-use crate::{damage, faults, remedies, strong, transactions, update};
+use crate::{damage, faults, remedies, stalls, strong, transactions, update};
 use clocks::Clocks;
 use history::History;
 use reader::Reader;
@@ -151,6 +151,7 @@ impl Scenario<'_> {
         });
         let events = self.disturb(&history.keys, rng.fork("events"));
         let work = async { tokio::join!(join_all(readers), join_all(writers), events).0 };
+        let work = stalls::beside_stalls(self.operator.world(), self.config.stall_seed(), work);
         let readers = remedies::beside_damage(&self.operator, self.config.damage_seed, work).await;
         if self.config.has_churn {
             self.operator.finish(&mut rng).await;

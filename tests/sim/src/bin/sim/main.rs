@@ -43,6 +43,7 @@ mod roles;
 mod rules;
 mod scale;
 mod scenario;
+mod stalls;
 mod storage;
 mod strong;
 mod survivors;
@@ -57,7 +58,7 @@ mod world;
 use std::convert::identity;
 use std::process::ExitCode;
 
-use clap::{Command, arg, value_parser};
+use clap::{ArgMatches, Command, arg, value_parser};
 use messina_sim::engines::Engines;
 use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
 use tracing_subscriber::filter::Targets;
@@ -230,10 +231,11 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     let bug = bug.map_or_else(String::new, |rule| format!(" --bug {:?}", rule.bug));
     let fast_paths = fast_paths::name(config.fast_paths);
     let damage = if config.has_damage { "on" } else { "off" };
+    let stalls = if config.has_stalls { "on" } else { "off" };
     let report = |why: String, flags: String| {
         let why = Vec::from_iter(why.lines().map(str::trim)).join(" ");
         format!(
-            "{workload} seed {seed}: {why}\n  cargo sim --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths} --damage {damage}{bug} {flags}"
+            "{workload} seed {seed}: {why}\n  cargo sim --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths} --damage {damage} --stalls {stalls}{bug} {flags}"
         )
     };
     if let Some(plan) = plan_of(workload, *seed) {
@@ -309,6 +311,22 @@ fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iter
         .take(count.try_into().unwrap())
 }
 
+/// Switches damage and stalled clients on. Tests and searches for bugs do not come here, so the seeds that they name keep their
+/// schedules.
+fn choose_extra_faults(config: &mut ScenarioConfig, arguments: &ArgMatches, counts: &mut Counts) {
+    let is_on = |name: &str, is_default: bool| match arguments.get_one::<String>(name) {
+        Some(state) => state == "on",
+        None => is_default && arguments.get_one::<InjectedBug>("bug").is_none(),
+    };
+    config.has_damage |= is_on("damage", damage::is_default(config.damage_seed));
+    config.has_stalls = is_on(
+        "stalls",
+        !config.has_damage && stalls::is_default(config.damage_seed),
+    );
+    *counts.entry(damage::SEEDS_WITH).or_default() += u64::from(config.has_damage);
+    *counts.entry(stalls::SEEDS_WITH).or_default() += u64::from(config.has_stalls);
+}
+
 fn main() -> ExitCode {
     let arguments = Command::new("sim").about("Deterministic simulation of clusters under injected faults").args([
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn; mostly 3 for `transactions` and the feeds]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
@@ -318,6 +336,7 @@ fn main() -> ExitCode {
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
         arg!(--damage [STATE] "Whether bits flip, blocks tear and reads fail; `bad-blocks` always has that [default: on for a quarter of the seeds; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),
+        arg!(--stalls [STATE] "Whether further clients stop reading or sending; `point-in-time`, `bad-blocks` and `storage` ignore it [default: on for a quarter of the seeds without damage; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--with <WORDS> "Run only those seeds of `operations`, `operations-transactions`, `point-in-time` or `bad-blocks` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary(), bad_blocks::Plan::vocabulary()].concat()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
@@ -382,12 +401,7 @@ fn main() -> ExitCode {
                     forced.map_or(config.fast_paths, |name| fast_paths::named(name));
                 *counts.entry(fast_paths::SEEDS_WITHOUT).or_default() +=
                     u64::from(!config.fast_paths.is_enabled());
-                // Tests and searches for bugs do not come here, so the seeds that they name keep their schedules.
-                config.has_damage |= match arguments.get_one::<String>("damage") {
-                    Some(state) => state == "on",
-                    None => bug.is_none() && damage::is_default(config.damage_seed),
-                };
-                *counts.entry(damage::SEEDS_WITH).or_default() += u64::from(config.has_damage);
+                choose_extra_faults(&mut config, &arguments, &mut counts);
                 match run(workload, &config) {
                     Ok(more) => add(&mut counts, more),
                     Err(why) => {

@@ -31,7 +31,7 @@ use tokio::time::{sleep, timeout};
 use crate::churn::Operator;
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, Host, Variant, World, random_duration, until};
-use crate::{damage, remedies, strong};
+use crate::{damage, remedies, stalls, strong};
 use clients::Clients;
 use cluster::{Cluster, SECOND};
 pub(crate) use plan::Plan;
@@ -84,14 +84,14 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
             tokio::select! {
                 biased;
                 _ = machines.panicked() => {}
-                () = drive(&cluster, config.damage_seed) => {}
+                () = drive(&cluster, config) => {}
             }
             world.counts.take()
         })
     })
 }
 
-async fn drive(cluster: &Cluster<'_>, damage_seed: u64) {
+async fn drive(cluster: &Cluster<'_>, config: &ScenarioConfig) {
     let (world, plan, clients) = (cluster.world, cluster.plan, &cluster.clients);
     let rng = SeededRng::new(plan.seed);
     tracing::info!("plan: {plan}");
@@ -141,7 +141,8 @@ async fn drive(cluster: &Cluster<'_>, damage_seed: u64) {
             cluster.damage_ban.set(None);
         }
     };
-    let rounds = remedies::beside_damage(&cluster.operator, damage_seed, rounds);
+    let rounds = stalls::beside_stalls(world, config.stall_seed(), rounds);
+    let rounds = remedies::beside_damage(&cluster.operator, config.damage_seed, rounds);
     let rounds = Box::pin(rounds);
     let rounds = async {
         let Some(load) = &clients.transactions else {

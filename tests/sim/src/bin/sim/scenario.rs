@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use crate::churn::{self, Operator};
 use crate::recovery::Loss;
 use crate::world::{Counts, Variant, World, random_duration, until};
-use crate::{damage, faults, healing, remedies, strong};
+use crate::{damage, faults, healing, remedies, stalls, strong};
 
 const CLIENTS: usize = 4;
 
@@ -44,6 +44,8 @@ pub(crate) struct ScenarioConfig {
     pub(crate) has_damage: bool,
     /// Decides when and where. It differs among workloads, or a seed would meet the same damage in all.
     pub(crate) damage_seed: u64,
+    /// Whether further clients stop reading or sending.
+    pub(crate) has_stalls: bool,
     /// Whether most voters die.
     pub(crate) loss: Option<Loss>,
 }
@@ -62,8 +64,14 @@ impl ScenarioConfig {
             is_healing: false,
             has_damage: false,
             damage_seed: seed,
+            has_stalls: false,
             loss: None,
         }
+    }
+
+    /// The seed of the stalled clients, if it has any. Like that of the damage, it differs among workloads.
+    pub(crate) fn stall_seed(&self) -> Option<u64> {
+        self.has_stalls.then_some(self.damage_seed)
     }
 }
 
@@ -323,6 +331,7 @@ async fn drive<W: Workload>(world: &World, on_call: &Operator<'_>, config: &Scen
         is_over.set(true);
     };
     let work = async { tokio::join!(join_all(clients), transient_fault) };
+    let work = stalls::beside_stalls(world, config.stall_seed(), work);
     remedies::beside_damage(on_call, config.damage_seed, work).await;
     if let Some(operator) = operator.filter(|_| config.loss != Some(Loss::MostReplicas)) {
         operator.finish(&mut rng.fork("finish")).await;

@@ -330,6 +330,23 @@ fn a_workload_keeps_its_guarantees_under_damage(
 }
 
 #[rstest]
+fn a_workload_keeps_its_guarantees_beside_stalled_clients(
+    #[values("cas", "churn-register")] workload: &str,
+) {
+    let mut counts = Counts::new();
+    let is_covered = cover(0..8, |seed| {
+        let config = ScenarioConfig {
+            has_stalls: true,
+            ..config_of(workload, seed)
+        };
+        let more = run(workload, &config).unwrap_or_else(|why| panic!("{why}"));
+        add(&mut counts, more);
+        has_all(&counts, &stalls::KINDS) && has_all(&counts, &[stalls::PROBES, STATEMENTS])
+    });
+    assert!(is_covered, "the seeds exercised too little: {counts:?}");
+}
+
+#[rstest]
 #[case::clocks_a_day_apart("ddl", 0, remedies::REPLACED)]
 #[case::clocks_that_have_drifted("voters", 8, remedies::REPLACED)]
 #[case::end_of_the_system_log_is_lost("strong-truncate", 8, remedies::REPLACED)]

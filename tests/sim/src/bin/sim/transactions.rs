@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use crate::churn::{self, Operator};
 use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, Variant, World, random_duration, until};
-use crate::{damage, faults, remedies, strong, update};
+use crate::{damage, faults, remedies, stalls, strong, update};
 pub(crate) use load::{Load, delay_step};
 
 const FAULTS: usize = 3;
@@ -120,6 +120,8 @@ impl Scenario<'_> {
             }
             world.heal_network();
         };
+        let disturbing =
+            stalls::beside_stalls(operator.world(), self.config.stall_seed(), disturbing);
         remedies::beside_damage(operator, self.config.damage_seed, disturbing).await;
         if self.config.has_churn {
             operator.finish(&mut rng).await;

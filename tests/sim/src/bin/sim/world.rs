@@ -29,6 +29,7 @@ use node_env::{
 use node_rpc::simulation::{SimLink, SimNetwork};
 use node_storage::{LogId, ShardStore, SyncMode};
 use system_tables::system::{group0_history, raft_snapshot_config};
+use tokio::io::DuplexStream;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -244,22 +245,23 @@ impl Host {
         self.is_stopped.get()
     }
 
-    /// A new connection, of a role whose password is its name if there are logins.
-    pub(crate) async fn log_in(&self, shard: usize, role: &str) -> Result<Client, ClientError> {
+    /// The client's end of a new connection that takes so many bytes without waiting.
+    pub(crate) async fn pipe(&self, shard: usize, bytes: usize) -> DuplexStream {
         let pipe = self
             .pause
             .clone()
-            .scope(async { Some(self.node.borrow().as_ref()?.pipe(shard, 64 << 10)) })
+            .scope(async { Some(self.node.borrow().as_ref()?.pipe(shard, bytes)) })
             .await;
         // A node that is down is a connection without another end.
-        Connection::start(
-            pipe.unwrap_or_else(|| tokio::io::duplex(1).0),
-            Version::V4,
-            None,
-        )
-        .await?
-        .log_in(role, role)
-        .await
+        pipe.unwrap_or_else(|| tokio::io::duplex(1).0)
+    }
+
+    /// A new connection, of a role whose password is its name if there are logins.
+    pub(crate) async fn log_in(&self, shard: usize, role: &str) -> Result<Client, ClientError> {
+        Connection::start(self.pipe(shard, 64 << 10).await, Version::V4, None)
+            .await?
+            .log_in(role, role)
+            .await
     }
 
     pub(crate) fn expect_crash(&self) {
