@@ -3,4 +3,6 @@
 node_env::declare_bugs! {
     /// Requests are authorized with the permissions at login, not with the current ones.
     KeepStalePermissions,
+    /// A connection polls none of its requests while its socket is blocked.
+    BlockedSocketStopsRequests,
 }

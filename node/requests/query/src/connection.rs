@@ -405,7 +405,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
 
     /// Lets the requests in flight go on, and takes the responses of those that are done, for their part of the time slice.
     fn poll_pending(&mut self) {
-        if !self.runnable.take() {
+        if self.stops_requests() || !self.runnable.take() {
             return;
         }
         let frames_wait = !self.inbound.is_empty();
@@ -509,7 +509,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             read = self.inbound.read(&mut self.socket), if can_read => self.on_read(read)?,
             () = sleep_until(wake_at), if wake_at.is_some() => {}
             () = self.mailbox.ready_for(true), if !self.sent.is_empty() || !self.replicated.is_empty() => {}
-            () = self.runnable.raised(), if !self.pending.is_empty() => {}
+            () = self.runnable.raised(), if !self.pending.is_empty() && !self.stops_requests() => {}
             () = self.writable.raised(), if self.blocked.is_some() => {}
         }
         Ok(())

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use node_coordinator::LargeSlot;
-use node_env::{Deadline, Stopwatch};
+use node_env::{Deadline, Stopwatch, injected_bug};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::coop::unconstrained;
 
@@ -139,6 +139,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         if !self.client_memory.exceeds_blocked_budget() {
             self.outbound.release_read_memory();
         }
+    }
+
+    /// Whether the requests in flight wait for the socket, which only an injected bug makes them do.
+    #[inline]
+    pub(super) fn stops_requests(&self) -> bool {
+        self.blocked.is_some() && injected_bug!(self.service.bugs, BlockedSocketStopsRequests)
     }
 
     /// When a blocked socket must be looked at again, even if nothing happens.
