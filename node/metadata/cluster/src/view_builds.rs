@@ -23,6 +23,8 @@ use crate::token_ranges::TokenRanges;
 /// The base tokens from which one node has built a view.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BuiltTokens {
+    /// Tells the view from a dropped one with the same id; see [`ClusterState::created_with_id`].
+    pub created: Option<WriteTime>,
     /// The view has the rows of this node's replicas of them.
     pub own: TokenRanges,
     /// The view has the rows of all their replicas. That stays true wherever their tablets move.
@@ -33,6 +35,7 @@ pub struct BuiltTokens {
 #[derive(Debug)]
 pub struct ViewBuild {
     view: TableId,
+    created: Option<WriteTime>,
     /// The base tokens of which each node is a complete replica.
     stored: BTreeMap<HostId, TokenRanges>,
     reported: BTreeMap<HostId, BuiltTokens>,
@@ -133,16 +136,22 @@ impl ClusterState {
             .unwrap_or_default();
         let rows = rows.into_iter().flat_map(|(_, rows)| rows);
         let mut rows = BTreeMap::from_iter(rows.map(|row| (row.host_id, reported_ranges(row))));
-        let mut reported = BTreeMap::new();
+        let (created, mut reported) = (self.created_with_id(view), BTreeMap::new());
         for host in self.topology.nodes.keys() {
             if let Some(own) = rows.remove(&host.0) {
                 let for_all = rows.remove(&for_all_row(*host)).unwrap_or_default();
-                reported.insert(*host, BuiltTokens { own, for_all });
+                let built = BuiltTokens {
+                    created,
+                    own,
+                    for_all,
+                };
+                reported.insert(*host, built);
             }
         }
         let for_all = reported.values().flat_map(|built| built.for_all.iter());
         let build = ViewBuild {
             view,
+            created,
             stored: BTreeMap::new(),
             for_all: for_all.collect(),
             reported,
@@ -210,7 +219,10 @@ impl ClusterState {
             needed: stored.difference(&build.for_all),
             due: due.difference(&build.for_all),
             stored,
-            reported: reported.unwrap_or_default(),
+            reported: BuiltTokens {
+                created: build.created,
+                ..reported.unwrap_or_default()
+            },
         })
     }
 }
@@ -246,8 +258,11 @@ impl ViewBuild {
             .all(|host| self.next_token(*host).is_none())
     }
 
-    /// The rows for a node's report of all that it has built.
+    /// The rows for a node's report of all that it has built. A report on a dropped view with the same id has none.
     pub fn report(mut self, host: HostId, built: &BuiltTokens, at: WriteTime) -> Change<Group0> {
+        if built.created != self.created {
+            return Change::new();
+        }
         let key = Key {
             view_id: self.view.0,
         };

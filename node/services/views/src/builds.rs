@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::TableId;
+use cql_types::{TableId, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{BuiltTokens, ClusterState, NodeViewBuild};
 use node_coordinator::Coordinator;
@@ -53,6 +53,8 @@ pub struct ViewBuildContext {
 /// This node's part in the build of one view.
 struct LocalBuild {
     view: TableId,
+    /// Tells the view from a later one with the same id.
+    created: Option<WriteTime>,
     /// What is to be reported now.
     report: Option<BuiltTokens>,
     next_report: Deadline,
@@ -126,9 +128,15 @@ fn plan(
 ) {
     let views = state.views().map(|view| view.id);
     let unbuilt = BTreeSet::cold_from_iter(views.filter(|view| !state.is_view_built(*view)));
-    for (view, mut local) in builds.extract_if(.., |view, _| !unbuilt.contains(view)) {
+    // A node that lags may see no state between the drop of a view and the creation of another with its id.
+    let is_replaced = |local: &LocalBuild| state.created_with_id(local.view) != local.created;
+    let ended = builds.extract_if(.., |view, local| {
+        !unbuilt.contains(view) || is_replaced(local)
+    });
+    for (view, mut local) in ended {
         node.view_builds.queue.remove(view);
-        local.end_task(node, state.schema.table_by_id(view).is_some());
+        let is_built = state.schema.table_by_id(view).is_some() && !is_replaced(&local);
+        local.end_task(node, is_built);
     }
     for view in unbuilt {
         let is_up = |host| coordinator.view_builder().is_up(state, host);
@@ -157,6 +165,7 @@ impl LocalBuild {
         node.view_builds.queue.insert(view, parts);
         Self {
             view,
+            created: build.reported.created,
             report: None,
             next_report: Deadline::after(report_interval(state)),
             report_error: None,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use cql_types::Token;
+use cql_types::{Token, WriteTime};
 use node_cluster::{BuiltTokens, TokenRanges};
 use node_coordinator::BuildCursor;
 use node_env::{InjectedBugs, injected_bug};
@@ -34,6 +34,8 @@ pub(super) struct Claim {
     first: Token,
     last: Token,
     number: u64,
+    /// The parts of a later view with the same id number their claims anew.
+    created: Option<WriteTime>,
 }
 
 /// What a node has built of one view, and what is left.
@@ -109,11 +111,15 @@ impl Parts {
             first,
             last,
             number: self.claims,
+            created: self.built.created,
         })
     }
 
     /// Ends a claim with the outcome of its page. Returns whether the rest of its part was split.
     pub(super) fn release(&mut self, mut claim: Claim, outcome: Result<(), String>) -> bool {
+        if claim.created != self.built.created {
+            return false;
+        }
         let is_claimed = |part: &&mut Part| part.state == State::Claimed(claim.number);
         let Some(part) = self.left.get_mut(&claim.last).filter(is_claimed) else {
             // Some of its tokens have left meanwhile, and the others are in new parts.
@@ -248,5 +254,21 @@ mod tests {
         assert_eq!(parts.built().own, ranges([(0, 4)]));
         assert_eq!(again.cursor.remaining(), Some((Token(5), Token(99))));
         assert!(parts.claim().is_none());
+    }
+
+    #[test]
+    fn a_page_of_a_dropped_view_does_not_count_for_one_with_its_id() {
+        let all = ranges([(0, 99)]);
+        let mut late = parts_of(&all, 1).claim().unwrap();
+        build_page(&mut late);
+        let nothing = BuiltTokens {
+            created: Some(WriteTime(1)),
+            ..BuiltTokens::default()
+        };
+        let mut parts = Parts::new(nothing.clone(), 1, InjectedBugs::NONE);
+        parts.set_tokens(&all, &all);
+        let _first = parts.claim().unwrap();
+        parts.release(late, Ok(()));
+        assert_eq!(parts.built(), &nothing);
     }
 }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use cql_types::Consistency::{All, One, Quorum};
-use node_cluster::ClusterFeature;
+use cql_types::Token;
+use node_cluster::{BuiltTokens, ClusterFeature};
 use node_env::InjectedBugs;
 use node_env::injection::{Action, Parameters, Times};
 use rstest::rstest;
@@ -154,6 +155,44 @@ fn a_build_ends_while_tablets_split_and_move() {
         cluster.members.iter().for_each(Member::end_injections);
         cluster.await_builds().await;
         cluster.settle(3).await;
+        cluster.assert_views_equal_base().await;
+    });
+}
+
+#[test]
+fn nothing_of_a_dropped_view_counts_for_one_with_its_id() {
+    run(1, async {
+        let cluster = filled(InjectedBugs::NONE, 3, 3, 60).await;
+        cluster.stop_balancer().await;
+        cluster.hold_build().await;
+        let (first, late) = (cluster.node(1), cluster.node(3));
+        late.end_injections();
+        sleep(10 * SECOND).await;
+        // The third node learns of both changes from one snapshot.
+        late.inject("rpc_receive_group0", Action::Fail);
+        let view = first.table_id("by_a").unwrap();
+        first.run(One, "DROP MATERIALIZED VIEW k.by_a").await;
+        first.run(One, &format!("{BY_A} WITH ID = '{view}'")).await;
+        for member in [first, cluster.node(2)] {
+            let group0 = &member.node.shared.group0;
+            group0.snapshot(30 * SECOND).await.unwrap();
+        }
+        late.end_injections();
+        late.inject(PAGE, Action::Fail);
+        until("the third node knows the new view", || {
+            late.state().created_with_id(view).is_some()
+        })
+        .await;
+        sleep(10 * SECOND).await;
+
+        let mut stale = BuiltTokens::default();
+        stale.for_all.add(Token::MIN, Token(i64::MAX));
+        let group0 = &first.node.shared.group0;
+        group0.report_view_build(view, stale).await.unwrap();
+        assert!(!first.state().is_view_built(view));
+
+        cluster.members.iter().for_each(Member::end_injections);
+        cluster.await_builds().await;
         cluster.assert_views_equal_base().await;
     });
 }
