@@ -24,7 +24,7 @@ use cql_types::{Consistency, HostId, TableId, Token, WriteTime};
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use node_cluster::ClusterState;
-use node_env::{Deadline, Injections, injected_bug};
+use node_env::{ColdSort as _, Deadline, Injections, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, RequestContext, Route, ShardView, WriteError};
 use node_rpc::verb;
 
@@ -36,10 +36,11 @@ use super::strong_builder::build_strong_page;
 use crate::injection_points::BUILD_VIEW_PAGE;
 use crate::strong_views::{Rewriter, StrongViewWriter};
 
-/// Requests get a turn after so many rows are written, or derived in whole partitions. That takes about 0.1 ms.
-const TURN_ROWS: usize = 16;
+/// Requests get a turn after so many rows are written, or derived in whole partitions. That takes less than half a round of
+/// the scheduler.
+const TURN_ROWS: usize = 64;
 /// The turns of a page that may wait for replicas at once.
-const WRITES_IN_FLIGHT: usize = 32;
+const WRITES_IN_FLIGHT: usize = 8;
 /// About what the flush of a page takes. In this time it needs no CPU that requests want.
 const FLUSH_PAUSE: Duration = Duration::from_millis(3);
 const PAGE_BYTES: u64 = 256 << 10;
@@ -125,9 +126,11 @@ impl ViewBuilder {
 
     async fn deliver(
         &self,
-        mutations: Vec<Mutation>,
+        mut mutations: Vec<Mutation>,
         truncation: WriteTime,
     ) -> Result<(), WriteError> {
+        // A turn then spans few tablets, and so takes few requests to nodes and shards.
+        mutations.cold_sort_by_key(|mutation| mutation.token);
         let turns = stream::iter(mutations)
             .chunks(TURN_ROWS)
             .then(async |turn| {
