@@ -302,6 +302,33 @@ fn requests_are_shed_beyond_the_limit_and_when_an_interactive_client_would_wait(
 }
 
 #[test]
+fn a_replica_charges_a_scan_to_the_level_of_its_client() {
+    const SCAN: &str = "SELECT p FROM k.t";
+    run(1, async {
+        let (_network, members) = cluster(2).await;
+        for statement in [
+            "GRANT SELECT ON k.t TO ann",
+            "ALTER SERVICE LEVEL quick WITH shares = 500",
+        ] {
+            members[0].request(One, statement).await.unwrap();
+        }
+        let replica = &members[1].node;
+        for shard in &replica.shards {
+            let scheduler = shard.service.executor.coordinator().scheduler();
+            scheduler.simulate_cost(Duration::from_micros(10));
+        }
+        let (state, clients) = (replica.shared.published.load(), &replica.shared.clients);
+        let share = clients.find_share(&state.access, "quick").unwrap();
+        members[0].request(All, SCAN).await.unwrap();
+        assert_eq!(share.counters.micros.get(), 0);
+        let mut ann = members[0].node.log_in(0, "ann").await.unwrap();
+        let parameters = OutgoingParameters::new(All);
+        ann.query_with(SCAN, &parameters).await.unwrap();
+        assert!(share.counters.micros.get() > 0);
+    });
+}
+
+#[test]
 fn hanging_up_hides_nothing_from_the_audit() {
     run(1, async {
         let (network, members) = cluster(2).await;

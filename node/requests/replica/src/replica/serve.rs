@@ -361,3 +361,33 @@ impl ShardServer {
         };
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use node_env::simulation::run;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[test]
+    fn a_read_ends_at_its_deadline_and_does_not_begin_after_it() {
+        run(async {
+            let (deadline, begun) = (Deadline::after(Duration::from_secs(1)), Cell::new(0));
+            for _ in 0..2 {
+                let read = async {
+                    begun.set(begun.get() + 1);
+                    sleep(Duration::from_secs(2)).await;
+                    Ok(())
+                };
+                let outcome = read_until(deadline, read).await;
+                assert!(matches!(
+                    outcome,
+                    Err(FetchError::NoResponse(NoResponse::TimedOut))
+                ));
+            }
+            assert_eq!(begun.get(), 1);
+        });
+    }
+}
