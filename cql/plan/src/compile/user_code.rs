@@ -108,6 +108,16 @@ impl UserCode {
         matches!(self.definitions.first(), Some(Definition::Body(_)))
     }
 
+    /// Compiles all the patterns and bodies that a change defines, on the calling thread.
+    ///
+    /// # Errors
+    /// `INVALID` if one does not compile.
+    pub fn check_definitions(change: &Change, schema: &Schema) -> Result<(), PlanError> {
+        definitions(change)
+            .iter()
+            .try_for_each(|definition| definition.check(schema))
+    }
+
     /// Compiles one item, which can take tens of milliseconds. `position` is zero at first, and then what the last call has
     /// returned; `None` means that all is done. `text` is that of the statement.
     ///

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use cql_plan::{BindValues, Prepared, PreparedKind, prepare};
+use cql_plan::{BindValues, CodeCache, PlanError, Prepared, PreparedKind, UserCode, prepare};
 use cql_schema::{
     DataCenter, Delta, Keyspace, KeyspaceKind, Proposer, Replication, Schema, Table, apply,
 };
@@ -93,7 +93,9 @@ impl Session {
             Ok(statement) => statement,
             Err(error) => return Outcome::Forbidden("SYNTAX".to_owned(), error.to_string()),
         };
-        let prepared = match prepare(&statement, &self.schema, self.keyspace.as_deref()) {
+        let prepared = prepare(&statement, &self.schema, self.keyspace.as_deref())
+            .and_then(|prepared| self.compile(&prepared, text).map(|()| prepared));
+        let prepared = match prepared {
             Ok(prepared) => prepared,
             Err(error) => {
                 let code = format!("{:?}", error.kind).to_uppercase();
@@ -118,6 +120,18 @@ impl Session {
             }
             _ => Outcome::Prepared(Box::new(prepared)),
         }
+    }
+
+    /// Compiles the code of a statement, as a node does once it is authorized.
+    fn compile(&self, prepared: &Prepared, text: &str) -> Result<(), PlanError> {
+        let Some(code) = UserCode::of(prepared, &self.schema) else {
+            return Ok(());
+        };
+        let (cache, mut next) = (CodeCache::new(1 << 20), Some(0));
+        while let Some(position) = next {
+            next = code.compile_next(position, &cache, &self.schema, text)?;
+        }
+        Ok(())
     }
 
     /// Gives a table of `ks` another partitioner, which no statement can.

@@ -1,6 +1,6 @@
 //! Runs the statements by which a restore creates schema and roles.
 
-use cql_plan::{PreparedKind, prepare};
+use cql_plan::{PreparedKind, UserCode, prepare};
 use cql_schema::{Change, Schema};
 use cql_syntax::{Statement, parse_statement};
 use node_auth::{AccessStatement, CidrGroup, CidrGroupChange, operator_login};
@@ -114,7 +114,10 @@ pub(crate) fn schema_change(
     let PreparedKind::Schema(change) = prepared.kind else {
         return Err(refused(statement));
     };
-    repeatable(change, column_order).ok_or_else(|| refused(statement))
+    let change = repeatable(change, column_order).ok_or_else(|| refused(statement))?;
+    UserCode::check_definitions(&change, schema)
+        .map_err(|error| StepError::Permanent(error.to_string()))?;
+    Ok(change)
 }
 
 /// Group 0 would call the statement invalid, and the restore would skip it like a conflict.
@@ -168,4 +171,31 @@ fn repeatable(mut change: Change, column_order: &[String]) -> Option<Change> {
         | Change::DropView(_) => return None,
     }
     Some(change)
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_schema::{Keyspace, KeyspaceKind, Replication};
+    use cql_types::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn code_that_does_not_compile_is_refused() {
+        let keyspace = Keyspace::new("k", KeyspaceKind::User, Replication::Simple { rf: 1 });
+        let schema = Schema::from_parts(vec![keyspace], Uuid::nil());
+        for (text, cause) in [
+            (
+                "CREATE FUNCTION k.f(a int) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS 'return b;'",
+                "Java source compilation failed",
+            ),
+            (
+                r"CREATE TABLE k.t (p int PRIMARY KEY, v text CHECK REGEXP() = '\p{L}{9999}')",
+                "it is too large",
+            ),
+        ] {
+            let error = schema_change(&parse(text).unwrap(), &schema, &[]).unwrap_err();
+            assert!(error.to_string().contains(cause), "{error}");
+        }
+    }
 }
