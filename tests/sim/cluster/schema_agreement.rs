@@ -143,6 +143,16 @@ fn a_node_that_is_behind_catches_up_before_it_answers_invalid() {
             .await
             .unwrap();
 
+        change("CREATE TABLE k.described (p int PRIMARY KEY)").await;
+        late.request(One, "DESCRIBE TABLE k.described")
+            .await
+            .unwrap();
+
+        change("CREATE TYPE k.named (a int)").await;
+        let function = "CREATE FUNCTION k.f(a int) CALLED ON NULL INPUT RETURNS int LANGUAGE java \
+            AS 'return udfContext.newUDTValue(\"named\").getInt(\"a\");'";
+        late.request(One, function).await.unwrap();
+
         change("CREATE KEYSPACE other WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}").await;
         let mut client = late.node.connect(0).await.unwrap();
         client.query("USE other").await.unwrap();

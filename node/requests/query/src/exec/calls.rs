@@ -3,13 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_plan::{BindContext, CodeCache, Computation, ComputedValues, PlanError, UserFunctions};
+use cql_plan::{BindContext, Computation, ComputedValues, PlanError, UserFunctions};
 use cql_protocol::{Consistency, ErrorBody, QueryParameters, Values, WriteType};
-use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 
 use super::bound::Bound;
-use super::compilation::compile;
 use super::execution::Execution;
 use super::offload::{OffloadQueue, VALUES_PER_SLICE};
 use super::pacer::Pacer;
@@ -87,7 +85,7 @@ pub(super) struct DeferredExecution {
     values: DeferredValues,
     pub(super) responder: Responder,
     caller: Caller,
-    statement: Arc<Statement>,
+    pub(super) statement: Arc<Statement>,
     parameters: QueryParameters<'static>,
     paging_state: Option<Vec<u8>>,
     metadata_id: Option<Vec<u8>>,
@@ -136,16 +134,13 @@ impl DeferredExecution {
         })
     }
 
-    /// Compiles the code, calls the functions and binds the statement. The pacer holds the memory of the results.
+    /// Calls the functions and binds the statement, once its code is compiled. The pacer holds the memory of the results.
     pub(super) async fn bind(
         self,
         coordinator: &Coordinator,
-        cache: &CodeCache,
-        state: Arc<ClusterState>,
         offload: &OffloadQueue,
         limits: QueryLimits,
     ) -> Result<(Bound, Option<Box<Pacer>>), ErrorBody> {
-        compile(&self.statement, cache, &state, offload).await?;
         let (values, pacer) = match self.values {
             DeferredValues::Copied(values) => (values, None),
             DeferredValues::Calls(calls) => {

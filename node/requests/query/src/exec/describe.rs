@@ -13,6 +13,7 @@ use node_cluster::ClusterState;
 use node_env::YieldTimer;
 
 use super::read_reply::{finish, write_cells};
+use super::schema_sync::SchemaSync;
 use crate::authorization::Requester;
 use crate::clients::Clients;
 use crate::failure;
@@ -46,6 +47,7 @@ impl From<&QueryParameters<'_>> for Page {
 pub(super) struct DescribeRequest {
     pub(super) state: Arc<ClusterState>,
     pub(super) clients: Rc<Clients>,
+    pub(super) schema_sync: Rc<SchemaSync>,
     pub(super) responder: Responder,
     pub(super) utility: Arc<Utility>,
     pub(super) page: Page,
@@ -53,8 +55,9 @@ pub(super) struct DescribeRequest {
 
 impl DescribeRequest {
     /// Makes the response, and yields between its rows.
-    pub(super) async fn respond(self, requester: Requester) -> Result<Response, ErrorBody> {
-        let UtilityKind::Describe(columns, plan) = &self.utility.kind else {
+    pub(super) async fn respond(mut self, requester: Requester) -> Result<Response, ErrorBody> {
+        let utility = Arc::clone(&self.utility);
+        let UtilityKind::Describe(columns, plan) = &utility.kind else {
             unreachable!("the statement is a DESCRIBE")
         };
         // A connection has one unfinished response at a time, since each may take megabytes.
@@ -63,7 +66,13 @@ impl DescribeRequest {
         if plan.target == DescribeTarget::Cluster {
             self.cluster(columns, plan, &mut out).await?;
         } else {
-            self.schema(columns, plan, &mut out).await?;
+            let written = self.schema(columns, plan, &mut out).await;
+            if let Err(error) = written {
+                // The object may be missing only because this node is behind.
+                let version = self.state.schema.version();
+                self.state = self.schema_sync.catch_up(version, error).await?.shared();
+                self.schema(columns, plan, &mut out).await?;
+            }
         }
         Ok(Response::new(out, SyncWait::NONE))
     }

@@ -316,18 +316,26 @@ impl Executor {
         }
         let (executor, state) = (self.clone(), state.shared());
         Ok(Outcome::later(responder, async move {
-            compile(
-                &statement,
-                &executor.clients.code,
-                &state,
-                &executor.offload,
-            )
-            .await
-            .inspect_err(|error| executor.clients.counters.count(error))?;
+            executor.compile_code(&statement, state).await?;
             let mut bytes = BytesMut::new();
             let outcome = executor.prepared(responder, id, statement, &mut bytes);
             executor.completer.complete(outcome, bytes).await
         }))
+    }
+
+    /// Compiles the code of a statement. A definition may be invalid only because this node is behind with the schema.
+    pub(super) async fn compile_code(
+        &self,
+        statement: &Statement,
+        state: Arc<ClusterState>,
+    ) -> Result<(), ErrorBody> {
+        let (cache, offload) = (&self.clients.code, &*self.offload);
+        let Err(error) = compile(statement, cache, &state, offload).await else {
+            return Ok(());
+        };
+        let version = state.schema.version();
+        let newer = self.schema_sync.catch_up(version, error).await?.shared();
+        compile(statement, cache, &newer, offload).await
     }
 
     /// Keeps a statement, and tells the client how to ask for it.
@@ -395,10 +403,11 @@ impl Executor {
         let (executor, responder) = (self.clone(), deferred.responder);
         Outcome::later(responder, async move {
             let count = |error: &ErrorBody| executor.clients.counters.count(error);
+            executor
+                .compile_code(&deferred.statement, state.shared())
+                .await?;
             let binding = deferred.bind(
                 &executor.coordinator,
-                &executor.clients.code,
-                state.shared(),
                 &executor.offload,
                 executor.limits.get(),
             );
@@ -610,6 +619,7 @@ impl Executor {
                 let request = DescribeRequest {
                     state: self.coordinator.state().shared(),
                     clients: Rc::clone(&self.clients),
+                    schema_sync: Rc::clone(&self.schema_sync),
                     responder,
                     utility: Arc::clone(utility),
                     page: page.clone(),

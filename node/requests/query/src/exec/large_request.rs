@@ -20,7 +20,6 @@ use node_coordinator::ShardView;
 
 use super::bound::Bound;
 use super::calls::DeferredExecution;
-use super::compilation::compile;
 use super::offload::VALUES_PER_SLICE;
 use crate::authorization::Caller;
 use crate::exec::execution::Execution;
@@ -220,14 +219,7 @@ impl Executor {
         let outcome = match parsed {
             Parsed::Prepare(id, statement) => {
                 if statement.defined_function().is_some() {
-                    compile(
-                        &statement,
-                        &self.clients.code,
-                        &state.shared(),
-                        &self.offload,
-                    )
-                    .await
-                    .inspect_err(|error| self.clients.counters.count(error))?;
+                    self.compile_code(&statement, state.shared()).await?;
                 }
                 self.prepared(responder, id, statement, &mut bytes)
             }
