@@ -14,7 +14,8 @@ use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, Ro
 use cql_schema::Table;
 use cql_types::{Seconds, length_u32, length_usize};
 use node_coordinator::{
-    Coordinator, PART_BYTES_MAX, ReadError, ReadOutcome, ReadPage, RequestOptions, ShardView,
+    Coordinator, PART_BYTES_MAX, ReadError, ReadOutcome, ReadPage, ReadPermit, RequestOptions,
+    ShardView,
 };
 use node_env::YieldTimer;
 use tokio::task::yield_now;
@@ -402,12 +403,12 @@ impl RowsReply {
             ..Summary::of(page)
         };
         let mut writer = self.begin(&summary, out)?;
-        let (mut parts, bytes_max) = if self.select.plan.projection().may_expand() {
-            let bytes_max = summary.bytes * EXPANSION_MAX + PART_BYTES_MAX;
-            (page.parts.clone(), length_usize(bytes_max))
+        let (may_expand, read_bytes) = (self.select.plan.projection().may_expand(), summary.bytes);
+        let mut parts = if may_expand {
+            page.parts.clone()
         } else {
             // Each part gives its memory back when it is written.
-            (std::mem::take(&mut page.parts), usize::MAX)
+            std::mem::take(&mut page.parts)
         };
         if let Some(across) = self.across {
             parts = in_order(parts, self.select.plan.table(), across).await;
@@ -420,7 +421,9 @@ impl RowsReply {
                 if cursor.is_done() {
                     break;
                 }
-                if writer.len() > bytes_max {
+                if may_expand
+                    && !reserve_expansion(page.permit.as_mut(), read_bytes, writer.len() as u64)
+                {
                     return Ok(false);
                 }
                 timer.yield_now().await;
@@ -541,6 +544,13 @@ impl RowsReply {
 /// Usually enough, although rows repeat their keys: to grow means to copy everything in one time slice.
 fn frame_for(read_bytes: u64) -> BytesMut {
     BytesMut::with_capacity(length_usize(read_bytes * 2))
+}
+
+/// Whether an unfinished response may stay on the shard. Hundreds can be unfinished, so what exceeds their rows must be reserved.
+fn reserve_expansion(permit: Option<&mut ReadPermit>, read_bytes: u64, written_bytes: u64) -> bool {
+    written_bytes <= read_bytes
+        || (written_bytes <= read_bytes * EXPANSION_MAX + PART_BYTES_MAX
+            && permit.is_some_and(|permit| permit.try_cover(written_bytes)))
 }
 
 /// Puts the rows of all parts into one order, a part a time slice.
