@@ -164,6 +164,15 @@ mod tests {
     }
 
     #[test]
+    fn invalid_utf8_matches_over_neither_alphabet() {
+        for text in [r"\P{L}*", "[^a]*"] {
+            let pattern = Pattern::new(text).unwrap();
+            assert_eq!(pattern.matches("1\u{fffd}".as_bytes()), Some(true));
+            assert_eq!(pattern.matches(b"1\xff"), Some(false), "{text}");
+        }
+    }
+
+    #[test]
     fn only_the_check_of_the_size_builds_an_automaton() {
         assert_eq!(Pattern::check_syntax(r"\p{L}{9999}"), Ok(()));
         assert!(Pattern::check_size(r"\p{L}{9999}").is_err());

@@ -68,10 +68,13 @@ impl Alphabet {
         Some((Self { runs, ascii }, translated))
     }
 
-    /// One symbol for each character of a UTF-8 text.
+    /// One symbol for each character of a text. Invalid UTF-8 becomes a byte that no pattern matches.
     pub(super) fn translate(&self, text: &[u8]) -> Vec<u8> {
+        let Ok(text) = std::str::from_utf8(text) else {
+            return vec![u8::MAX];
+        };
         let mut symbols = Vec::with_capacity(text.len());
-        for character in String::from_utf8_lossy(text).chars() {
+        for character in text.chars() {
             let byte = u8::try_from(character).ok();
             symbols.push(
                 byte.and_then(|byte| self.ascii.get(usize::from(byte)).copied())
