@@ -168,12 +168,19 @@ impl<'a> Source<'a> {
     /// Its code, which is never missing: what was evicted since [`Self::load`] is compiled again.
     #[inline]
     pub(crate) fn code(self) -> Guard<Arc<Code>> {
+        self.code_or_compile(|| ())
+    }
+
+    /// As [`Self::code`], and calls `on_miss` if it must compile.
+    #[inline]
+    pub(crate) fn code_or_compile(self, on_miss: impl FnOnce()) -> Guard<Arc<Code>> {
         let entry = self.entry();
         entry.mark_used();
         let code = entry.code.load();
         if !matches!(**code, Code::Missing) {
             return code;
         }
+        on_miss();
         let code = self.compile();
         entry.keep(Arc::clone(&code));
         Guard::from_inner(code)
@@ -291,5 +298,10 @@ mod tests {
             assert_eq!(pattern_matches(text, slot, value.as_bytes()), Some(true));
             assert!(cache.0.lock().unwrap().bytes <= CAPACITY);
         }
+        let mut misses = 0;
+        for (_, text, slot) in &patterns {
+            drop(Source::Pattern(text, slot).code_or_compile(|| misses += 1));
+        }
+        assert!(misses > 0);
     }
 }

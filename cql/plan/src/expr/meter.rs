@@ -15,6 +15,9 @@ use crate::error::{DiagnosticCode, PlanError};
 /// A slice ends with the first call or pause in a call after this many steps, after some tenths of a millisecond.
 const STEPS_PER_SLICE: u64 = 20_000;
 
+/// The steps that compiling a byte of a body counts as.
+const COMPILE_STEPS: u64 = 4;
+
 /// The steps of all calls that cannot pause, such as those on the locked rows of a transaction.
 const UNPAUSED_STEPS_MAX: u64 = 2 * cql_java::STEPS_MAX;
 
@@ -56,6 +59,14 @@ impl Meter {
     #[inline]
     pub(crate) fn count_value(&mut self, bytes: usize) {
         self.budget.steps += 1 + (bytes / BYTES_PER_STEP) as u64;
+    }
+
+    /// Counts the compilation of a body that was evicted. Calls that cannot pause do not pay, or the cache would decide their outcome.
+    #[cold]
+    pub(super) fn count_compilation(&mut self, body_bytes: usize) {
+        if self.demand.is_some() {
+            self.budget.steps += body_bytes as u64 * COMPILE_STEPS;
+        }
     }
 
     #[inline]

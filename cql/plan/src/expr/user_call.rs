@@ -238,7 +238,8 @@ impl<C> UserCall<C> {
         run: impl FnOnce(&Program, &[Option<&[u8]>], &mut Budget) -> Result<T, cql_java::Failure>,
     ) -> Result<T, PlanError> {
         let (function, count) = (self.callee.function(), self.arguments.len());
-        let code = Source::Body(function, &self.keyspace).code();
+        let code = Source::Body(function, &self.keyspace)
+            .code_or_compile(|| meter.count_compilation(function.body.len()));
         let program = self.program(function, &code)?;
         let (mut few_buffers, mut many_buffers) =
             ([const { Vec::<u8>::new() }; INLINE_ARGUMENTS], Vec::new());
