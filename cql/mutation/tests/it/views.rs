@@ -475,6 +475,51 @@ fn a_cell_that_was_deleted_under_another_key_does_not_return_with_its_own() {
 }
 
 #[test]
+fn a_write_retracts_elements_that_it_does_not_name_only_by_a_deletion() {
+    let updater = &updaters()[5];
+    let write = |kind, time, value| Write {
+        kind,
+        row: 0,
+        time,
+        value,
+        ttl: 0,
+    };
+    let (x, y) = (write(10, 1, 1), write(11, 1, 1));
+    let mut store = Store::new();
+    for one in [x, y] {
+        apply(
+            &mut store,
+            &Mutation::new(updater.base(), partition(1), one.update(0)),
+        );
+    }
+    let stored = store.values().next().unwrap();
+    // Each new value, and the deleted element, is that of `x`.
+    for (what, kind, retracted, asserted) in [
+        ("a new value", 10, 1, 1),
+        ("a deleted element", 12, 1, 0),
+        ("a new collection", 13, 2, 1),
+        ("a deleted row", 14, 2, 0),
+        ("a deleted range", 15, 2, 0),
+        ("a deleted partition", 16, 2, 0),
+    ] {
+        let update = write(kind, 3, 2).update(0);
+        let mut derived = ViewUpdates::default();
+        updater.derive(
+            &Mutation::new(updater.base(), partition(1), update),
+            stored,
+            Seconds(0),
+            &mut derived,
+        );
+        let retractions = derived.updates.iter().filter(|one| one.is_retraction);
+        assert_eq!(
+            (retractions.count(), derived.updates.len()),
+            (retracted, retracted + asserted),
+            "{what}"
+        );
+    }
+}
+
+#[test]
 fn a_write_of_dropped_columns_derives_nothing() {
     let mut row = RowBuilder::new();
     row.set(ColumnNumber(40), WriteTime(1), b"x");
