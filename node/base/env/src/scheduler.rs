@@ -152,7 +152,7 @@ pub struct Class {
     /// The level.
     pub share: Arc<Share>,
     used: Cell<Duration>,
-    /// The latest virtual time of a flow at which a turn has begun.
+    /// The virtual time of a flow that has got its fair part so far.
     flows_now: Cell<Duration>,
     /// By the virtual time of the flows, and then by their arrival.
     queue: RefCell<BTreeMap<(Duration, u64), Waiter>>,
@@ -315,6 +315,10 @@ impl Scheduler {
         self.charge(&class, time);
         if flow.state.get() == FlowState::Running {
             flow.state.set(FlowState::Idle);
+            // Without this, a stream of new flows would keep the time from reaching one that has had a long turn.
+            let flows = u32::try_from(class.queue.borrow().len() + 1).unwrap_or(u32::MAX);
+            let part = if flows == 1 { time } else { time / flows };
+            class.flows_now.update(|now| now + part);
             self.last_used.set(class.used.get());
             self.spent.set(self.spent.get() + time);
             if self.is_round_due() {
@@ -366,6 +370,8 @@ impl Scheduler {
     ) -> F::Output {
         let (flow, mut work) = (self.flow(), pin!(work));
         self.set_level(&flow, share.into());
+        // A task has saved up nothing, because one client can begin any number of them.
+        flow.used.set(flow.class.borrow().flows_now.get());
         poll_fn(|context| {
             self.run(&flow, || {
                 ready!(self.poll_turn(&flow, context));

@@ -250,7 +250,9 @@ impl Inbound {
             None => self.ahead.move_into(&mut self.buffer, BUFFER_BYTES) > 0,
             Some(LargeFrameState::Arriving(frame, _)) if !self.takes_more_of(frame) => {
                 let timeout = self.memory_timeout.unwrap_or(MEMORY_TIMEOUT);
-                let permit = self.memory.acquire(frame.memory, timeout);
+                let permit =
+                    self.memory
+                        .acquire(frame.memory, self.byte_count() >= frame.length, timeout);
                 self.large = Some(LargeFrameState::AwaitingMemory(frame, permit));
                 false
             }
@@ -405,7 +407,7 @@ impl Inbound {
         }
         match self.large.take()? {
             LargeFrameState::Arriving(..) | LargeFrameState::AwaitingMemory(..) => None,
-            LargeFrameState::Receiving(_, permit, ..) => Some(permit),
+            LargeFrameState::Receiving(_, permit, ..) => Some(permit.arrived()),
         }
     }
 
@@ -479,7 +481,7 @@ mod tests {
                     let _cancelled = pause.run(inbound.read(&mut ours)).await;
                 }
             };
-            let (other, ()) = tokio::join!(memory.acquire(100_000, 2 * STALL_MAX), busy);
+            let (other, ()) = tokio::join!(memory.acquire(100_000, true, 2 * STALL_MAX), busy);
             assert!(other.is_ok());
             assert_eq!(inbound.counters.dropped.get(), 1);
         });

@@ -3,6 +3,9 @@
 //! A request first takes its frame's bytes from a limit that all of them share, in the order of
 //! arrival. It then reserves all its copies in the node's [`MemoryBudget`], where it may be delayed
 //! but is never refused.
+//!
+//! A request that has not arrived whole may stall, so those together get only half of the limit,
+//! and the others do not queue behind them.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,6 +25,8 @@ const COPIES: u64 = 3;
 #[derive(Clone, Debug)]
 pub(crate) struct RequestMemory {
     semaphore: Arc<Semaphore>,
+    /// What requests take in addition until they have arrived whole.
+    arriving: Arc<Semaphore>,
     units: u32,
     waiters: Arc<AtomicUsize>,
     node: MemoryBudget,
@@ -32,6 +37,15 @@ pub(crate) struct RequestMemory {
 pub(crate) struct MemoryPermit {
     _permit: OwnedSemaphorePermit,
     _copies: MemoryReservation,
+    arriving: Option<OwnedSemaphorePermit>,
+}
+
+impl MemoryPermit {
+    /// The permit of a request that has arrived whole.
+    pub(crate) fn arrived(mut self) -> Self {
+        self.arriving = None;
+        self
+    }
 }
 
 /// Counts as a request that waits until it is dropped.
@@ -58,6 +72,7 @@ impl RequestMemory {
         let units = units.max(1);
         Self {
             semaphore: Arc::new(Semaphore::new(units as usize)),
+            arriving: Arc::new(Semaphore::new(units.div_ceil(2) as usize)),
             units,
             waiters: Arc::default(),
             node: MemoryBudget::default(),
@@ -81,32 +96,45 @@ impl RequestMemory {
     }
 
     /// Reserves memory. A request that takes more than there is gets all of it.
-    pub(crate) fn acquire(&self, bytes: usize, memory_timeout: Duration) -> PermitFuture {
+    pub(crate) fn acquire(
+        &self,
+        bytes: usize,
+        is_whole: bool,
+        memory_timeout: Duration,
+    ) -> PermitFuture {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
         let (units, memory) = (units.min(self.units), self.clone());
         let deadline = Deadline::after(memory_timeout);
         Box::pin(async move {
-            let permit = memory.take(units, deadline).await?;
+            let arriving = if is_whole {
+                None
+            } else {
+                let units = units.min(memory.units.div_ceil(2));
+                Some(memory.take(&memory.arriving, units, deadline).await?)
+            };
+            let permit = memory.take(&memory.semaphore, units, deadline).await?;
             // The request needs the other half of its time to run.
             let wait_max = deadline.remaining() / 2;
             let copies = (bytes as u64).saturating_mul(COPIES);
             Ok(MemoryPermit {
                 _permit: permit,
                 _copies: memory.node.reserve(copies, wait_max).await,
+                arriving,
             })
         })
     }
 
     async fn take(
         &self,
+        semaphore: &Arc<Semaphore>,
         units: u32,
         deadline: Deadline,
     ) -> Result<OwnedSemaphorePermit, DeadlinePassed> {
-        if let Ok(permit) = Arc::clone(&self.semaphore).try_acquire_many_owned(units) {
+        if let Ok(permit) = Arc::clone(semaphore).try_acquire_many_owned(units) {
             return Ok(permit);
         }
         let _waiter = Waiter::new(&self.waiters);
-        let acquiring = Arc::clone(&self.semaphore).acquire_many_owned(units);
+        let acquiring = Arc::clone(semaphore).acquire_many_owned(units);
         match deadline.run(acquiring).await? {
             Ok(permit) => Ok(permit),
             Err(closed) => unreachable!("the request memory semaphore is never closed: {closed}"),
@@ -141,12 +169,12 @@ mod tests {
         run(async {
             let node = MemoryBudget::new(Arc::new(Empty), 256 << 20);
             let memory = RequestMemory::new(2 << 20).within(node.clone());
-            let first = memory.acquire(4 << 20, WAIT).await.unwrap();
+            let first = memory.acquire(4 << 20, true, WAIT).await.unwrap();
             assert_eq!(memory.taken_bytes(), 2 << 20);
             assert_eq!(node.demand_bytes(), 12 << 20);
             assert!(!memory.is_wanted());
 
-            let mut second = memory.acquire(100_000, WAIT);
+            let mut second = memory.acquire(100_000, true, WAIT);
             assert!(timeout(WAIT / 10, &mut second).await.is_err());
             assert!(memory.is_wanted());
             drop(first);

@@ -107,6 +107,25 @@ fn a_light_flow_waits_for_one_round_beside_many_heavy_ones() {
 }
 
 #[test]
+fn a_stream_of_short_tasks_does_not_starve_a_flow() {
+    run(async {
+        let shard = shard();
+        let done = keep_working(&shard, None, 10);
+        for _ in 0..3 {
+            let scheduler = Rc::clone(&shard.0);
+            let tasks = async move {
+                loop {
+                    Rc::clone(&scheduler).scope(None, async {}).await;
+                }
+            };
+            shard.1.spawn("tasks", tasks).unwrap();
+        }
+        sleep(Duration::from_secs(1)).await;
+        assert!(UNIT * done.get() > Duration::from_millis(100), "{done:?}");
+    });
+}
+
+#[test]
 fn a_flow_that_is_never_polled_again_holds_up_nobody() {
     run(async {
         let shard = shard();
