@@ -5,7 +5,7 @@
 //!  round: look at the sockets ─► turns, lowest virtual time first, until they have taken 1 ms ─► next round
 //! ```
 //!
-//! This is start-time fair queueing on two tiers. A level's virtual time is the time that its turns have taken, divided by its
+//! This is fair queueing on two tiers. A level's virtual time is the time that its turns have taken, divided by its
 //! shares; a flow's is the time of its own turns. Both save up a little while they are idle. So a light client waits for about
 //! one round, however many heavy ones there are, and the shard never idles while there is work.
 //!
@@ -40,6 +40,8 @@ const ALL_SHARES: u32 = 1_000;
 const CREDIT: Duration = Duration::from_millis(20);
 /// The time of the turns between two looks at the sockets, and the time that an idle flow saves up.
 const ROUND: Duration = Duration::from_millis(1);
+/// A long turn counts for so much less with each turn after it.
+const FORGOTTEN_PER_TURN: Duration = Duration::from_micros(50);
 /// A flow may wait so long on a shard that keeps up, because it waits for the end of a round.
 const USUAL_WAIT: Duration = Duration::from_millis(2);
 
@@ -154,7 +156,7 @@ pub struct Class {
     used: Cell<Duration>,
     /// The virtual time of a flow that has got its fair part so far.
     flows_now: Cell<Duration>,
-    /// By the virtual time of the flows, and then by their arrival.
+    /// By the virtual time at which their turns would end, so that a light flow passes heavy ones that were idle too.
     queue: RefCell<BTreeMap<(Duration, u64), Waiter>>,
 }
 
@@ -172,6 +174,8 @@ pub struct Flow {
     id: FlowId,
     class: RefCell<Rc<Class>>,
     used: Cell<Duration>,
+    /// What its next turn probably takes: the longest of its recent ones.
+    expected: Cell<Duration>,
     state: Cell<FlowState>,
     waker: Cell<Option<Waker>>,
     /// The units of work of this poll.
@@ -264,6 +268,7 @@ impl Scheduler {
             id: FlowId(self.next_number()),
             class: RefCell::new(Rc::clone(&self.default)),
             used: Cell::default(),
+            expected: Cell::default(),
             state: Cell::new(FlowState::Idle),
             waker: Cell::default(),
             work: Cell::default(),
@@ -319,6 +324,12 @@ impl Scheduler {
             let flows = u32::try_from(class.queue.borrow().len() + 1).unwrap_or(u32::MAX);
             let part = if flows == 1 { time } else { time / flows };
             class.flows_now.update(|now| now + part);
+            flow.expected.update(|expected| {
+                expected
+                    .saturating_sub(FORGOTTEN_PER_TURN)
+                    .max(time)
+                    .min(ROUND)
+            });
             self.last_used.set(class.used.get());
             self.spent.set(self.spent.get() + time);
             if self.is_round_due() {
@@ -350,7 +361,7 @@ impl Scheduler {
                 flow: Rc::downgrade(flow),
                 since: Instant::now(),
             };
-            let place = (flow.used(&class), self.next_number());
+            let place = (flow.used(&class) + flow.expected.get(), self.next_number());
             class.queue.borrow_mut().insert(place, waiter);
             self.waiting.update(|waiting| waiting + 1);
             self.wake_dispatcher();
