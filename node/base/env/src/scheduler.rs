@@ -40,6 +40,8 @@ const ALL_SHARES: u32 = 1_000;
 const CREDIT: Duration = Duration::from_millis(20);
 /// The time of the turns between two looks at the sockets, and the time that an idle flow saves up.
 const ROUND: Duration = Duration::from_millis(1);
+/// A longer turn has probably lost its processor, for which a light flow must not wait behind many turns of each heavy one.
+const TURN_CHARGE_MAX: Duration = Duration::from_millis(2);
 /// A long turn counts for so much less with each turn after it.
 const FORGOTTEN_PER_TURN: Duration = Duration::from_micros(50);
 /// A flow may wait so long on a shard that keeps up, because it waits for the end of a round.
@@ -316,7 +318,7 @@ impl Scheduler {
         let (done, time) = self.measure(class, Some(flow.id), work);
         let time = time + self.simulated_cost.get() * flow.work.take();
         let class = flow.class.borrow();
-        flow.used.set(flow.used(&class) + time);
+        flow.used.set(flow.used(&class) + time.min(TURN_CHARGE_MAX));
         self.charge(&class, time);
         if flow.state.get() == FlowState::Running {
             flow.state.set(FlowState::Idle);
