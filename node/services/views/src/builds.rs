@@ -161,7 +161,8 @@ impl LocalBuild {
         build: &NodeViewBuild,
     ) -> Self {
         let built = build.reported.clone();
-        let parts = Parts::new(built, state.local.shards as usize, state.local.bugs);
+        let pages = state.local.shards as usize * worker::PAGES_PER_SHARD;
+        let parts = Parts::new(built, pages, state.local.bugs);
         node.view_builds.queue.insert(view, parts);
         Self {
             view,

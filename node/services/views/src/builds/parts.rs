@@ -1,8 +1,8 @@
 //! The base tokens from which a node has yet to build one view, in parts that its shards claim.
 //!
-//! A claim lasts for one page. Only the lowest parts can be claimed, one for each shard, and a part
+//! A claim lasts for one page. Only the lowest parts can be claimed, as many as the shards build at once, and a part
 //! is split only while there are fewer. So the built tokens form at most as many ranges as the
-//! due ones, and one more for each shard, however many tablets they span.
+//! due ones, and one more for each such page, however many tablets they span.
 
 use std::collections::BTreeMap;
 
@@ -43,18 +43,19 @@ pub(super) struct Parts {
     built: BuiltTokens,
     /// The parts by their last tokens. They are disjoint, and none is empty.
     left: BTreeMap<Token, Part>,
-    shards: usize,
+    /// The pages that the node builds at once.
+    pages: usize,
     claims: u64,
     bugs: InjectedBugs,
 }
 
 impl Parts {
     /// It has no parts until it knows the [tokens](Self::set_tokens).
-    pub(super) const fn new(built: BuiltTokens, shards: usize, bugs: InjectedBugs) -> Self {
+    pub(super) const fn new(built: BuiltTokens, pages: usize, bugs: InjectedBugs) -> Self {
         Self {
             built,
             left: BTreeMap::new(),
-            shards,
+            pages,
             claims: 0,
             bugs,
         }
@@ -101,7 +102,7 @@ impl Parts {
     }
 
     pub(super) fn claim(&mut self) -> Option<Claim> {
-        let mut lowest = self.left.values_mut().take(self.shards);
+        let mut lowest = self.left.values_mut().take(self.pages);
         let part = lowest.find(|part| part.state == State::Ready)?;
         let (first, last) = part.cursor.remaining()?;
         self.claims += 1;
@@ -140,7 +141,7 @@ impl Parts {
         if next > claim.first {
             self.add_built(&claim, Token(next.0 - 1));
         }
-        let upper = if self.left.len() + 1 < self.shards {
+        let upper = if self.left.len() + 1 < self.pages {
             claim.cursor.split_off()
         } else {
             None

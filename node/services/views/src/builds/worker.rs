@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_schema::{Change, DropIndex, FailedBuild};
 use cql_types::TableId;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, join_all};
 use node_coordinator::{BuildError, Coordinator, TablePause};
 use node_group0::Author;
 
@@ -13,12 +13,17 @@ use super::ViewBuildContext;
 use crate::LOGGER;
 use crate::checks::tasks::operator_name;
 
-/// Builds one page at a time, of whichever part is next. It runs on every shard, and never ends.
+/// A page spends most of its time waiting for replicas and their commit logs, so one alone would leave its shard idle.
+pub(super) const PAGES_PER_SHARD: usize = 3;
+
+/// Builds pages of whichever parts are next. It runs on every shard, and never ends.
 pub fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
-    Box::pin(build_pages(node, coordinator))
+    Box::pin(async move {
+        join_all((0..PAGES_PER_SHARD).map(|_| build_pages(&node, &coordinator))).await;
+    })
 }
 
-async fn build_pages(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
+async fn build_pages(node: &ViewBuildContext, coordinator: &Coordinator) {
     let (queue, builder) = (&node.view_builds.queue, coordinator.view_builder());
     loop {
         let mut next = Some(queue.await_claim().await);
@@ -27,7 +32,7 @@ async fn build_pages(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
         while let Some((view, mut claim)) = next {
             let outcome = builder.build_page(view, &mut claim.cursor).await;
             if let Err(BuildError::Violated(reason)) = &outcome {
-                Box::pin(drop_index(&node, &coordinator, view, reason)).await;
+                Box::pin(drop_index(node, coordinator, view, reason)).await;
             }
             let is_built = outcome.is_ok();
             queue.release(view, claim, outcome.map_err(|error| error.to_string()));
