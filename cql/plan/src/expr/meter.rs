@@ -30,6 +30,10 @@ const LARGE_VALUE_BYTES: usize = 512 << 10;
 #[derive(Debug, Default)]
 struct Demand {
     bytes: AtomicUsize,
+    /// The part of `bytes` that is the heap of a paused call.
+    heap_bytes: AtomicUsize,
+    /// Whether the slice must not end in a call that is still short.
+    runs_on: AtomicBool,
     has_large_values: AtomicBool,
     is_in_long_call: AtomicBool,
     is_interrupted: AtomicBool,
@@ -119,17 +123,23 @@ impl Meter {
         };
         let is_large = self.budget.is_paused_call_large();
         let is_misplaced = is_large && !demand.has_large_values.load(Ordering::Relaxed);
-        if !self.is_due() && !is_misplaced {
+        let is_long = self.budget.is_paused_call_long();
+        let runs_on = !is_long && demand.runs_on.load(Ordering::Relaxed);
+        if runs_on || (!self.is_due() && !is_misplaced) {
             return true;
         }
-        self.report(value_bytes + self.budget.paused_bytes());
+        let heap_bytes = self.budget.paused_bytes();
+        self.report(value_bytes + heap_bytes);
+        demand.heap_bytes.store(heap_bytes, Ordering::Relaxed);
         demand
             .has_large_values
             .fetch_or(is_large, Ordering::Relaxed);
-        let is_long = self.budget.is_paused_call_long();
         demand.is_in_long_call.store(is_long, Ordering::Relaxed);
         self.end_slice().await;
         demand.is_in_long_call.store(false, Ordering::Relaxed);
+        // The call may end before the next report.
+        demand.bytes.fetch_sub(heap_bytes, Ordering::Relaxed);
+        demand.heap_bytes.store(0, Ordering::Relaxed);
         !demand.is_interrupted.load(Ordering::Relaxed)
     }
 
@@ -174,6 +184,20 @@ impl<'a, T> Computation<'a, T> {
         self.work
             .as_mut()
             .poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    /// Runs a slice that ends only between calls, or in a call of more than [`cql_java::STEPS_MAX`] steps.
+    pub fn run_on(&mut self) -> Poll<T> {
+        self.demand.runs_on.store(true, Ordering::Relaxed);
+        let progress = self.resume();
+        self.demand.runs_on.store(false, Ordering::Relaxed);
+        progress
+    }
+
+    /// The part of [`Self::retained_bytes`] that is the heap of a paused call.
+    #[must_use]
+    pub fn heap_bytes(&self) -> usize {
+        self.demand.heap_bytes.load(Ordering::Relaxed)
     }
 
     /// Whether it has paused in a call that alone has taken many slices.

@@ -235,6 +235,34 @@ fn rows_come_back_as_written(#[values("rows", "functions")] script: &str) {
     goldenscript::run(&mut written, path).unwrap();
 }
 
+#[rstest::rstest]
+#[case::short("i < 15000", false)]
+#[case::endless("i >= 0", true)]
+fn only_a_long_call_pauses_when_it_runs_on(#[case] condition: &str, #[case] pauses: bool) {
+    let mut session = Session::new();
+    session.run("CREATE TABLE t (k int PRIMARY KEY, v int)");
+    session.run(&format!(
+        "CREATE FUNCTION f(a int) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS
+        'int[] all = new int[50000]; for (int i = 0; {condition}; i++) a = i; return a + all.length;'"
+    ));
+    let prepared = session.prepare("INSERT INTO t (k, v) VALUES (1, f(1))");
+    let ctx = BindContext {
+        timestamp: WriteTime(1),
+        node_time: 1,
+        now: Seconds(100),
+        unique: 1,
+        statement: 0,
+        key_limits: cql_plan::KeyLimits::DEFAULT,
+    };
+    let functions = prepared.functions.as_ref().unwrap();
+    let mut computation = functions.call(&Values(&[]), ctx);
+    assert!(computation.resume().is_pending());
+    assert!(computation.heap_bytes() >= 200_000 && !computation.is_in_long_call());
+    drop(computation.run_on());
+    assert_eq!(computation.is_in_long_call(), pauses);
+    assert_eq!(computation.retained_bytes() >= 200_000, pauses);
+}
+
 struct Written {
     session: Session,
     store: Store,

@@ -74,8 +74,8 @@ pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
 pub use node_replica::{
-    Counts, FindShare, LargeResponses, LargeSlot, LogPosition, Mailbox, PART_BYTES_MAX, ReadCause,
-    ReadError, ReadMemory, ReadPage, ReadPermit, Recording, RequestId, ResponseCounts,
+    CallPermit, Counts, FindShare, LargeResponses, LargeSlot, LogPosition, Mailbox, PART_BYTES_MAX,
+    ReadCause, ReadError, ReadMemory, ReadPage, ReadPermit, Recording, RequestId, ResponseCounts,
     ShardResponse, ShardResult, ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
 };
 pub use node_strong::{

@@ -79,7 +79,7 @@ pub use node_storage::{
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{
-    LargeResponses, LargeSlot, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit,
+    CallPermit, LargeResponses, LargeSlot, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit,
 };
 pub use read_routing::{ReadHosts, RoutedParts, Scope, route_read};
 pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, ViewWriter, serve_shards};

@@ -198,6 +198,34 @@ pub struct ReadPermit {
     is_in_advance: bool,
 }
 
+/// The memory reserved for a paused call of a user-defined function; released when it is dropped.
+#[derive(Debug)]
+pub struct CallPermit {
+    reserved: Reservation,
+    flow: Option<FlowId>,
+}
+
+impl CallPermit {
+    /// Makes it cover exactly so many bytes if the calls of its flow and its shard may hold them now, and returns whether it does.
+    /// As much as a short row needs no memory.
+    #[must_use]
+    pub fn try_resize(&mut self, bytes: u64) -> bool {
+        let bytes = if bytes > SHORT_ROW_BYTES { bytes } else { 0 };
+        self.reserved.try_resize_call(self.flow, bytes)
+    }
+
+    /// Gives its memory back.
+    pub fn release(&mut self) {
+        self.reserved.try_resize_call(self.flow, 0);
+    }
+}
+
+impl Drop for CallPermit {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
 impl ReadMemory {
     /// A budget of so many bytes, for the shard of `scheduler`.
     #[must_use]
@@ -379,6 +407,15 @@ impl ReadMemory {
         let mut reserved = self.budget.empty();
         (response_bytes == 0 || reserved.try_add(response_bytes))
             .then(|| ReadPermit::new(reserved, response_bytes))
+    }
+
+    /// An empty permit for the calls of one request of the flow that is being polled.
+    #[must_use]
+    pub fn call_permit(&self) -> CallPermit {
+        CallPermit {
+            reserved: self.budget.empty(),
+            flow: self.scheduler.current_flow(),
+        }
     }
 
     /// The most bytes that a single row may have in any response.

@@ -2,14 +2,14 @@
 //!
 //! The slices run on the shard, so functions scale with the cores and count against their service level. A slice with large values
 //! runs on an offload thread, behind the other work that the shard has there. What outlives a slice is reserved, also the heap of a
-//! paused call.
+//! paused call. A short call whose heap cannot be reserved runs on instead of pausing.
 
 use std::task::Poll;
 use std::time::Duration;
 
 use cql_plan::Computation;
 use cql_protocol::{ErrorBody, ErrorKind};
-use node_coordinator::{Coordinator, ReadPermit};
+use node_coordinator::{CallPermit, Coordinator, ReadPermit};
 use node_env::Deadline;
 use tokio::task::yield_now;
 
@@ -26,6 +26,8 @@ pub(super) struct Pacer {
     timeout: Duration,
     deadline: Deadline,
     pub(super) permit: ReadPermit,
+    /// Covers what exceeds `permit` while a call is paused.
+    call: CallPermit,
     /// The bytes of earlier computations that the request still holds.
     pub(super) kept_bytes: usize,
 }
@@ -46,6 +48,7 @@ impl Pacer {
             timeout,
             deadline: Deadline::after(timeout),
             permit,
+            call: coordinator.read_memory().call_permit(),
             kept_bytes: 0,
         })
     }
@@ -68,6 +71,7 @@ impl Pacer {
         is_heavy: bool,
     ) -> Result<T, ErrorBody> {
         let mut least_spent = Duration::ZERO;
+        let mut runs_on = false;
         loop {
             if computation.is_in_long_call() {
                 least_spent += SLICE_TIME_MIN;
@@ -78,24 +82,46 @@ impl Pacer {
                 return Err(failure::function_timeout(self.kind, self.timeout));
             }
             let progress;
-            if is_heavy || computation.has_large_values() {
+            let slice = move |computation: &mut Computation<'static, T>| {
+                if runs_on {
+                    computation.run_on()
+                } else {
+                    computation.resume()
+                }
+            };
+            // Nothing bounds the heaps that are not reserved, so they do not wait for the offload thread.
+            if is_heavy || (computation.has_large_values() && !runs_on) {
                 (progress, computation) = offload
-                    .run(move || (computation.resume(), computation))
+                    .run(move || (slice(&mut computation), computation))
                     .await?;
             } else {
-                progress = computation.resume();
+                progress = slice(&mut computation);
             }
-            let bytes = self.kept_bytes + computation.retained_bytes();
-            if !self.permit.try_cover(bytes as u64) {
-                let why = format!(
-                    "there is no memory for {bytes} bytes of results of user-defined functions; retry later, or use a smaller page or batch"
-                );
-                return Err(ErrorBody::new(ErrorKind::Overloaded, why));
-            }
+            runs_on = !self.reserve(&computation)?;
             match progress {
                 Poll::Ready(done) => return Ok(done),
+                Poll::Pending if runs_on => {}
                 Poll::Pending => yield_now().await,
             }
         }
+    }
+
+    /// Reserves what a computation holds after a slice. Returns false if that lacks the heap of a short call.
+    fn reserve<T>(&mut self, computation: &Computation<'_, T>) -> Result<bool, ErrorBody> {
+        let bytes = (self.kept_bytes + computation.retained_bytes()) as u64;
+        let heap_bytes = computation.heap_bytes() as u64;
+        let is_long = computation.is_in_long_call();
+        let uncovered = bytes.saturating_sub(self.permit.response_bytes());
+        if (heap_bytes > 0 || is_long) && self.call.try_resize(uncovered) {
+            return Ok(true);
+        }
+        self.call.release();
+        if !is_long && self.permit.try_cover(bytes - heap_bytes) {
+            return Ok(heap_bytes == 0);
+        }
+        let why = format!(
+            "there is no memory for {bytes} bytes of results of user-defined functions; retry later, or use a smaller page or batch"
+        );
+        Err(ErrorBody::new(ErrorKind::Overloaded, why))
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | small | 7/8 | 1/8 |
 //! | for whole pages | 3/4 | 1/4, with its small ones |
+//! | for paused calls of functions | 3/4 | 1/4, beside its reads |
 //!
 //! A page takes at most an eighth, so small reservations always leave room for one of them to grow.
 //! The next waiter is of the level that holds the least for its shares, and the flows of a level take turns.
@@ -118,6 +119,8 @@ struct Owner {
 struct Ledger {
     held: BySize<u64>,
     peak: u64,
+    /// What the paused calls of each flow hold. It is a part of `held`.
+    calls: BTreeMap<Option<FlowId>, u64>,
     levels: BTreeMap<u64, Level>,
     /// The blocked flows, with their reads that wait for the end of that.
     blocked: BTreeMap<FlowId, Vec<oneshot::Sender<()>>>,
@@ -444,6 +447,37 @@ impl Reservation {
             self.bytes += bytes;
         }
         fits
+    }
+
+    /// Makes it so many bytes for a paused call of a flow, if calls may hold them. The only call of a flow may exceed the
+    /// flow's part, and the only call of the shard may have all that is free.
+    pub(super) fn try_resize_call(&mut self, flow: Option<FlowId>, bytes: u64) -> bool {
+        if bytes == self.bytes {
+            return true;
+        }
+        let (limit, mut ledger) = (self.budget.limit, self.budget.ledger.lock());
+        let of_flow = ledger.calls.get(&flow).map_or(0, |held| held - self.bytes);
+        if bytes > self.bytes {
+            let of_shard = ledger.calls.values().sum::<u64>() - self.bytes;
+            let fits = |others: u64, part: u64| others == 0 || others + bytes <= part;
+            let more = bytes - self.bytes;
+            if ledger.held.total() + more > limit
+                || !fits(of_shard, limit - limit / 4)
+                || !fits(of_flow, limit / 4)
+            {
+                return false;
+            }
+            ledger.count(self.owner, self.size, |held| *held += more);
+            self.bytes = bytes;
+        }
+        if of_flow + bytes == 0 {
+            ledger.calls.remove(&flow);
+        } else {
+            ledger.calls.insert(flow, of_flow + bytes);
+        }
+        drop(ledger);
+        self.release_above(bytes);
+        true
     }
 
     /// Gives back what is more than so many bytes.

@@ -209,3 +209,28 @@ fn one_response_at_a_time_exceeds_its_permit() {
         assert!(!one.into_large_slot().unwrap().is_wanted());
     });
 }
+
+#[test]
+fn paused_calls_leave_memory_to_other_flows() {
+    run(async {
+        let memory = memory();
+        let flows = [(); 5].map(|()| memory.scheduler.flow());
+        let call = |flow: &Flow| memory.scheduler.run(flow, || memory.call_permit());
+        assert!(call(&flows[0]).try_resize(LIMIT));
+        let mut calls = Vec::new();
+        for (flow, quarters) in flows.iter().zip([1, 2, 3, 3]) {
+            for _ in 0..512 {
+                let mut permit = call(flow);
+                if permit.try_resize(PAGE) {
+                    calls.push(permit);
+                }
+            }
+            assert_eq!(memory.used_bytes(), LIMIT / 4 * quarters);
+        }
+        assert!(step(&memory, &flows[4], &mut start(&memory)).is_some());
+        assert!(step(&memory, &flows[4], &mut page(&memory)).is_some());
+        drop(calls);
+        assert_eq!(memory.used_bytes(), 0);
+        assert!(call(&flows[0]).try_resize(LIMIT));
+    });
+}
