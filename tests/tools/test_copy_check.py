@@ -166,6 +166,19 @@ def test_permissions_decide_what_is_checked(check, secured, address):
     assert not any(text in report for text in ["$6$", "hashes", "UNMASK", "could not be read"])
 
 
+def test_bodies_are_compiled_only_for_a_role_that_may_create_functions(check, secured, address, session, keyspace):
+    to, admin = secured
+    session.execute(FUNCTION.format(keyspace, "plain", "text", "a"))
+    admin.execute(f"CREATE KEYSPACE workshop WITH {REPLICATION}")
+    admin.execute("CREATE ROLE checker WITH LOGIN = true AND PASSWORD = 'pw'")
+    arguments = [address, keyspace, "--to", to, "--to-username", "checker", "--to-password", "pw"]
+    assert check(*arguments).subjects("NOT CHECKED", "may create functions") == [f"{keyspace}.plain(text)"]
+    admin.execute("GRANT CREATE ON ALL FUNCTIONS IN KEYSPACE workshop TO checker")
+    assert f"{keyspace}.plain" not in check(*arguments)
+    admin.execute("DROP KEYSPACE workshop")
+    admin.execute("DROP ROLE checker")
+
+
 def test_masks_are_not_reconciled_over_values(spawn, secured, address, session, keyspace):
     source, admin = secured
     admin.execute(f"CREATE KEYSPACE {keyspace} WITH {REPLICATION}")

@@ -184,6 +184,18 @@ impl User {
         )
     }
 
+    /// Whether it may create functions in at least one keyspace.
+    #[must_use]
+    pub fn may_create_functions(&self) -> bool {
+        self.permissions(&Resource::AllFunctions).contains(Create)
+            || self.roles.iter().any(|role| {
+                role.grants
+                    .range(Resource::FunctionsIn(Arc::from(""))..)
+                    .take_while(|(resource, _)| matches!(resource, Resource::FunctionsIn(_)))
+                    .any(|(_, granted)| granted.contains(Create))
+            })
+    }
+
     /// Whether it sees the values of a table's masked columns.
     #[must_use]
     pub fn may_unmask(&self, table: &Table) -> bool {

@@ -190,6 +190,13 @@ impl Caller {
             .map_err(|error| failure::access(&error, &statement.text))
     }
 
+    /// Whether its PREPARE compiles the statement. Tools prepare the definition of a function to learn whether the node can run it.
+    /// The keyspace does not matter, because the function's own may not exist yet.
+    pub(crate) fn compiles_at_prepare(&self, statement: &Statement) -> bool {
+        statement.defined_function().is_some()
+            && self.user.as_ref().is_none_or(User::may_create_functions)
+    }
+
     /// Whether it sees masks instead of values in a table.
     pub(crate) fn sees_masks(&self, table: &Table) -> bool {
         self.user

@@ -364,8 +364,7 @@ impl Statement {
         self.code.as_ref().filter(|code| !code.is_ready())
     }
 
-    /// Its code, if PREPARE compiles that. Tools prepare the definition of a function to learn whether the node can run it. That
-    /// needs no permission, and costs no more than in proportion to the text.
+    /// Its code, if it defines a function.
     pub(crate) fn defined_function(&self) -> Option<&Arc<UserCode>> {
         self.code.as_ref().filter(|code| code.defines_function())
     }

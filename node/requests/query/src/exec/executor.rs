@@ -73,7 +73,7 @@ impl Executor {
         counters: Arc<RequestCounters>,
         spawn: Arc<dyn Spawn>,
     ) -> Self {
-        let offload = Rc::new(OffloadQueue::new(spawn));
+        let offload = Rc::new(OffloadQueue::new(spawn, Rc::clone(coordinator.scheduler())));
         let Some(stats) = clients.stats.get(coordinator.shard().index()) else {
             unreachable!("each shard has statistics")
         };
@@ -311,7 +311,7 @@ impl Executor {
             .admit_prepare(&statement)
             .inspect_err(rejected)?;
         session.known_columns.learn(&id, &statement);
-        if statement.defined_function().is_none() {
+        if !session.caller.compiles_at_prepare(&statement) {
             return Ok(self.prepared(responder, id, statement, out));
         }
         let (executor, state) = (self.clone(), state.shared());

@@ -207,6 +207,7 @@ impl Executor {
             parser.state = state.shared();
             (parsed, parser, _permit) = parse(parser, _permit).await?;
         }
+        let compiles = matches!(&parsed, Ok(Parsed::Prepare(_, statement)) if parser.caller.compiles_at_prepare(statement));
         drop((parser, frame));
         let mut bytes = BytesMut::new();
         let parsed = parsed.inspect_err(|error| self.clients.counters.count(error))?;
@@ -218,7 +219,7 @@ impl Executor {
         }
         let outcome = match parsed {
             Parsed::Prepare(id, statement) => {
-                if statement.defined_function().is_some() {
+                if compiles {
                     self.compile_code(&statement, state.shared()).await?;
                 }
                 self.prepared(responder, id, statement, &mut bytes)

@@ -1,15 +1,17 @@
 //! Long work of a shard, done on an offload thread.
 //!
-//! One piece is done at a time, whoever waits for it.
+//! One piece is done at a time, whoever waits for it, and connections take turns.
 //! So it never fills the queue of those threads, in which the node's own work waits, too, and no client that does not go
 //! on blocks the others.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_env::Spawn;
+use node_env::scheduler::{FlowId, Scheduler};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
@@ -18,9 +20,15 @@ pub(super) const VALUES_PER_SLICE: usize = 256 << 10;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Takes the long work of one shard. A clone stands for the same.
-#[derive(Clone)]
+/// Takes the long work of one shard.
 pub(crate) struct OffloadQueue {
+    scheduler: Rc<Scheduler>,
+    worker: Worker,
+}
+
+/// The part that goes to the offload thread with a job, and starts the next one from there.
+#[derive(Clone)]
+struct Worker {
     spawn: Arc<dyn Spawn>,
     queue: Arc<Mutex<Queue>>,
 }
@@ -28,14 +36,41 @@ pub(crate) struct OffloadQueue {
 #[derive(Default)]
 struct Queue {
     is_busy: bool,
-    waiting: VecDeque<Job>,
+    /// No flow is listed without a job.
+    waiting: BTreeMap<Option<FlowId>, VecDeque<Job>>,
+    /// The same flows, in the order of their next turns.
+    turns: VecDeque<Option<FlowId>>,
+}
+
+impl Queue {
+    fn push(&mut self, flow: Option<FlowId>, job: Job) {
+        let jobs = self.waiting.entry(flow).or_default();
+        if jobs.is_empty() {
+            self.turns.push_back(flow);
+        }
+        jobs.push_back(job);
+    }
+
+    /// Takes the oldest job of the flow whose turn it is.
+    fn pop(&mut self) -> Option<Job> {
+        let flow = self.turns.pop_front()?;
+        let jobs = self.waiting.get_mut(&flow)?;
+        let job = jobs.pop_front();
+        if jobs.is_empty() {
+            self.waiting.remove(&flow);
+        } else {
+            self.turns.push_back(flow);
+        }
+        job
+    }
 }
 
 impl OffloadQueue {
-    pub(crate) fn new(spawn: Arc<dyn Spawn>) -> Self {
+    pub(crate) fn new(spawn: Arc<dyn Spawn>, scheduler: Rc<Scheduler>) -> Self {
+        let queue = Arc::default();
         Self {
-            spawn,
-            queue: Arc::default(),
+            scheduler,
+            worker: Worker { spawn, queue },
         }
     }
 
@@ -54,14 +89,15 @@ impl OffloadQueue {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ErrorBody> {
         let (sender, result) = oneshot::channel();
-        self.push(Box::new(move || {
+        let job: Job = Box::new(move || {
             if sender.is_closed() {
                 return;
             }
             let done = catch_unwind(AssertUnwindSafe(work));
             // A requester that is gone wants no result.
             drop(sender.send(done));
-        }));
+        });
+        self.worker.push(self.scheduler.current_flow(), job);
         match result.await {
             Ok(done) => Ok(done.unwrap_or_else(|panic| resume_unwind(panic))),
             Err(_) => {
@@ -70,19 +106,21 @@ impl OffloadQueue {
             }
         }
     }
+}
 
-    fn push(&self, job: Job) {
+impl Worker {
+    fn push(&self, flow: Option<FlowId>, job: Job) {
         let mut queue = self.queue.lock();
-        queue.waiting.push_back(job);
+        queue.push(flow, job);
         if !queue.is_busy {
             self.start_next(queue);
         }
     }
 
-    /// Begins what has waited longest, when nothing is in flight.
+    /// Begins the next job, when nothing is in flight.
     fn start_next(&self, mut queue: MutexGuard<'_, Queue>) {
         queue.is_busy = false;
-        while let Some(job) = queue.waiting.pop_front() {
+        while let Some(job) = queue.pop() {
             let offload = self.clone();
             let started = self.spawn.offload_job(
                 "offloaded request work",
@@ -97,5 +135,26 @@ impl OffloadQueue {
                 return;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flows_take_turns() {
+        let scheduler = Rc::<Scheduler>::default();
+        let (busy, other) = (scheduler.flow(), scheduler.flow());
+        let (mut queue, done) = (Queue::default(), Arc::new(Mutex::new(Vec::new())));
+        for (number, flow) in [&busy, &busy, &busy, &other].into_iter().enumerate() {
+            let done = Arc::clone(&done);
+            queue.push(Some(flow.id()), Box::new(move || done.lock().push(number)));
+        }
+        while let Some(job) = queue.pop() {
+            job();
+        }
+        assert_eq!(*done.lock(), [0, 3, 1, 2]);
+        assert!(queue.waiting.is_empty());
     }
 }

@@ -9,6 +9,9 @@ use crate::table::joined;
 
 const NOT_COMPILED: &str = "Java source compilation failed";
 
+/// A target that prepares this compiles no bodies for the role. The driver would not pass on a warning of PREPARE.
+const INVALID_BODY: &str = "EXPLAIN CREATE FUNCTION system.f(a int) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS 'return ('";
+
 pub(super) async fn check(scope: &Scope<'_>, report: &mut Report) {
     for keyspace in scope.keyspaces {
         let of = |what| format!("the {what} of {}", quote_identifier(keyspace));
@@ -67,10 +70,12 @@ async fn judge(
         .await
         .is_ok_and(|types| !types.is_empty());
     let statement = explain(function, if has_types { keyspace } else { "system" });
-    let why = prepare(&to.cluster.session, &statement)
-        .await
-        .err()?
-        .to_string();
+    let Err(why) = prepare(&to.cluster.session, &statement).await else {
+        let text = "The target compiles bodies only for a role that may create functions. Check again with such a role.";
+        let is_skipped = prepare(&to.cluster.session, INVALID_BODY).await.is_ok();
+        return is_skipped.then_some((Level::NotChecked, text, None));
+    };
+    let why = why.to_string();
     let may_lack_types = !has_types && function.text("body").contains("udfContext");
     // The further lines quote a statement that the user has not written.
     let reason = why.split("\\n").next().map(str::to_owned);
