@@ -99,6 +99,10 @@ fn complete<T>(mut computation: Computation<'_, T>) -> (T, usize) {
             Poll::Ready(done) => return (done, pauses),
             Poll::Pending => pauses += 1,
         }
+        // This stands for the timeout of a request.
+        if pauses > 1_000 && computation.is_in_long_call() {
+            computation.interrupt();
+        }
     }
 }
 
