@@ -164,6 +164,8 @@ pub struct Class {
 
 struct Waiter {
     flow: Weak<Flow>,
+    /// The virtual time at which its turn would begin.
+    used: Duration,
     since: Instant,
 }
 
@@ -322,10 +324,11 @@ impl Scheduler {
         self.charge(&class, time);
         if flow.state.get() == FlowState::Running {
             flow.state.set(FlowState::Idle);
-            // Without this, a stream of new flows would keep the time from reaching one that has had a long turn.
-            let flows = u32::try_from(class.queue.borrow().len() + 1).unwrap_or(u32::MAX);
-            let part = if flows == 1 { time } else { time / flows };
-            class.flows_now.update(|now| now + part);
+            if flow.expected.get().is_zero() {
+                // Without this, a stream of new flows would keep the time from reaching one that has had a long turn.
+                let flows = u32::try_from(class.queue.borrow().len() + 1).unwrap_or(u32::MAX);
+                class.flows_now.update(|now| now + time / flows);
+            }
             flow.expected.update(|expected| {
                 expected
                     .saturating_sub(FORGOTTEN_PER_TURN)
@@ -361,9 +364,10 @@ impl Scheduler {
         if flow.state.replace(FlowState::Queued) == FlowState::Idle {
             let waiter = Waiter {
                 flow: Rc::downgrade(flow),
+                used: flow.used(&class),
                 since: Instant::now(),
             };
-            let place = (flow.used(&class) + flow.expected.get(), self.next_number());
+            let place = (waiter.used + flow.expected.get(), self.next_number());
             class.queue.borrow_mut().insert(place, waiter);
             self.waiting.update(|waiting| waiting + 1);
             self.wake_dispatcher();
@@ -411,32 +415,59 @@ impl Scheduler {
             self.end_round().await;
             // Those that the sockets have woken, and those that have yielded, take their places first.
             let_ready_tasks_run().await;
-            let mut next = self.next_class();
-            while let Some(class) = next {
-                self.grant(&class);
-                let_ready_tasks_run().await;
-                // A level that is still behind may come back after the yield that ends the round.
-                next = self.next_class().filter(|next| {
-                    self.spent.get() < ROUND && self.used(next) <= self.used(&class)
-                });
+            self.grant_turns().await;
+        }
+    }
+
+    /// Gives turns until the round is spent. It ends sooner if a level or a flow that has had its turn is still behind the
+    /// next, because that one can only come back after the yield that ends the round.
+    async fn grant_turns(&self) {
+        let (mut next, mut least_used) = (self.next_class(), Duration::MAX);
+        while let Some(class) = next {
+            let flow = self.grant(&class);
+            let_ready_tasks_run().await;
+            if let Some(flow) = flow {
+                least_used = least_used.min(flow.used.get());
             }
+            next = self.next_class().filter(|next| {
+                let is_due = if Rc::ptr_eq(next, &class) {
+                    let queue = next.queue.borrow();
+                    let first = queue.first_key_value();
+                    first.is_some_and(|(_, waiter)| {
+                        waiter.used.saturating_sub(least_used) < ROUND / 2
+                    })
+                } else {
+                    least_used = Duration::MAX;
+                    self.used(next) <= self.used(&class)
+                };
+                is_due && self.spent.get() < ROUND
+            });
         }
     }
 
     async fn end_round(&self) {
+        let spent = self.spent.get();
         if self.simulated_cost.get().is_zero() {
             yield_now().await;
             self.spent.take();
+        } else if spent < ROUND {
+            yield_now().await;
         } else {
-            let spent = self.spent.get();
-            sleep(spent).await;
-            self.spent.update(|all| all.saturating_sub(spent));
+            // Timers have whole milliseconds.
+            let time = spent.saturating_sub(Duration::from_nanos(
+                (spent.subsec_nanos() % 1_000_000).into(),
+            ));
+            sleep(time).await;
+            self.spent.update(|spent| spent.saturating_sub(time));
         }
     }
 
     /// A round ends at half of its time if nobody waits, so that the flows of a shard that keeps up need not queue.
     fn is_round_due(&self) -> bool {
-        self.waiting.get() > 0 || self.spent.get() >= ROUND / 2
+        let spent = self.spent.get();
+        self.waiting.get() > 0
+            || spent >= ROUND
+            || spent >= ROUND / 2 && self.simulated_cost.get().is_zero()
     }
 
     fn poll_round_due(&self, context: &mut Context<'_>) -> Poll<()> {
@@ -467,7 +498,8 @@ impl Scheduler {
         waiting.min_by_key(|class| self.used(class)).cloned()
     }
 
-    fn grant(&self, class: &Class) {
+    /// Wakes the first flow of a class, and gives it unless it has ended.
+    fn grant(&self, class: &Class) -> Option<Rc<Flow>> {
         let Some((_, waiter)) = class.queue.borrow_mut().pop_first() else {
             unreachable!("only a class whose flows wait gets a turn");
         };
@@ -476,12 +508,12 @@ impl Scheduler {
             let delay = waiter.since.elapsed().saturating_sub(USUAL_WAIT);
             self.delay_micros.add(micros(delay));
         }
-        if let Some(flow) = waiter.flow.upgrade() {
-            flow.state.set(FlowState::Granted);
-            if let Some(waker) = flow.waker.take() {
-                waker.wake();
-            }
+        let flow = waiter.flow.upgrade()?;
+        flow.state.set(FlowState::Granted);
+        if let Some(waker) = flow.waker.take() {
+            waker.wake();
         }
+        Some(flow)
     }
 
     fn next_number(&self) -> u64 {
