@@ -18,8 +18,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::machine::{Machine, Node, run};
 
-/// So many of them fit into memory.
-const RESERVATIONS: usize = 4;
+/// So many of them fit into the memory for unfinished requests.
+const RESERVATIONS: usize = 2;
 const CLIENTS: usize = 12;
 
 /// What became of some large requests.

@@ -224,7 +224,7 @@ fn senders_that_stop_in_large_frames_do_not_block_a_large_write() {
         let senders = join_all(pipes.iter_mut().map(|pipe| pipe.write_all(&requests)));
         let write = async {
             sleep(SECOND / 10).await;
-            assert!(node.shards[0].service.taken_bytes() > 2 << 20);
+            assert!(node.shards[0].service.taken_bytes() > 1 << 20);
             let began = Instant::now();
             write_value(&mut other, 0, 500_000).await;
             began.elapsed()

@@ -144,9 +144,8 @@ fn a_node_that_is_behind_catches_up_before_it_answers_invalid() {
             .unwrap();
 
         change("CREATE TABLE k.described (p int PRIMARY KEY)").await;
-        late.request(One, "DESCRIBE TABLE k.described")
-            .await
-            .unwrap();
+        let mut client = late.node.connect(0).await.unwrap();
+        client.query("DESCRIBE TABLE k.described").await.unwrap();
 
         change("CREATE TYPE k.named (a int)").await;
         let function = "CREATE FUNCTION k.f(a int) CALLED ON NULL INPUT RETURNS int LANGUAGE java \
