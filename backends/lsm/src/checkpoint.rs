@@ -9,11 +9,11 @@ use backend::directory::{create_durably, sync_directory};
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::directory::{CURRENT_FILE, TABLES_DIRECTORY};
+use crate::error::is_unreadable;
 use crate::losses::LOST_FILE;
 use crate::manifest;
 use crate::state::LsmState;
 use crate::verify::{CHECKSUMS_FILE, check_live_manifest};
-use crate::view::is_unreadable;
 
 impl LsmState {
     /// Makes a database of the present content; neither compactions nor ingests change the manifest meanwhile.

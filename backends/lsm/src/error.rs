@@ -1,6 +1,9 @@
 //! The engine's errors, in the words of the trait.
 
+use std::io;
+
 use backend::Error;
+use rustix::io::Errno;
 
 /// Translates an error of the engine that came while `doing` something.
 pub(crate) fn translate(doing: &'static str, error: lsm_tree::Error) -> Error {
@@ -13,6 +16,17 @@ pub(crate) fn translate(doing: &'static str, error: lsm_tree::Error) -> Error {
             what: format!("could not {doing}: {}", describe_damage(&damage)),
         },
     }
+}
+
+/// Whether an error is one that a salvage may end.
+pub(crate) fn is_damage(error: &Error) -> bool {
+    matches!(error, Error::Corrupt { .. })
+        || matches!(error, Error::Io { source, .. } if is_unreadable(source))
+}
+
+/// Whether an error is that of a bad sector or of a truncated file.
+pub(crate) fn is_unreadable(error: &io::Error) -> bool {
+    Errno::from_io_error(error) == Some(Errno::IO) || error.kind() == io::ErrorKind::UnexpectedEof
 }
 
 /// Says what is wrong with stored bytes. The tree's own message is a dump of its error.

@@ -22,7 +22,7 @@ use lsm_tree::SeqNo;
 use parking_lot::Mutex;
 
 use crate::discards::KeyRange;
-use crate::view::is_damage;
+use crate::error::is_damage;
 
 pub(crate) const LOST_FILE: &str = "lost";
 

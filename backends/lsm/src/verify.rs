@@ -11,9 +11,10 @@ use backend::{Bytes, Error, LiveFile, VerifyReport};
 use lsm_tree::Table;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::error::is_unreadable;
 use crate::losses::Losses;
 use crate::manifest;
-use crate::view::{is_unreadable, table_bytes};
+use crate::view::table_bytes;
 
 /// How much is read before looking whether to stop.
 const CHUNK_BYTES: usize = 256 * 1024;

@@ -1,7 +1,6 @@
 //! A view: the immutable tables of one version, and how a key is found in them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,10 +9,9 @@ use backend::suggestions::Suggestions;
 use backend::{Bytes, Error, FilterMemory, ReadOptions};
 use lsm_tree::table::filter::standard_bloom::Builder as BloomBuilder;
 use lsm_tree::{AbstractTree, AnyTree, InternalValue, SeqNo, Table};
-use rustix::io::Errno;
 
 use crate::discards::KeyRange;
-use crate::error::translate;
+use crate::error::{is_damage, translate};
 use crate::filter_limit;
 use crate::losses::{Loss, Losses};
 use crate::opener::{OpenTree, Opener};
@@ -313,17 +311,6 @@ impl View {
             )
         })
     }
-}
-
-/// Whether an error is one that a salvage may end.
-pub(crate) fn is_damage(error: &Error) -> bool {
-    matches!(error, Error::Corrupt { .. })
-        || matches!(error, Error::Io { source, .. } if is_unreadable(source))
-}
-
-/// Whether an error is that of a bad sector or of a truncated file.
-pub(crate) fn is_unreadable(error: &io::Error) -> bool {
-    Errno::from_io_error(error) == Some(Errno::IO) || error.kind() == io::ErrorKind::UnexpectedEof
 }
 
 /// The newest version of a key in one table.

@@ -8,7 +8,7 @@ use cql_types::Consistency::All;
 use futures_util::future::join_all;
 use node_api::{Progress, RepairRequest, RepairTablets, TaskState};
 use node_cluster::ClusterFeature;
-use node_env::simulation::keep_busy;
+use node_env::keep_busy;
 use node_env::{Deadline, Stopwatch};
 use tokio::time::sleep;
 

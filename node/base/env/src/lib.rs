@@ -93,6 +93,8 @@ pub use sim_machine::SimMachine;
 pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offload};
 pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
+#[cfg(feature = "simulation")]
+pub use throttle::keep_busy;
 pub use throttle::{BackgroundBudget, BudgetCounters, Throttle};
 pub use yield_timer::YieldTimer;
 

@@ -6,21 +6,12 @@ use std::future::Future;
 
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime, RngSeed};
 
-use crate::throttle::{BackgroundBudget, SAMPLE_PERIOD};
-
 /// Runs a future on a [`runtime`].
 ///
 /// # Panics
 /// With whatever the future panics with.
 pub fn run<T>(future: impl Future<Output = T>) -> T {
     runtime(0).block_on(future)
-}
-
-/// Makes a budget see requests that wait from now on. A node whose own shards it does not watch has one shard.
-pub async fn keep_busy(budget: &BackgroundBudget, limit_percent: u32) {
-    budget.set_limit(limit_percent);
-    budget.simulate_waits();
-    tokio::time::sleep(SAMPLE_PERIOD).await;
 }
 
 /// A paused local runtime whose choices come from a seed: time passes only when everybody waits, and then at once.

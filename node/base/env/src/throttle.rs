@@ -37,7 +37,7 @@ const UNLIMITED: u32 = u32::MAX;
 const LEVEL_WEIGHT: u32 = 1_000;
 
 /// The waits of requests are measured over at least this time.
-pub(crate) const SAMPLE_PERIOD: Duration = Duration::from_millis(100);
+const SAMPLE_PERIOD: Duration = Duration::from_millis(100);
 /// A node is busy if the waits on one of its shards add up to this part of the time. A rare stall stays below it.
 const BUSY_WAIT_DIVISOR: u32 = 20;
 /// The budget stretches no pause beyond this, so that no job counts as stalled.
@@ -140,7 +140,7 @@ impl BackgroundBudget {
     }
 
     #[cfg(feature = "simulation")]
-    pub(crate) fn simulate_waits(&self) {
+    fn simulate_waits(&self) {
         self.0.state.lock().load.is_always_busy = true;
     }
 
@@ -242,6 +242,14 @@ impl BackgroundBudget {
         };
         [now, self.counters().counts()].concat()
     }
+}
+
+/// Makes a budget see requests that wait from now on. A node whose own shards it does not watch has one shard.
+#[cfg(feature = "simulation")]
+pub async fn keep_busy(budget: &BackgroundBudget, limit_percent: u32) {
+    budget.set_limit(limit_percent);
+    budget.simulate_waits();
+    sleep(SAMPLE_PERIOD).await;
 }
 
 impl fmt::Debug for BackgroundBudget {

@@ -57,7 +57,6 @@ use crate::scheduling::cpu_priority::Urgency;
 use crate::spaces::watermark::WatermarkPin;
 use crate::store::batch::{ArchiveTime, WriteBatch};
 use crate::store::replay::Replayed;
-use crate::transfer::repair::{LostRange, RepairStorage};
 use shard::{Sealed, Shard};
 use slice_backoff::SliceBackoff;
 
@@ -293,10 +292,9 @@ impl ShardStore {
         self.shard.node.counter_epoch.load(Ordering::Acquire)
     }
 
-    /// As [`RepairStorage::lost_ranges`], for the whole node.
-    #[must_use]
-    pub fn lost_ranges(&self) -> Vec<LostRange> {
-        RepairStorage(Arc::clone(&self.shard.node)).lost_ranges()
+    /// What all shards of its node share.
+    pub(crate) fn node(&self) -> &Arc<Node> {
+        &self.shard.node
     }
 
     /// The most bytes that its memtables may take.

@@ -3,8 +3,8 @@
 use cql_types::Consistency::{All, One};
 use messina_sim::tablets::replicas;
 use node_env::injection::Action;
+use node_env::keep_busy;
 use node_env::metrics::{Reading, Value};
-use node_env::simulation::keep_busy;
 use rstest::rstest;
 use system_tables::types::TabletStage;
 use tokio::time::{Instant, sleep};

@@ -1,3 +1,5 @@
+//! Tests of the admission queue, on a shard whose work takes virtual time.
+
 use futures_util::FutureExt as _;
 use rstest::rstest;
 

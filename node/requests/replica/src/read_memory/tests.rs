@@ -1,3 +1,5 @@
+//! Tests of who gets read memory, and when.
+
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;

@@ -29,6 +29,7 @@ use crate::space::SpaceRange;
 use crate::spaces::repair_marks::{RepairMark, RepairMarks};
 use crate::spaces::rules::{PurgeRules, TombstoneHold, key_bounds};
 use crate::statistics::estimate::sample;
+use crate::store::ShardStore;
 
 /// An engine that cannot tell the size of a range is sampled for about so many bytes.
 const SAMPLE_BYTES: u64 = 16 << 10;
@@ -132,6 +133,14 @@ impl RepairSnapshot {
 /// The storage of a node, for repair. Cloning shares it.
 #[derive(Clone)]
 pub struct RepairStorage(pub(crate) Arc<Node>);
+
+impl ShardStore {
+    /// As [`RepairStorage::lost_ranges`], for the whole node.
+    #[must_use]
+    pub fn lost_ranges(&self) -> Vec<LostRange> {
+        RepairStorage(Arc::clone(self.node())).lost_ranges()
+    }
+}
 
 impl RepairStorage {
     /// Keeps the tombstones of a space that are not purgeable yet.

@@ -102,7 +102,8 @@ impl<'a> Pacer<'a> {
 #[cfg(test)]
 mod tests {
     use node_env::SimMachine;
-    use node_env::simulation::{keep_busy, run};
+    use node_env::keep_busy;
+    use node_env::simulation::run;
     use node_env::spawn::SimSpawnOptions;
 
     use super::*;

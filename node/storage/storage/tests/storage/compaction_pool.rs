@@ -12,7 +12,8 @@ use backend::{
     OpenOptions, Progress, Snapshot, Stats,
 };
 use backend_memory::{EngineKind, Fault};
-use node_env::simulation::{keep_busy, run};
+use node_env::keep_busy;
+use node_env::simulation::run;
 use node_env::spawn::{Job, OffloadError, StartShard};
 use node_env::{FailStop, Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Stopwatch};
 use node_storage::{Owner, Storage};

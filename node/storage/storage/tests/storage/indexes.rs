@@ -11,7 +11,8 @@ use cql_mutation::{
 };
 use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::files::{Access, read_all as read_file};
-use node_env::simulation::{keep_busy, run};
+use node_env::keep_busy;
+use node_env::simulation::run;
 use node_env::{InjectedBugs, Stopwatch};
 use node_storage::{LiveRows, SpaceRange, WriteBatch};
 
