@@ -5,13 +5,20 @@
 // Here time advances only by a tick per reading, and when the event loop sleeps out a timeout.
 
 #define _GNU_SOURCE
+#include <errno.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <stdatomic.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <sys/epoll.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <time.h>
 
 #define NS_PER_S 1000000000
 #define TICK_NS 10
+#define GET_AUXV 0x41555856
 
 // Far ahead of the kernel's monotonic clock, so that absolute timeouts do not expire at once.
 static _Atomic int64_t now_ns = (int64_t)2000000000 * NS_PER_S;
@@ -30,4 +37,22 @@ int epoll_wait(int epoll, struct epoll_event *events, int capacity, int timeout_
         now_ns += (int64_t)timeout_ms * (NS_PER_S / 1000);
     }
     return ready;
+}
+
+// For a thread's CPU clock, rustix asks the kernel where the vDSO is, and crashes because valgrind
+// has unmapped it. If that call fails, it reads /proc/self/auxv, which valgrind emulates. This runs
+// in valgrind's launcher, from which the program inherits the filter.
+__attribute__((constructor)) static void hide_kernel_auxv(void) {
+    struct sock_filter filter[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_prctl, 0, 3),
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, GET_AUXV, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EINVAL),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog program = {sizeof filter / sizeof *filter, filter};
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0) {
+        prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program);
+    }
 }
