@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use cql_types::length_usize;
+
 /// Beyond so many stamps, the last one moves on, which only makes some requests look younger.
 const STAMPS_MAX: usize = 2_048;
 
@@ -37,14 +39,14 @@ impl Arrivals {
         self.stamps.push_back((self.received, now));
     }
 
-    /// The time of the byte before the last `waiting` ones. Earlier bytes are forgotten.
+    /// The time of the byte before the last `waiting` ones, and the count of bytes with a later time. Earlier bytes are forgotten.
     #[inline]
-    pub(crate) fn before(&mut self, waiting: usize) -> Option<Duration> {
+    pub(crate) fn before(&mut self, waiting: usize) -> Option<(Duration, usize)> {
         let taken = self.received.saturating_sub(waiting as u64);
         loop {
             let (end, time) = *self.stamps.front()?;
             if end >= taken {
-                return Some(time);
+                return Some((time, length_usize(self.received - end)));
             }
             self.stamps.pop_front();
         }
@@ -89,7 +91,8 @@ mod tests {
             arrivals.stamp(Duration::from_secs(second));
         }
         arrivals.count(10);
-        let seconds = [35, 30, 29, 10, 9].map(|waiting| Some(arrivals.before(waiting)?.as_secs()));
+        let seconds =
+            [35, 30, 29, 10, 9].map(|waiting| Some(arrivals.before(waiting)?.0.as_secs()));
         assert_eq!(seconds, [Some(1), Some(1), Some(2), Some(3), None]);
     }
 

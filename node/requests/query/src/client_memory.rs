@@ -86,8 +86,8 @@ impl ClientReservation {
 
     /// Whether this and other blocked connections together hold more than their budget.
     pub(crate) fn exceeds_blocked_budget(&self) -> bool {
-        let all = self.shard.blocked_bytes.get();
-        self.blocked_bytes > 0 && all > self.blocked_bytes && all > self.shard.limit / 2
+        self.blocked_bytes > 0
+            && self.shard.blocked_bytes.get() > self.blocked_bytes.max(self.shard.limit / 2)
     }
 
     /// Whether this blocked connection holds more than any may.
@@ -118,8 +118,10 @@ impl ClientReservation {
     }
 
     /// Whether another request may begin.
+    #[inline]
     pub(crate) fn accepts_requests(&self, requests: usize, responses: usize) -> bool {
-        requests * REQUEST_BYTES + responses < self.limit() && self.accepts_responses(responses)
+        let limit = self.limit();
+        requests * REQUEST_BYTES + responses < limit && responses < limit / 2
     }
 
     /// Whether there is room for the responses of further requests.

@@ -64,13 +64,20 @@ pub use state::CloseReason;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Requests that have arrived together, and are taken up in one time slice.
-#[derive(Default)]
 struct Queued {
-    /// When they arrived, by the queue's clock.
-    arrival: Option<Duration>,
+    /// The bytes of input that have arrived after them.
+    later_bytes: usize,
     /// When their time began, by the node's clock.
     at: Duration,
     requests: u64,
+}
+
+impl Queued {
+    const NONE: Self = Self {
+        later_bytes: usize::MAX,
+        at: Duration::ZERO,
+        requests: 0,
+    };
 }
 
 /// Serves the connection of a client, which comes from that address, until it ends.
@@ -288,7 +295,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             self.refresh_permissions();
         }
         let needs_slow_path = needs_slow_path || self.shed_after.is_some();
-        let mut queued = Queued::default();
+        let mut queued = Queued::NONE;
         let leaves_frames = loop {
             if self.closing.is_some() {
                 break false;
@@ -301,10 +308,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             match self.inbound.next() {
                 Ok(Some((frame, permit))) => {
                     self.slice.count_frame();
-                    let arrival = self.inbound.arrival();
-                    if queued.requests == 0 || arrival != queued.arrival {
+                    if self.inbound.byte_count() < queued.later_bytes {
                         self.count_queued(&queued);
-                        queued = self.take_up(arrival);
+                        queued = self.take_up();
                     }
                     queued.requests += 1;
                     self.handle(&frame, queued.at, permit, needs_slow_path);
@@ -327,18 +333,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         leaves_frames
     }
 
-    /// Begins with requests that have arrived together, at that time of the queue's clock.
-    fn take_up(&mut self, arrival: Option<Duration>) -> Queued {
+    /// Begins with the requests that have arrived together with the frame that was taken last.
+    fn take_up(&mut self) -> Queued {
         let start = self.slice.start();
         let now = self.queue_clock.at(start);
-        let waited = now.saturating_sub(arrival.unwrap_or(now));
+        let (arrival, later_bytes) = self.inbound.arrival().unwrap_or((now, 0));
+        let waited = now.saturating_sub(arrival);
         self.session.caller.wait = if waited < WAIT_MIN {
             None
         } else {
             self.wait_of(waited)
         };
         Queued {
-            arrival,
+            later_bytes,
             at: start.saturating_sub(waited),
             requests: 0,
         }
@@ -455,9 +462,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         } else {
             self.execute(frame, responder, &mut permit)
         };
-        if outcome.is_ok() {
-            self.slice.flow.count_work(1);
-        }
         self.handle_outcome(at, responder, start, outcome, permit);
     }
 

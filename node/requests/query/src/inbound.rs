@@ -188,6 +188,7 @@ impl Inbound {
     }
 
     /// The bytes that wait.
+    #[inline]
     pub(crate) fn byte_count(&self) -> usize {
         self.buffer.len() + self.ahead.len()
     }
@@ -198,9 +199,9 @@ impl Inbound {
         self.arrivals.stamp(now);
     }
 
-    /// When the last byte of the frame that was taken last has arrived, if that has a stamp.
+    /// When the last byte of the frame that was taken last has arrived, and how many bytes came later, if it has a stamp.
     #[inline]
-    pub(crate) fn arrival(&mut self) -> Option<Duration> {
+    pub(crate) fn arrival(&mut self) -> Option<(Duration, usize)> {
         self.arrivals.before(self.byte_count())
     }
 

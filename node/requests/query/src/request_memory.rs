@@ -4,8 +4,8 @@
 //! arrival. It then reserves all its copies in the node's [`MemoryBudget`], where it may be delayed
 //! but is never refused.
 //!
-//! A request that has not arrived whole may stall, so those together get only half of the limit,
-//! and the others do not queue behind them.
+//! A request that has not arrived whole may stall. Such requests get only a part of the limit, in
+//! two queues by their size, so that neither whole nor short ones wait behind long ones that stall.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,6 +18,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// One permit.
 const UNIT: usize = 1 << 10;
 
+/// The longest request that counts as short while it arrives.
+const SHORT_BYTES_MAX: usize = 512 << 10;
+
+/// The parts of the limit for short and for long requests that are arriving.
+const ARRIVING_DIVISORS: [u32; 2] = [4, 2];
+
 /// A value is in the frame, in the mutation, and in the memtable or the message to a replica.
 const COPIES: u64 = 3;
 
@@ -25,8 +31,8 @@ const COPIES: u64 = 3;
 #[derive(Clone, Debug)]
 pub(crate) struct RequestMemory {
     semaphore: Arc<Semaphore>,
-    /// What requests take in addition until they have arrived whole.
-    arriving: Arc<Semaphore>,
+    /// What short and long requests take in addition until they have arrived whole.
+    arriving: [Arc<Semaphore>; 2],
     units: u32,
     waiters: Arc<AtomicUsize>,
     node: MemoryBudget,
@@ -72,7 +78,8 @@ impl RequestMemory {
         let units = units.max(1);
         Self {
             semaphore: Arc::new(Semaphore::new(units as usize)),
-            arriving: Arc::new(Semaphore::new(units.div_ceil(2) as usize)),
+            arriving: ARRIVING_DIVISORS
+                .map(|divisor| Arc::new(Semaphore::new(units.div_ceil(divisor) as usize))),
             units,
             waiters: Arc::default(),
             node: MemoryBudget::default(),
@@ -109,8 +116,15 @@ impl RequestMemory {
             let arriving = if is_whole {
                 None
             } else {
-                let units = units.min(memory.units.div_ceil(2));
-                Some(memory.take(&memory.arriving, units, deadline).await?)
+                let ([short, long], [short_divisor, long_divisor]) =
+                    (&memory.arriving, ARRIVING_DIVISORS);
+                let (queue, divisor) = if bytes <= SHORT_BYTES_MAX {
+                    (short, short_divisor)
+                } else {
+                    (long, long_divisor)
+                };
+                let units = units.min(memory.units.div_ceil(divisor));
+                Some(memory.take(queue, units, deadline).await?)
             };
             let permit = memory.take(&memory.semaphore, units, deadline).await?;
             // The request needs the other half of its time to run.

@@ -40,6 +40,7 @@ pub(crate) struct TimeSlice {
     recorder: Rc<Recorder>,
     start: Cell<Duration>,
     frames: Cell<usize>,
+    errors: Cell<u32>,
     steps: Cell<u32>,
     scheduler: Rc<Scheduler>,
     /// The connection as the scheduler knows it.
@@ -55,6 +56,7 @@ impl TimeSlice {
         Self {
             start: Cell::new(clock.monotonic()),
             frames: Cell::new(0),
+            errors: Cell::new(0),
             steps: Cell::new(0),
             flow: scheduler.flow(),
             scheduler,
@@ -72,7 +74,12 @@ impl TimeSlice {
             self.steps.set(0);
             self.scheduler.run(&self.flow, || {
                 let done = work.as_mut().poll(context);
-                self.flow.count_work(self.steps.get());
+                if node_env::HAS_SIMULATION {
+                    // A refusal costs little beside an execution.
+                    let frames = u32::try_from(self.frames.get()).unwrap_or(u32::MAX);
+                    self.flow
+                        .count_work(frames.saturating_sub(self.errors.take()) + self.steps.get());
+                }
                 if let Some(level) = self.scheduler.current() {
                     level.counters.requests.add(self.frames.get() as u64);
                 }
@@ -114,6 +121,11 @@ impl TimeSlice {
     /// A frame was executed.
     pub(crate) fn count_frame(&self) {
         self.frames.set(self.frames.get() + 1);
+    }
+
+    /// A request was answered with an error.
+    pub(crate) fn count_error(&self) {
+        self.errors.update(|errors| errors.saturating_add(1));
     }
 
     /// Whether requests in flight have had their part, when frames wait for theirs.

@@ -255,6 +255,7 @@ impl<S> Connection<'_, S> {
             profile: self.service.executor.recorder.current.take(),
         };
         let outcome = outcome.unwrap_or_else(|error| {
+            self.slice.count_error();
             self.service.executor.clients.counters.count(&error);
             responder.error(&error, &mut self.outbound.bytes);
             Outcome::READY

@@ -45,9 +45,7 @@ impl Execution<'_> {
                 let command = self
                     .command(select, limits)
                     .map_err(|error| failure::plan(&error, &select.text))?;
-                let mut reply = RowsReply::new(self, select, limits)?;
-                self.caller
-                    .check_wait(&mut reply.options, |node| node.page_timeout(&command))?;
+                let reply = RowsReply::new(self, select, Some(&command), limits)?;
                 Bound::Read(Box::new((command, reply)))
             }
             StatementKind::Write(write) if write.is_conditional() => {

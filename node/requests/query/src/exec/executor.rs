@@ -488,9 +488,7 @@ impl Executor {
         let command = execution.command(select, &limits);
         let command = command.as_ref();
         let command = command.map_err(|error| failure::plan(error, &select.text))?;
-        let mut reply = RowsReply::new(&execution, select, &limits)?;
-        let caller = execution.caller;
-        caller.check_wait(&mut reply.options, |node| node.page_timeout(command))?;
+        let reply = RowsReply::new(&execution, select, Some(command), &limits)?;
         read::fetch(
             &self.coordinator,
             &self.clients.rate_limiter,

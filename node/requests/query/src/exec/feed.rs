@@ -47,7 +47,7 @@ impl FeedPoll {
             FeedFrom::After(position) => FeedStart::After(position),
         };
         let feed = Arc::clone(select.plan.table());
-        let mut reply = RowsReply::new(execution, select, limits)?;
+        let mut reply = RowsReply::new(execution, select, None, limits)?;
         reply.is_paged = true;
         Ok(Box::new(Self {
             request: FeedRequest {

@@ -94,14 +94,16 @@ impl Summary<'static> {
 }
 
 impl RowsReply {
-    /// The reply to an execution of a SELECT.
+    /// The reply to an execution of a SELECT, whose `command` may have waited too long. The poll of a feed has none.
     #[inline]
     pub(super) fn new(
         execution: &Execution<'_>,
         select: &Arc<Select>,
+        command: Option<&ReadCommand>,
         limits: &QueryLimits,
     ) -> Result<Self, ErrorBody> {
         let Execution {
+            caller,
             parameters,
             values,
             context,
@@ -119,18 +121,19 @@ impl RowsReply {
         } else {
             None
         };
+        let timeout = select.plan.timeout(values, context).map_err(failed)?;
+        let mut options = RequestOptions {
+            level: parameters.consistency,
+            timeout: timeout.or(caller.timeout),
+            waited_millis: 0,
+        };
+        if let Some(command) = command {
+            caller.check_wait(&mut options, |node| node.page_timeout(command))?;
+        }
         Ok(Self {
             responder: execution.responder,
             select: Arc::clone(select),
-            options: RequestOptions {
-                level: parameters.consistency,
-                timeout: select
-                    .plan
-                    .timeout(values, context)
-                    .map_err(failed)?
-                    .or(execution.caller.timeout),
-                waited_millis: 0,
-            },
+            options,
             routing: None,
             unbuilt: None,
             full_page: None,

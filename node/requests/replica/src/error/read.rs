@@ -107,7 +107,7 @@ pub enum ReadCause {
     RequestTooLarge(HostId, RequestTooLarge),
     /// The read memory of the shard, so many bytes, is in use.
     #[error(
-        "reads in flight use all {0} bytes of this shard's read memory; try again later, or request smaller pages"
+        "other reads held this connection's part of the shard's {0} bytes of read memory, or the slots for oversized responses, until the timeout; try again later, with fewer reads in flight or smaller pages"
     )]
     MemoryExhausted(u64),
     /// The page was not complete within this time.
