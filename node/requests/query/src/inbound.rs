@@ -7,7 +7,7 @@
 //!
 //! A frame that fits into the buffer that its connection has anyway waits for nobody.
 //! A larger one reserves memory for all of it at once, in the order of arrival; so frames that are half there never wait for each
-//! other. It does so only when it has arrived whole, or when no more of it can be read ahead.
+//! other. It does so only when it has arrived whole, or when the rest of it cannot be read ahead.
 //!
 //! # Bounds
 //! A connection holds some 64 KiB of small frames, what it reads ahead, and in version 5 two segments; large frames of all
@@ -272,7 +272,8 @@ impl Inbound {
 
     /// Whether a large frame goes on arriving before it reserves its memory.
     fn takes_more_of(&self, frame: LargeFrame) -> bool {
-        self.byte_count() < frame.length && self.has_room()
+        let missing = frame.length.saturating_sub(self.byte_count());
+        missing > 0 && (self.has_room_in_buffer() || self.ahead.has_room_for(missing))
     }
 
     /// Whether `read` has something to do. `takes_frames` says whether `next` is called after it.

@@ -73,6 +73,13 @@ impl ReadAhead {
         self.bytes < self.limit.min(free.saturating_mul(4))
     }
 
+    /// Whether the rest of a large frame is worth reading ahead. It must leave as much free again, so that long frames which
+    /// stall leave room for shorter ones.
+    pub(crate) fn has_room_for(&self, missing: usize) -> bool {
+        let free = self.budget.limit.saturating_sub(self.budget.taken.get());
+        self.has_room() && missing <= free / 2 && self.bytes + missing <= self.limit
+    }
+
     /// Where the next bytes go. The caller then says by `count` how many it has added.
     pub(crate) fn room(&mut self) -> &mut BytesMut {
         let last = self.chunks.back();
@@ -159,5 +166,19 @@ mod tests {
         first.release_unused();
         drop((second, third));
         assert_eq!(budget.taken.get(), 0);
+    }
+
+    #[test]
+    fn long_frames_that_stall_leave_room_for_a_short_one() {
+        let budget = InputBudget::new(8 << 20);
+        let mut all = [(); 30].map(|()| ReadAhead::new(budget.clone()));
+        for ahead in &mut all {
+            ahead.enable();
+            while ahead.len() < 2 << 20 && ahead.has_room_for((3 << 20) - ahead.len()) {
+                ahead.room().extend_from_slice(&[0; 1_024]);
+                ahead.count(1_024);
+            }
+        }
+        assert!(!all[0].is_empty() && all[29].has_room_for(1 << 20));
     }
 }
