@@ -43,19 +43,19 @@ def test_responses_may_come_in_pieces_and_in_any_order(ends):
     (link, server), first, second = ends, Tally(), Tally()
     link.offer(REQUESTS, 1, time.monotonic() - 5, first)
     link.offer(REQUESTS, 1, time.monotonic(), second)
-    for byte in response(1, cql.ERROR) + response(0):
+    for byte in response(2, cql.ERROR) + response(1):
         server.send(bytes([byte]))
         link.receive()
     assert (first.errors, second.errors, len(second.latencies_s)) == (0, 1, 0)
     assert first.latencies_s[0] >= 5
-    assert not link.pending and len(link.free) == len(HEADS)
+    assert not link.pending and len(link.free) == len(HEADS) - 1
 
 
 def test_a_request_without_a_stream_id_is_offered_but_not_sent(ends):
     (link, _), counts = ends, Tally()
     for count in len(HEADS) - 1, 0, 3, 5:
         link.offer(REQUESTS, count, 0, counts)
-    assert (counts.offered, len(link.pending)) == (len(HEADS) + 7, len(HEADS))
+    assert (counts.offered, len(link.pending)) == (len(HEADS) + 7, len(HEADS) - 1)
 
 
 def test_a_wrong_stream_and_a_closed_connection_are_errors(ends):
@@ -66,6 +66,14 @@ def test_a_wrong_stream_and_a_closed_connection_are_errors(ends):
     server.close()
     with pytest.raises(BenchmarkError, match="closed a connection"):
         Generator([link], REQUESTS, [], REQUESTS).open_loop(0.01, [1000])
+
+
+def test_an_error_on_stream_0_counts_for_the_request_that_is_left(ends):
+    (link, server), counts = ends, Tally()
+    link.offer(REQUESTS, 2, 0, counts)
+    server.send(response(0, cql.ERROR) + response(2))
+    Generator([link], REQUESTS, [], REQUESTS).closed_loop(0, 0)
+    assert (counts.errors, len(counts.latencies_s), link.in_flight()) == (1, 1, 0)
 
 
 def test_a_stalled_server_does_not_slow_the_schedule(ends):

@@ -65,7 +65,8 @@ class Link:
     def __init__(self, peer: socket.socket) -> None:
         peer.setblocking(False)
         self.peer, self.input, self.output = peer, b"", bytearray()
-        self.free = list(reversed(range(len(HEADS))))
+        # In overload, Cassandra sends some errors on stream 0, whatever the stream of their request.
+        self.free, self.misdirected = list(reversed(range(1, len(HEADS)))), 0
         # By stream id, when the request was due and where it counts.
         self.pending: dict[int, tuple[float, Tally]] = {}
 
@@ -81,6 +82,16 @@ class Link:
         self.output += b"".join(chain.from_iterable(zip(map(HEADS.__getitem__, streams), requests)))
         if not was_blocked:
             self.flush()
+
+    def in_flight(self) -> int:
+        return len(self.pending) - self.misdirected
+
+    def count_misdirected(self) -> None:
+        """Once nothing is in flight, the requests that are left are those of the errors on stream 0."""
+        for stream, (_, tally) in self.pending.items():
+            tally.errors += 1
+            self.free.append(stream)
+        self.pending, self.misdirected = {}, 0
 
     def flush(self) -> None:
         with contextlib.suppress(BlockingIOError):
@@ -101,6 +112,9 @@ class Link:
             try:
                 due, tally = take(stream)
             except KeyError:
+                if stream == 0 and opcode == error:
+                    self.misdirected += 1
+                    continue
                 raise BenchmarkError(f"the server has answered the unused stream {stream}") from None
             release(stream)
             if opcode == error:
@@ -163,17 +177,19 @@ class Generator:
 
     def _drain(self) -> None:
         deadline = time.monotonic() + DRAIN_TIMEOUT_S
-        while pending := sum(len(link.pending) for link in self._by_number.values()):
+        while pending := sum(link.in_flight() for link in self._by_number.values()):
             if time.monotonic() > deadline:
                 raise BenchmarkError(f"{pending:,} requests had no response {DRAIN_TIMEOUT_S} s after the load ended")
             self._exchange(POLL_PERIOD_S)
+        for link in self._by_number.values():
+            link.count_misdirected()
 
 
 def _top_up(links: Sequence[Link], requests: Requests, in_flight: int, tally: Tally) -> None:
     if in_flight:
         each, now = math.ceil(in_flight / len(links)), time.monotonic()
         for link in links:
-            link.offer(requests, each - len(link.pending), now, tally)
+            link.offer(requests, each - link.in_flight(), now, tally)
 
 
 @contextlib.contextmanager
