@@ -56,7 +56,7 @@ def values(figures: Figures) -> dict[str, object]:
         "overload_mix": workload.MIX,
         "overload_rows": f"{options['rows']:,}",
         "overload_partitions": f"{options['partitions']:,}",
-        "overload_memory": f"{options['memory']:,}",
+        "overload_memory": f"{figures.document(OPEN_LOOP['Messina'])['options']['memory']:,}",
         "overload_connections": workload.CONNECTIONS,
         "overload_in_flight": options["in_flight"],
         "overload_warmup": options["max_warmup"],

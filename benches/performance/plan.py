@@ -85,7 +85,7 @@ MEASUREMENTS = (
             OPEN_LOOP[server],
             minutes,
             VERSUS,
-            f"open-loop --{server.lower()}-only",
+            f"open-loop --{server.lower()}-only" + (" --memory 4096" if server == "Cassandra" else ""),
             quick_size="--quick",
             file="open-loop.json",
             needs_cassandra=server == "Cassandra",
