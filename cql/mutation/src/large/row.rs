@@ -12,7 +12,7 @@ use cql_types::WriteTime;
 use super::deletions::Deletions;
 use super::generation::generation_of_parts;
 use super::head::{head_of, merge_heads};
-use super::position::{CellPosition, between, cell_position, compare};
+use super::position::{CellPosition, PositionRef, between, cell_position, compare};
 use super::split::{CellPacker, CellWriter, cells, merged, only_cell, split_cells};
 use super::window::{RowPart, merge_window};
 use crate::merge::Shadowed;
@@ -158,26 +158,27 @@ fn combine(
         return split_cells(start, merged(&old, &new), part_bytes);
     }
     // Large cells beside each other stay where they are: neither is copied.
-    if old.len() + new.len() > 2 * part_bytes {
-        let ends = |part: &Bytes| {
-            let mut places = cells(RowRef::trusted(part))
-                .map(|(number, path, _)| cell_position(number, path.unwrap_or_default()));
-            let first = places.next()?;
-            let last = places.last().unwrap_or_else(|| first.clone());
-            Some((first, last))
+    if old.len() + new.len() > 2 * part_bytes
+        && let (Some(of_old), Some(of_new)) = (ends(&old), ends(&new))
+    {
+        let (next, left, right) = match (of_old.1 < of_new.0, of_new.1 < of_old.0) {
+            (true, _) => (between(of_old.1, of_new.0), old, new),
+            (_, true) => (between(of_new.1, of_old.0), new, old),
+            (false, false) => return interleave(start, old, new, part_bytes),
         };
-        if let (Some(of_old), Some(of_new)) = (ends(&old), ends(&new)) {
-            let (left, right, next) = match (of_old.1 < of_new.0, of_new.1 < of_old.0) {
-                (true, _) => (old, new, between(&of_old.1, &of_new.0)),
-                (_, true) => (new, old, between(&of_new.1, &of_old.0)),
-                (false, false) => return interleave(start, old, new, part_bytes),
-            };
-            let mut parts = split_cells(start, left, part_bytes);
-            parts.extend(split_cells(next, right, part_bytes));
-            return parts;
-        }
+        let mut parts = split_cells(start, left, part_bytes);
+        parts.extend(split_cells(next, right, part_bytes));
+        return parts;
     }
     vec![(start, merged(&old, &new))]
+}
+
+/// The positions of the first and the last cell of a part.
+fn ends(part: &[u8]) -> Option<(PositionRef<'_>, PositionRef<'_>)> {
+    let mut places =
+        cells(RowRef::trusted(part)).map(|(number, path, _)| (number, path.unwrap_or_default()));
+    let first = places.next()?;
+    Some((first, places.last().unwrap_or(first)))
 }
 
 /// As [`combine`], for parts of which one has cells on both sides of the other: a long one stays as it lies.

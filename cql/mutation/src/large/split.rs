@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cql_schema::ColumnNumber;
 
-use super::position::{CellPosition, between, cell_position};
+use super::position::{CellPosition, between};
 use crate::merge::merge_cells;
 use crate::row::{CellRef, CellValue, ColumnRef, Header, RowRef, RowWriter};
 use crate::view::liveness::{LIVENESS, generation};
@@ -217,9 +217,12 @@ impl CellPacker {
 
     /// The next part begins with this cell.
     fn close_before(&mut self, (number, path, _): &PositionedCell<'_>) {
-        if self.is_open() {
-            let next = cell_position(*number, path.unwrap_or_default());
-            self.close(between(&self.last, &next));
+        if self.is_open()
+            && let Some((column, last)) = self.last.split_first_chunk::<2>()
+        {
+            let last = (ColumnNumber(u16::from_be_bytes(*column)), last);
+            let next = between(last, (*number, path.unwrap_or_default()));
+            self.close(next);
         }
     }
 
