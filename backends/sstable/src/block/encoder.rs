@@ -80,6 +80,13 @@ fn make_room(out: &mut Vec<u8>, input: &[u8]) {
     }
 }
 
+/// Frees a buffer that a long value has grown.
+fn release_if_long(buffer: &mut Vec<u8>) {
+    if buffer.len() > BUFFER_BYTES_KEPT {
+        *buffer = Vec::new();
+    }
+}
+
 /// Encodes the data blocks of one writer.
 #[derive(Default)]
 pub(crate) struct Encoder {
@@ -124,6 +131,13 @@ impl Encoder {
         self.space = space.map_or(0, u32::from_be_bytes);
         self.dictionary.begin_space();
         self.resample();
+    }
+
+    /// Frees the buffers that a long value has grown. Call it once the block is written.
+    pub(crate) fn release_long_buffers(&mut self) {
+        release_if_long(&mut self.compressed);
+        release_if_long(&mut self.compressed_split);
+        release_if_long(&mut self.compressed_with_dictionary);
     }
 
     /// Makes the next block a sample.
@@ -233,6 +247,8 @@ impl Encoder {
 
     /// Tries each method, keeps the best, and returns the stored length.
     fn sample(&mut self, plain: &[u8], compression: Compression, chooses_size: bool) -> usize {
+        // The attempt of `repeat` may have left one.
+        self.release_long_buffers();
         // Each step costs every uncached read time, so it must save enough. Zstandard is chosen for space.
         let least_gain = plain.len()
             / if compression == Compression::Lz4 {
@@ -246,6 +262,8 @@ impl Encoder {
             .compress(compression, plain, &mut self.compressed);
         if compressed < length - least_gain {
             (method, length) = (Method::Compressed, compressed);
+        } else {
+            release_if_long(&mut self.compressed);
         }
         let split = self.compress_split(plain, compression);
         if split < length - length / 4 {
@@ -254,6 +272,9 @@ impl Encoder {
         let with_dictionary = self.compress_with_dictionary(plain, compression);
         if with_dictionary < length - length / 8 {
             (method, length) = (Method::WithDictionary, with_dictionary);
+            release_if_long(&mut self.compressed);
+        } else {
+            release_if_long(&mut self.compressed_with_dictionary);
         }
         let interval = if method == self.method {
             2 * self.interval
@@ -292,5 +313,29 @@ impl Encoder {
         self.dictionary
             .note_sample(plain, method == Method::WithDictionary);
         length
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+
+    #[test]
+    fn a_long_block_holds_only_the_buffer_of_its_payload() {
+        let held = |it: &Encoder| it.compressed.len() + it.compressed_with_dictionary.len();
+        let words = (0..200_000_u64).map(|number| xxh3_64(&number.to_le_bytes()));
+        let random: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
+        let zeros = vec![0; random.len()];
+        let mut encoder = Encoder::default();
+        encoder.begin_table(true);
+        for (plain, buffers) in [(&random, 0), (&zeros, 1), (&zeros, 1), (&random, 0)] {
+            encoder.encode(plain, Compression::Lz4, true);
+            assert_eq!(held(&encoder) / plain.len(), buffers);
+        }
+        encoder.encode(&zeros, Compression::Lz4, true);
+        encoder.release_long_buffers();
+        assert_eq!(held(&encoder), 0);
     }
 }

@@ -383,6 +383,9 @@ impl TableWriter {
             self.table.dictionaries = Some([first; 2]);
         }
         let handle = self.output.put_block(Part::Data, payload)?;
+        if plain.len() > BUFFER_BYTES_KEPT {
+            self.encoder.release_long_buffers();
+        }
         plain.clear();
         plain.shrink_to(BUFFER_BYTES_KEPT);
         self.scratch = plain;
