@@ -45,6 +45,12 @@ impl DataBuilder {
         }
     }
 
+    /// Makes room for an entry of so many bytes and for the end of the block.
+    pub(crate) fn reserve(&mut self, entry_bytes: usize) {
+        // The lengths of the entry, its restart point and the count of those take less than this.
+        self.bytes.reserve_exact(entry_bytes + 64);
+    }
+
     /// Adds an entry whose key has exactly `common` leading bytes in common with the one before.
     #[inline]
     pub(crate) fn add(&mut self, key: &[u8], common: usize, kind: Kind, value: &[u8]) {

@@ -189,6 +189,10 @@ impl TableWriter {
         }
         if self.block.builder.entries() == 0 {
             self.begin_block(key);
+            // Otherwise the few bytes that end the block would move it to a buffer of twice the size.
+            if value.len() > BUFFER_BYTES_KEPT {
+                self.block.builder.reserve(key.len() + value.len());
+            }
         }
         self.block.builder.add(key, common, kind, value);
         let prefix = prefix_of(key, self.extractor);
