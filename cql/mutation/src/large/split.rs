@@ -131,7 +131,7 @@ pub struct CellPacker {
     writer: CellWriter,
     /// A long cell, which is the open part instead of what `writer` has.
     alone: Option<Bytes>,
-    /// The position of the last cell.
+    /// The position of the last cell, without its path if `alone` has that.
     last: Vec<u8>,
     full: Vec<(CellPosition, Bytes)>,
 }
@@ -172,7 +172,7 @@ impl CellPacker {
             Some(cell) => {
                 self.close_before(&cell);
                 self.alone = Some(part.clone());
-                self.note(&cell);
+                self.note(&(cell.0, None, cell.2));
             }
             None => self.push(RowRef::trusted(part)),
         }
@@ -220,6 +220,12 @@ impl CellPacker {
         if self.is_open()
             && let Some((column, last)) = self.last.split_first_chunk::<2>()
         {
+            let alone = self
+                .alone
+                .as_deref()
+                .map(RowRef::trusted)
+                .and_then(only_cell);
+            let last = alone.and_then(|cell| cell.1).unwrap_or(last);
             let last = (ColumnNumber(u16::from_be_bytes(*column)), last);
             let next = between(last, (*number, path.unwrap_or_default()));
             self.close(next);
