@@ -330,7 +330,14 @@ impl Windows {
         let in_memory = [self.older.part(&at), self.newer.part(&at)];
         let in_memory = in_memory.into_iter().flatten();
         let part = self.stored.stored_part(&at)?;
-        let mut part = part.map(|part| part.around(&at));
+        // This copies the path of a long element, so it is left to `merge_window` unless the cells may be replaced here.
+        let mut part = part.map(|part| {
+            if self.is_stored_outdated || RowRef::trusted(&part.cells).is_reference() {
+                part.around(&at)
+            } else {
+                part
+            }
+        });
         let stored = match &mut part {
             Some(part) => self.stored_value(&at, part, in_memory.clone())?,
             None => None,
