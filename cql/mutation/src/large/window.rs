@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 
 use super::PART_BYTES;
-use super::position::{CellPosition, cell_position, compare};
+use super::position::{CellPosition, PositionRef, cell_position, compare};
 use super::split::{CellWriter, cells, long_cell, merged};
 use crate::row::{Header, RowRef};
 
@@ -25,29 +25,33 @@ impl RowPart {
     /// nothing to do with it, and need not even have its value.
     #[must_use]
     pub fn around(self, at: &[u8]) -> Self {
-        let Some((number, path, _)) = long_cell(&self.cells, PART_BYTES) else {
+        let Some(((number, path), order)) = self.long_position(at) else {
             return self;
         };
-        let cell = cell_position(number, path.unwrap_or_default());
-        // Nothing lies between a position and the position with a zero byte behind it.
-        let behind = [&cell, &[0][..]].concat().into();
-        match at.cmp(&cell) {
-            Ordering::Less => Self {
-                end: Some(cell),
+        match order {
+            Ordering::Greater => Self {
+                end: Some(cell_position(number, path)),
                 cells: Bytes::new(),
                 ..self
             },
             Ordering::Equal => Self {
-                start: cell,
-                end: Some(behind),
+                start: cell_position(number, path),
+                end: Some(behind((number, path))),
                 ..self
             },
-            Ordering::Greater => Self {
-                start: behind,
+            Ordering::Less => Self {
+                start: behind((number, path)),
                 cells: Bytes::new(),
                 ..self
             },
         }
+    }
+
+    /// The position of its long cell if it has one, and how that compares to `at`.
+    fn long_position(&self, at: &[u8]) -> Option<(PositionRef<'_>, Ordering)> {
+        let (number, path, _) = long_cell(&self.cells, PART_BYTES)?;
+        let path = path.unwrap_or_default();
+        Some(((number, path), compare(number, path, at)))
     }
 
     /// Its cells from `from` up to but not including `to`; as they lie if these are all.
@@ -69,6 +73,32 @@ impl RowPart {
     }
 }
 
+/// The position right behind a cell: nothing lies between a position and that with a zero byte behind it.
+fn behind((number, path): PositionRef<'_>) -> CellPosition {
+    [&number.0.to_be_bytes(), path, &[0]].concat().into()
+}
+
+/// The first of `limit` and the ends of the parts as they are [around](RowPart::around) `at`. It copies only that one,
+/// since the path of a long element may have megabytes.
+fn window_end(at: &[u8], limit: Option<&CellPosition>, parts: &[RowPart]) -> Option<CellPosition> {
+    let (mut end, mut here, mut ahead) = (limit, None, None);
+    for part in parts {
+        match part.long_position(at) {
+            Some((cell, Ordering::Equal)) => here = Some(cell),
+            Some((cell, Ordering::Greater)) => ahead = ahead.into_iter().chain([cell]).min(),
+            Some((_, Ordering::Less)) | None => end = end.into_iter().chain(&part.end).min(),
+        }
+    }
+    let is_before_end = |(number, path): &PositionRef<'_>| {
+        end.is_none_or(|end| compare(*number, path, end).is_lt())
+    };
+    match (here.filter(is_before_end), ahead.filter(is_before_end)) {
+        (Some(cell), _) => Some(behind(cell)),
+        (None, Some((number, path))) => Some(cell_position(number, path)),
+        (None, None) => end.cloned(),
+    }
+}
+
 /// The cells that several versions of a row have from `at` on, merged, up to `limit` or to where the first of their
 /// parts ends.
 ///
@@ -81,12 +111,17 @@ pub fn merge_window(
     limit: Option<&CellPosition>,
     parts: impl IntoIterator<Item = RowPart>,
 ) -> (Bytes, Option<CellPosition>) {
-    let parts: Vec<RowPart> = parts.into_iter().map(|part| part.around(at)).collect();
-    let ends = parts.iter().filter_map(|part| part.end.as_ref());
-    let end = ends.chain(limit).min();
+    let parts: Vec<RowPart> = parts.into_iter().collect();
+    let end = window_end(at, limit, &parts);
     let mut all = Bytes::new();
     for part in &parts {
-        let cells = part.between(at, end);
+        let cells = match part.long_position(at) {
+            None => part.between(at, end.as_ref()),
+            Some((_, Ordering::Equal)) if end.as_deref().is_none_or(|end| at < end) => {
+                part.cells.clone()
+            }
+            Some(_) => continue,
+        };
         if RowRef::trusted(&cells).is_empty() {
             continue;
         }
@@ -96,5 +131,75 @@ pub fn merge_window(
             merged(&all, &cells)
         };
     }
-    (all, end.cloned())
+    (all, end)
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_schema::ColumnNumber;
+    use cql_types::{Seconds, WriteTime};
+
+    use super::*;
+    use crate::row::CellRef;
+
+    const COLUMN: ColumnNumber = ColumnNumber(1);
+
+    fn part(path: &[u8], end: Option<&[u8]>) -> RowPart {
+        let cell = CellRef::expiring(WriteTime(5), 0, Seconds(9), b"");
+        let mut writer = CellWriter::default();
+        writer.put(Header::default(), (COLUMN, Some(path), cell));
+        RowPart {
+            start: CellPosition::default(),
+            end: end.map(|end| cell_position(COLUMN, end)),
+            cells: writer.finish(Header::default()).into(),
+        }
+    }
+
+    /// The window of parts that are narrowed one by one.
+    fn expected(
+        at: &[u8],
+        limit: Option<&CellPosition>,
+        parts: [RowPart; 2],
+    ) -> (Bytes, Option<CellPosition>) {
+        let parts = parts.map(|part| part.around(at));
+        let end = parts
+            .iter()
+            .filter_map(|part| part.end.as_ref())
+            .chain(limit)
+            .min();
+        let cells = parts.iter().map(|part| part.between(at, end));
+        let cells = cells.filter(|cells| !RowRef::trusted(cells).is_empty());
+        (
+            cells.reduce(|a, b| merged(&a, &b)).unwrap_or_default(),
+            end.cloned(),
+        )
+    }
+
+    #[test]
+    fn a_window_is_that_of_the_parts_around_its_position() {
+        let (b, d) = (vec![b'b'; PART_BYTES], vec![b'd'; PART_BYTES]);
+        let behind_b = [&b[..], &[0]].concat();
+        let paths: [&[u8]; 6] = [b"a", &b, &behind_b, b"c", &d, b"e"];
+        let mut positions = vec![CellPosition::default()];
+        positions.extend(paths.map(|path| cell_position(COLUMN, path)));
+        let parts = [
+            part(b"a", Some(b"b")),
+            part(&b, Some(b"c")),
+            part(&behind_b, None),
+            part(b"c", None),
+            part(&d, Some(b"e")),
+        ];
+        for (one, other) in parts
+            .iter()
+            .flat_map(|one| parts.iter().map(move |other| (one, other)))
+        {
+            for at in &positions {
+                for limit in positions.iter().map(Some).chain([None]) {
+                    let both = [one.clone(), other.clone()];
+                    let found = merge_window(at, limit, both.clone());
+                    assert!(found == expected(at, limit, both));
+                }
+            }
+        }
+    }
 }
