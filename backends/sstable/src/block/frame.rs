@@ -6,7 +6,7 @@ use std::fmt;
 
 use backend::{Bytes, MAX_VALUE_BYTES};
 use lz4_flex::block::{decompress_into, decompress_into_with_dict};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 use zstd_safe::DCtx;
 
 use crate::block::dictionary::LoadedDictionary;
@@ -134,6 +134,13 @@ impl<'a> Payload<'a> {
 
     /// Appends it with a header that lacks its checksums.
     pub(crate) fn put_unsealed(self, out: &mut Vec<u8>, part: Part) {
+        self.put_header(out, part);
+        out.extend_from_slice(self.bytes);
+    }
+
+    /// Appends only its header, which lacks its checksums.
+    #[inline]
+    pub(crate) fn put_header(self, out: &mut Vec<u8>, part: Part) {
         assert!(
             self.uncompressed_bytes <= BLOCK_BYTES_MAX,
             "a {part} is too long"
@@ -142,7 +149,6 @@ impl<'a> Payload<'a> {
         out.extend_from_slice(&narrow(self.bytes.len()).to_le_bytes());
         out.extend_from_slice(&narrow(self.uncompressed_bytes).to_le_bytes());
         out.extend_from_slice(&[part as u8, self.encoding as u8, self.codec as u8, 0]);
-        out.extend_from_slice(self.bytes);
     }
 }
 
@@ -151,6 +157,16 @@ pub(crate) fn seal(frame: &mut [u8], seed: Seed) {
     seal_header(frame, seed);
     let (checksum, checked) = frame.split_at_mut(8);
     checksum.copy_from_slice(&xxh3_64_with_seed(checked, seed.0).to_le_bytes());
+}
+
+/// As [`seal`], for a frame whose stored bytes do not lie behind its header.
+pub(crate) fn seal_detached(header: &mut [u8], stored: &[u8], seed: Seed) {
+    seal_header(header, seed);
+    let (checksum, checked) = header.split_at_mut(8);
+    let mut hasher = Xxh3::with_seed(seed.0);
+    hasher.update(checked);
+    hasher.update(stored);
+    checksum.copy_from_slice(&hasher.digest().to_le_bytes());
 }
 
 /// Sets only the check of the header.

@@ -1,16 +1,30 @@
 //! Buffers the blocks that a writer appends to its file.
 
 use backend::Error;
-use encryption::FileKey;
+use encryption::{FileKey, TAG_LEN};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::block::cipher;
-use crate::block::frame::{Handle, Part, Payload, Seed, seal};
+use crate::block::frame::{HEADER_BYTES, Handle, Part, Payload, Seed, seal, seal_detached};
 use crate::file_system::WriteFile;
 use crate::table::descriptor::Descriptor;
 
 /// The buffer is written when it has this much.
 const WRITE_BYTES: usize = 256 << 10;
+
+/// The buffer keeps this capacity, and a longer payload passes it by unless it is encrypted there.
+const BUFFER_BYTES_MAX: usize = 4 * WRITE_BYTES;
+
+/// The digest with one more frame, of which `front` is the beginning and `back` the end.
+#[inline]
+fn next_digest(digest: [u8; 16], front: &[u8], back: &[u8]) -> [u8; 16] {
+    // A plain frame begins with its checksum, and an encrypted one ends with its tag.
+    let mut hashed = [0; 40];
+    hashed[..16].copy_from_slice(&digest);
+    hashed[16..24].copy_from_slice(front.split_at(8).0);
+    hashed[24..].copy_from_slice(back.split_at(back.len() - 16).1);
+    xxh3_128(&hashed).to_le_bytes()
+}
 
 pub(super) struct Output {
     file: Box<dyn WriteFile>,
@@ -52,9 +66,33 @@ impl Output {
     }
 
     pub(super) fn put_block(&mut self, part: Part, payload: Payload<'_>) -> Result<Handle, Error> {
+        if payload.bytes.len() > BUFFER_BYTES_MAX {
+            if self.key.is_none() {
+                return self.put_unbuffered(part, payload);
+            }
+            // Otherwise the tag would move the frame to a buffer of twice the size.
+            self.buffer
+                .reserve_exact(HEADER_BYTES + payload.bytes.len() + TAG_LEN);
+        }
         let start = self.buffer.len();
         payload.put_unsealed(&mut self.buffer, part);
         self.end_block(start)
+    }
+
+    /// Writes a long payload of a plain file from where it lies.
+    #[cold]
+    fn put_unbuffered(&mut self, part: Part, payload: Payload<'_>) -> Result<Handle, Error> {
+        let (start, offset) = (self.buffer.len(), self.table_end());
+        payload.put_header(&mut self.buffer, part);
+        let header = self.buffer.split_at_mut(start).1;
+        seal_detached(header, payload.bytes, Seed::new(self.table.1, offset));
+        self.digest = next_digest(self.digest, header, payload.bytes);
+        self.flush()?;
+        let written = self.file.write_at(self.buffer_offset, payload.bytes);
+        written.map_err(|error| Error::io("write an SSTable", error))?;
+        self.buffer_offset += payload.bytes.len() as u64;
+        let length = self.table_end() - offset;
+        Ok(Handle { offset, length })
     }
 
     /// Appends a plain block of another SSTable, with the checksums or the tag of its new place.
@@ -91,12 +129,8 @@ impl Output {
             Some(key) => cipher::encrypt(&mut self.buffer, start, seed, key, file_offset),
             None => seal(self.buffer.split_at_mut(start).1, seed),
         }
-        // A plain frame begins with its checksum, and an encrypted one ends with its tag.
-        let (frame, mut hashed) = (self.buffer.split_at(start).1, [0; 40]);
-        hashed[..16].copy_from_slice(&self.digest);
-        hashed[16..24].copy_from_slice(frame.split_at(8).0);
-        hashed[24..].copy_from_slice(frame.split_at(frame.len() - 16).1);
-        self.digest = xxh3_128(&hashed).to_le_bytes();
+        let frame = self.buffer.split_at(start).1;
+        self.digest = next_digest(self.digest, frame, frame);
         let length = frame.len() as u64;
         Handle { offset, length }
     }
@@ -108,12 +142,71 @@ impl Output {
         }
         self.buffer_offset = self.end();
         self.buffer.clear();
-        self.buffer.shrink_to(4 * WRITE_BYTES);
+        self.buffer.shrink_to(BUFFER_BYTES_MAX);
         Ok(())
     }
 
     pub(super) fn finish(mut self) -> Result<Box<dyn WriteFile>, Error> {
         self.flush()?;
         Ok(self.file)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::sync::Arc;
+
+    use parking_lot::Mutex;
+
+    use super::*;
+
+    #[derive(Clone, Debug, Default)]
+    struct File(Arc<Mutex<Vec<u8>>>);
+
+    impl WriteFile for File {
+        fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+            let mut content = self.0.lock();
+            assert_eq!(offset, content.len() as u64);
+            content.extend_from_slice(bytes);
+            Ok(())
+        }
+
+        fn allocate(&mut self, _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn sync(&mut self) -> io::Result<()> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn a_long_payload_is_stored_as_if_it_had_been_buffered() {
+        let bytes: Vec<u8> = (0..251).cycle().take(2 * BUFFER_BYTES_MAX).collect();
+        let write = |is_buffered: bool| {
+            let file = File::default();
+            let mut output = Output::new(Box::new(file.clone()), 0);
+            output
+                .put_block(Part::Data, Payload::plain(b"before"))
+                .unwrap();
+            output.begin_table(u64::MAX - 50);
+            // With its header, the fourth ends where a block of the hash function does.
+            let long = BUFFER_BYTES_MAX;
+            let handles = [9, long + 1, 2 * long, long + 1010, 9].map(|length| {
+                let (payload, mut frame) = (Payload::plain(&bytes[..length]), Vec::new());
+                if is_buffered {
+                    payload.put_unsealed(&mut frame, Part::Data);
+                    output.put_frame(&frame).unwrap()
+                } else {
+                    output.put_block(Part::Data, payload).unwrap()
+                }
+            });
+            let digest = output.digest;
+            output.finish().unwrap();
+            let content = file.0.lock().clone();
+            (handles, digest, content)
+        };
+        assert!(write(false) == write(true));
     }
 }
