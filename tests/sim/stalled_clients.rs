@@ -145,6 +145,80 @@ fn many_stalled_clients_are_closed_and_their_memory_is_bounded() {
     });
 }
 
+const OVERSIZED: &str = "SELECT v FROM k.t WHERE p = 0 AND c = 0";
+const OVERSIZED_BYTES: usize = 3 << 20;
+
+/// A node with one oversized row, and so many clients that have each asked for it four times and read nothing.
+async fn stall_in_oversized_rows(
+    machine: &mut Machine,
+    clients: usize,
+) -> (Node, Client, Vec<Pipeline>) {
+    machine.options.storage.log.segment_bytes = 16 << 20;
+    let (node, mut other) = boot(machine).await;
+    write_value(&mut other, 0, OVERSIZED_BYTES).await;
+    let mut stalled = Vec::new();
+    for _ in 0..clients {
+        let mut pipeline = Pipeline::narrow(&node, SOCKET_BYTES).await;
+        for _ in 0..4 {
+            pipeline.query(OVERSIZED).await;
+        }
+        stalled.push(pipeline);
+    }
+    sleep(SECOND / 2).await;
+    (node, other, stalled)
+}
+
+async fn time_oversized_read(client: &mut Client) -> Duration {
+    let began = Instant::now();
+    let rows = client.query(OVERSIZED).await.unwrap().cells();
+    assert!(rows == [[Some(vec![0; OVERSIZED_BYTES])]]);
+    began.elapsed()
+}
+
+#[test]
+fn a_client_that_pauses_in_an_oversized_row_delays_no_other() {
+    run(1, async {
+        let mut machine = roomy_machine();
+        let (node, mut other, mut paused) = stall_in_oversized_rows(&mut machine, 1).await;
+        for _ in 0..3 {
+            assert!(time_oversized_read(&mut other).await < SECOND / 10);
+            sleep(SECOND).await;
+        }
+        assert_eq!(node.shards[0].service.counters.evicted.get(), 0);
+        let answers = paused[0].drain().await;
+        assert_eq!(Vec::from_iter(answers.iter().map(Answer::error)), [None; 4]);
+    });
+}
+
+#[test]
+fn many_clients_that_pause_in_oversized_rows_fail_no_other() {
+    run(1, async {
+        let mut machine = roomy_machine();
+        let (_node, mut other, _paused) = stall_in_oversized_rows(&mut machine, 20).await;
+        for _ in 0..3 {
+            assert!(time_oversized_read(&mut other).await < 4 * SECOND);
+        }
+    });
+}
+
+#[test]
+fn a_client_that_trickles_loses_the_slot_of_its_oversized_row() {
+    run(1, async {
+        let mut machine = roomy_machine();
+        let (_node, mut other, mut slow) = stall_in_oversized_rows(&mut machine, 2).await;
+        let trickle = async {
+            for _ in 0..25 {
+                sleep(SECOND / 5).await;
+                for pipeline in &mut slow {
+                    pipeline.read().await;
+                }
+            }
+        };
+        let (waited, ()) = tokio::join!(time_oversized_read(&mut other), trickle);
+        assert!(waited < 4 * SECOND, "{waited:?}");
+    });
+}
+
 #[rstest]
 #[case::kept(29, 4)]
 #[case::closed(31, 0)]

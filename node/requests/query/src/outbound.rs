@@ -109,6 +109,9 @@ impl Outbound {
         let permits = self.read_permits.drain(..);
         self.large_slots
             .extend(permits.filter_map(ReadPermit::into_large_slot));
+        for slot in &mut self.large_slots {
+            slot.release_if_unsent_fits(self.bytes.len());
+        }
         if let Some(earlier) = &mut self.earlier {
             earlier.release_read_memory();
         }

@@ -15,21 +15,28 @@ const CHECK_PERIOD: Duration = Duration::from_millis(100);
 pub(crate) struct Progress {
     since: Stopwatch,
     bytes: usize,
+    bytes_min: usize,
 }
 
 impl Progress {
     pub(crate) fn begin() -> Self {
+        Self::in_steps_of(BYTES_MIN)
+    }
+
+    /// Fewer than `bytes_min` bytes are no progress.
+    pub(crate) fn in_steps_of(bytes_min: usize) -> Self {
         Self {
             since: Stopwatch::start(),
             bytes: 0,
+            bytes_min,
         }
     }
 
     /// Notes that so many bytes have passed.
     pub(crate) fn count(&mut self, bytes: usize) {
         self.bytes += bytes;
-        if self.bytes >= BYTES_MIN {
-            *self = Self::begin();
+        if self.bytes >= self.bytes_min {
+            *self = Self::in_steps_of(self.bytes_min);
         }
     }
 

@@ -12,6 +12,7 @@
 //! responses gets no more.
 
 mod budget;
+mod slots;
 #[cfg(test)]
 mod tests;
 
@@ -20,14 +21,14 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cql_mutation::PageLimit;
 use node_env::Deadline;
 use node_env::scheduler::{FlowId, Scheduler};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use self::budget::{Admission, Budget, Claim, LARGEST_PART, Reservation, Size};
+pub use self::slots::LargeSlot;
+use self::slots::Slots;
 use crate::error::{ReadCause, ReadError};
 
 /// Bytes with which a part of a page ends; only its last row may make it longer.
@@ -92,52 +93,6 @@ pub struct LargeResponses {
     slots: Arc<Slots>,
     for_replica_reads: Arc<Slots>,
     row_bytes: u64,
-}
-
-#[derive(Debug)]
-struct Slots {
-    free: Arc<Semaphore>,
-    waiting: AtomicUsize,
-}
-
-impl Slots {
-    fn new(slots: usize) -> Arc<Self> {
-        Arc::new(Self {
-            free: Arc::new(Semaphore::new(slots.clamp(1, Semaphore::MAX_PERMITS))),
-            waiting: AtomicUsize::new(0),
-        })
-    }
-}
-
-/// Counts a read as waiting for a slot until it is dropped.
-struct SlotWaiter<'s>(&'s Slots);
-
-impl<'s> SlotWaiter<'s> {
-    fn new(slots: &'s Slots) -> Self {
-        slots.waiting.fetch_add(1, Ordering::Relaxed);
-        Self(slots)
-    }
-}
-
-impl Drop for SlotWaiter<'_> {
-    fn drop(&mut self) {
-        self.0.waiting.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// One of the node's slots for large responses; released when it is dropped.
-#[derive(Debug)]
-pub struct LargeSlot {
-    _taken: OwnedSemaphorePermit,
-    slots: Arc<Slots>,
-}
-
-impl LargeSlot {
-    /// Whether another read waits for such a slot.
-    #[must_use]
-    pub fn is_wanted(&self) -> bool {
-        self.slots.waiting.load(Ordering::Relaxed) > 0 && self.slots.free.available_permits() == 0
-    }
 }
 
 impl LargeResponses {
@@ -452,16 +407,19 @@ impl ReadMemory {
         if permit.large.is_none() {
             permit.is_in_advance = false;
             permit.reserved.release_above(bytes);
-            let slots = &self.large.slots;
-            let _waiter = SlotWaiter::new(slots);
-            let waiting = Arc::clone(&slots.free).acquire_owned();
-            let Ok(taken) = self.wait(deadline, waiting).await? else {
-                unreachable!("the slots for large responses are never closed");
+            let flow = self.flow();
+            let waiting = async {
+                loop {
+                    let slot = self.large.slots.acquire(&self.budget, flow).await;
+                    let Some(unblocked) = self.budget.when_unblocked(flow) else {
+                        break slot;
+                    };
+                    // Its response could only wait behind the others that the client has not taken.
+                    drop(slot);
+                    let _closed = unblocked.await;
+                }
             };
-            permit.large = Some(Box::new(LargeSlot {
-                _taken: taken,
-                slots: Arc::clone(slots),
-            }));
+            permit.large = Some(Box::new(self.wait(deadline, waiting).await?));
         }
         Ok(())
     }

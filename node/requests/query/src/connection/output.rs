@@ -30,6 +30,9 @@ const STALL_MAX: Duration = Duration::from_secs(1);
 /// decode such a response.
 const LARGE_STALL_MAX: Duration = Duration::from_secs(3);
 
+/// What it must take within that time, so that a trickle cannot keep the slot for minutes.
+const LARGE_BYTES_MIN: usize = 4 << 20;
+
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     /// Writes what the socket takes at once; gives whether more could be written now.
     #[inline]
@@ -89,17 +92,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         self.set_held_up(self.is_output_full());
         let blocked = self.blocked.get_or_insert_with(|| Blocked {
             progress: Progress::begin(),
+            large_progress: Progress::in_steps_of(LARGE_BYTES_MIN),
             deadline: Deadline::after(WRITE_TIMEOUT),
             keeps_read_memory: None,
         });
         let since = blocked.keeps_read_memory.unwrap_or_else(Stopwatch::start);
         blocked.keeps_read_memory = self.outbound.has_read_memory().then_some(since);
         blocked.progress.count(written);
+        blocked.large_progress.count(written);
         if written > 0 {
             blocked.deadline = Deadline::after(WRITE_TIMEOUT);
         }
         let Blocked {
             progress,
+            large_progress,
             deadline,
             keeps_read_memory,
         } = *blocked;
@@ -115,8 +121,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             || keeps_read_memory.is_some_and(|since| since.elapsed() >= STALL_MAX)
                 && read_memory.is_wanted()
             || self.client_memory.exceeds_blocked_budget() && progress.has_stalled_for(STALL_MAX)
-            || self.outbound.large_slots().any(LargeSlot::is_wanted)
-                && progress.has_stalled_for(LARGE_STALL_MAX);
+            || large_progress.has_stalled_for(LARGE_STALL_MAX)
+                && self.outbound.large_slots().any(LargeSlot::is_wanted);
         if is_in_the_way {
             self.service.counters.evicted.add(1);
             return Err(CloseReason::Stalled(self.outbound.byte_count()));

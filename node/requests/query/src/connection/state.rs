@@ -92,6 +92,8 @@ pub(super) struct ReplicatedRequest {
 #[derive(Clone, Copy)]
 pub(super) struct Blocked {
     pub(super) progress: Progress,
+    /// The same in the larger steps by which an oversized response keeps its slot.
+    pub(super) large_progress: Progress,
     /// The client is given up if it takes nothing until then.
     pub(super) deadline: Deadline,
     /// For how long its responses have kept their read memory, if they do.

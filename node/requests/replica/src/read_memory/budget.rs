@@ -189,12 +189,8 @@ impl Budget {
     /// Grants a claim, or gives it a place in the queue.
     pub(super) fn admit(self: &Arc<Self>, claim: &Claim) -> Admission {
         let mut ledger = self.ledger.lock();
-        if let Some(flow) = claim.flow
-            && let Some(paused) = ledger.blocked.get_mut(&flow)
-        {
-            let (sender, receiver) = oneshot::channel();
-            paused.push(sender);
-            return Admission::Blocked(receiver);
+        if let Some(unblocked) = ledger.when_unblocked(claim.flow) {
+            return Admission::Blocked(unblocked);
         }
         let (owner, bytes) = (ledger.open(claim), claim.bytes);
         if ledger.is_free(owner, claim, self.limit) {
@@ -243,6 +239,11 @@ impl Budget {
 
     pub(super) fn is_blocked(&self, flow: Option<FlowId>) -> bool {
         self.ledger.lock().is_blocked(flow)
+    }
+
+    /// If the flow is blocked, a receiver whose sender is dropped when that ends.
+    pub(super) fn when_unblocked(&self, flow: Option<FlowId>) -> Option<oneshot::Receiver<()>> {
+        self.ledger.lock().when_unblocked(flow)
     }
 
     pub(super) fn set_blocked(self: &Arc<Self>, flow: FlowId, is_blocked: bool) {
@@ -300,6 +301,13 @@ impl Budget {
 }
 
 impl Ledger {
+    fn when_unblocked(&mut self, flow: Option<FlowId>) -> Option<oneshot::Receiver<()>> {
+        let paused = self.blocked.get_mut(&flow?)?;
+        let (sender, receiver) = oneshot::channel();
+        paused.push(sender);
+        Some(receiver)
+    }
+
     fn is_blocked(&self, flow: Option<FlowId>) -> bool {
         flow.is_some_and(|flow| self.blocked.contains_key(&flow))
     }
