@@ -38,6 +38,8 @@ const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("prometheus-client", "node/rest/api"),
     ("tokio-rustls", "node/base/tls"),
     ("ring", "backends/encryption"),
+    ("libc", "backends/platform"),
+    ("nix", "backends/platform"),
     ("rskafka", "cql/tools/environment"),
     ("moka", "node/requests/query"),
     ("ciborium", "node/base/rpc"),
@@ -108,6 +110,7 @@ fn is_ours(name: &str) -> bool {
         .iter()
         .any(|prefix| name.starts_with(prefix))
         || name == "messina"
+        || name == "platform"
         || name == ENCRYPTION
 }
 

@@ -58,7 +58,6 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/server/",
             "node/base/config/",
             "node/backup/repository/",
-            "node/services/monitor/src/metrics/process.rs",
             "node/services/roles/src/rest_token.rs",
             "node/services/identity/src/small_file.rs",
             "node/storage/storage/src/conversion/files.rs",

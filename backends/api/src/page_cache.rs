@@ -6,6 +6,8 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use platform::Platform;
+
 /// Direct reads begin and end at multiples of this, in the file and in memory.
 const ALIGNMENT: usize = 4 << 10;
 
@@ -21,7 +23,7 @@ impl DirectFile {
     /// Those of [`File::open`].
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        set_direct(&file, true);
+        Platform::current().set_direct(&file, true);
         Ok(Self(file))
     }
 
@@ -58,60 +60,18 @@ impl DirectFile {
             return Ok(());
         }
         // The file may be too short, or its file system may need another alignment.
-        set_direct(&self.0, false);
+        Platform::current().set_direct(&self.0, false);
         self.0.read_exact_at(out, offset)
     }
 }
-
-#[cfg(target_os = "linux")]
-fn set_direct(file: &File, is_direct: bool) {
-    use rustix::fs::{OFlags, fcntl_setfl};
-
-    let mut flags = OFlags::empty();
-    flags.set(OFlags::DIRECT, is_direct);
-    // A file system without direct reads refuses the flag.
-    let _ = fcntl_setfl(file, flags);
-}
-
-#[cfg(not(target_os = "linux"))]
-fn set_direct(_: &File, _: bool) {}
 
 /// Fills `out` from the operating system's page cache.
 ///
 /// # Errors
 /// [`io::ErrorKind::WouldBlock`] if a part is not cached or lies beyond the end of the file, or if
-/// the file system cannot tell what is cached. A blocking read then finds out which it is.
-#[cfg(target_os = "linux")]
+/// the system cannot tell what is cached. A blocking read then finds out which it is.
 pub fn read_at(file: &File, offset: u64, out: &mut [u8]) -> io::Result<()> {
-    use rustix::io::{Errno, ReadWriteFlags, preadv2};
-
-    let length = out.len();
-    let read = preadv2(
-        file,
-        &mut [io::IoSliceMut::new(out)],
-        offset,
-        ReadWriteFlags::NOWAIT,
-    );
-    match read {
-        Ok(read) if read == length => Ok(()),
-        // Only files in memory, as on tmpfs, have seals. `fstatfs` could wait for a file server.
-        Err(Errno::OPNOTSUPP | Errno::NOSYS) if rustix::fs::fcntl_get_seals(file).is_ok() => {
-            file.read_exact_at(out, offset)
-        }
-        Ok(_) | Err(Errno::INTR | Errno::OPNOTSUPP | Errno::NOSYS) => {
-            Err(io::ErrorKind::WouldBlock.into())
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Would fill `out` from the page cache, but this operating system cannot tell what is cached.
-///
-/// # Errors
-/// Always [`io::ErrorKind::WouldBlock`].
-#[cfg(not(target_os = "linux"))]
-pub fn read_at(_file: &File, _offset: u64, _out: &mut [u8]) -> io::Result<()> {
-    Err(io::ErrorKind::WouldBlock.into())
+    Platform::current().read_cached_at(file, offset, out)
 }
 
 #[cfg(all(test, target_os = "linux"))]

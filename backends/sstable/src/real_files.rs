@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fs::{self, File};
 use std::io;
+use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::page_cache::DirectFile;
 use backend::{Error, page_cache};
+use platform::Platform;
 
 use crate::file_system::{FileSystem, ReadFile, WriteFile};
 
@@ -123,7 +125,8 @@ impl WriteFile for RealWriteFile {
             offset + bytes.len() as u64,
         );
         if end.saturating_sub(from) >= WRITEBACK_BYTES {
-            start_writeback(&self.file, from, end - from);
+            // These pages are dirty, so this starts their writeback and leaves them cached.
+            Platform::current().release_pages(&self.file, from, NonZeroU64::new(end - from));
             self.dirty_from = None;
         }
         Ok(())
@@ -133,7 +136,7 @@ impl WriteFile for RealWriteFile {
         if bytes == 0 {
             return Ok(());
         }
-        match rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, bytes) {
+        match Platform::current().preallocate(&self.file, 0, bytes) {
             Err(rustix::io::Errno::OPNOTSUPP) => self.extend_with_zeros(bytes),
             allocated => Ok(allocated?),
         }
@@ -144,21 +147,6 @@ impl WriteFile for RealWriteFile {
         self.file.sync_data()
     }
 }
-
-/// Linux starts to write the dirty pages of this range and does not wait. It drops only clean pages, so these stay cached.
-#[cfg(target_os = "linux")]
-fn start_writeback(file: &File, offset: u64, bytes: u64) {
-    // This is only advice, and the sync reports a failed write.
-    let _ = rustix::fs::fadvise(
-        file,
-        offset,
-        std::num::NonZeroU64::new(bytes),
-        rustix::fs::Advice::DontNeed,
-    );
-}
-
-#[cfg(not(target_os = "linux"))]
-fn start_writeback(_: &File, _: u64, _: u64) {}
 
 #[derive(Debug)]
 struct RealReadFile(File);

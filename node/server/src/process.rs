@@ -11,8 +11,7 @@ use std::sync::Arc;
 use backend::Factory;
 use cql_types::length_u32;
 use node_config::{
-    Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, cgroup_memory_limit,
-    load_with_version, usable_memory,
+    Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, load_with_version,
 };
 use node_env::spawn::{RealSpawnOptions, local_runtime};
 use node_env::{Env, MemoryBudget};
@@ -346,11 +345,15 @@ fn own_address() -> io::Result<IpAddr> {
 fn machine() -> Machine {
     // It heeds the affinity mask, and the CPU quotas of cgroup v1 and v2 from the process's group up.
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let meminfo = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let limit = cgroup_memory_limit(&|path| std::fs::read_to_string(path).ok());
+    let Some(memory) = platform::Platform::current().usable_memory() else {
+        print_error(
+            "the system does not report how much memory it has; run the node on Linux, with the proc file system mounted",
+        );
+        std::process::exit(EXIT_REFUSED);
+    };
     Machine {
         processors: length_u32(processors),
-        memory: usable_memory(&meminfo, limit).unwrap_or(node_config::Bytes(1 << 30)),
+        memory: node_config::Bytes(memory),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use node_env::ProcessMemory;
 
-/// Asks Linux and mimalloc. In a program with another allocator, it releases nothing.
+/// Asks the operating system and mimalloc. In a program with another allocator, it releases nothing.
 pub(crate) struct SystemMemory;
 
 impl ProcessMemory for SystemMemory {

@@ -10,12 +10,12 @@ pub(crate) fn rest_host_names(config: &Config) -> Option<Arc<[String]>> {
     config
         .api()
         .filter(|(address, _)| address.to_canonical().is_loopback())?;
-    let [own, hosts] = ["/proc/sys/kernel/hostname", "/etc/hosts"]
-        .map(|path| read_to_string(path).unwrap_or_default());
+    let own = platform::host_name();
+    let hosts = read_to_string("/etc/hosts").unwrap_or_default();
     let configured = config.options.api_host_names.0.iter().map(String::as_str);
     let names = configured
         .chain(config.host_names())
-        .chain(machine_names(own.trim(), &hosts));
+        .chain(machine_names(&own, &hosts));
     Some(names.map(str::to_owned).collect())
 }
 

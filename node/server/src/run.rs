@@ -337,6 +337,12 @@ fn log_startup(config: &Config) {
              use `cargo run --release` or `cargo install`"
         );
     }
+    if platform::Platform::current() == platform::Platform::Portable {
+        tracing::warn!(
+            "this node uses the fallbacks for systems other than Linux, so it is slower \
+             and does not know its resident size; use Linux in production"
+        );
+    }
     if node_env::HAS_SIMULATION {
         tracing::warn!(
             "this build has the `simulation` feature, which is for tests and costs speed; \

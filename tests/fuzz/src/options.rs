@@ -2,7 +2,8 @@
 
 use std::io;
 
-use node_config::{Bytes, Machine, Sources, cgroup_memory_limit, load};
+use node_config::{Bytes, Machine, Sources, load};
+use platform::cgroup_memory_limit;
 
 /// Any bytes as the options file, as the file of properties, and as what the kernel says of cgroups.
 pub(crate) fn options(bytes: &[u8]) {

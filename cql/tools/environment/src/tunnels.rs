@@ -128,30 +128,8 @@ fn tunnel_error(error: &io::Error) -> TunnelError {
 
 /// Whether the other end of an accepted connection is among this process's files.
 fn is_from_this_process(accepted: &TcpStream) -> io::Result<bool> {
-    let spell = |address: SocketAddr| match address {
-        SocketAddr::V4(address) => {
-            format!(
-                "{:08X}:{:04X}",
-                u32::from_ne_bytes(address.ip().octets()),
-                address.port()
-            )
-        }
-        SocketAddr::V6(_) => unreachable!("tunnels listen on IPv4"),
-    };
-    let ends = format!(
-        " {} {} ",
-        spell(accepted.peer_addr()?),
-        spell(accepted.local_addr()?)
-    );
-    let table = std::fs::read_to_string("/proc/self/net/tcp")?;
-    let rows = table.lines().filter(|row| row.contains(&ends));
-    let inodes = rows.filter_map(|row| row.split_whitespace().nth(9));
-    let sockets: Vec<_> = inodes.map(|inode| format!("socket:[{inode}]")).collect();
-    let files = std::fs::read_dir("/proc/self/fd")?.flatten();
-    let mut targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
-    Ok(targets.any(|target| {
-        sockets
-            .iter()
-            .any(|socket| target.as_os_str() == socket.as_str())
-    }))
+    Ok(platform::owns_connection(
+        accepted.peer_addr()?,
+        accepted.local_addr()?,
+    ))
 }

@@ -12,6 +12,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_env::{Clock as _, SystemClock};
 use object_store::local::LocalFileSystem;
 use object_store::{ObjectStore as _, PutMode};
+use platform::Platform;
 
 use crate::directory_listing::Walk;
 use crate::error::{Error, Fault};
@@ -76,14 +77,8 @@ fn create_private(directory: &Path) -> io::Result<()> {
 }
 
 /// Drops a synced file from the page cache. A backup would otherwise push the node's own data out of it, and pay for new pages.
-#[cfg(target_os = "linux")]
 fn evict(path: &Path) -> io::Result<()> {
-    let file = File::open(path)?;
-    rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).map_err(io::Error::from)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn evict(_: &Path) -> io::Result<()> {
+    Platform::current().release_pages(&File::open(path)?, 0, None);
     Ok(())
 }
 

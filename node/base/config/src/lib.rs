@@ -21,7 +21,6 @@
 //! So are the addresses of hosts that options name: [`Config::host_names`], then [`Config::with_hosts`].
 
 mod aliases;
-mod cgroup;
 mod checklist;
 pub mod checks;
 mod cli;
@@ -54,7 +53,6 @@ mod tests;
 /// The prefix of our environment variables.
 pub const PREFIX: &str = "MESSINA_";
 
-pub use cgroup::cgroup_memory_limit;
 pub use checklist::failed_checks;
 pub use cli::command;
 pub use config::{Config, ConfigRow, OptionChange};
@@ -63,7 +61,7 @@ pub use host::{Host, HostNames, Seed, Seeds};
 pub use injections::{StartupInjection, StartupInjections};
 pub use load::{Loaded, Sources, load, load_with_version};
 pub use markdown::options_markdown;
-pub use memory::{MIN_MEMORY, Machine, MemorySplit, default_memory, resident_limit, usable_memory};
+pub use memory::{MIN_MEMORY, Machine, MemorySplit, default_memory, resident_limit};
 pub use network::CidrAuthorizer;
 pub use oidc::{OidcIssuer, OidcIssuers};
 pub use options::{Live, OptionSpec, Options, TABLE, spec};

@@ -59,41 +59,11 @@ pub fn default_memory(machine: &Machine) -> Bytes {
     Bytes(quarter).max(MIN_MEMORY)
 }
 
-/// The smaller of the total in the text of `/proc/meminfo` and the limit of this process's cgroup. `None` if neither says
-/// anything.
-#[must_use]
-pub fn usable_memory(meminfo: &str, limit: Option<u64>) -> Option<Bytes> {
-    let total = meminfo.lines().find_map(|line| {
-        let kilobytes = line.strip_prefix("MemTotal:")?.trim().strip_suffix("kB")?;
-        Some(kilobytes.trim().parse::<u64>().ok()?.saturating_mul(1024))
-    });
-    match (total, limit) {
-        (Some(total), Some(limit)) => Some(Bytes(total.min(limit))),
-        (Some(one), None) | (None, Some(one)) => Some(Bytes(one)),
-        (None, None) => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const MB: u64 = 1 << 20;
-
-    #[test]
-    fn the_smaller_of_machine_and_group_counts() {
-        let meminfo = "MemTotal:        1048576 kB\nMemFree:  5 kB\n";
-        assert_eq!(usable_memory(meminfo, None), Some(Bytes(1024 * MB)));
-        assert_eq!(
-            usable_memory(meminfo, Some(u64::MAX)),
-            Some(Bytes(1024 * MB))
-        );
-        assert_eq!(
-            usable_memory(meminfo, Some(512 * MB)),
-            Some(Bytes(512 * MB))
-        );
-        assert_eq!(usable_memory("", None), None);
-    }
 
     #[test]
     fn only_a_small_node_may_exceed_its_memory() {

@@ -91,11 +91,9 @@ impl File for RealFile {
         // Only the new part: XFS wants free space for the whole range, also for what is allocated already.
         let mut at = self.len()?;
         while at < len {
-            let (flags, step) = (
-                rustix::fs::FallocateFlags::empty(),
-                ALLOCATION_STEP.min(len - at),
-            );
-            rustix::fs::fallocate(&self.file, flags, at, step)
+            let step = ALLOCATION_STEP.min(len - at);
+            platform::Platform::current()
+                .preallocate(&self.file, at, step)
                 .map_err(|error| failed(error.into()))?;
             at += step;
             // ZFS reports success, and leaves a hole.

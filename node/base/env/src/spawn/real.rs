@@ -171,7 +171,7 @@ fn park(signal: &Signal, timeout: Option<Duration>) {
 
 /// Makes the calling thread yield to others; an operating system that refuses is not worth stopping for.
 pub(super) fn lower_priority() {
-    if let Err(error) = rustix::process::setpriority_process(None, 10) {
+    if let Err(error) = platform::Platform::current().lower_thread_priority() {
         tracing::debug!(%error, "failed to lower the thread priority");
     }
 }
