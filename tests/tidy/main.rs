@@ -18,6 +18,7 @@ mod log_messages;
 mod methods;
 mod modules;
 mod paths;
+mod platform;
 mod source;
 mod system_tables;
 mod tokens;
@@ -149,6 +150,11 @@ fn booleans_are_asked_with_if() {
 #[test]
 fn io_goes_through_the_simulated_interfaces() {
     check(source::banned_calls);
+}
+
+#[test]
+fn only_one_crate_depends_on_the_operating_system() {
+    check(platform::unportable_calls);
 }
 
 #[test]
