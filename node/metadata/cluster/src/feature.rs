@@ -158,6 +158,8 @@ cluster_features! {
 
     /// The upgrade from release 0.5 is finalized, and each node raises the version of its directories.
     DataFormat6 = "data_format_6",
+    /// Group 0 has `system.messina_incomplete_ranges`.
+    IncompleteRanges = "incomplete_ranges",
 }
 
 /// The release that a node can go back to until the upgrade is finalized.

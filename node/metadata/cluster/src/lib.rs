@@ -21,6 +21,7 @@ mod healing;
 mod hex_id;
 mod identity;
 mod incarnation;
+mod incomplete_ranges;
 mod load;
 mod load_error;
 mod load_profile;
@@ -56,6 +57,7 @@ pub use healing::Healing;
 pub use hex_id::HexId;
 pub use identity::StoredIdentity;
 pub use incarnation::truncation_id;
+pub use incomplete_ranges::{IncompleteChange, IncompleteRange};
 pub use load::{SCHEMA_VERSION_KEY, load};
 pub use load_error::LoadError;
 pub use load_profile::{

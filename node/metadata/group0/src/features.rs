@@ -53,6 +53,10 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             ClusterFeature::SelfHealing,
         ),
         (
+            system::messina_incomplete_ranges::TABLE.id(),
+            ClusterFeature::IncompleteRanges,
+        ),
+        (
             system::messina_aggregates::TABLE.id(),
             ClusterFeature::UserFunctions,
         ),

@@ -8,7 +8,9 @@ use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, AccessVersion, Login};
 use node_cluster::backups::BackupChange;
-use node_cluster::{BuiltTokens, ClusterState, Drain, ProfileChange, RepairRecord};
+use node_cluster::{
+    BuiltTokens, ClusterState, Drain, IncompleteChange, ProfileChange, RepairRecord,
+};
 use node_env::{Deadline, Published};
 use node_topology::{
     Action, HealingChange, NodeOperation, TabletMove, TopologyStep, describe_actions,
@@ -317,6 +319,31 @@ impl Group0Handle {
         self.request(ChangeKind::Repair(record), &description, timeout)
             .await
             .map(drop)
+    }
+
+    /// Changes the possibly incomplete ranges, by as many commands as it takes. This node has applied them when it returns.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::report_view_build`]. A part may be done.
+    ///
+    /// # Cancel safety
+    /// As after an error.
+    pub async fn change_incomplete_ranges(
+        &self,
+        change: IncompleteChange,
+    ) -> Result<(), Group0Error> {
+        let description = match change {
+            IncompleteChange::Report { .. } => "report possibly incomplete ranges",
+            IncompleteChange::Accept(_) => "accept possibly incomplete ranges",
+            IncompleteChange::Review => "review possibly incomplete ranges",
+        };
+        loop {
+            let kind = ChangeKind::Incomplete(change.clone());
+            let timeout = self.timeouts.load().change;
+            if !self.request(kind, description, timeout).await?.is_partial {
+                return Ok(());
+            }
+        }
     }
 
     /// Puts the later ballots of a table above `floor`. This node has applied that when it returns.

@@ -9,7 +9,7 @@ use cql_schema::{Change, SchemaChange};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::backups::BackupChange;
-use node_cluster::{BuiltTokens, ProfileChange, RepairRecord};
+use node_cluster::{BuiltTokens, IncompleteChange, ProfileChange, RepairRecord};
 use node_topology::{
     Action, HealingChange, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep,
     TopologyStep,
@@ -56,6 +56,8 @@ pub(crate) enum ChangeKind {
     ViewBuild(TableId, BuiltTokens),
     /// Records a repair.
     Repair(RepairRecord),
+    /// Changes the possibly incomplete ranges.
+    Incomplete(IncompleteChange),
     /// Puts the later ballots of a table above a time.
     RaiseBallotFloor(TableId, WriteTime),
     /// Updates the addresses, shard count and features of this node in the topology.

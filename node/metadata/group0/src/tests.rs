@@ -3,6 +3,7 @@
 mod backups;
 mod capture;
 mod cost;
+mod incomplete_ranges;
 mod messages;
 mod random_faults;
 mod scenarios;

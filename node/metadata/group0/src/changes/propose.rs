@@ -14,8 +14,8 @@ use node_auth::{
 };
 use node_cluster::backups::{BackupChange, table_rows};
 use node_cluster::{
-    BuiltTokens, ClusterFeature, ClusterState, RestoreMarker, ViewBuild, rows_of_delta,
-    truncation_id,
+    BuiltTokens, ClusterFeature, ClusterState, IncompleteChange, RestoreMarker, ViewBuild,
+    rows_of_delta, truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -176,6 +176,7 @@ pub(super) fn propose(
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::Repair(record) => only(repair_rows(state, record, at)),
+        ChangeKind::Incomplete(change) => incomplete_draft(change, state, frame_max, at),
         ChangeKind::Healing(change) => only(healing_rows(state, change, at)),
         ChangeKind::Backups(change, now) => backup_draft(change, *now, state, state_id)?,
         ChangeKind::RaiseBallotFloor(table, floor) => {
@@ -227,6 +228,23 @@ pub(super) fn propose(
         Ok(Proposal::Nothing(ChangeOutcome::default()))
     } else {
         Ok(Proposal::Change(draft))
+    }
+}
+
+fn incomplete_draft(
+    change: &IncompleteChange,
+    state: &ClusterState,
+    frame_max: usize,
+    at: WriteTime,
+) -> Draft {
+    let (rows, is_partial) = change.rows(state, COMMAND_MAX.min(frame_max / 2), at);
+    Draft {
+        rows,
+        outcome: ChangeOutcome {
+            is_partial,
+            ..ChangeOutcome::default()
+        },
+        ..Draft::default()
     }
 }
 
