@@ -1,108 +1,38 @@
-//! The ranges whose loss was ended or passed by without some replica, and the file `INCOMPLETE` that keeps them.
+//! The possibly incomplete ranges that this node reports, and the file `INCOMPLETE` that keeps them until they end.
 //!
-//! A write that only that replica and this node had may be missing there. Earlier releases ignore the file.
+//! The file needs neither a quorum nor a finalized upgrade. Earlier releases ignore it.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use cql_types::{HostId, Seconds, TableId, Token, Uuid};
-use node_cluster::{ClusterState, PurgeHold};
+use cql_types::{HostId, TableId, Token};
+use node_cluster::{ClusterState, IncompleteRange};
 use node_env::files::{read_optional, replace_file};
-use node_env::{Env, FileError, Files, SyncPoint, offload};
+use node_env::{Env, FileError, Files, Rng as _, SeededRng, SyncPoint, offload};
 use node_rpc::body;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
 use crate::error::RepairError;
 
 const FILE: &str = "INCOMPLETE";
 const NEW_FILE: &str = "INCOMPLETE.new";
 const SYNC: SyncPoint = SyncPoint("incomplete.file");
-/// A table has one entry of about 100 bytes for each missing replica.
+/// A table has one entry of about 150 bytes for each missing replica.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// The tokens of a table that may lack the writes of one replica.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct IncompleteRange {
-    table: u128,
-    truncation: i64,
-    /// The node that was left out; `None` for replicas that had lost the same tokens.
-    host: Option<u128>,
-    first: i64,
-    last: i64,
-    /// The second at which it was last left out.
-    since: i64,
-    /// The later repair times that its tablets had by then. They are from clocks that were ahead, and prove nothing.
-    times_ahead: BTreeSet<i64>,
-    /// Whether the node's purge hold was released, so that it cannot deliver its rows any more. The hold ends when it returns.
-    is_too_old: bool,
-}
-
-impl IncompleteRange {
-    pub(crate) const fn table(&self) -> TableId {
-        TableId(Uuid::from_u128(self.table))
-    }
-
-    pub(crate) fn host(&self) -> Option<HostId> {
-        self.host.map(|host| HostId(Uuid::from_u128(host)))
-    }
-
-    pub(crate) const fn tokens(&self) -> (Token, Token) {
-        (Token(self.first), Token(self.last))
-    }
-
-    pub(crate) const fn since(&self) -> Seconds {
-        Seconds(self.since)
-    }
-
-    /// The node that may yet bring the missing writes.
-    pub(crate) fn awaited(&self, state: &ClusterState) -> Option<HostId> {
-        self.host()
-            .filter(|host| !self.is_too_old && !state.topology.is_excluded(*host))
-    }
-
-    /// Whether a replica of the node was rebuilt without it, under a hold that is released.
-    fn has_released_hold(&self, state: &ClusterState) -> bool {
-        let (table, (first, last)) = (self.table(), self.tokens());
-        let (Some(host), Some(map)) = (self.host(), state.tablets.get(table)) else {
-            return false;
-        };
-        PurgeHold::find(&state.system_cache, table, host).is_some_and(|hold| hold.is_released)
-            && map
-                .overlapping_ranges(first, last)
-                .any(|(_, tablet)| tablet.storage_on(host).is_none())
-    }
-
-    /// Whether its rows are gone anyway, or the node is back and all replicas have its writes.
-    fn has_ended(&self, state: &ClusterState) -> bool {
-        let (table, (first, last)) = (self.table(), self.tokens());
-        let map = state.tablets.get(table);
-        let Some(map) = map.filter(|_| state.truncation(table).0 == self.truncation) else {
-            return true;
-        };
-        // A node that has lost its replica has a hold until it has delivered the rows. One that has
-        // kept it takes part in each repair that gives the tablet a time.
-        self.awaited(state).is_some_and(|host| {
-            PurgeHold::find(&state.system_cache, table, host).is_none()
-                && map.overlapping_ranges(first, last).all(|(first, tablet)| {
-                    let repaired = map.repair_times(first).repaired;
-                    tablet.replicas.len() == 1
-                        || repaired.is_some_and(|time| {
-                            time.0 > self.since && !self.times_ahead.contains(&time.0)
-                        })
-                })
-        })
-    }
-}
-
-/// The possibly incomplete ranges that this node knows of.
+/// The possibly incomplete ranges that come from the losses of this node.
 pub struct IncompleteRanges {
     env: Env,
     directory: Arc<Path>,
     ranges: Mutex<Vec<IncompleteRange>>,
     /// What the file has. It is locked while the file is written.
     stored: tokio::sync::Mutex<Vec<IncompleteRange>>,
+    ids: Mutex<SeededRng>,
+    pub(crate) has_new: Notify,
+    /// It is locked while group 0 is told of the ranges, so that no report is older than the one before.
+    pub(crate) turn: tokio::sync::Mutex<()>,
 }
 
 impl IncompleteRanges {
@@ -117,6 +47,9 @@ impl IncompleteRanges {
             directory: directory.into(),
             stored: tokio::sync::Mutex::new(ranges.clone()),
             ranges: Mutex::new(ranges),
+            ids: Mutex::new(env.rng("incomplete ranges")),
+            has_new: Notify::new(),
+            turn: tokio::sync::Mutex::new(()),
         }
     }
 
@@ -135,6 +68,8 @@ impl IncompleteRanges {
         // A CDC log is repaired and delivered with its base.
         let table = state.tablets.base_of(table);
         let mut new = IncompleteRange {
+            id: self.ids.lock().next_u64().cast_signed(),
+            reporter: state.local.host_id.0.as_u128(),
             table: table.0.as_u128(),
             truncation: state.truncation(table).0,
             host: host.map(|host| host.0.as_u128()),
@@ -148,9 +83,9 @@ impl IncompleteRanges {
         let key = |one: &IncompleteRange| (one.table, one.truncation, one.host);
         if let Some(position) = ranges.iter().position(|old| key(old) == key(&new)) {
             let old = ranges.remove(position);
-            (new.first, new.last) = (first.min(old.first), last.max(old.last));
-            new.since = new.since.max(old.since);
-            new.is_too_old = old.is_too_old;
+            if !old.is_ended_in_group0(state) {
+                new.widen(&old);
+            }
         }
         if let Some(map) = state.tablets.get(table) {
             let tablets = map.overlapping_ranges(Token(new.first), Token(new.last));
@@ -159,21 +94,32 @@ impl IncompleteRanges {
             new.times_ahead = ahead.collect();
         }
         ranges.push(new);
+        self.has_new.notify_one();
     }
 
-    /// Those that have not ended. It forgets the others.
-    pub(crate) fn open_ranges(&self, state: &ClusterState) -> Vec<IncompleteRange> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.ranges.lock().is_empty()
+    }
+
+    /// Those of this node that have not ended. It forgets the others.
+    pub(crate) fn own_ranges(&self, state: &ClusterState) -> Vec<IncompleteRange> {
         let mut ranges = self.ranges.lock();
-        for one in ranges.iter_mut() {
-            one.is_too_old |= one.has_released_hold(state);
-        }
-        ranges.retain(|one| !one.has_ended(state));
-        ranges.clone()
+        let open = ranges.iter().filter(|one| !one.is_ended_in_group0(state));
+        let open = Vec::from_iter(open.filter_map(|one| one.reviewed(state)));
+        ranges.clone_from(&open);
+        open
+    }
+
+    /// Those of all nodes that have not ended.
+    pub(crate) fn open_ranges(&self, state: &ClusterState) -> Vec<IncompleteRange> {
+        IncompleteRange::all_open(state, &self.own_ranges(state))
     }
 
     /// Forgets those that an operator has taken note of, unless they have grown since.
     pub(crate) fn forget(&self, known: &[IncompleteRange]) {
-        self.ranges.lock().retain(|one| !known.contains(one));
+        let name = |one: &IncompleteRange| (one.reporter, one.id);
+        let mut ranges = self.ranges.lock();
+        ranges.retain(|one| known.iter().all(|other| name(other) != name(one)));
     }
 
     /// Makes them durable as they are now.
@@ -231,17 +177,17 @@ fn write(files: &dyn Files, directory: &Path, bytes: &[u8]) -> Result<(), FileEr
 
 #[cfg(test)]
 mod tests {
-    use node_env::{Rng as _, SeededRng};
-
     use super::*;
 
     #[test]
     fn any_range_comes_back_and_changed_bytes_cause_no_panic() {
         let mut rng = SeededRng::new(1);
         for _ in 0..500 {
-            let [table, host] = [(); 2].map(|()| u128::from_le_bytes(rng.uuid_bytes()));
+            let [reporter, table, host] = [(); 3].map(|()| u128::from_le_bytes(rng.uuid_bytes()));
             let [truncation, first, last, since] = [(); 4].map(|()| rng.next_u64().cast_signed());
             let ranges = vec![IncompleteRange {
+                id: rng.next_u64().cast_signed(),
+                reporter,
                 table,
                 truncation,
                 host: rng.one_in(2).then_some(host),
@@ -262,6 +208,8 @@ mod tests {
     #[test]
     fn every_flipped_bit_of_the_file_is_noticed() {
         let ranges = vec![IncompleteRange {
+            id: 3,
+            reporter: 4,
             table: u128::MAX,
             truncation: 0,
             host: Some(7),

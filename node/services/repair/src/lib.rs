@@ -33,6 +33,7 @@ mod losses;
 mod lost_paxos;
 mod marks;
 mod message;
+mod notices;
 mod only_copies;
 mod participant;
 mod relay;

@@ -5,12 +5,11 @@ use std::sync::atomic::Ordering;
 
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds};
-use node_cluster::{ClusterState, Tablet};
+use node_cluster::{ClusterState, IncompleteRange, Tablet};
 use node_storage::LostRange;
 use system_tables::types::{NodeRequest, NodeState};
 
 use crate::error::{NodeError, RepairError};
-use crate::incomplete::IncompleteRange;
 use crate::local_session::written_hosts;
 use crate::losses::{LostPart, Sources, lost_paxos_state, lost_rows};
 use crate::status::is_long_out;
@@ -46,7 +45,8 @@ impl Recovery<'_> {
                 self.for_paxos_state(part)
             }));
         }
-        problems.extend(incomplete_notices(self.repairs, self.state, self.down));
+        let incomplete = self.repairs.incomplete.open_ranges(self.state);
+        problems.extend(incomplete_notices(&incomplete, self.state, self.down));
         problems
     }
 
@@ -173,34 +173,45 @@ pub(crate) fn is_leaving(state: &ClusterState) -> bool {
     })
 }
 
-/// Why this node must not begin its decommission: no other node knows of its possibly incomplete ranges.
+/// Why this node must not begin its decommission: it has possibly incomplete ranges that group 0 lacks.
 #[must_use]
 pub fn decommission_obstacle(
     repairs: &Repairs,
     state: &ClusterState,
     down: &BTreeSet<HostId>,
 ) -> Option<String> {
-    let notices = incomplete_notices(repairs, state, down);
+    let notices = unshared_notices(repairs, state, down);
     // A repeated command only follows the decommission that is under way.
     (!notices.is_empty() && !is_leaving(state)).then(|| {
         format!(
-            "only this node reports these ranges, so end the notices before it leaves. {}",
+            "only this node knows of these ranges, because group 0 records them only with a quorum and after \
+             `messina nodetool upgrade finalize`; repeat the command then, or end the notices first. {}",
             notices.join(". ")
         )
     })
 }
 
-pub(crate) fn incomplete_notices(
+/// The notices that would leave with this node.
+pub(crate) fn unshared_notices(
     repairs: &Repairs,
     state: &ClusterState,
     down: &BTreeSet<HostId>,
 ) -> Vec<String> {
-    let incomplete = repairs.incomplete.open_ranges(state);
+    let mut own = repairs.incomplete.own_ranges(state);
+    own.retain(|range| !range.is_shared(state));
+    incomplete_notices(&own, state, down)
+}
+
+fn incomplete_notices(
+    incomplete: &[IncompleteRange],
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+) -> Vec<String> {
     let listed = incomplete.iter().take(NAMED_MAX);
     let mut notices = Vec::from_iter(listed.filter_map(|range| describe(range, state, down)));
     if let more @ 1.. = incomplete.len().saturating_sub(NAMED_MAX) {
         notices.push(format!(
-            "{more} more ranges are possibly incomplete; the log names them"
+            "{more} more ranges are possibly incomplete; system.messina_incomplete_ranges and the logs of the damaged nodes name them"
         ));
     }
     notices
@@ -233,9 +244,10 @@ fn describe(
         format!("such writes are lost, so check the data, and run {repair} on this node to end this notice")
     });
     let (first, last) = range.tokens();
+    let reporter = state.topology.format_addresses([range.reporter()])?;
     Some(format!(
         "The tokens {} to {} of {keyspace}.{name} are possibly incomplete, because a damaged block may have \
-         taken writes that only this node and {other} had; {remedy}",
+         taken writes that only node {reporter} and {other} had; {remedy}",
         first.0, last.0
     ))
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cql_schema::Table;
 use cql_types::{ShardId, TableId, Token};
 use futures_util::future::LocalBoxFuture;
-use node_cluster::{ClusterFeature, TokenRanges};
+use node_cluster::{ClusterFeature, IncompleteRange, TokenRanges};
 use node_env::Deadline;
 use node_rpc::{Handlers, Reply, verb};
 use node_storage::LostRange;
@@ -21,12 +21,12 @@ use crate::compare::BEFORE_WRITE;
 use crate::context::RepairContext;
 use crate::damage::restore_all;
 use crate::error::RepairError;
-use crate::incomplete::IncompleteRange;
 use crate::job::repair_table;
 use crate::losses::blocked_moves;
 use crate::lost_paxos::LostPaxosState;
+use crate::notices;
 use crate::participant::Participant;
-use crate::remedies::{incomplete_notices, is_leaving};
+use crate::remedies::{is_leaving, unshared_notices};
 use crate::schedule::Schedule;
 use crate::session::BEFORE_CLOSE;
 use crate::status::RepairStatus;
@@ -114,7 +114,12 @@ impl RepairService {
                 );
             }
         }
-        tokio::join!(self.coordinate(schedule), self.watch(), self.save_marks());
+        tokio::join!(
+            self.coordinate(schedule),
+            self.watch(),
+            self.save_marks(),
+            notices::share(node)
+        );
     }
 
     async fn save_marks(&self) {
@@ -236,7 +241,11 @@ impl RepairService {
         let ranges = node.repairs.incomplete.open_ranges(&state).into_iter();
         let (awaiting, lasting): (Vec<_>, _) =
             ranges.partition(|range| range.awaited(&state).is_some());
-        for range in awaiting {
+        // One node is enough to schedule a repair, so the others only stand in for the reporter.
+        let is_own_task = |range: &&IncompleteRange| {
+            range.reporter() == state.local.host_id || !node.is_up(range.reporter())
+        };
+        for range in awaiting.iter().filter(is_own_task) {
             let tokens = TokenRanges::from_iter([range.tokens()]);
             schedule.add_loss(range.table(), &tokens, range.since());
         }
@@ -262,7 +271,7 @@ impl RepairService {
                 failures.push(format!("{}.{}: {error}", table.keyspace, table.name));
             }
         }
-        let outcome = match failures.split_first() {
+        let mut outcome = match failures.split_first() {
             None => Ok(()),
             Some((only, [])) => Err(only.clone()),
             Some((first, others)) => Err(format!("{first} (the log names {} more)", others.len())),
@@ -273,7 +282,9 @@ impl RepairService {
                 let (first, last) = one.tokens();
                 tables.contains(&one.table()) && ranges.first_gap(first, last).is_none()
             });
-            node.repairs.incomplete.forget(&incomplete);
+            outcome = notices::accept(node, incomplete).await.map_err(|error| {
+                format!("the notices of possibly incomplete ranges may not have ended, so repeat the repair: {error}")
+            });
         }
         node.repairs.tasks.end(task, outcome);
     }
@@ -403,9 +414,9 @@ impl RepairService {
         if !is_leaving(&state) {
             return Vec::new();
         }
-        let notices = incomplete_notices(&node.repairs, &state, &node.liveness.down.load());
+        let notices = unshared_notices(&node.repairs, &state, &node.liveness.down.load());
         for notice in notices.iter().filter(|notice| !logged.contains(notice)) {
-            tracing::warn!(%notice, "this node is leaving, and no other node will report a possibly incomplete range");
+            tracing::warn!(%notice, "this node is leaving, and no other node knows of a possibly incomplete range yet");
         }
         notices
     }

@@ -7,8 +7,10 @@ use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::{Space, Token};
 use messina_sim::tablets::tablet;
 use node_api::{Lack, RepairRequest};
-use node_cluster::{RepairRecord, RepairTimes, RestoreMarker, TokenRanges};
-use node_env::injection::Action;
+use node_cluster::{
+    ClusterFeature, IncompleteRange, RepairRecord, RepairTimes, RestoreMarker, TokenRanges,
+};
+use node_env::injection::{Action, Parameters, Times};
 use node_env::{Deadline, InjectedBugs};
 use node_repair::{Recovery, bugs};
 use node_storage::Reserve;
@@ -264,16 +266,133 @@ fn a_restore_waits_for_a_node_that_is_merely_down_until_that_is_replaced() {
         cluster.repair_automatically(5);
         sleep(30 * SECOND).await;
         assert_says(cluster.node(2), "such writes are lost");
-        // Nor does a decommission.
-        let refusal = async |force: bool| {
-            let leaving = messina::decommission(&cluster.node(2).node.shared, force);
-            leaving.await.unwrap_err().to_string()
-        };
-        assert!(refusal(true).await.contains(INCOMPLETE));
+        // Group 0 has it, so only the replication factor keeps the node.
+        assert!(
+            !decommission_refusal(cluster.node(2))
+                .await
+                .contains(INCOMPLETE)
+        );
         cluster.node(2).repair_all().await;
         assert_eq!(problems(cluster.node(2)), "");
-        // Now only the replication factor keeps the node.
-        assert!(!refusal(false).await.contains(INCOMPLETE));
+    });
+}
+
+async fn decommission_refusal(member: &Member) -> String {
+    let leaving = messina::decommission(&member.node.shared, false);
+    leaving.await.unwrap_err().to_string()
+}
+
+/// Replaces node 3 by node 4, while node 2 restores its rows without it.
+async fn restore_during_replacement(cluster: &mut Cluster) {
+    cluster.fill(All).await;
+    let (host, _machine) = cluster.lose(3).await;
+    lose(cluster.node(2), rows()).await;
+    cluster.repair_automatically(PERIOD_S);
+    sleep(40 * SECOND).await;
+    let mut machine = cluster.machine(4);
+    machine.set_replaced(host);
+    cluster.start(4, machine).await;
+    cluster.settle(3).await;
+    until("all is restored", || !has_losses(cluster.node(2))).await;
+}
+
+async fn await_notice_on_all(cluster: &Cluster) {
+    let reports = |member: &Member| problems(member).contains("such writes are lost");
+    until("all report the range", || {
+        cluster.members.iter().all(reports)
+    })
+    .await;
+}
+
+async fn await_no_trace(cluster: &Cluster) {
+    let is_clear =
+        |member: &Member| problems(member).is_empty() && !IncompleteRange::any(&member.state());
+    until("the rows are gone", || cluster.members.iter().all(is_clear)).await;
+}
+
+#[test]
+fn a_range_is_reported_after_the_removal_of_the_damaged_node_until_it_is_accepted() {
+    run(1, async {
+        let mut cluster = three(InjectedBugs::NONE, TABLE).await;
+        restore_during_replacement(&mut cluster).await;
+        await_notice_on_all(&cluster).await;
+        cluster.join(5).await;
+        cluster.settle(3).await;
+        let (host, _machine) = cluster.lose(2).await;
+        let first = cluster.node(1);
+        first.complete(first.removal(host, false)).await.unwrap();
+        cluster.settle(3).await;
+        let stopped = cluster.kill(4).await;
+        cluster.start(4, stopped).await;
+        cluster.repair_automatically(5);
+        sleep(30 * SECOND).await;
+        for member in &cluster.members {
+            assert_says(member, INCOMPLETE);
+        }
+
+        cluster.repair_automatically(PERIOD_S);
+        cluster.node(5).repair_all().await;
+        await_no_trace(&cluster).await;
+    });
+}
+
+#[test]
+fn a_range_that_is_accepted_while_its_reporter_is_down_does_not_come_back() {
+    run(1, async {
+        let mut cluster = three(InjectedBugs::NONE, TABLE).await;
+        restore_during_replacement(&mut cluster).await;
+        await_notice_on_all(&cluster).await;
+        let (_, machine) = cluster.lose(2).await;
+        let survivors = RepairRequest {
+            hosts: [1, 4].map(|one| address(one).to_string()).into(),
+            ..whole()
+        };
+        cluster.node(1).try_repair(survivors).await.unwrap();
+        assert_eq!(problems(cluster.node(1)), "");
+        assert!(IncompleteRange::any(&cluster.node(1).state()));
+        cluster.start(2, machine).await;
+        await_no_trace(&cluster).await;
+    });
+}
+
+#[rstest]
+fn a_range_ends_with_the_rows_of_its_table(
+    #[values("TRUNCATE k.t", "DROP TABLE k.t")] statement: &str,
+) {
+    run(1, async {
+        let mut cluster = three(InjectedBugs::NONE, TABLE).await;
+        restore_during_replacement(&mut cluster).await;
+        await_notice_on_all(&cluster).await;
+        cluster.node(1).run(One, statement).await;
+        await_no_trace(&cluster).await;
+    });
+}
+
+#[test]
+fn without_the_cluster_feature_a_range_keeps_its_reporter_from_leaving() {
+    run(1, async {
+        let mut empty = Cluster {
+            engine: Some(EngineKind::Memory),
+            ..Cluster::empty(InjectedBugs::NONE)
+        };
+        // The founder lacks the feature, so the cluster never enables it.
+        let (founder, feature) = (empty.machine(1), ClusterFeature::IncompleteRanges);
+        let value = Parameters::from([("value".to_owned(), feature.name().to_owned())]);
+        let injections = &founder.injections;
+        injections.enable_early("suppress_features", Action::Custom, Times::Always, value);
+        empty.start(1, founder).await;
+        for number in [2, 3] {
+            empty.join(number).await;
+        }
+        let mut cluster = Cluster::found_for_repair(empty, 0, TABLE).await;
+        restore_during_replacement(&mut cluster).await;
+        sleep(10 * SECOND).await;
+        let node = cluster.node(2);
+        assert!(!IncompleteRange::any(&node.state()));
+        assert!(decommission_refusal(node).await.contains(INCOMPLETE));
+        node.repair_all().await;
+        assert_eq!(problems(node), "");
+        assert!(!decommission_refusal(node).await.contains(INCOMPLETE));
     });
 }
 
