@@ -312,6 +312,28 @@ impl Scheduler {
         done
     }
 
+    /// Runs a future in the time of a level, if there is one, and never makes it wait for a turn. This is for short work
+    /// that other levels may wait for. It must not be part of a flow.
+    ///
+    /// # Cancel safety
+    /// As `work`.
+    pub async fn spend_on<F: Future>(
+        self: Rc<Self>,
+        share: Option<Arc<Share>>,
+        work: F,
+    ) -> F::Output {
+        let (class, mut work) = (share.map(|share| self.class(share)), pin!(work));
+        poll_fn(|context| {
+            let Some(class) = &class else {
+                return work.as_mut().poll(context);
+            };
+            let polled = self.spend(class, || work.as_mut().poll(context));
+            self.charge(class, self.simulated_cost.get());
+            polled
+        })
+        .await
+    }
+
     /// Runs one poll of a flow, and charges its time. Before it does more than input and output, `work` asks
     /// [`Scheduler::poll_turn`].
     #[inline]

@@ -90,6 +90,26 @@ fn the_flows_of_a_level_get_equal_time_whatever_their_turns_take() {
 }
 
 #[test]
+fn work_that_takes_no_turns_is_charged_and_passes_the_queue_of_its_level() {
+    run(async {
+        let (shard, low) = (shard(), share(1));
+        for _ in 0..10 {
+            keep_working(&shard, Some(Arc::clone(&low)), 20);
+            keep_working(&shard, None, 20);
+        }
+        sleep(Duration::from_millis(100)).await;
+        let (scheduler, before) = (&shard.0, low.counters.micros.get());
+        let work = || async move { scheduler.current() };
+        let queued = Rc::clone(scheduler).scope(Arc::clone(&low), work());
+        assert!(queued.now_or_never().is_none());
+        let charged = Rc::clone(scheduler).spend_on(Some(Arc::clone(&low)), work());
+        let current = charged.now_or_never().unwrap().unwrap();
+        assert!(Arc::ptr_eq(&current, &low));
+        assert_eq!(low.counters.micros.get() - before, micros(UNIT));
+    });
+}
+
+#[test]
 fn a_light_flow_waits_for_one_round_beside_many_heavy_ones() {
     run(async {
         let shard = shard();
