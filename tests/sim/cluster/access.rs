@@ -9,7 +9,7 @@ use cql_protocol::{
     ErrorCode, EventType, FrameDecoder, Limits, Opcode, OutgoingParameters, Peer, RequestEncoder,
     Response, Version,
 };
-use cql_types::Consistency::{All, One};
+use cql_types::Consistency::{All, One, Quorum};
 use futures_util::future::join_all;
 use messina_sim::machine::{Client, Machine};
 use messina_tests::client::{Connection, SUPERUSER};
@@ -325,6 +325,54 @@ fn a_replica_charges_a_scan_to_the_level_of_its_client() {
         let parameters = OutgoingParameters::new(All);
         ann.query_with(SCAN, &parameters).await.unwrap();
         assert!(share.counters.micros.get() > 0);
+    });
+}
+
+#[test]
+fn a_replica_charges_strongly_consistent_requests_to_the_level_of_their_client() {
+    run(1, async {
+        let (_network, members) = cluster(2).await;
+        // With one replica for each tablet, the coordinator has to ask the other node.
+        for statement in [
+            "CREATE KEYSPACE s WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} \
+             AND tablets = {'initial': 4} AND consistency = 'global'",
+            "CREATE TABLE s.t (p int PRIMARY KEY)",
+            "GRANT ALL ON KEYSPACE s TO ann",
+            "ALTER SERVICE LEVEL quick WITH shares = 500 AND timeout = 2s",
+        ] {
+            members[0].request(One, statement).await.unwrap();
+        }
+        sleep(Duration::from_secs(2)).await;
+        let replica = &members[1].node;
+        for shard in &replica.shards {
+            let scheduler = shard.service.executor.coordinator().scheduler();
+            scheduler.simulate_cost(Duration::from_micros(10));
+        }
+        let (state, clients) = (replica.shared.published.load(), &replica.shared.clients);
+        let share = clients.find_share(&state.access, "quick").unwrap();
+        let inserts =
+            Vec::from_iter((0..16).map(|key| format!("INSERT INTO s.t (p) VALUES ({key});")));
+        let transaction = format!("BEGIN TRANSACTION {} COMMIT TRANSACTION", inserts.join(" "));
+        let scan = "SELECT p FROM s.t".to_owned();
+        let mut ann = members[0].node.log_in(0, "ann").await.unwrap();
+        let parameters = OutgoingParameters::new(Quorum);
+        for statements in [inserts, vec![scan], vec![transaction]] {
+            for is_traced in [false, true] {
+                let before = share.counters.micros.get();
+                for statement in &statements {
+                    members[0].request(Quorum, statement).await.unwrap();
+                }
+                assert_eq!(share.counters.micros.get(), before, "{statements:?}");
+                ann.is_traced = is_traced;
+                for statement in &statements {
+                    ann.query_with(statement, &parameters).await.unwrap();
+                }
+                // A transaction ends after its response.
+                sleep(Duration::from_secs(1)).await;
+                let charged = share.counters.micros.get() - before;
+                assert!(charged > 0, "{statements:?}, traced: {is_traced}");
+            }
+        }
     });
 }
 

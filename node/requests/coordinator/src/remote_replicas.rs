@@ -157,10 +157,8 @@ impl RemoteReplicas {
     /// The request behind the service level that is being polled, if there is one and other nodes understand it.
     #[inline]
     fn with_level(&self, verb: &Verb, request: &[u8]) -> Option<Vec<u8>> {
-        let share = self.local.shard_client().scheduler.current()?;
-        let state = self.local.state();
-        let is_understood = state.feature_enabled(ClusterFeature::FINALIZED);
-        is_understood.then(|| level::encode(&share, verb, request))?
+        let share = self.local.level_for_peers()?;
+        level::encode(&share, verb, request)
     }
 
     /// The trace of the current request, if it has one and other nodes can add to it.
@@ -190,6 +188,7 @@ impl RemoteReplicas {
                 .try_send(peer, &verb::WRITE, request, deadline, callback, tag);
         };
         let wrapped = traced::encode(&verb::WRITE, request);
+        let wrapped = self.with_level(&verb::TRACED, &wrapped).unwrap_or(wrapped);
         let is_sent = self
             .peers
             .try_send(peer, &verb::TRACED, &wrapped, deadline, callback, tag);
@@ -369,6 +368,7 @@ impl RemoteReplicas {
             return is_sent.then_some(None).ok_or(not_sent);
         };
         let wrapped = traced::encode(verb, request);
+        let wrapped = self.with_level(&verb::TRACED, &wrapped).unwrap_or(wrapped);
         if !peers.try_send(peer, &verb::TRACED, &wrapped, deadline, callback, tag) {
             return Err(not_sent);
         }

@@ -12,7 +12,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::{ShardId, TableId};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterFeature, ClusterState};
+use node_env::scheduler::Share;
 use node_env::{Deadline, Published};
 use node_storage::{LogError, LogPosition};
 
@@ -67,6 +68,15 @@ impl LocalShards {
     #[inline]
     pub fn shard_client(&self) -> &ShardClient {
         &self.shard_client
+    }
+
+    /// The service level that is being polled, if there is one and other nodes understand requests that name it.
+    #[must_use]
+    #[inline]
+    pub fn level_for_peers(&self) -> Option<Arc<Share>> {
+        let share = self.shard_client.scheduler.current()?;
+        let is_understood = self.state().feature_enabled(ClusterFeature::FINALIZED);
+        is_understood.then_some(share)
     }
 
     /// Knows the trace of the request that this shard is polling.

@@ -12,9 +12,11 @@ use cql_schema::Table;
 use cql_types::{Consistency, HostId, TableId, Token, Uuid, WriteTime, length_u32};
 use futures_util::{TryStreamExt as _, stream};
 use node_cluster::{ClusterFeature, Tablet};
+use node_env::scheduler::{Scheduler, Share};
 use node_env::{
     Backoff, Deadline, Injections, Reader, Rng as _, SeededRng, TaskGroup, injected_bug,
 };
+use node_replica::messages::level;
 use node_replica::messages::read;
 use node_replica::messages::response::decode_read;
 use node_replica::messages::traced;
@@ -112,20 +114,32 @@ fn call_error(host: HostId, operation: &Operation, error: CallError) -> Refusal 
     Refusal::Failed(kind(WriteCause::Call(host, Box::new(error))))
 }
 
-/// Calls a replica, whose steps go to `trace` if there is one.
+/// What a call passes on of the client's request that it serves.
+#[derive(Default)]
+pub(crate) struct Caller {
+    /// Gets the steps of the replica.
+    trace: Option<Trace>,
+    /// The service level in which the replica works.
+    share: Option<Arc<Share>>,
+}
+
 async fn call_peer(
     peers: &Peers,
     peer: Peer,
     verb: &'static Verb,
     body: &[u8],
-    trace: Option<Trace>,
+    Caller { trace, share }: Caller,
     deadline: Deadline,
 ) -> Result<Bytes, CallError> {
+    let with_level = |verb: &Verb, body: &[u8]| level::encode(share.as_deref()?, verb, body);
     let Some(trace) = trace else {
+        let named = with_level(verb, body);
+        let body = named.as_deref().unwrap_or(body);
         return peers.call(peer, verb, body, deadline).await;
     };
     let call = TracedCall::begin(trace, peer, verb, body.len());
     let wrapped = traced::encode(verb, body);
+    let wrapped = with_level(&verb::TABLET_TRACED, &wrapped).unwrap_or(wrapped);
     let response = peers.call(peer, &verb::TABLET_TRACED, &wrapped, deadline);
     call.finish(response.await)
 }
@@ -136,14 +150,22 @@ pub(crate) async fn call(
     host: HostId,
     (header, token): (Header, Token),
     operation: &Operation,
-    trace: Option<Trace>,
+    caller: Caller,
     deadline: Deadline,
 ) -> Response {
     let (peer, body) = (
         peer.ok_or(Refusal::Retry(None))?,
         request::encode(header, token, operation),
     );
-    let response = call_peer(peers, peer, &verb::TABLET_OPERATION, &body, trace, deadline).await;
+    let response = call_peer(
+        peers,
+        peer,
+        &verb::TABLET_OPERATION,
+        &body,
+        caller,
+        deadline,
+    )
+    .await;
     request::decode_response(
         &response.map_err(|error| call_error(host, operation, error))?,
         operation,
@@ -223,11 +245,18 @@ impl StrongClient {
         has_time
     }
 
-    /// The trace of the current request, if it has one and other nodes can add to it.
-    fn trace(&self) -> Option<Trace> {
+    pub(crate) fn scheduler(&self) -> &Rc<Scheduler> {
+        &self.service.local.shard_client().scheduler
+    }
+
+    /// The trace and the service level of the current request, as far as other nodes understand them.
+    fn caller(&self) -> Caller {
         let local = &self.service.local;
         let trace = local.tracer().current();
-        trace.filter(|_| local.state().feature_enabled(ClusterFeature::TabletTraces))
+        Caller {
+            trace: trace.filter(|_| local.state().feature_enabled(ClusterFeature::TabletTraces)),
+            share: local.level_for_peers(),
+        }
     }
 
     fn is_up(&self, state: &ShardView, host: HostId) -> bool {
@@ -262,7 +291,7 @@ impl StrongClient {
             host,
             (header, Token::MIN),
             pause,
-            None,
+            Caller::default(),
             deadline,
         )
         .await
@@ -497,9 +526,9 @@ impl StrongClient {
                 Some(peer) => {
                     counters.forwarded.add(1);
                     let target = (Header::new(table, truncation), token);
-                    let (peers, trace) = (&self.peers, self.trace());
+                    let (peers, caller) = (&self.peers, self.caller());
                     // On the heap, so that a request that has reached its leader does not carry it.
-                    Box::pin(call(peers, peer, host, target, operation, trace, deadline)).await
+                    Box::pin(call(peers, peer, host, target, operation, caller, deadline)).await
                 }
             };
             match response {
@@ -700,9 +729,16 @@ impl StrongClient {
             .note(|| format!("Sending the read to replica {host}"));
         let attempt =
             Deadline::after(READ_ATTEMPT_MIN.max(deadline.remaining() / 2)).or_earlier(deadline);
-        let (peer, trace) = (peer.ok_or(ReadError::stale())?, self.trace());
-        let response =
-            call_peer(&self.peers, peer, &verb::TABLET_READ, &body, trace, attempt).await;
+        let (peer, caller) = (peer.ok_or(ReadError::stale())?, self.caller());
+        let response = call_peer(
+            &self.peers,
+            peer,
+            &verb::TABLET_READ,
+            &body,
+            caller,
+            attempt,
+        )
+        .await;
         let response = response.map_err(|error| match error {
             CallError::Remote(RemoteError::TooLarge(size)) => {
                 ReadError::Rejected(ReadCause::ResponseTooLarge(host, size))

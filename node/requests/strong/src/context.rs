@@ -11,6 +11,7 @@ use cql_types::{HostId, Uuid, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use node_cluster::{Tablet, TabletReplica};
+use node_env::scheduler::Scheduler;
 use node_env::{Deadline, InjectedBugs, Injections, NodeClock, Published};
 use node_raft::{Driver, GroupId, MemberId, Snapshot};
 use node_replica::{LogPosition, Replica, Route, ShardView, WriteError};
@@ -106,6 +107,8 @@ pub(crate) struct Context {
     /// The groups whose requests may be able to go on.
     pub(crate) touched: BTreeSet<GroupId>,
     pub(crate) work: FuturesUnordered<LocalBoxFuture<'static, Completed>>,
+    /// Charges long reads to their service levels. Nothing of a group waits for its turns.
+    pub(crate) scheduler: Rc<Scheduler>,
     pub(crate) large_reads: Rc<Semaphore>,
     pub(crate) copies: Rc<Semaphore>,
     /// The bytes of the transactions' records in the groups that this shard leads.

@@ -95,7 +95,8 @@ fn cover_time(
                 Deadline::after(FLUSH_TIMEOUT),
             );
             loop {
-                let raised = handle.call(shard, (&table, truncation), token, &raise, deadline);
+                let raised =
+                    handle.call(shard, (&table, truncation), token, &raise, None, deadline);
                 match raised.await {
                     // The tablet is frozen for a merge, which this copy is about to abort, or a backup takes its snapshot.
                     Err(Refusal::Retry(Some(_))) if !deadline.has_passed() => {}

@@ -10,6 +10,7 @@ use cql_schema::Table;
 use cql_types::{HostId, ShardId, TableId, Token, Uuid, WriteTime};
 use futures_util::future::join_all;
 use node_cluster::ClusterState;
+use node_env::scheduler::Share;
 use node_env::{Deadline, Metric, Published, metrics};
 use node_raft::GroupId;
 use node_replica::{NoResponse, UnflushedRows, WriteCause, WriteError};
@@ -38,6 +39,8 @@ pub(crate) struct Request {
     pub(crate) operation: Arc<Operation>,
     /// The number of the lock under which a transaction reads, once its leader has granted that.
     pub(crate) ticket: u64,
+    /// The service level that its long reads are charged to.
+    pub(crate) share: Option<Arc<Share>>,
     pub(crate) responder: Responder,
 }
 
@@ -284,6 +287,7 @@ impl StrongHandle {
         (table, truncation): (&Arc<Table>, WriteTime),
         token: Token,
         operation: &Arc<Operation>,
+        share: Option<Arc<Share>>,
         deadline: Deadline,
     ) -> Response {
         let (sender, response) = oneshot::channel();
@@ -293,6 +297,7 @@ impl StrongHandle {
             truncation,
             operation: Arc::clone(operation),
             ticket: 0,
+            share,
             responder: Responder(sender),
         });
         let shard = self.shards.get(shard.index()).ok_or(Refusal::Retry(None))?;
@@ -369,7 +374,7 @@ impl StrongHandle {
         if host == state.local.host_id {
             let shard = state.owner(table.id, token).ok_or_else(retry)?;
             return self
-                .call(shard, (table, truncation), token, operation, deadline)
+                .call(shard, (table, truncation), token, operation, None, deadline)
                 .await;
         }
         let (sender, response) = oneshot::channel();
@@ -379,6 +384,7 @@ impl StrongHandle {
             truncation,
             operation: Arc::clone(operation),
             ticket: 0,
+            share: None,
             responder: Responder(sender),
         };
         let forward = Event::Forward(host, Box::new(request), deadline);

@@ -27,7 +27,7 @@ use system_tables::types::TabletStage;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::apply::BEFORE_MEMBERS;
-use crate::client::StrongClient;
+use crate::client::{Caller, StrongClient};
 use crate::context::{AfterSync, Completed, Context, ENTRY_BYTES_MAX};
 use crate::coordinator::recoveries::Recoveries;
 use crate::envelope::{Content, peer};
@@ -165,6 +165,7 @@ impl GroupHost {
             responses: Vec::new(),
             touched: BTreeSet::new(),
             work: FuturesUnordered::new(),
+            scheduler: Rc::clone(parts.client.scheduler()),
             large_reads: Rc::new(Semaphore::new(LARGE_READS_MAX)),
             copies: Rc::new(Semaphore::new(COPIES_MAX)),
             record_bytes: Rc::default(),
@@ -488,9 +489,9 @@ impl GroupHost {
                 Header::new(&request.table, request.truncation),
                 request.token,
             );
-            let operation = &request.operation;
+            let (operation, caller) = (&request.operation, Caller::default());
             let response =
-                client::call(&peers, peer, host, target, operation, None, deadline).await;
+                client::call(&peers, peer, host, target, operation, caller, deadline).await;
             request.responder.respond(response);
             Completed::Request
         }));

@@ -144,8 +144,9 @@ impl StrongService {
             .state()
             .owner(table.0.id, token)
             .ok_or(Refusal::Retry(None))?;
+        let share = self.local.shard_client().scheduler.current();
         self.handle
-            .call(shard, table, token, operation, deadline)
+            .call(shard, table, token, operation, share, deadline)
             .await
     }
 
@@ -161,6 +162,7 @@ impl StrongService {
                 truncation: header.truncation,
                 operation: Arc::new(operation),
                 ticket: 0,
+                share: None,
                 responder: Responder::abandoned(),
             };
             self.handle.pass_on(shard, request);

@@ -1,6 +1,7 @@
 //! Runs the requests of other nodes in the class of their service level.
 //!
 //! What is done inline is charged to the level. What is left is a flow of its own, and waits for turns like a connection.
+//! An operation of a tablet's Raft group is only charged: it may take, hold or release a lock that other levels wait for.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 use node_cluster::ClusterState;
 use node_env::scheduler::{Class, Share};
-use node_rpc::{Handlers, Reply, Request, verb};
+use node_rpc::{Handlers, Reply, Request};
 
 use crate::local_shards::LocalShards;
 use crate::messages::level;
@@ -49,17 +50,36 @@ impl PeerLevels {
         for (verb, is_read) in reads.into_iter().chain(others) {
             let levels = Rc::clone(self);
             handlers = handlers.around(verb, move |mut request, serve| {
-                match level::take(&mut request.body) {
+                match level::take(verb, &mut request.body) {
+                    Some(name) if level::is_tablet_operation(verb, &request.body) => {
+                        levels.serve_without_turns(&name, request, serve)
+                    }
                     Some(name) => levels.serve_in(&name, request, serve),
                     None if is_read => levels.as_flow(None, serve(request)),
                     None => serve(request),
                 }
             });
         }
-        let levels = Rc::clone(self);
-        handlers.around(&verb::TABLET_READ, move |request, serve| {
-            levels.as_flow(None, serve(request))
-        })
+        handlers
+    }
+
+    fn serve_without_turns(
+        &self,
+        name: &[u8],
+        request: Request,
+        serve: &dyn Fn(Request) -> Reply,
+    ) -> Reply {
+        let Some(class) = self.class(name) else {
+            return serve(request);
+        };
+        let scheduler = &self.local.shard_client().scheduler;
+        match scheduler.spend(&class, || serve(request)) {
+            Reply::Later(response) => {
+                let share = Some(Arc::clone(&class.share));
+                Reply::later(Rc::clone(scheduler).spend_on(share, response))
+            }
+            done @ (Reply::Now(_) | Reply::WhenDurable(..)) => done,
+        }
     }
 
     fn serve_in(&self, name: &[u8], request: Request, serve: &dyn Fn(Request) -> Reply) -> Reply {

@@ -38,9 +38,12 @@ pub(super) fn begin(
 ) {
     let (replica, permits) = (Rc::clone(&cx.replica), Rc::clone(&cx.large_reads));
     let truncation = cx.state.last_truncation([request.table.id]);
+    let (scheduler, share) = (Rc::clone(&cx.scheduler), request.share.clone());
     cx.work.push(Box::pin(async move {
         let _permit = permits.acquire().await;
-        let rows = read_all(&replica, &request, commands).await;
+        // Other requests for the partition wait for this one, so it takes no turns in its level.
+        let reading = read_all(&replica, &request, commands);
+        let rows = scheduler.spend_on(share, reading).await;
         Completed::Read(Box::new(CompletedRead {
             group,
             term,
