@@ -188,25 +188,25 @@ impl Reader {
 
     /// The last piece that begins at or before an entry, or the first one; `None` if there is no list.
     ///
-    /// Pieces are numbered without gaps: a few steps forward, each twice as long, and a search between the last two.
+    /// It takes a few steps forward, each twice as long, and searches between the last two.
     fn piece_of(&self, cut: &[u8], rest: &[u8]) -> Result<Option<(u32, Bytes)>, StorageError> {
-        let Some(first) = self.piece(cut, 0)? else {
+        let Some((mut low, mut found)) = self.piece_from(cut, 0)? else {
             return Ok(None);
         };
-        let (mut found, mut low, mut high) = (first, 0, 1);
-        let begins_before = |number: u32| -> Result<Option<Bytes>, StorageError> {
-            match self.piece(cut, number)? {
-                Some(piece) if first_rest(&piece)? <= rest => Ok(Some(piece)),
+        let begins_before = |number: u32| -> Result<Option<(u32, Bytes)>, StorageError> {
+            match self.piece_from(cut, number)? {
+                Some((number, piece)) if first_rest(&piece)? <= rest => Ok(Some((number, piece))),
                 Some(_) | None => Ok(None),
             }
         };
-        while let Some(piece) = begins_before(high)? {
-            (found, low, high) = (piece, high, high * 2);
+        let mut high = low + 1;
+        while let Some((number, piece)) = begins_before(high)? {
+            (found, low, high) = (piece, number, number * 2);
         }
-        while high - low > 1 {
+        while low + 1 < high {
             let middle = low.midpoint(high);
             match begins_before(middle)? {
-                Some(piece) => (found, low) = (piece, middle),
+                Some((number, piece)) => (found, low) = (piece, number),
                 None => high = middle,
             }
         }
@@ -536,6 +536,38 @@ mod tests {
     use backend_memory::{MemoryDisk, MemoryFactory};
 
     use super::*;
+
+    #[test]
+    fn the_entries_behind_a_lost_piece_are_found() {
+        const PIECES: u8 = 6;
+        let key = |number: u8| [vec![7; CUT_KEY_BYTES], vec![number]].concat();
+        for lost in 0..PIECES {
+            let factory = MemoryFactory::new(MemoryDisk::new());
+            let engine = factory
+                .open(&OpenOptions::new("/engine"), Arc::new(KeepAll))
+                .unwrap();
+            let mut writer = Writer::new(engine.ingest().unwrap(), Reader::new(&*engine));
+            let value = vec![1; PIECE_BYTES];
+            for number in 0..PIECES {
+                writer.put(&key(number), &value).unwrap();
+            }
+            writer.finish().unwrap();
+            let mut ingest = engine.ingest().unwrap();
+            let piece = piece_key(&key(0)[..CUT_KEY_BYTES], lost.into());
+            ingest.delete(&piece).unwrap();
+            ingest.finish().unwrap();
+
+            let reader = Reader::new(&*engine);
+            for number in 0..PIECES {
+                assert_eq!(reader.get(&key(number)).unwrap().is_some(), number != lost);
+            }
+            let mut scan = reader
+                .scan(key(0), key(PIECES), Direction::Forward)
+                .unwrap();
+            let found = std::iter::from_fn(|| scan.next().unwrap()).count();
+            assert_eq!(found, usize::from(PIECES - 1));
+        }
+    }
 
     #[test]
     fn an_entry_that_an_older_version_stored_at_the_cut_joins_the_list() {
