@@ -12,7 +12,7 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::ops::{Bound, ControlFlow};
+use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 
 use backend::{Direction, Engine, Entry, Ingest, Ingested, Scan, Snapshot, SstableVisitor};
@@ -41,6 +41,13 @@ fn piece_key(cut: &[u8], piece: u32) -> Vec<u8> {
         0 => cut.to_vec(),
         _ => [cut, &piece.to_be_bytes()].concat(),
     }
+}
+
+/// The keys of the engine that can hold the entries of `start..end`. An entry of a cut list may lie in any of its pieces.
+pub fn engine_keys(start: &[u8], end: &[u8]) -> Range<Vec<u8>> {
+    let start = start.get(..CUT_KEY_BYTES).unwrap_or(start);
+    let behind_list = end.get(..CUT_KEY_BYTES).map(|cut| piece_key(cut, u32::MAX));
+    start.to_vec()..behind_list.unwrap_or_else(|| end.to_vec())
 }
 
 /// The inverse of [`piece_key`].

@@ -30,6 +30,7 @@ pub(crate) mod erase;
 pub(crate) mod file_install;
 pub(crate) mod gc_cursor;
 pub(crate) mod gc_notes;
+mod hidden;
 mod index_host;
 mod large_row;
 pub(crate) mod lost_metadata;

@@ -98,11 +98,14 @@ impl SinceLoss {
         })
     }
 
-    /// The first of some keys that is stored, and that this reader leaves out. It passes over the lists of long keys.
+    /// Whether the engine has lost any keys.
+    pub(crate) fn has_losses(&self) -> bool {
+        self.losses.is_some()
+    }
+
+    /// The first of some keys of the engine that is stored, and that this reader leaves out.
     pub(crate) fn first_hidden(&self, keys: &Range<Vec<u8>>) -> Result<Option<Bytes>, Error> {
-        let losses = self.losses.as_ref();
-        // The end decides, since a search that goes on behind a short key starts at one that is a byte longer.
-        let Some(losses) = losses.filter(|_| keys.end.len() < CUT_KEY_BYTES) else {
+        let Some(losses) = &self.losses else {
             return Ok(None);
         };
         for lost in cut(&losses.ranges, keys) {
@@ -285,9 +288,7 @@ impl ScanSinceLoss {
 
     fn next_hidden(&mut self) -> Result<Option<Bytes>, Error> {
         while let Some((key, _)) = self.scan.next()? {
-            if key.len() < CUT_KEY_BYTES
-                && matches!(self.snapshot.instead_of(&key, true)?, Some(Remains(None)))
-            {
+            if matches!(self.snapshot.instead_of(&key, true)?, Some(Remains(None))) {
                 return Ok(Some(key));
             }
         }

@@ -17,7 +17,6 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::sync::Arc;
 
 use backend::Direction;
@@ -66,11 +65,6 @@ pub(super) struct LargeRows {
     /// In key order.
     pending: VecDeque<PendingRow>,
     open: Option<OpenRow>,
-    /// The next change of the open row, while hidden parts come before it.
-    ahead: Option<PartChange>,
-    /// The key of the next part of that row that a loss hides, and where further ones may be.
-    hidden: Option<Bytes>,
-    unsearched: Range<Vec<u8>>,
 }
 
 struct PendingRow {
@@ -104,9 +98,6 @@ impl LargeRows {
             part_bytes,
             pending: VecDeque::new(),
             open: None,
-            ahead: None,
-            hidden: None,
-            unsearched: Range::default(),
         }
     }
 
@@ -206,9 +197,7 @@ impl LargeRows {
         sink: &mut Sink,
     ) -> Result<Option<PartChange>, StorageError> {
         loop {
-            if self.ahead.is_none()
-                && let Some(mut open) = self.open.take()
-            {
+            if let Some(mut open) = self.open.take() {
                 let change = match &mut open {
                     OpenRow::Removed(parts) => parts.next()?.map(|(key, older)| PartChange {
                         key: key.to_vec(),
@@ -219,37 +208,18 @@ impl LargeRows {
                         parts.next(|cells, sink| sink.purge(self.space, policy, cells), sink)?
                     }
                 };
-                self.open = change.is_some().then_some(open);
-                self.ahead = change;
-            }
-            if let Some(change) = self.next_hidden(sink)?.or_else(|| self.ahead.take()) {
-                return Ok(Some(change));
+                if change.is_some() {
+                    self.open = Some(open);
+                    return Ok(change);
+                }
             }
             let Some(pending) = self.pending.pop_front() else {
                 return Ok(None);
             };
             let (start, end) = self.prefix.parts_of(pending.clustering.as_bytes());
-            self.unsearched = start..end;
-            self.hidden = sink.first_hidden(&self.unsearched)?;
+            sink.delete_hidden(&start, &end)?;
             self.open = Some(self.open(pending, partition, sink)?);
         }
-    }
-
-    /// The removal of a hidden part, if one comes before the next change of its row.
-    fn next_hidden(&mut self, sink: &Sink) -> Result<Option<PartChange>, StorageError> {
-        let ahead = self.ahead.as_ref().map(|change| change.key.as_slice());
-        let is_next = |key: &mut Bytes| ahead.is_none_or(|ahead| key[..] <= *ahead);
-        let Some(key) = self.hidden.take_if(is_next) else {
-            return Ok(None);
-        };
-        self.unsearched.start = [&key[..], &[0]].concat();
-        self.hidden = sink.first_hidden(&self.unsearched)?;
-        // A new part with the same key takes its place anyway.
-        Ok((ahead != Some(&key[..])).then(|| PartChange {
-            key: key.to_vec(),
-            older: None,
-            newer: None,
-        }))
     }
 
     fn open(

@@ -8,7 +8,6 @@
 //! wait for old ones that nobody can read. Bytes that were read and make no sense are set aside, in a space of their own.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use backend::{Engine, Ingest, ReadOptions};
@@ -18,13 +17,13 @@ use cql_types::{Space, WriteTime};
 use node_env::injected_bug;
 
 use super::FlushContext;
+use super::hidden::HiddenEntries;
 use super::stored_metadata::NumberChange;
 use crate::engine::operands::rule::OperandRule;
-use crate::engine::panic_safe::catch_panic;
 use crate::error::StorageError;
 use crate::index::flush::PostingsBuffer;
 use crate::layout::VALUE_MAX;
-use crate::layout::long_keys::{Reader, Writer};
+use crate::layout::long_keys::{CUT_KEY_BYTES, Reader, Writer};
 use crate::layout::metadata_keys::{MetadataKey, encode_damaged};
 use crate::layout::value::{decode_number, encode_number};
 use crate::losses::SinceLoss;
@@ -41,6 +40,8 @@ pub(crate) struct Sink {
     bypassing: Option<Reader>,
     /// What `reader` reads, unless that is the files of an import.
     pub(crate) stored: SinceLoss,
+    /// There are none without a loss, and none among the files of an import.
+    hidden: Option<HiddenEntries>,
     /// There is none if the engine takes no operands.
     operands: Option<OperandRule>,
     engine: Arc<dyn Engine>,
@@ -125,6 +126,7 @@ impl Sink {
             bypassing: Some(reader.clone()),
             writer: Some(Writer::new(ingest, reader.clone())),
             changed,
+            hidden: None,
             replaces_range: !injected_bug!(context.bugs, FilesKeepShadowedRows),
             ..Self::with_reader(context, Some(reader))
         }
@@ -148,6 +150,7 @@ impl Sink {
         Self {
             reader,
             bypassing: None,
+            hidden: HiddenEntries::new(&stored),
             stored,
             operands,
             engine: Arc::clone(&context.engine),
@@ -210,19 +213,29 @@ impl Sink {
         self.older(key)
     }
 
-    /// The first of some keys whose stored value a loss hides from `reader`. The files of an import have none.
-    pub(super) fn first_hidden(
-        &self,
-        keys: &Range<Vec<u8>>,
-    ) -> Result<Option<Bytes>, StorageError> {
-        if self.replaces_range {
-            return Ok(None);
+    /// Deletes the entries of `start..end` that a loss hides, when the merge passes them; ranges ascend.
+    pub(super) fn delete_hidden(&mut self, start: &[u8], end: &[u8]) -> Result<(), StorageError> {
+        match &mut self.hidden {
+            Some(hidden) => hidden.add(start, end),
+            None => Ok(()),
         }
-        match catch_panic(|| self.stored.first_hidden(keys)).map_err(StorageError::from) {
-            // No read returns what lies in damage that the engine cannot isolate.
-            Err(error) if error.is_damage() => Ok(None),
-            found => found,
+    }
+
+    /// Deletes the hidden entries that are due before `key` is written, or before the merge ends.
+    #[inline]
+    fn pass_hidden(&mut self, key: Option<&[u8]>) -> Result<(), StorageError> {
+        while let Some(hidden) = &mut self.hidden
+            && let Some(found) = hidden.next_up_to(key)?
+        {
+            if found.len() >= CUT_KEY_BYTES {
+                self.rewrite_list(&found)?;
+            } else if key != Some(found.as_slice()) {
+                self.slice.count_entry();
+                self.row_cache.note(&mut self.changed, &found);
+                self.writer()?.delete(&found)?;
+            }
         }
+        Ok(())
     }
 
     /// Notes that a stored value is damaged, and keeps its bytes if there are any.
@@ -280,6 +293,7 @@ impl Sink {
             return Ok(false);
         }
         self.slice.count_entry();
+        self.pass_hidden(Some(key))?;
         self.writer()?.merge(key, row.as_bytes())?;
         self.row_cache.note(&mut self.changed, key);
         if is_visible {
@@ -299,6 +313,7 @@ impl Sink {
             self.set_aside(key, value);
             return Ok(());
         }
+        self.pass_hidden(Some(key))?;
         self.row_cache.note(&mut self.changed, key);
         let writer = self.writer()?;
         let written = match value {
@@ -363,6 +378,10 @@ impl Sink {
             // A cached row that a deletion in the files shadows would return once that is purged.
             if self.replaces_range {
                 self.row_cache.note(&mut self.changed, key);
+            }
+            // A hidden piece of its list may have the version that a purged deletion was for.
+            if newer.is_none() && key.len() >= CUT_KEY_BYTES {
+                self.pass_hidden(Some(key))?;
             }
             return Ok(());
         }
@@ -480,6 +499,7 @@ impl Sink {
 
     /// Installs everything: atomic, durable, visible. Without an entry there is nothing to install.
     pub(crate) fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+        self.pass_hidden(None)?;
         let none = PostingsBuffer::new(&context.catalogs.indexes, context.bugs);
         let mut postings = std::mem::replace(&mut self.postings, none);
         if injected_bug!(context.bugs, PostingsInSecondIngest) {

@@ -227,8 +227,8 @@ fn a_deletion_outlives_the_rows_that_a_loss_hides(#[values(false, true)] is_rang
     });
 }
 
-/// Deletes a large row during a loss, fills it again, and accepts the loss. Returns how many of its parts were hidden.
-async fn hidden_parts_of_deleted_row(seed: u64, shrinks: bool) -> usize {
+/// Deletes a large row during a loss, fills it again, and accepts the loss. Returns how many of its entries were hidden.
+async fn hidden_parts_of_deleted_row(seed: u64, shrinks: bool, has_long_keys: bool) -> usize {
     let mut world = large_rows::world(seed, 200);
     world.gc_grace_s = 0;
     let instance = boot(&mut world).await;
@@ -237,10 +237,23 @@ async fn hidden_parts_of_deleted_row(seed: u64, shrinks: bool) -> usize {
         let all = Vec::from_iter(keys.zip(values.iter().map(Vec::as_slice)));
         elements(time, MAP, &all)
     };
-    import(&instance, written(1, 0..200)).await;
+    // The keys of all parts but the first are then long, and fill one piece of a list.
+    let common = Vec::from_iter((0..4_125).flat_map(|_| world.rng.next_u64().to_le_bytes()));
+    let deleted = |time| {
+        if !has_long_keys {
+            return written(time, 0..200);
+        }
+        let mut row = RowBuilder::new();
+        for last in 0..8_u8 {
+            let path = [&common[..], &[last]].concat();
+            row.element(MAP, &path, CellRef::live(WriteTime(time), b"v"));
+        }
+        PartitionUpdate::of_row(ClusteringKey::new(&clustering(1)), row.finish())
+    };
+    import(&instance, deleted(1)).await;
     instance.storage.compact().await.unwrap();
     instance.storage.pause_compactions(true);
-    import(&instance, written(2, 0..200)).await;
+    import(&instance, deleted(2)).await;
     let lost = damage(&world, &instance, seed).await;
     let (engine, (start, end)) = (instance.storage.engine(), prefix(SPACE, 1).parts());
     let hidden = {
@@ -279,10 +292,13 @@ async fn hidden_parts_of_deleted_row(seed: u64, shrinks: bool) -> usize {
 }
 
 #[rstest]
-fn an_accepted_loss_revives_no_part_of_a_deleted_row(#[values(false, true)] shrinks: bool) {
+fn an_accepted_loss_revives_no_part_of_a_deleted_row(
+    #[values(false, true)] shrinks: bool,
+    #[values(false, true)] has_long_keys: bool,
+) {
     let mut hidden = 0;
     for seed in 0..16 {
-        let test = || hidden += run(hidden_parts_of_deleted_row(seed, shrinks));
+        let test = || hidden += run(hidden_parts_of_deleted_row(seed, shrinks, has_long_keys));
         crate::engines::run_on(EngineKind::Sstable, test);
     }
     assert!(hidden > 0);
