@@ -33,7 +33,7 @@ impl Cursors {
         };
         slot.take_if(|(known, _)| !Arc::ptr_eq(known, table));
         let (_, cursor) = slot.get_or_insert_with(|| (Arc::clone(table), table.cursor(options)));
-        match cursor.seek(lookup.key) {
+        let found = match cursor.seek(lookup.key) {
             Ok(true) if cursor.key() == lookup.key => {
                 Ok(Some((cursor.kind(), cursor.value_bytes())))
             }
@@ -41,7 +41,9 @@ impl Cursors {
             // A seek may have gone on into a block that cannot have the key.
             Err(Error::Corrupt { .. }) => table.get(lookup, options),
             Err(error) => Err(error),
-        }
+        };
+        cursor.release_long_value();
+        found
     }
 }
 

@@ -1,4 +1,6 @@
 //! Scans: the runs of one group after another, merged in either direction.
+//!
+//! Only the nearest source keeps a long value. The others read theirs again when their turn comes.
 
 mod bounds;
 mod source;
@@ -146,7 +148,8 @@ impl MergingScan {
             self.is_merged = false;
             match self.cursor(0).kind() {
                 Kind::DELETE => self.pass_delete()?,
-                Kind::PUT => return Ok(true),
+                Kind::PUT if is_alone => return Ok(true),
+                Kind::PUT => return self.load_value(0).map(|()| true),
                 Kind::OPERAND if self.taken == 1 => return Ok(true),
                 Kind::OPERAND => return self.merge_operands().map(|()| true),
                 kind => return Err(unknown_kind(kind)),
@@ -190,6 +193,9 @@ impl MergingScan {
             return Ok(false);
         }
         let is_open = source.cursor().is_some();
+        if position > 0 {
+            source.release_long_value();
+        }
         let Some(&next) = behind.first() else {
             return Ok(is_open);
         };
@@ -197,6 +203,9 @@ impl MergingScan {
             return Ok(is_open);
         }
         let passed = behind.partition_point(|other| self.compare(group, *other, moved).is_lt());
+        if let Some(source) = self.sources.get_mut(moved) {
+            source.release_long_value();
+        }
         if let Some(slots) = self.order.get_mut(position..=position + passed) {
             slots.rotate_left(1);
         }
@@ -256,8 +265,21 @@ impl MergingScan {
         Ok(true)
     }
 
+    #[inline]
+    fn load_value(&mut self, position: usize) -> Result<(), Error> {
+        let index = self.order.get(position).copied();
+        match index.and_then(|index| self.sources.get_mut(index)) {
+            Some(source) => source.load_value(),
+            None => unreachable!("the order lists sources"),
+        }
+    }
+
     /// Merges the taken versions, down to the first put or delete.
     fn merge_operands(&mut self) -> Result<(), Error> {
+        let base = (1..self.taken).find(|position| self.cursor(*position).kind() != Kind::OPERAND);
+        if let Some(position) = base {
+            self.load_value(position)?;
+        }
         let (mut merged, mut spare) = (
             std::mem::take(&mut self.merged),
             std::mem::take(&mut self.spare),

@@ -36,6 +36,8 @@ pub(crate) struct State {
     pub(crate) hooks: Hooks,
     pub(crate) sizes: Sizes,
     pub(crate) files: DataFiles,
+    /// A merge holds it from its first long block to its last entry, and meanwhile waits for no other merge or writer.
+    pub(crate) long_blocks: Mutex<()>,
     /// It is `None` once the engine is closed.
     published: Published<Option<View>, ThreadSnapshots>,
     /// It is locked before `queue`.
@@ -102,6 +104,7 @@ impl State {
             hooks,
             sizes,
             files,
+            long_blocks: Mutex::new(()),
             published: Published::new(Some(View {
                 version: Arc::new(version.clone()),
                 context: view.context,

@@ -483,6 +483,12 @@ impl DataCursor {
         self.block = Bytes::new();
     }
 
+    /// Whether it is on a put that has its block to itself. It can leave such an entry without the block.
+    pub(crate) fn is_on_only_put(&self) -> bool {
+        self.offset == 0 && self.value.end == self.entries_end && self.kind == Kind::PUT
+    }
+
+    #[inline]
     pub(crate) fn block(&self) -> &Bytes {
         &self.block
     }

@@ -104,7 +104,7 @@ pub(super) fn run(
             drop(runs);
             cut
         } else {
-            let inputs = Inputs::new(runs, state.hooks.merge.clone())?;
+            let inputs = Inputs::new(runs, state.hooks.merge.clone(), &state.long_blocks)?;
             merge(state, claim, area, is_last, limit, inputs, &mut outputs)?
         };
         if claim.is_cancelled() {
@@ -195,7 +195,7 @@ fn merge(
     area: &Area,
     is_last: bool,
     limit: Limit,
-    mut inputs: Inputs,
+    mut inputs: Inputs<'_>,
     outputs: &mut Outputs,
 ) -> Result<Option<Bytes>, Error> {
     let bytes_max = match limit {

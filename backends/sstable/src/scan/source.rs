@@ -44,6 +44,18 @@ impl Source {
         self.cursor.as_ref()
     }
 
+    #[inline]
+    pub(super) fn release_long_value(&mut self) {
+        if let Some(cursor) = &mut self.cursor {
+            cursor.release_long_value();
+        }
+    }
+
+    #[inline]
+    pub(super) fn load_value(&mut self) -> Result<(), Error> {
+        self.cursor.as_mut().map_or(Ok(()), Cursor::load_value)
+    }
+
     /// The key of its entry, or a key that none of its entries comes before.
     #[inline]
     pub(super) fn key<'a>(&'a self, group: &'a Group, direction: Direction) -> &'a [u8] {

@@ -15,15 +15,19 @@ use crate::table::position::Position;
 use crate::table::read_ahead::ReadAhead;
 use crate::table::reader::Table;
 
+/// A longer block has a single long value, unless its table has asked for such blocks.
+const LONG_BLOCK_BYTES: usize = 512 << 10;
+
 /// A position in an SSTable, which may change direction.
 ///
 /// Each move returns whether it is on an entry. A move whose read fails, also with `would_block`, leaves the position as it
-/// was, and may be repeated.
+/// was, and may be repeated. It may have [released](Cursor::release_long_value) a long value, though.
 pub(crate) struct Cursor {
     table: Arc<Table>,
     options: ReadOptions,
     recent: Option<Arc<RecentBlocks>>,
     is_sequential: bool,
+    refuses_long_blocks: bool,
     read_ahead: ReadAhead,
     /// The block of `entries`. It stays when the cursor leaves the SSTable.
     position: Option<Position>,
@@ -41,6 +45,7 @@ impl Table {
             options,
             recent: None,
             is_sequential: false,
+            refuses_long_blocks: false,
             read_ahead: ReadAhead::default(),
             position: None,
             entries: DataCursor::default(),
@@ -63,6 +68,40 @@ impl Cursor {
     /// Makes it share the blocks that its seeks find with the other reads of a snapshot.
     pub(crate) fn remembering(self, recent: Option<Arc<RecentBlocks>>) -> Self {
         Self { recent, ..self }
+    }
+
+    /// Makes the moves of a sequential cursor fail with `would_block` at a long block.
+    pub(crate) fn refuse_long_blocks(&mut self, refuses: bool) {
+        self.refuses_long_blocks = refuses;
+    }
+
+    /// Frees the value of its entry if that is long, and keeps key and kind. Otherwise a merge would hold one for each run.
+    #[inline]
+    pub(crate) fn release_long_value(&mut self) {
+        if self.entries.block().len() > LONG_BLOCK_BYTES && self.entries.is_on_only_put() {
+            self.entries.release();
+        }
+    }
+
+    /// Reads its value again if that was released.
+    #[inline]
+    pub(crate) fn load_value(&mut self) -> Result<(), Error> {
+        if self.has_block() {
+            return Ok(());
+        }
+        self.load_block()
+    }
+
+    #[cold]
+    fn load_block(&mut self) -> Result<(), Error> {
+        let position = self.position.clone();
+        self.enter_from_edge(position, Direction::Forward, None)
+            .map(drop)
+    }
+
+    #[inline]
+    fn has_block(&self) -> bool {
+        !self.entries.block().is_empty()
     }
 
     #[cfg(test)]
@@ -119,6 +158,7 @@ impl Cursor {
         if found.map_err(|Malformed| self.malformed(Some(&position)))? {
             return Ok(self.enter(position));
         }
+        self.spare.release();
         let neighbour = position.neighbour(&self.table, direction, self.access())?;
         self.enter_from_edge(neighbour, direction, Some(target.0))
     }
@@ -168,6 +208,7 @@ impl Cursor {
     fn leave_block(&mut self, direction: Direction) -> Result<bool, Error> {
         let position = self.position.as_ref().expect("a valid cursor has a block");
         let neighbour = position.neighbour(&self.table, direction, self.access())?;
+        self.release_long_value();
         self.enter_from_edge(neighbour, direction, None)
     }
 
@@ -205,6 +246,7 @@ impl Cursor {
             .position
             .as_ref()
             .is_some_and(|current| current.handle() == handle)
+            && self.has_block()
         {
             return Ok(self.entries.block().clone());
         }
@@ -213,7 +255,17 @@ impl Cursor {
                 .read(&table.source, handle, self.options.nonblocking)
         };
         if self.is_sequential {
-            return read();
+            let is_refused =
+                |bytes: u64| self.refuses_long_blocks && bytes > LONG_BLOCK_BYTES as u64;
+            if is_refused(handle.length) {
+                return Err(Error::would_block());
+            }
+            // The length of a compressed block shows only now.
+            let block = read()?;
+            if is_refused(block.len() as u64) {
+                return Err(Error::would_block());
+            }
+            return Ok(block);
         }
         let key = sought.map_or(self.entries.key(), |key| {
             key.max(&table.descriptor().first_key)
@@ -257,6 +309,7 @@ impl Cursor {
 
     #[inline]
     pub(crate) fn value(&self) -> &[u8] {
+        debug_assert!(self.has_block(), "a released value was not loaded");
         self.entries.value()
     }
 

@@ -1,11 +1,12 @@
 //! What opening, ingests and reads ask of the disk.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use backend::{CompactionGoal, Direction, Engine, ReadOptions};
 use backend_sstable::Sizes;
 
-use crate::support::{Database, compact_until_idle, key, list, merge};
+use crate::support::{Database, append, compact_until_idle, key, list, merge};
 
 fn count(calls: &[String], prefix: &str) -> usize {
     calls.iter().filter(|call| call.starts_with(prefix)).count()
@@ -210,4 +211,33 @@ fn an_ingest_compacts_only_at_the_limit_of_runs() {
     );
     merge(&*engine, [1], b"a").unwrap();
     assert!(engine.stats().runs < limit);
+}
+
+#[test]
+fn long_values_that_a_merge_has_released_are_read_again() {
+    let database = Database::new();
+    let engine = database.open();
+    let mut expected = BTreeMap::new();
+    for (run, numbers) in [(1, [0, 2, 4]), (2, [1, 2, 5]), (3, [2, 3, 4])] {
+        let mut ingest = engine.ingest().unwrap();
+        for number in numbers {
+            let value = vec![run; 600_000];
+            ingest.put(&key(number), &value).unwrap();
+            expected.insert(key(number), value);
+        }
+        ingest.finish().unwrap();
+    }
+    merge(&*engine, [4], b"a").unwrap();
+    expected.insert(key(4), append(&expected[&key(4)], b"a"));
+    for _ in 0..2 {
+        for direction in [Direction::Forward, Direction::Reverse] {
+            let snapshot = engine.snapshot();
+            let mut scan = snapshot.scan(Unbounded, Unbounded, direction).unwrap();
+            let entries = std::iter::from_fn(|| scan.next().unwrap());
+            let found =
+                BTreeMap::from_iter(entries.map(|(key, value)| (key.to_vec(), value.to_vec())));
+            assert!(found == expected);
+        }
+        engine.compact(CompactionGoal::Everything).unwrap();
+    }
 }

@@ -332,3 +332,26 @@ fn open_files_are_bounded_and_closed() {
         assert_eq!(open_files(), 0);
     }
 }
+
+#[test]
+fn a_cursor_stays_on_a_long_entry_without_its_value() {
+    let rows = [1_u8, 2, 3].map(|at| (key(1, &[at]), Kind::PUT, vec![at; 600_000]));
+    let disk = Disk::default();
+    let table = disk.table(&disk.write(&rows, &options(|_| ()), false));
+    let mut cursor = table.sequential_cursor();
+    cursor.refuse_long_blocks(true);
+    assert!(cursor.seek(&[]).unwrap_err().is_would_block());
+    cursor.refuse_long_blocks(false);
+    assert!(cursor.seek(&[]).unwrap());
+    for (key, _, value) in &rows {
+        let held = cursor.value_bytes();
+        assert!(!held.is_unique());
+        cursor.release_long_value();
+        assert!(held.is_unique());
+        assert_eq!(cursor.key(), key.as_slice());
+        cursor.load_value().unwrap();
+        assert!(cursor.value() == value.as_slice());
+        cursor.release_long_value();
+        assert_eq!(cursor.next().unwrap(), *key != rows[2].0);
+    }
+}
