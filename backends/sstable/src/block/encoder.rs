@@ -170,6 +170,9 @@ impl Encoder {
             Compression::Lz4 => (Codec::Lz4, Codec::Lz4WithDictionary),
             Compression::Zstd { .. } => (Codec::Zstd, Codec::ZstdWithDictionary),
         };
+        if plain.len() > BUFFER_BYTES_KEPT && !self.is_compressible(plain, compression) {
+            return (Payload::plain(plain), &[]);
+        }
         let repeated = self.repeat(plain, compression);
         let length = repeated.unwrap_or_else(|| self.sample(plain, compression, chooses_size));
         self.dictionary.count_block(plain);
@@ -195,6 +198,20 @@ impl Encoder {
             uncompressed_bytes,
         };
         (payload, self.dictionary())
+    }
+
+    /// Tries a long block slice by slice, so that one which does not compress needs no second buffer of its length.
+    #[cold]
+    fn is_compressible(&mut self, plain: &[u8], compression: Compression) -> bool {
+        self.release_long_buffers();
+        let mut saved = 0;
+        plain.chunks(BUFFER_BYTES_KEPT / 2).any(|slice| {
+            let length = self
+                .compressor
+                .compress(compression, slice, &mut self.compressed);
+            saved += slice.len().saturating_sub(length);
+            saved > plain.len() / 32
+        })
     }
 
     /// The stored length with the method of the last sample; `None` if a sample is due, or this block is unlike it.

@@ -184,7 +184,9 @@ impl TableWriter {
         }
         if self.last_key.is_empty() {
             self.begin_table(key);
-        } else if self.is_block_full(key.len() - common + value.len()) {
+        } else if self.block.builder.entries() > 0
+            && self.is_block_full(key.len() - common + value.len())
+        {
             self.finish_block()?;
         }
         if self.block.builder.entries() == 0 {
@@ -196,7 +198,12 @@ impl TableWriter {
         }
         self.block.builder.add(key, common, kind, value);
         let prefix = prefix_of(key, self.extractor);
-        self.count_entry(key, prefix, common, kind, value)
+        self.count_entry(key, prefix, common, kind, value)?;
+        // Otherwise its copy would stay in memory while the caller reads the next one.
+        if value.len() > BUFFER_BYTES_KEPT && self.is_block_full(0) {
+            self.finish_block()?;
+        }
+        Ok(())
     }
 
     /// Adds a data block of another SSTable as it is stored, and begins an SSTable if none is open.
