@@ -59,14 +59,14 @@ pub struct PartitionUpdate {
     pub capture: Option<Box<Capture>>,
 }
 
-/// A long value, taken out of its row.
+/// A cell with a long value or path, taken out of its row.
 #[derive(Debug, Clone)]
 pub struct LongCell {
     /// Its row; `None` for the static one.
     pub clustering: Option<ClusteringKey>,
     /// The cell alone, as a part of a [large row](crate::LargeRow).
     pub cell: Bytes,
-    value_bytes: usize,
+    value: Bytes,
     /// Of its row, in a view.
     generation: Option<WriteTime>,
 }
@@ -85,10 +85,10 @@ impl LongCell {
         RowRef::trusted(&self.cell).min_timestamp()
     }
 
-    /// The value, in the same memory.
+    /// The long value or path, in the same memory.
     #[must_use]
     pub fn value(&self) -> Bytes {
-        self.cell.slice(self.cell.len() - self.value_bytes..)
+        self.value.clone()
     }
 }
 
@@ -163,17 +163,17 @@ impl PartitionUpdate {
         found
     }
 
-    /// Takes out of rows of more than `row_bytes` the values that make up most of them. They are not copied.
+    /// Takes out of rows of more than `row_bytes` the values or paths that make up most of them. Values are not copied.
     pub fn take_long(&mut self, row_bytes: usize) -> Vec<LongCell> {
         let of_static = self.static_row.iter_mut().map(|row| (None, row));
         let of_rows = self.rows.iter_mut().map(|(key, row)| (Some(&*key), row));
         let rows = of_static.chain(of_rows);
         let long = rows.filter_map(|(key, row)| {
-            let (cell, value_bytes) = take_long(row, row_bytes)?;
+            let (cell, value) = take_long(row, row_bytes)?;
             Some(LongCell {
                 clustering: key.cloned(),
                 cell,
-                value_bytes,
+                value,
                 generation: generation(row.as_ref()),
             })
         });

@@ -7,6 +7,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cql_schema::ColumnNumber;
 use cql_types::WriteTime;
 
 use super::deletions::Deletions;
@@ -25,6 +26,9 @@ pub struct RowParts(BTreeMap<CellPosition, Bytes>);
 
 /// About what an entry of the map takes beside its bytes.
 const SLOT_BYTES: usize = size_of::<CellPosition>() + size_of::<Bytes>() + 32;
+
+/// So much of a path tells its part, unless long paths begin alike.
+const SEARCHED_PATH_BYTES: usize = 4096;
 
 impl RowParts {
     /// The cells of a row.
@@ -73,6 +77,19 @@ impl RowParts {
         }
     }
 
+    /// A position in the part that holds a cell. It leaves out most of a long path if it can.
+    fn position_near(&self, number: ColumnNumber, path: &[u8]) -> CellPosition {
+        if let Some(front) = path.get(..SEARCHED_PATH_BYTES) {
+            let near = cell_position(number, front);
+            let behind = (Bound::Excluded(&*near), Bound::Unbounded);
+            let next = self.0.range::<[u8], _>(behind).next();
+            if next.is_none_or(|(next, _)| compare(number, path, next).is_lt()) {
+                return near;
+            }
+        }
+        cell_position(number, path)
+    }
+
     /// Merges the cells of a row in, each into the part that it belongs to; answers how many bytes the changed parts
     /// took before, and how many they take now.
     fn merge(&mut self, row: RowRef<'_>, part_bytes: usize) -> (usize, usize) {
@@ -88,7 +105,7 @@ impl RowParts {
         let deletions = Deletions::of(row);
         let mut cells = cells(row).peekable();
         while let Some((number, path, _)) = cells.peek() {
-            let first = cell_position(*number, path.unwrap_or_default());
+            let first = self.position_near(*number, path.unwrap_or_default());
             let behind = (Bound::Excluded(&*first), Bound::Unbounded);
             let end = self.0.range::<[u8], _>(behind).next();
             let end = end.map(|(end, _)| end.clone());
@@ -107,7 +124,7 @@ impl RowParts {
         (before, after)
     }
 
-    /// Merges cells, of which the first lies at `first`, into the part that they belong to.
+    /// Merges cells into the part that holds `first`.
     fn put(
         &mut self,
         first: &CellPosition,
@@ -246,7 +263,7 @@ impl LargeRow {
         let Some((number, path, _)) = only_cell(RowRef::trusted(&cell)) else {
             unreachable!("a part of {} bytes has more than one cell", cell.len())
         };
-        let position = cell_position(number, path.unwrap_or_default());
+        let position = self.parts.position_near(number, path.unwrap_or_default());
         let nothing = Deletions::of(RowRef::trusted(&[]));
         self.change(|parts, part_bytes| parts.put(&position, cell, &nothing, part_bytes));
     }

@@ -1,5 +1,7 @@
 //! Making a row from the parts of a statement.
 
+use std::ops::Range;
+
 use cql_schema::ColumnNumber;
 use cql_types::{Seconds, WriteTime};
 
@@ -33,7 +35,8 @@ pub struct RowBuilder {
 struct Complex {
     number: Option<ColumnNumber>,
     deletion: Option<Deletion>,
-    last_path: Option<Vec<u8>>,
+    /// Where it lies in `out`.
+    last_path: Option<Range<usize>>,
 }
 
 impl RowBuilder {
@@ -156,7 +159,8 @@ impl RowBuilder {
             && self
                 .complex
                 .last_path
-                .as_deref()
+                .clone()
+                .and_then(|last| self.out.get(last))
                 .is_none_or(|last| last < path);
         if !continues {
             self.before_column(number);
@@ -170,12 +174,16 @@ impl RowBuilder {
         if !continues {
             self.open(number, None, cell.timestamp);
         }
+        // The column is open, so the element begins here, with one byte and then its path.
+        let end = self.out.len() + 1 + bytes_len(path);
         self.put(cell.timestamp, |writer, out| {
             writer.element(path, &cell, out)
         });
-        let last = self.complex.last_path.get_or_insert_default();
-        last.clear();
-        last.extend_from_slice(path);
+        debug_assert!(
+            self.out.get(end - path.len()..end) == Some(path),
+            "a path is not where it was expected"
+        );
+        self.complex.last_path = Some(end - path.len()..end);
         self
     }
 

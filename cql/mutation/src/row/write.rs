@@ -16,6 +16,9 @@ use crate::codec::{put_bytes, put_signed, put_varint};
 /// The header size of a row with neither deletions nor expiry.
 pub(crate) const HEADER_BYTES: usize = 9;
 
+/// A longer path gets this much room behind it, for its cell.
+const LONG_PATH_BYTES: usize = 64 << 10;
+
 /// The front of a row: everything before its columns.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Header<'a> {
@@ -227,6 +230,10 @@ impl<'a> RowWriter<'a> {
     pub(crate) fn element(&mut self, path: &[u8], cell: &CellRef<'_>, out: &mut Vec<u8>) {
         let base = self.base(cell.timestamp, out);
         out.push(cell_head(base, cell));
+        if path.len() > LONG_PATH_BYTES && path.len() > out.capacity() - out.len() {
+            // Otherwise the few bytes behind the path would move it to a buffer of twice the size.
+            out.reserve(path.len() + LONG_PATH_BYTES);
+        }
         put_bytes(out, path);
         put_cell(out, base, cell);
     }

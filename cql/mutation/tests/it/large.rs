@@ -270,3 +270,28 @@ fn a_long_value_is_never_copied() {
     );
     assert!(is_there(windows(&[parts.parts()])));
 }
+
+/// The paths differ only behind the bytes by which a part is searched first.
+#[test]
+fn log_and_memtable_share_a_long_path() {
+    let mut parts = large(&RowBuilder::new().finish(), 64 << 10);
+    let mut all = RowBuilder::new();
+    for at in [2, 0, 3, 1, 2_u8] {
+        let path = [vec![7; 5_000], vec![at; 300_000]].concat();
+        let cell = CellRef::live(WriteTime(5), b"v");
+        all.element(ColumnNumber(1), &path, cell);
+        let row = RowBuilder::new()
+            .element(ColumnNumber(1), &path, cell)
+            .take();
+        let mut update = PartitionUpdate::of_row(ClusteringKey::new(b"k"), row);
+        let (mut expected, mut bytes, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
+        update.encode(&mut expected);
+        update.encode_without_long(100_000, &mut bytes, &mut left_out);
+        let long = update.take_long(100_000).remove(0);
+        assert!(long.cell.as_ptr_range().contains(&long.value().as_ptr()));
+        bytes.splice(left_out[0].at..left_out[0].at, long.value());
+        assert!(bytes == expected);
+        parts.put(long.cell);
+    }
+    assert!(whole(parts.head().as_ref(), &windows(&[parts.parts()])) == plain(&all.finish()));
+}
