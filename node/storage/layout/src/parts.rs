@@ -28,6 +28,9 @@ use super::key::PartitionPrefix;
 use super::long_keys::{KeyScan, Reader};
 use crate::error::StorageError;
 
+/// So much of a place tells its part, unless long paths begin alike.
+const SEARCHED_PLACE_BYTES: usize = 4096;
+
 /// Goes from part to part. Neighbours are read on; any other place costs a search.
 pub struct StoredParts {
     reader: Reader,
@@ -125,10 +128,22 @@ impl StoredParts {
         self.next.as_ref().is_some_and(|(next, _)| **next == *place)
     }
 
+    /// A scan keeps copies of its bounds, so this leaves out most of a long place if it can.
     fn seek(&mut self, place: &[u8]) -> Result<(), StorageError> {
+        if let Some(front) = place.get(..SEARCHED_PLACE_BYTES) {
+            self.seek_exactly(front)?;
+            if self.next.as_ref().is_none_or(|(next, _)| **next > *place) {
+                return Ok(());
+            }
+        }
+        self.seek_exactly(place)
+    }
+
+    fn seek_exactly(&mut self, place: &[u8]) -> Result<(), StorageError> {
+        // Each of them may hold a long element.
+        (self.scan, self.current, self.next) = (None, None, None);
         // Behind the key of a part that begins exactly there.
-        let mut behind = self.key(place);
-        behind.push(0);
+        let behind = [&self.start, place, &[0]].concat();
         let mut back = self
             .reader
             .scan(self.start.clone(), behind.clone(), Direction::Reverse)?;
@@ -146,6 +161,8 @@ impl StoredParts {
     }
 
     fn advance(&mut self) -> Result<(), StorageError> {
+        // It may hold a long element. After an error, the next call seeks.
+        self.current = None;
         let entry = match &mut self.scan {
             Some(scan) => scan.next()?,
             None => None,
