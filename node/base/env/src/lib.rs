@@ -76,7 +76,7 @@ pub use injected_bug::{InjectedBug, InjectedBugs};
 pub use injection::{Injected, InjectionPoint, Injections};
 pub use key_source::{KeySource, KeySourceError};
 pub use latency::LatencyHistogram;
-pub use memory_budget::{MemoryBudget, MemoryReservation};
+pub use memory_budget::{FlushPermit, MemoryBudget, MemoryReservation};
 pub use metrics::{Counter, Metric};
 pub use node_clock::{ClockStatus, ConditionalTimes, NodeClock, PeerClock};
 pub use pause::Pause;

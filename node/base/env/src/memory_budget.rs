@@ -5,11 +5,16 @@
 //!
 //! A reservation that does not fit waits, but only for a bounded time. So consumers cannot deadlock,
 //! and a node that never has room still serves large requests, at a limited rate.
+//!
+//! A flush cannot know how long the stored parts of a large row are before it has read them. So it
+//! takes a [`FlushPermit`] instead.
 
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::deadline::Deadline;
 use crate::process_memory::ProcessMemory;
@@ -28,6 +33,9 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// A node has a [`FlushPermit`] for so much of its limit, and at least one.
+const BYTES_PER_FLUSH_PERMIT: u64 = 256 << 20;
+
 /// The memory budget of a node. Clones share it. The default has no limit, as in a simulation.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryBudget(Option<Arc<Shared>>);
@@ -39,7 +47,13 @@ struct Shared {
     resident_bytes: AtomicU64,
     granted_bytes: AtomicU64,
     waiting_bytes: AtomicU64,
+    free_permits: Mutex<u64>,
+    permit_released: Condvar,
 }
+
+/// The permit to flush large rows, which is released when it is dropped.
+#[derive(Debug)]
+pub struct FlushPermit(Option<Arc<Shared>>);
 
 /// Bytes of a [`MemoryBudget`], which are released when it is dropped.
 #[derive(Debug, Default)]
@@ -59,6 +73,8 @@ impl MemoryBudget {
             resident_bytes: AtomicU64::new(0),
             granted_bytes: AtomicU64::new(0),
             waiting_bytes: AtomicU64::new(0),
+            free_permits: Mutex::new((limit_bytes / BYTES_PER_FLUSH_PERMIT).max(1)),
+            permit_released: Condvar::new(),
         })))
     }
 
@@ -82,6 +98,21 @@ impl MemoryBudget {
             shared.granted_bytes.load(Ordering::Relaxed)
                 + shared.waiting_bytes.load(Ordering::Relaxed)
         })
+    }
+
+    /// Blocks the thread until it has a permit. Without a limit it never blocks, so a simulation may call it.
+    ///
+    /// Whoever has a permit must not wait for memory, a writer or another flush. Then this wait ends too.
+    #[must_use]
+    pub fn flush_permit(&self) -> FlushPermit {
+        if let Some(shared) = &self.0 {
+            let mut free = shared.free_permits.lock();
+            while *free == 0 {
+                shared.permit_released.wait(&mut free);
+            }
+            *free -= 1;
+        }
+        FlushPermit(self.0.clone())
     }
 
     /// Reserves `bytes` when they fit beside the resident size and the other reservations, or else
@@ -139,6 +170,15 @@ impl fmt::Debug for Shared {
     }
 }
 
+impl Drop for FlushPermit {
+    fn drop(&mut self) {
+        if let Some(shared) = &self.0 {
+            *shared.free_permits.lock() += 1;
+            shared.permit_released.notify_one();
+        }
+    }
+}
+
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
         if let Some(shared) = &self.shared {
@@ -181,6 +221,25 @@ mod tests {
         let stopwatch = Stopwatch::start();
         drop(budget.reserve(bytes, Duration::MAX).await);
         stopwatch.elapsed().as_millis()
+    }
+
+    #[test]
+    fn flushes_of_a_small_node_take_turns() {
+        let (budget, holders) = (budget_with_resident(0), AtomicU64::new(0));
+        let flush = || {
+            for _ in 0..100 {
+                let _permit = budget.flush_permit();
+                assert_eq!(holders.fetch_add(1, Ordering::SeqCst), 0);
+                std::thread::yield_now();
+                holders.fetch_sub(1, Ordering::SeqCst);
+            }
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(flush);
+            flush();
+        });
+        let unlimited = MemoryBudget::default();
+        let _both = (unlimited.flush_permit(), unlimited.flush_permit());
     }
 
     #[test]

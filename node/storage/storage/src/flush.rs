@@ -54,7 +54,7 @@ use std::sync::{Arc, OnceLock};
 
 use backend::Engine;
 use cql_types::WriteTime;
-use node_env::{BackgroundBudget, InjectedBugs, NodeClock};
+use node_env::{BackgroundBudget, InjectedBugs, MemoryBudget, NodeClock};
 use parking_lot::Mutex;
 
 use crate::catalogs::Catalogs;
@@ -135,6 +135,7 @@ pub(crate) struct FlushContext {
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) background: BackgroundBudget,
+    pub(crate) memory: MemoryBudget,
     /// Compaction is due after every ingest.
     pub(crate) compactor: CompactionThreads,
     pub(crate) disk: Arc<DiskSpace>,

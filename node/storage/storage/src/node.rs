@@ -203,6 +203,7 @@ impl Node {
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
             background: env.background.clone(),
+            memory: env.memory.clone(),
             compactor: compactor.threads().clone(),
             disk: Arc::clone(&disk),
             assigned: found.assigned,

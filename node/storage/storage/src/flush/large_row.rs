@@ -7,7 +7,8 @@
 //! ```
 //!
 //! An update without deletions reads and writes only the parts that it touches; one with deletions goes over all.
-//! Memory holds a window and the part that is being packed, whatever the size of the row.
+//! Memory holds a window and the part that is being packed, whatever the size of the row. A set element or a map key is
+//! never divided, though, so only a few flushes of a node at a time work on large rows.
 //!
 //! Long values are not among them: those that are stored pass by as references, new ones stay where the memtable has them,
 //! and go into the engine piece by piece behind the last part of their row.
@@ -27,6 +28,7 @@ use cql_mutation::{
     merge_heads, merge_window, row_of_head, shadow, shadow_part,
 };
 use cql_types::Space;
+use node_env::FlushPermit;
 
 use super::sink::Sink;
 use crate::error::StorageError;
@@ -65,6 +67,8 @@ pub(super) struct LargeRows {
     /// In key order.
     pending: VecDeque<PendingRow>,
     open: Option<OpenRow>,
+    /// It is held from the first large row to the end of the partition. A job that has begun waits for no other.
+    permit: Option<FlushPermit>,
 }
 
 struct PendingRow {
@@ -98,6 +102,7 @@ impl LargeRows {
             part_bytes,
             pending: VecDeque::new(),
             open: None,
+            permit: None,
         }
     }
 
@@ -113,6 +118,9 @@ impl LargeRows {
         policy: &PurgePolicy,
         sink: &mut Sink,
     ) -> Result<RowBuf, StorageError> {
+        if self.permit.is_none() {
+            self.permit = Some(sink.memory.flush_permit());
+        }
         let (old, new) = (older.unwrap_or(NOTHING), newer.as_ref());
         let mut head = merge_heads(old, new);
         let mut deletions = head.clone();

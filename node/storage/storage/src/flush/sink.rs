@@ -14,7 +14,7 @@ use backend::{Engine, Ingest, ReadOptions};
 use bytes::Bytes;
 use cql_mutation::{Deletion, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, merge, purge, shadow};
 use cql_types::{Space, WriteTime};
-use node_env::injected_bug;
+use node_env::{MemoryBudget, injected_bug};
 
 use super::FlushContext;
 use super::hidden::HiddenEntries;
@@ -47,6 +47,7 @@ pub(crate) struct Sink {
     engine: Arc<dyn Engine>,
     /// Begun with the first entry.
     writer: Option<Writer>,
+    pub(super) memory: MemoryBudget,
     row_cache: Arc<RowCache>,
     pub(super) changed: ChangedKeys,
     pub(crate) postings: PostingsBuffer,
@@ -155,6 +156,7 @@ impl Sink {
             operands,
             engine: Arc::clone(&context.engine),
             writer: None,
+            memory: context.memory.clone(),
             row_cache: Arc::clone(&context.row_cache),
             changed: ChangedKeys::default(),
             postings,
