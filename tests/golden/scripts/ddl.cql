@@ -82,10 +82,6 @@ SELECT * FROM MixedCase;
 -- error INVALID: unconfigured table mixedcase (line 1:14 'MixedCase'); write "MixedCase", in double quotes, to match its case [errors#unknown-table]
 CREATE KEYSPACE nostrategy WITH replication = {'class': 'NoStrategy'};
 -- error CONFIG_ERROR: Unable to find replication strategy class 'NoStrategy' (line 1:32 'replication'); choose one of NetworkTopologyStrategy, SimpleStrategy, EverywhereStrategy [errors#definition]
-CREATE KEYSPACE norep;
--- error SYNTAX_ERROR: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} [errors#definition]
-CREATE KEYSPACE system;
--- error SYNTAX_ERROR: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} [errors#definition]
 DROP KEYSPACE nosuchkeyspace;
 -- error INVALID: Keyspace 'nosuchkeyspace' doesn't exist (line 1:14 'nosuchkeyspace') [errors#definition]
 DROP KEYSPACE IF EXISTS nosuchkeyspace;

@@ -1,10 +1,13 @@
 # Keyspaces: options, defaults, warnings.
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'LocalStrategy'};
 -- error INVALID: Unable to use given strategy class: LocalStrategy is reserved for internal use. (line 1:47 'replication') [errors#definition]
-CREATE KEYSPACE $KS_1;
--- error SYNTAX_ERROR: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} [errors#definition]
-CREATE KEYSPACE $KS_1 WITH durable_writes = true;
--- error INVALID: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} [errors#definition]
+CREATE KEYSPACE $KS_default;
+-- differs from Cassandra: Replication has a default.
+-- created keyspace $KS_default
+-- warning: keyspace $KS_default names no replication, and gets {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}; raise it with ALTER KEYSPACE when you add nodes
+DROP KEYSPACE $KS_default;
+-- differs from Cassandra: Replication has a default.
+-- dropped keyspace $KS_default
 CREATE KEYSPACE $KS_1 WITH replication = {'replication_factor': 1};
 -- error CONFIG_ERROR: Missing replication strategy class (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NoSuch', 'replication_factor': 1};

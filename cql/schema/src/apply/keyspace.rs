@@ -12,9 +12,6 @@ use crate::names;
 use crate::options::{Reader, fast_path_warning};
 use crate::replication::Replication;
 
-/// The number of copies to recommend where there are enough nodes.
-const RECOMMENDED_FACTOR: u32 = 3;
-
 const LEADER_DATA_CENTER: &str = "leader_data_center";
 
 const KNOWN: [&str; 6] = [
@@ -44,10 +41,6 @@ pub(super) fn create(
     transaction: &mut Transaction<'_>,
 ) -> Result<Delta, SchemaError> {
     let name = create.name.as_str();
-    // A mistake of the statement itself, whatever the schema has.
-    if create.properties.is_empty() {
-        return Err(without_replication(SchemaError::syntax, transaction));
-    }
     if transaction.schema.keyspace(name).is_some() {
         return if create.if_not_exists {
             Ok(transaction.nothing())
@@ -57,9 +50,12 @@ pub(super) fn create(
     }
     names::check_keyspace(name)?;
     let mut set = read(&create.properties, None, transaction)?;
-    let replication = set
-        .replication
-        .ok_or_else(|| without_replication(SchemaError::invalid, transaction))?;
+    let replication = set.replication.unwrap_or_else(|| {
+        let (replication, warning) =
+            replication::default(name, &transaction.proposer.data_centers());
+        set.warnings.push(warning);
+        replication
+    });
     let warning = replication::too_few_nodes(name, &replication, transaction.proposer);
     let mut keyspace = Keyspace::new(name, KeyspaceKind::User, replication);
     keyspace.durable_writes = set.durable_writes.unwrap_or(true);
@@ -80,18 +76,6 @@ pub(super) fn create(
     delta.warnings.extend(warning);
     delta.warnings.extend(set.warnings);
     Ok(delta)
-}
-
-fn without_replication(
-    kind: fn(&'static str) -> SchemaError,
-    transaction: &Transaction<'_>,
-) -> SchemaError {
-    let data_centers = transaction.proposer.data_centers();
-    let nodes = data_centers.iter().map(|dc| dc.nodes).min();
-    let factor = nodes.unwrap_or(1).clamp(1, RECOMMENDED_FACTOR);
-    kind("Missing mandatory option 'replication'").help(format!(
-        "add WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {factor}}}"
-    ))
 }
 
 pub(super) fn alter(
@@ -228,10 +212,15 @@ fn read(
         match property.name {
             "replication" => {
                 let before = before.map(|keyspace| &keyspace.replication);
-                let after =
-                    replication::read(property, before, &transaction.proposer.data_centers())?;
+                let data_centers = transaction.proposer.data_centers();
+                let after = replication::read(property, before, &data_centers)?;
+                let map = property.map()?;
                 set.warnings
-                    .extend(replication::ignored_factor(&property.map()?, &after));
+                    .extend(replication::ignored_factor(&map, &after));
+                if before.is_none() {
+                    set.warnings
+                        .extend(replication::missing_factor(&map, &after, &data_centers));
+                }
                 set.replication = Some(after);
             }
             "durable_writes" => {

@@ -1,5 +1,8 @@
 //! The `replication` property: strategies, factors, and the factor that stands for all data centers.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use super::proposer::{DataCenter, Proposer};
 use crate::error::SchemaError;
 use crate::options::{OptionMap, Reader};
@@ -11,6 +14,50 @@ const STRATEGIES: [&str; 3] = [
     "EverywhereStrategy",
 ];
 const FACTOR: &str = "replication_factor";
+
+/// The number of copies in a data center that has enough nodes, where CREATE has no `replication`.
+const DEFAULT_FACTOR: u32 = 3;
+
+/// The replication of a keyspace that is created without one, and the warning that tells it.
+///
+/// No factor exceeds the nodes of its data center, so that QUORUM works at once.
+pub(super) fn default(keyspace: &str, data_centers: &[DataCenter]) -> (Replication, String) {
+    let per_dc: BTreeMap<Arc<str>, u32> = data_centers
+        .iter()
+        .filter(|dc| dc.nodes > 0)
+        .map(|dc| (Arc::clone(&dc.name), dc.nodes.min(DEFAULT_FACTOR)))
+        .collect();
+    let factors: Vec<String> = per_dc
+        .iter()
+        .map(|(dc, rf)| format!("'{}': {rf}", dc.replace('\'', "''")))
+        .collect();
+    let advice = if per_dc.values().any(|rf| *rf < DEFAULT_FACTOR) {
+        "; raise it with ALTER KEYSPACE when you add nodes"
+    } else {
+        ""
+    };
+    let warning = format!(
+        "keyspace {keyspace} names no replication, and gets {{'class': 'NetworkTopologyStrategy', {}}}{advice}",
+        factors.join(", ")
+    );
+    (Replication::NetworkTopology { per_dc }, warning)
+}
+
+/// A warning if CREATE names only a class, and so keeps one copy where there are nodes for more.
+pub(super) fn missing_factor(
+    map: &OptionMap,
+    after: &Replication,
+    data_centers: &[DataCenter],
+) -> Option<String> {
+    let has_factors = matches!(
+        after,
+        Replication::Simple { .. } | Replication::NetworkTopology { .. }
+    );
+    let nodes = data_centers.iter().map(|dc| dc.nodes).max()?;
+    (has_factors && map.len() == 1 && nodes > 1).then(|| {
+        format!("'replication' names no factor, so the factor is 1; raise it with ALTER KEYSPACE, or add '{FACTOR}': {}", nodes.min(DEFAULT_FACTOR))
+    })
+}
 
 /// Reads the property of CREATE (`before` is `None`) or ALTER.
 pub(super) fn read(
