@@ -227,7 +227,7 @@ impl<'a, K: Keywords> Lexer<'a, K> {
             (b'.', _) => (Symbol::Dot, 1),
             (b'?', _) => (Symbol::Question, 1),
             (b'=', _) => (Symbol::Equal, 1),
-            (b'!', Some(b'=')) => (Symbol::NotEqual, 2),
+            (b'!', Some(b'=')) | (b'<', Some(b'>')) => (Symbol::NotEqual, 2),
             (b'<', Some(b'=')) => (Symbol::LessOrEqual, 2),
             (b'<', _) => (Symbol::Less, 1),
             (b'>', Some(b'=')) => (Symbol::GreaterOrEqual, 2),

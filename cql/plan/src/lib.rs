@@ -20,6 +20,7 @@ mod error;
 mod expr;
 mod pattern;
 mod plan;
+mod type_names;
 
 pub use bind::{
     APPLIED, BoundConditional, BoundFeed, BoundTransaction, ComputedValues, ConditionalBinder,

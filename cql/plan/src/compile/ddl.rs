@@ -3,9 +3,11 @@
 //! Types and option values go over as CQL text: what they mean depends on the schema at the moment of the change, which
 //! only the state machine knows.
 
+use std::collections::BTreeSet;
+
 use cql_schema::{
     AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, AlterView, Annotate,
-    AnnotationKind, AnnotationTarget, Change, Column, ColumnDefinition, CreateIndex,
+    AnnotationKind, AnnotationTarget, Change, Column, ColumnDefinition, Constraint, CreateIndex,
     CreateKeyspace, CreateTable, CreateType, DropIndex, DropKeyspace, DropTable, DropType,
     DropView, IndexTarget, IndexedColumn, Properties, PropertyValue,
 };
@@ -15,6 +17,7 @@ use cql_types::{ComponentOrder, WriteTime};
 use crate::compile::resolve::Scope;
 use crate::compile::{constraint, mask, view};
 use crate::error::{PlanError, PlanErrorKind};
+use crate::type_names::standard_type;
 
 /// The change that a schema statement asks for, or `None` if the statement is none.
 pub(crate) fn plan(
@@ -50,7 +53,7 @@ pub(crate) fn plan(
             fields: create
                 .fields
                 .iter()
-                .map(|(name, ty)| Ok((owned(name), type_text(ty)?)))
+                .map(|(name, ty)| Ok((owned(name), type_text(ty, &create.name, scope)?)))
                 .collect::<Result<_, PlanError>>()?,
             if_not_exists: create.if_not_exists,
         }),
@@ -65,7 +68,7 @@ pub(crate) fn plan(
                     ty,
                 } => AlterTypeAction::Add {
                     field: owned(field),
-                    ty: type_text(ty)?,
+                    ty: type_text(ty, &alter.name, scope)?,
                     if_not_exists: *if_not_exists,
                 },
                 ast::AlterTypeAction::Rename { if_exists, names } => AlterTypeAction::Rename {
@@ -310,7 +313,22 @@ fn create_table(create: &ast::CreateTable, scope: &Scope<'_>) -> Result<CreateTa
             ast::TableOption::Property(property) => table.properties.push(one_property(property)),
         }
     }
+    drop_not_null_of_keys(&mut table, &create.columns);
     Ok(table)
+}
+
+/// SQL users declare a key `NOT NULL`, which it is anyway. The schema refuses that constraint.
+fn drop_not_null_of_keys(table: &mut CreateTable, written: &[ast::ColumnDefinition]) {
+    let keys: BTreeSet<&String> = table
+        .partition_key
+        .iter()
+        .chain(&table.clustering)
+        .collect();
+    for (column, written) in table.columns.iter_mut().zip(written) {
+        if written.not_null.is_some() && keys.contains(&column.name) {
+            column.constraints.retain(|one| *one != Constraint::NotNull);
+        }
+    }
 }
 
 fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable, PlanError> {
@@ -418,15 +436,23 @@ fn columns(
     let definition = |column: &ast::ColumnDefinition| {
         let mut definition = ColumnDefinition {
             name: owned(&column.name),
-            ty: type_text(&column.ty)?,
+            ty: type_text(&column.ty, table, scope)?,
             is_static: column.is_static.is_some(),
             is_ttl: column.ttl.is_some(),
             ..ColumnDefinition::default()
         };
         let resolved = || {
             let user_type = |name: &str| scope.schema.user_type(&keyspace, name).cloned();
-            cql_types::parse_type(&definition.ty, &user_type)
-                .map_err(|error| PlanError::invalid(error.to_string()).at(column.name.span))
+            cql_types::parse_type(&definition.ty, &user_type).map_err(|error| {
+                let error = PlanError::invalid(error.to_string()).at(column.name.span);
+                // SQL's `CONSTRAINT name CHECK (...)` reads as a column of the type `name`.
+                if column.name.as_str() == "constraint" {
+                    error
+                        .help("constraints have no names; write CHECK after the type of its column")
+                } else {
+                    error
+                }
+            })
         };
         if let Some(mask) = &column.mask {
             definition.mask = Some(mask::definition(
@@ -451,8 +477,19 @@ fn columns(
     definitions.iter().map(definition).collect()
 }
 
-/// A type as text, for the schema of the moment of the change.
-pub(crate) fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
+/// A type in the definition of `owner` as text, for the schema of the moment of the change.
+pub(crate) fn type_text(
+    ty: &ast::TypeName,
+    owner: &ast::QualifiedName,
+    scope: &Scope<'_>,
+) -> Result<String, PlanError> {
+    check_dimensions(ty)?;
+    let keyspace = scope.keyspace_of(owner)?;
+    let is_user_type = |name: &str| scope.schema.user_type(&keyspace, name).is_some();
+    Ok(standard_type(ty, &is_user_type).to_string())
+}
+
+fn check_dimensions(ty: &ast::TypeName) -> Result<(), PlanError> {
     use ast::TypeNameKind as Kind;
     let parts: &[&ast::TypeName] = match &ty.kind {
         Kind::Named(_) | Kind::Custom(_) => &[],
@@ -474,9 +511,9 @@ pub(crate) fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
         }
     };
     for part in parts {
-        type_text(part)?;
+        check_dimensions(part)?;
     }
-    Ok(ty.to_string())
+    Ok(())
 }
 
 /// Names that a type has only in quotes, beside those of the language.

@@ -3,7 +3,7 @@
 //! INITCOND is checked here, and bodies after authorization. All that concerns other objects is checked when the change is applied.
 
 use cql_schema::{Change, CreateAggregate, CreateFunction, DropFunction, Keyspace, function_type};
-use cql_syntax::{self as ast, Expr, Name, OnNull, StatementKind, TypeName};
+use cql_syntax::{self as ast, Expr, Name, OnNull, QualifiedName, StatementKind, TypeName};
 use cql_types::CqlType;
 
 use crate::compile::ddl::type_text;
@@ -43,15 +43,17 @@ fn function(create: &ast::CreateFunction, scope: &Scope<'_>) -> Result<CreateFun
     }
     let mut arguments = Vec::new();
     for (name, ty) in &create.parameters {
-        resolved(ty, keyspace)?;
-        arguments.push((owned(name), type_text(ty)?));
+        let text = type_text(ty, &create.name, scope)?;
+        resolved(&text, ty, keyspace)?;
+        arguments.push((owned(name), text));
     }
-    resolved(&create.returns, keyspace)?;
+    let return_type = type_text(&create.returns, &create.name, scope)?;
+    resolved(&return_type, &create.returns, keyspace)?;
     Ok(CreateFunction {
         keyspace: keyspace.name.to_string(),
         name: owned(&create.name.name),
         arguments,
-        return_type: type_text(&create.returns)?,
+        return_type,
         called_on_null_input: create.on_null == OnNull::Called,
         language: LANGUAGE.to_owned(),
         body: create.body.node.to_string(),
@@ -65,17 +67,18 @@ fn aggregate(
     scope: &Scope<'_>,
 ) -> Result<CreateAggregate, PlanError> {
     let keyspace = scope.existing_keyspace(&create.name)?;
+    let state_type = type_text(&create.state_type, &create.name, scope)?;
     let initial_state = match &create.initial {
-        Some(expr) => initial_state(expr, &resolved(&create.state_type, keyspace)?)
+        Some(expr) => initial_state(expr, &resolved(&state_type, &create.state_type, keyspace)?)
             .map_err(|error| error.at(expr.span))?,
         None => None,
     };
     Ok(CreateAggregate {
         keyspace: keyspace.name.to_string(),
         name: owned(&create.name.name),
-        argument_types: type_texts(&create.parameters)?,
+        argument_types: type_texts(&create.parameters, &create.name, scope)?,
         state_function: owned(&create.state_function),
-        state_type: type_text(&create.state_type)?,
+        state_type,
         final_function: create.final_function.as_ref().map(owned),
         reduce_function: create.reduce_function.as_ref().map(owned),
         initial_state,
@@ -109,18 +112,25 @@ fn dropped(drop: &ast::DropFunction, scope: &Scope<'_>) -> Result<DropFunction, 
     Ok(DropFunction {
         keyspace: scope.keyspace_of(&drop.name)?,
         name: owned(&drop.name.name),
-        argument_types: drop.parameters.as_deref().map(type_texts).transpose()?,
+        argument_types: drop
+            .parameters
+            .as_deref()
+            .map(|types| type_texts(types, &drop.name, scope))
+            .transpose()?,
         if_exists: drop.if_exists,
     })
 }
 
-fn resolved(ty: &TypeName, keyspace: &Keyspace) -> Result<CqlType, PlanError> {
-    function_type(&type_text(ty)?, keyspace)
-        .map_err(|error| PlanError::invalid(error.to_string()).at(ty.span))
+fn resolved(text: &str, ty: &TypeName, keyspace: &Keyspace) -> Result<CqlType, PlanError> {
+    function_type(text, keyspace).map_err(|error| PlanError::invalid(error.to_string()).at(ty.span))
 }
 
-fn type_texts(types: &[TypeName]) -> Result<Vec<String>, PlanError> {
-    types.iter().map(type_text).collect()
+fn type_texts(
+    types: &[TypeName],
+    owner: &QualifiedName,
+    scope: &Scope<'_>,
+) -> Result<Vec<String>, PlanError> {
+    types.iter().map(|ty| type_text(ty, owner, scope)).collect()
 }
 
 fn owned(name: &Name) -> String {

@@ -21,9 +21,74 @@ use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
     Action, BatchPlan, ClusteringRestriction, Conditions, JsonRow, Operation, PrefixPart,
-    Restrictions, Target, ValueSet, WritePlan,
+    PreparedKind, Restrictions, Target, ValueSet, WritePlan,
 };
 
+/// The most rows of an INSERT: as many as a batch of the protocol has statements.
+const ROWS_MAX: usize = 65_535;
+
+/// An INSERT that is in no batch or transaction. Several rows make it a logged batch.
+pub(super) fn single_insert(
+    statement: &Insert,
+    scope: &Scope<'_>,
+    variables: &mut Variables,
+) -> Result<PreparedKind, PlanError> {
+    let first = insert(statement, scope, variables)?;
+    let more = more_rows(statement, &first, variables)?;
+    if more.is_empty() {
+        return Ok(PreparedKind::Write(Arc::new(first)));
+    }
+    let timeout = first.timeout.clone();
+    Ok(PreparedKind::Batch(BatchPlan {
+        logged: true,
+        statements: std::iter::once(first).chain(more).map(Arc::new).collect(),
+        timestamp: None,
+        timeout,
+    }))
+}
+
+/// The rows of an INSERT behind the `first`, whose `USING` they share.
+pub(super) fn more_rows(
+    insert: &Insert,
+    first: &WritePlan,
+    variables: &mut Variables,
+) -> Result<Vec<WritePlan>, PlanError> {
+    let InsertSource::Values {
+        columns,
+        more_rows: rows,
+        ..
+    } = &insert.source
+    else {
+        return Ok(Vec::new());
+    };
+    // It could mean each row that is new, or all rows if each is.
+    if let Some(span) = insert.if_not_exists.filter(|_| !rows.is_empty()) {
+        return Err(PlanError::invalid("An INSERT of several rows cannot have IF NOT EXISTS")
+            .with_code(DiagnosticCode::Condition)
+            .at(span)
+            .help("send one INSERT ... IF NOT EXISTS for each row; to insert all or none, put those into a batch"));
+    }
+    if rows.len() >= ROWS_MAX {
+        return Err(
+            PlanError::invalid(format!("An INSERT may have at most {ROWS_MAX} rows"))
+                .with_code(DiagnosticCode::Limit)
+                .help("split it into several, or load the rows with COPY FROM"),
+        );
+    }
+    let mut plans = Vec::with_capacity(rows.len());
+    for row in rows {
+        let terms = inserted(columns, &row.node, row.span, &first.table, variables)?;
+        plans.push(WritePlan {
+            timestamp: first.timestamp.clone(),
+            timeout: first.timeout.clone(),
+            ttl: first.ttl.clone(),
+            ..inserted_row(&first.table, terms, insert.table.span())?
+        });
+    }
+    Ok(plans)
+}
+
+/// The first row of an INSERT; [`more_rows`] plans the others.
 pub(crate) fn insert(
     insert: &Insert,
     scope: &Scope<'_>,
@@ -39,6 +104,7 @@ pub(crate) fn insert(
             columns,
             values,
             values_span,
+            ..
         } => (
             inserted(columns, values, *values_span, table, variables)?,
             None,
@@ -60,6 +126,25 @@ pub(crate) fn insert(
             (json_markers(table), Some(row))
         }
     };
+    let row = inserted_row(table, terms, insert.table.span())?;
+    let using = UsingClause::compile(&insert.using, variables)?;
+    let plan = WritePlan {
+        json,
+        timestamp: using.timestamp,
+        timeout: using.timeout,
+        ttl: using.ttl,
+        conditions: insert.if_not_exists.map(|_| Conditions::NotExists),
+        ..row
+    };
+    checked(plan, insert.table.span())
+}
+
+/// The write of one row, without the clauses of its statement.
+fn inserted_row(
+    table: &Arc<Table>,
+    terms: Vec<(&Column, Term)>,
+    span: Span,
+) -> Result<WritePlan, PlanError> {
     let mut partition: Vec<Option<ValueSet>> = vec![None; table.partition_key().len()];
     let mut clustering: Vec<Option<Term>> = vec![None; table.clustering().len()];
     let mut operations = Vec::new();
@@ -91,13 +176,12 @@ pub(crate) fn insert(
         Target::Insert
     };
     let prefix = match target {
-        Target::Insert => whole_clustering(clustering, table, insert.table.span())?,
+        Target::Insert => whole_clustering(clustering, table, span)?,
         _ => Vec::new(),
     };
-    check_not_null(table, &operations, false, insert.table.span())?;
-    let using = UsingClause::compile(&insert.using, variables)?;
+    check_not_null(table, &operations, false, span)?;
     let (static_operations, operations) = by_number(operations);
-    let plan = WritePlan {
+    Ok(WritePlan {
         table: Arc::clone(table),
         partition,
         clustering: ClusteringRestriction {
@@ -108,14 +192,13 @@ pub(crate) fn insert(
         static_operations,
         operations,
         lists: None,
-        json,
-        timestamp: using.timestamp,
-        timeout: using.timeout,
-        ttl: using.ttl,
+        json: None,
+        timestamp: None,
+        timeout: None,
+        ttl: None,
         bypasses_guardrails: false,
-        conditions: insert.if_not_exists.map(|_| Conditions::NotExists),
-    };
-    checked(plan, insert.table.span())
+        conditions: None,
+    })
 }
 
 fn timestamp_in_raft_order(span: Span) -> PlanError {
@@ -242,7 +325,7 @@ pub(crate) fn update(
         }
         operations.push(Operation::new(table, column, action));
     }
-    let restrictions = written_rows(&update.relations, table, update.table.span(), variables)?;
+    let restrictions = written_rows(&update.relations, table, update.table.span(), "", variables)?;
     let only_statics = is_only_static(&operations, conditions.as_ref());
     let target = if only_statics && restrictions.clustering.is_empty() {
         Target::StaticCells
@@ -307,8 +390,13 @@ pub(crate) fn delete(
     if let Some(ttl) = delete.using.ttl() {
         return Err(PlanError::invalid("DELETE does not support TTL").at(ttl.span));
     }
-    let restrictions = written_rows(&delete.relations, table, delete.table.span(), variables)?;
     let span = delete.table.span();
+    let otherwise = if operations.is_empty() {
+        ", or delete all rows with TRUNCATE"
+    } else {
+        ""
+    };
+    let restrictions = written_rows(&delete.relations, table, span, otherwise, variables)?;
     let clustering = restrictions.clustering;
     let complete = !clustering.has_range() && clustering.prefix_len() == table.clustering().len();
     let only_statics = is_only_static(&operations, conditions.as_ref());
@@ -399,7 +487,13 @@ pub(crate) fn batch(
                 batch.kind == BatchKind::Counter,
             )
             .map_err(|error| error.at(statement.span))?;
+        let more = if let BatchStatementKind::Insert(one) = &statement.kind {
+            more_rows(one, &plan, variables)?
+        } else {
+            Vec::new()
+        };
         statements.push(Arc::new(plan));
+        statements.extend(more.into_iter().map(Arc::new));
     }
     let is_conditional = statements.iter().any(|plan| plan.is_conditional());
     let may_be_transaction = batch.kind == BatchKind::Logged
@@ -528,11 +622,12 @@ fn require_clustering(
     .at(span))
 }
 
-/// The WHERE clause of a write, which must be there.
+/// The WHERE clause of a write, which must be there. `otherwise` ends the hint if it is not.
 fn written_rows(
     relations: &[Relation],
     table: &Table,
     span: Span,
+    otherwise: &str,
     variables: &mut Variables,
 ) -> Result<Restrictions, PlanError> {
     if relations.is_empty() {
@@ -545,7 +640,7 @@ fn written_rows(
             PlanError::invalid("expected WHERE: a write must specify its partition key")
                 .kind(PlanErrorKind::Syntax)
                 .at(span)
-                .help(format!("add WHERE {}", keys.join(" AND "))),
+                .help(format!("add WHERE {}{otherwise}", keys.join(" AND "))),
         );
     }
     let restrictions = Restrictions::compile(relations, table, variables, Filtering::Forbidden)?;
@@ -572,7 +667,8 @@ fn reject_filters(restrictions: &Restrictions) -> Result<(), PlanError> {
             "Non PRIMARY KEY columns found in where clause: {}",
             filter.column.name
         ))
-        .at(filter.span));
+        .at(filter.span)
+        .help("SELECT the keys first, by an index or with ALLOW FILTERING, and write by those; to test a column of one row, use IF"));
     }
     if !restrictions.tokens.is_empty() {
         return Err(PlanError::invalid(

@@ -142,7 +142,14 @@ impl<'s> Operands<'s> {
 
     fn insert(&mut self, insert: &'s mut Insert) {
         match &mut insert.source {
-            InsertSource::Values { values, .. } => self.terms(values),
+            InsertSource::Values {
+                values, more_rows, ..
+            } => {
+                self.terms(values);
+                for row in more_rows {
+                    self.terms(&mut row.node);
+                }
+            }
             InsertSource::Json { value, .. } => self.term(value),
         }
         self.using(&mut insert.using);

@@ -118,9 +118,9 @@ fn plan(
         variables.schema = Some(scope.schema.clone());
     }
     let kind = match statement {
-        StatementKind::Insert(one) => PreparedKind::Write(Arc::new(
-            modify::insert(one, scope, variables).with_code(DiagnosticCode::Write)?,
-        )),
+        StatementKind::Insert(one) => {
+            modify::single_insert(one, scope, variables).with_code(DiagnosticCode::Write)?
+        }
         StatementKind::Update(one) => PreparedKind::Write(Arc::new(
             modify::update(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use cql_schema::{ColumnKind, Table};
 use cql_syntax::{
-    BatchStatement, BatchStatementKind, InsertSource, Let, QualifiedName, Select, Selectors,
-    Transaction, TransactionSelect,
+    BatchStatement, BatchStatementKind, Expr, InsertSource, Let, Name, QualifiedName, Select,
+    Selectors, Transaction, TransactionSelect,
 };
 
 use crate::compile::resolve::Scope;
@@ -32,7 +32,8 @@ pub(super) fn transaction(
     if transaction.select.is_none() && transaction.writes.is_empty() {
         return Err(is_empty());
     }
-    if transaction.lets.len() + transaction.writes.len() > STATEMENTS_MAX {
+    let rows: usize = transaction.writes.iter().map(row_count).sum();
+    if transaction.lets.len() + rows > STATEMENTS_MAX {
         return Err(TransactionPlan::too_large(format!(
             "have at most {STATEMENTS_MAX} LETs and writes"
         )));
@@ -52,10 +53,13 @@ pub(super) fn transaction(
         .map(|one| reference::condition(one, variables));
     let conditions = conditions.collect::<Result<_, _>>()?;
     variables.references().clause = Clause::Write;
-    let mut writes = Vec::with_capacity(transaction.writes.len());
+    let mut writes = Vec::with_capacity(rows);
     for statement in &transaction.writes {
-        writes.push(write(statement, scope, variables)?);
+        let first = write(statement, scope, variables)?;
         key.get_or_insert_with(|| variables.key());
+        let more = more_rows(statement, &first, variables)?;
+        writes.push(first);
+        writes.extend(more);
     }
     variables.route_by(key.unwrap_or_default());
     let mut rows = std::mem::take(&mut variables.references().rows);
@@ -264,6 +268,37 @@ fn written_table(statement: &BatchStatement) -> &QualifiedName {
     }
 }
 
+/// How many writes a statement counts for.
+fn row_count(statement: &BatchStatement) -> usize {
+    match &statement.kind {
+        BatchStatementKind::Insert(insert) => 1 + insert.source.more_rows().len(),
+        BatchStatementKind::Update(_) | BatchStatementKind::Delete(_) => 1,
+    }
+}
+
+/// The writes of the rows that an INSERT has behind its `first`.
+fn more_rows(
+    statement: &BatchStatement,
+    first: &TransactionWrite,
+    variables: &mut Variables,
+) -> Result<Vec<TransactionWrite>, PlanError> {
+    let mut writes = Vec::new();
+    if let BatchStatementKind::Insert(insert) = &statement.kind
+        && let InsertSource::Values { columns, .. } = &insert.source
+    {
+        let plans = modify::more_rows(insert, &first.plan, variables)?;
+        for (plan, row) in plans.into_iter().zip(insert.source.more_rows()) {
+            let has_references = inserts_references(columns, &row.node, &plan.table)?;
+            writes.push(TransactionWrite {
+                plan,
+                has_references,
+                span: row.span,
+            });
+        }
+    }
+    Ok(writes)
+}
+
 fn write(
     statement: &BatchStatement,
     scope: &Scope<'_>,
@@ -274,7 +309,12 @@ fn write(
     let (plan, has_references) = match &statement.kind {
         BatchStatementKind::Insert(insert) => (
             modify::insert(insert, scope, variables)?,
-            inserts_references(&insert.source, table)?,
+            match &insert.source {
+                InsertSource::Values {
+                    columns, values, ..
+                } => inserts_references(columns, values, table)?,
+                InsertSource::Json { .. } => false,
+            },
         ),
         BatchStatementKind::Update(update) => (
             modify::update(update, scope, variables)?,
@@ -297,13 +337,7 @@ fn write(
 }
 
 /// Whether the values of an INSERT have references. Its key must not, since it is locked before anything is read.
-fn inserts_references(source: &InsertSource, table: &Table) -> Result<bool, PlanError> {
-    let InsertSource::Values {
-        columns, values, ..
-    } = source
-    else {
-        return Ok(false);
-    };
+fn inserts_references(columns: &[Name], values: &[Expr], table: &Table) -> Result<bool, PlanError> {
     let mut has_references = false;
     for (name, value) in columns
         .iter()

@@ -20,6 +20,7 @@ use crate::expr::typed::{Typed, assignable};
 use crate::expr::user_call::UserCall;
 use crate::expr::user_overload::suggest_user_function;
 use crate::expr::values;
+use crate::type_names::standard_type;
 
 /// The meaning of the names in an expression, which depends on its clause.
 pub(crate) trait Names: Sized {
@@ -130,6 +131,19 @@ impl Names for NoRow {
 
     fn user_type(&self, _: &str) -> Option<Arc<UdtType>> {
         None
+    }
+}
+
+/// SQL's `now()` is a time, and CQL's is a timeuuid.
+fn with_time_hint(error: PlanError, from: &CqlType, to: &CqlType) -> PlanError {
+    match (from, to) {
+        (CqlType::TimeUuid, CqlType::Timestamp) => {
+            error.help("write current_timestamp(), or convert a timeuuid with to_timestamp()")
+        }
+        (CqlType::TimeUuid, CqlType::Date) => {
+            error.help("write current_date(), or convert a timeuuid with to_date()")
+        }
+        _ => error,
     }
 }
 
@@ -248,7 +262,11 @@ pub(crate) fn cast<N: Names>(
     to: &TypeName,
     span: Span,
 ) -> Result<Typed<N::Column>, PlanError> {
-    let to = compiler.hint(to, span)?;
+    // The conditions of a view, which are compiled without a schema, are stored as written.
+    let keeps_name = |name: &str| {
+        compiler.variables.schema.is_none() || compiler.names.user_type(name).is_some()
+    };
+    let to = compiler.hint(&standard_type(to, &keeps_name), span)?;
     if from.ty == to {
         return Ok(from);
     }
@@ -345,13 +363,13 @@ impl<N: Names> Compiler<'_, N> {
                     _ => self.typed_for(expr, to.name)?,
                 };
                 if !assignable(&ty, to.ty) {
-                    return Err(PlanError::invalid(format!(
+                    let error = PlanError::invalid(format!(
                         "Type error: cannot assign {} (type {ty}) to {} (type {})",
                         self.variables.labels.of(expr),
                         to.name,
                         to.ty
-                    ))
-                    .at(expr.span));
+                    ));
+                    return Err(with_time_hint(error.at(expr.span), &ty, to.ty));
                 }
                 term
             }

@@ -3,7 +3,7 @@
 use super::expr::Expr;
 use super::name::{Name, QualifiedName};
 use super::select::Relation;
-use crate::Span;
+use crate::{Span, Spanned};
 
 /// `INSERT INTO ...`
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +29,8 @@ pub enum InsertSource {
         values: Vec<Expr>,
         /// The parentheses behind `VALUES`.
         values_span: Span,
+        /// The rows behind the first, as in SQL: `VALUES (1, 2), (3, 4)`.
+        more_rows: Vec<Spanned<Vec<Expr>>>,
     },
     /// `JSON '...'`
     Json {
@@ -37,6 +39,17 @@ pub enum InsertSource {
         /// The value of columns that the JSON does not name.
         default: JsonDefault,
     },
+}
+
+impl InsertSource {
+    /// The rows of `VALUES` behind the first.
+    #[must_use]
+    pub fn more_rows(&self) -> &[Spanned<Vec<Expr>>] {
+        match self {
+            Self::Values { more_rows, .. } => more_rows,
+            Self::Json { .. } => &[],
+        }
+    }
 }
 
 /// The value that `INSERT JSON` gives to columns that the JSON does not name.

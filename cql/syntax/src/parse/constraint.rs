@@ -3,18 +3,28 @@
 use super::clauses::comparison;
 use super::expr::term;
 use super::lenient;
-use super::tokens::{Expected, Parsed, Tokens, and_list, keyword, name, possibly_empty_list};
+use super::tokens::{
+    Expected, Parsed, Tokens, and_list, in_parens, keyword, name, possibly_empty_list,
+};
 use crate::ast::{ComparisonOperator, Constraint, ConstraintKind, Expr};
 use crate::keyword::Keyword;
 use crate::token::Symbol;
 
 /// Reads on behind `CHECK`.
 pub(super) fn constraints(input: Tokens<'_>) -> Parsed<'_, Vec<Constraint>> {
-    and_list(|input| {
-        let (rest, kind) = kind(input)?;
-        let span = input.span_to(rest);
-        Ok((rest, Constraint { kind, span }))
-    })(input)
+    let (rest, groups) = and_list(group)(input)?;
+    Ok((rest, groups.into_iter().flatten().collect()))
+}
+
+/// One constraint, or several in parentheses, as SQL writes them.
+fn group(input: Tokens<'_>) -> Parsed<'_, Vec<Constraint>> {
+    if input.is_symbol(0, Symbol::LeftParen) {
+        let (rest, inner) = in_parens(constraints)(input.deeper()?)?;
+        return Ok((rest.back_to(input), inner));
+    }
+    let (rest, kind) = kind(input)?;
+    let span = input.span_to(rest);
+    Ok((rest, vec![Constraint { kind, span }]))
 }
 
 fn kind(input: Tokens<'_>) -> Parsed<'_, ConstraintKind> {

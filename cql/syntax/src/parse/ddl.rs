@@ -3,6 +3,7 @@
 use nom::Parser as _;
 use nom::branch::alt;
 use nom::combinator::opt;
+use nom::sequence::preceded;
 
 use super::constraint::constraints;
 use super::expr::{literal, term};
@@ -251,10 +252,22 @@ fn column_definition(input: Tokens<'_>) -> Parsed<'_, ColumnDefinition> {
     let (input, is_static) = opt(keyword(Keyword::Static)).parse(skip_ttl(input))?;
     let (input, not_null) = opt(phrase([Keyword::Not, Keyword::Null])).parse(skip_ttl(input))?;
     let (input, mask) = after_one([Keyword::Masked, Keyword::With], column_mask)(skip_ttl(input))?;
-    let (input, constraints) = after([Keyword::Check], constraints)(skip_ttl(input))?;
+    let (input, checks) = after([Keyword::Check], constraints)(skip_ttl(input))?;
     let (input, primary_key) =
         opt(phrase([Keyword::Primary, Keyword::Key])).parse(skip_ttl(input))?;
     let input = skip_ttl(input);
+    // SQL gives the constraints no order, so they may also come last.
+    let (input, not_null) = if not_null.is_none() && input.keyword_at(0) == Some(Keyword::Not) {
+        let (rest, span) = phrase([Keyword::Not, Keyword::Null])(input)?;
+        (rest, Some(span))
+    } else {
+        (input, not_null)
+    };
+    let (input, checks) = if checks.is_empty() && input.keyword_at(0) == Some(Keyword::Check) {
+        constraints(input.advance())?
+    } else {
+        (input, checks)
+    };
     let column = ColumnDefinition {
         name,
         ty,
@@ -262,7 +275,7 @@ fn column_definition(input: Tokens<'_>) -> Parsed<'_, ColumnDefinition> {
         is_static,
         not_null,
         mask,
-        constraints,
+        constraints: checks,
         primary_key,
     };
     Ok((input, column))
@@ -281,9 +294,8 @@ fn column_mask(input: Tokens<'_>) -> Parsed<'_, ColumnMask> {
     Ok((input, ColumnMask::Call(function, arguments)))
 }
 
-/// `ALTER a MASKED WITH ...`, `ALTER a DROP MASKED`
+/// `a MASKED WITH ...` or `a DROP MASKED`, behind `ALTER`.
 fn alter_mask(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
-    let (input, _) = keyword(Keyword::Alter)(input)?;
     let (input, if_exists) = if_exists(input)?;
     let (input, column) = name("a name")(input)?;
     let (input, mask) = match given([Keyword::Drop, Keyword::Masked])(input)? {
@@ -303,9 +315,8 @@ fn alter_mask(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
     ))
 }
 
-/// `ALTER a CHECK ...`, `ALTER a DROP CHECK`
+/// `a CHECK ...` or `a DROP CHECK`, behind `ALTER`.
 fn alter_check(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
-    let (input, _) = keyword(Keyword::Alter)(input)?;
     let (input, if_exists) = if_exists(input)?;
     let (input, column) = name("a name")(input)?;
     let (input, constraints) = match given([Keyword::Drop, Keyword::Check])(input)? {
@@ -396,7 +407,8 @@ pub(super) fn alter_table(input: Tokens<'_>) -> Parsed<'_, AlterTable> {
     let (input, if_exists) = if_exists(input)?;
     let (input, name) = qualified("a table")(input)?;
     let (input, action) = if input.is_lenient() && input.keyword_at(0) != Some(Keyword::Add) {
-        alt((alter_check, alter_ttl, lenient::drop_or_skip)).parse(input)?
+        let check = column_action(Keyword::Alter, alter_check);
+        alt((check, alter_ttl, lenient::drop_or_skip)).parse(input)?
     } else {
         alter_table_action(input)?
     };
@@ -410,19 +422,54 @@ pub(super) fn alter_table(input: Tokens<'_>) -> Parsed<'_, AlterTable> {
 
 fn alter_table_action(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
     alt((
-        add_columns,
-        drop_columns,
-        rename.map(|(if_exists, names)| AlterTableAction::Rename { if_exists, names }),
-        alter_mask,
-        alter_check,
+        column_action(Keyword::Add, add_columns),
+        phrase([Keyword::Drop, Keyword::Compact, Keyword::Storage])
+            .map(|_| AlterTableAction::DropCompactStorage),
+        column_action(Keyword::Drop, drop_columns),
+        column_action(Keyword::Rename, rename_columns),
+        column_action(Keyword::Alter, alter_column),
         alter_ttl,
-        retype.map(|(column, ty)| AlterTableAction::AlterColumn { column, ty }),
         |input| {
             let (input, _) = keyword(Keyword::With)(input)?;
             and_list(table_option)
                 .map(AlterTableAction::With)
                 .parse(input)
         },
+    ))
+    .parse(input)
+}
+
+/// `verb` and what `rule` reads, perhaps with SQL's `COLUMN` between them.
+///
+/// A column may be called `column`, so the word is skipped only where the statement is no CQL with
+/// it: `ADD COLUMN date` adds a column of that name, as in Cassandra.
+fn column_action<'a>(
+    verb: Keyword,
+    rule: impl Fn(Tokens<'a>) -> Parsed<'a, AlterTableAction>,
+) -> impl Fn(Tokens<'a>) -> Parsed<'a, AlterTableAction> {
+    move |input| {
+        let (input, _) = keyword(verb)(input)?;
+        let as_name = rule(input);
+        let is_whole = as_name
+            .as_ref()
+            .is_ok_and(|(rest, _)| rest.at_end() || rest.is_symbol(0, Symbol::Semicolon));
+        if is_whole || input.keyword_at(0) != Some(Keyword::Column) {
+            return as_name;
+        }
+        rule(input.advance()).or(as_name)
+    }
+}
+
+fn rename_columns(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
+    let (input, (if_exists, names)) = rename(input)?;
+    Ok((input, AlterTableAction::Rename { if_exists, names }))
+}
+
+fn alter_column(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
+    alt((
+        alter_mask,
+        alter_check,
+        retype.map(|(column, ty)| AlterTableAction::AlterColumn { column, ty }),
     ))
     .parse(input)
 }
@@ -441,7 +488,6 @@ fn bare_or_in_parens<'a, T>(
 }
 
 fn add_columns(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
-    let (input, _) = keyword(Keyword::Add)(input)?;
     let (input, if_not_exists) = if_not_exists(input)?;
     let (input, columns) = bare_or_in_parens(column_definition)(input)?;
     let add = AlterTableAction::Add {
@@ -452,11 +498,6 @@ fn add_columns(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
 }
 
 fn drop_columns(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
-    let (input, _) = keyword(Keyword::Drop)(input)?;
-    // A column may be called `compact`.
-    if let (rest, true) = given([Keyword::Compact, Keyword::Storage])(input)? {
-        return Ok((rest, AlterTableAction::DropCompactStorage));
-    }
     let (input, if_exists) = if_exists(input)?;
     let (input, columns) = bare_or_in_parens(name("a column"))(input)?;
     let (input, timestamp) = match phrase([Keyword::Using, Keyword::Timestamp])(input) {
@@ -486,9 +527,8 @@ fn integer(input: Tokens<'_>) -> Parsed<'_, Expr> {
 
 type Renames = Vec<(Name, Name)>;
 
-/// `RENAME [IF EXISTS] a TO b AND ...`
+/// `[IF EXISTS] a TO b AND ...`, behind `RENAME`.
 fn rename(input: Tokens<'_>) -> Parsed<'_, (bool, Renames)> {
-    let (input, _) = keyword(Keyword::Rename)(input)?;
     let (input, if_exists) = if_exists(input)?;
     let (input, names) = and_list(|input| {
         let (input, from) = name("a name")(input)?;
@@ -499,9 +539,8 @@ fn rename(input: Tokens<'_>) -> Parsed<'_, (bool, Renames)> {
     Ok((input, (if_exists, names)))
 }
 
-/// `ALTER a TYPE t`
+/// `a TYPE t`, behind `ALTER`.
 fn retype(input: Tokens<'_>) -> Parsed<'_, (Name, TypeName)> {
-    let (input, _) = keyword(Keyword::Alter)(input)?;
     let (input, _) = if_exists(input)?;
     let (input, name) = name("a name")(input)?;
     let (input, _) = keyword(Keyword::Type)(input)?;
@@ -547,8 +586,10 @@ pub(super) fn alter_type(input: Tokens<'_>) -> Parsed<'_, AlterType> {
             };
             Ok((input, add))
         },
-        rename.map(|(if_exists, names)| AlterTypeAction::Rename { if_exists, names }),
-        retype.map(|(field, ty)| AlterTypeAction::AlterField { field, ty }),
+        preceded(keyword(Keyword::Rename), rename)
+            .map(|(if_exists, names)| AlterTypeAction::Rename { if_exists, names }),
+        preceded(keyword(Keyword::Alter), retype)
+            .map(|(field, ty)| AlterTypeAction::AlterField { field, ty }),
     ))
     .parse(input)?;
     let alter = AlterType {

@@ -9,6 +9,7 @@ use super::tokens::{
     Expected, Parsed, Tokens, and_list, comma_list, given, in_parens, is_name, keyword, name,
     phrase, qualified, symbol,
 };
+use crate::Spanned;
 use crate::ast::{
     Assignment, AssignmentOp, Batch, BatchKind, BatchStatement, BatchStatementKind, Condition,
     ConditionKind, Delete, Expr, ExprKind, Insert, InsertSource, JsonDefault, Name, Target, Update,
@@ -40,11 +41,18 @@ pub(super) fn insert(input: Tokens<'_>) -> Parsed<'_, Insert> {
 fn values(input: Tokens<'_>) -> Parsed<'_, InsertSource> {
     let (input, columns) = in_parens(comma_list(name("a column")))(input)?;
     let (input, _) = keyword(Keyword::Values)(input)?;
-    let (input, (values, values_span)) = spanned_parens(input, comma_list(term_or_reference))?;
+    let (mut input, (values, values_span)) = spanned_parens(input, comma_list(term_or_reference))?;
+    let mut more_rows = Vec::new();
+    while input.is_symbol(0, Symbol::Comma) {
+        let (rest, (row, span)) = spanned_parens(input.advance(), comma_list(term_or_reference))?;
+        more_rows.push(Spanned::new(row, span));
+        input = rest;
+    }
     let source = InsertSource::Values {
         columns,
         values,
         values_span,
+        more_rows,
     };
     Ok((input, source))
 }

@@ -5,7 +5,9 @@
 
 use cql_lexer::{Keywords, content};
 
-use super::tokens::{Expected, Parsed, Tokens, comma_list, given, keyword, name, symbol};
+use super::tokens::{
+    Expected, Parsed, Tokens, comma_list, given, if_exists, is_name, keyword, name, symbol,
+};
 use crate::Spanned;
 use crate::ast::{
     AlterTableAction, Direction, Expr, ExprKind, Literal, Name, Relation, Selector, Selectors,
@@ -102,7 +104,14 @@ pub(super) fn drop_or_skip(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
             AlterTableAction::With(Vec::new()),
         ));
     }
-    let (rest, column) = name("a column")(input.advance())?;
+    let (mut rest, mut column) = name("a column")(input.advance())?;
+    // Before another name, `COLUMN` is SQL's keyword.
+    if input.keyword_at(1) == Some(Keyword::Column) {
+        let (behind, _) = if_exists(rest)?;
+        if is_name(behind) {
+            (rest, column) = name("a column")(behind)?;
+        }
+    }
     let drop = AlterTableAction::Drop {
         if_exists: false,
         columns: vec![column],

@@ -65,8 +65,17 @@ fn type_kind(input: Tokens<'_>) -> Parsed<'_, TypeNameKind> {
             ))
         }),
         _ => {
-            let (input, name) = qualified("a type")(input)?;
-            Ok((input, TypeNameKind::Named(name)))
+            let (rest, name) = qualified("a type")(input)?;
+            let is_double_precision = input.keyword_at(0) == Some(Keyword::Double)
+                && input
+                    .text_of(input.ahead(1).span)
+                    .eq_ignore_ascii_case("precision");
+            let rest = if is_double_precision {
+                rest.advance()
+            } else {
+                rest
+            };
+            Ok((rest, TypeNameKind::Named(name)))
         }
     }
 }

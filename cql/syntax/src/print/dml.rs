@@ -168,11 +168,18 @@ impl Display for Insert {
         write!(f, "INSERT INTO {} ", self.table)?;
         match &self.source {
             InsertSource::Values {
-                columns, values, ..
+                columns,
+                values,
+                more_rows,
+                ..
             } => {
                 in_parens(f, columns)?;
                 f.write_str(" VALUES ")?;
                 in_parens(f, values)?;
+                for row in more_rows {
+                    f.write_str(", ")?;
+                    in_parens(f, &row.node)?;
+                }
             }
             InsertSource::Json { value, default } => {
                 write!(f, "JSON {value}")?;

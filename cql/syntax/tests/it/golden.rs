@@ -32,6 +32,7 @@ use rstest::rstest;
 #[case("names")]
 #[case("objects")]
 #[case("select")]
+#[case("sql_spellings")]
 #[case("tables")]
 #[case("terms")]
 #[case("transaction")]

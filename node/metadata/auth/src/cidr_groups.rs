@@ -66,6 +66,7 @@ impl CidrGroup {
             && insert.table.keyspace.as_ref()?.as_str() == table::TABLE.declaration().keyspace
             && insert.table.name.as_str() == table::TABLE.declaration().name
             && let InsertSource::Values { values, .. } = &insert.source
+            && insert.source.more_rows().is_empty()
         {
             let cidrs: Vec<String> = match values.get(1).map(|value| &value.kind) {
                 None => Vec::new(),

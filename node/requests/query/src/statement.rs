@@ -266,7 +266,11 @@ impl Statement {
         let columns = result_metadata(columns);
         let metadata_bytes = variables.encoded_bytes() + columns.encoded_bytes();
         // A plan takes a few times its text.
-        let bytes = 2_048 + text.len() * 8 + items * ITEM_BYTES + metadata_bytes;
+        let mut bytes = 2_048 + text.len() * 8 + items * ITEM_BYTES + metadata_bytes;
+        // A row of an INSERT has a whole plan for a few bytes of text.
+        if let PreparedKind::Batch(batch) = &kind {
+            bytes += batch.statements.len() * (size_of::<WritePlan>() + ITEM_BYTES);
+        }
         let text: Arc<str> = Arc::from(text);
         let subject = match &kind {
             PreparedKind::Read(plan) if plan.changes_of().is_some() => {

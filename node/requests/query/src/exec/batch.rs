@@ -39,8 +39,16 @@ use crate::values::MarkerValues;
 /// Statements that are bound in one time slice; some tenths of a millisecond.
 const STATEMENTS_PER_SLICE: usize = 128;
 
-const NOT_A_WRITE: &str =
-    "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.";
+fn why_not_in_batch(kind: &StatementKind) -> String {
+    let hint = if matches!(kind, StatementKind::Write(_)) {
+        " An INSERT of several rows is a batch itself; add each row as a statement."
+    } else {
+        ""
+    };
+    format!(
+        "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.{hint}"
+    )
+}
 
 /// The write type that errors report for a batch.
 pub(super) fn write_type(batch: &Batch<'_>) -> WriteType {
@@ -248,7 +256,7 @@ impl BatchBinder {
         let sent = parameterized.map(|(text, _)| text);
         let StatementKind::Write(WriteStatement::One(plan)) = &statement.kind else {
             reject(sent.unwrap_or(&statement.text));
-            return Err(failure::invalid(NOT_A_WRITE));
+            return Err(failure::invalid(why_not_in_batch(&statement.kind)));
         };
         if index == 0
             && let Some(subject) = statement.subject
