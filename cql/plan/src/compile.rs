@@ -2,6 +2,7 @@
 //! text.
 
 mod access;
+mod advice;
 mod assignment;
 mod cell_metadata;
 mod clustering;

@@ -73,6 +73,13 @@ const FOREIGN: [(&str, &str); 22] = [
 
 fn unknown_type(name: &str, known: &UserTypes) -> SchemaError {
     let error = SchemaError::invalid(format!("unknown type '{name}'")).at(name);
+    match name {
+        "serial" | "bigserial" => {
+            return error.help("use uuid, and insert uuid(); there are no sequences");
+        }
+        "json" | "jsonb" => return error.help("use text CHECK JSON, a map or a user type"),
+        _ => {}
+    }
     let ours = |name: &str| FOREIGN.iter().find(|(foreign, _)| *foreign == name);
     let foreign = FOREIGN.iter().map(|(foreign, _)| *foreign);
     let names = known.keys().map(|name| &**name).chain(NATIVE);

@@ -13,7 +13,7 @@ const EXPECTED_MAX: usize = 10;
 
 /// Why a text is not CQL, where, and what could help.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{position} {kind}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
+#[error("{position} {}", describe(kind, help.as_deref()))]
 pub struct SyntaxError {
     /// The token or the characters that do not fit.
     pub span: Span,
@@ -90,6 +90,14 @@ impl SyntaxError {
     #[must_use]
     pub fn render(&self, text: &str) -> String {
         render(&self.to_string(), self.span, text)
+    }
+}
+
+/// The hint comes first, since few read on behind a list of tokens.
+fn describe(kind: &SyntaxErrorKind, help: Option<&str>) -> String {
+    match help {
+        Some(help) => format!("{help} ({kind})"),
+        None => kind.to_string(),
     }
 }
 

@@ -65,7 +65,18 @@ fn syntax_error(error: LexError, text: &str) -> SyntaxError {
         LexErrorKind::UnterminatedComment => SyntaxErrorKind::UnterminatedComment,
         LexErrorKind::UnknownCharacter(character) => SyntaxErrorKind::UnknownCharacter(character),
     };
-    SyntaxError::new(kind, error.span, text)
+    let help = [
+        ('|', "join text with +, not with ||"),
+        ('`', "quote names with double quotes"),
+        ('$', "write a bind marker as ? or :name"),
+    ]
+    .into_iter()
+    .find(|(character, _)| kind == SyntaxErrorKind::UnknownCharacter(*character))
+    .map(|(_, help)| help.to_owned());
+    SyntaxError {
+        help,
+        ..SyntaxError::new(kind, error.span, text)
+    }
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ mod help;
 mod lenient;
 mod objects;
 mod select;
+mod sql_habits;
 mod statement;
 mod tokens;
 mod transaction;

@@ -93,7 +93,7 @@ fn constraint(
                         "Only numbers, dates and times can be compared in a constraint, and '{column}' has type {ty}"
                     ),
                     written.span,
-                ));
+                ).help("test text with LENGTH() or REGEXP()"));
             }
             let bytes = parse_scalar(ty, text_of(value)?)
                 .ok()

@@ -62,10 +62,14 @@ pub(super) fn grouping(
                 );
             }
             _ => {
-                return refuse(
+                return Err(PlanError::invalid(
                     "Group by is currently only supported on the columns of the PRIMARY KEY",
-                    span,
-                );
+                )
+                .at(span)
+                .help(format!(
+                    "create a materialized view whose key begins with that column; the key is {}",
+                    names_of(key)
+                )));
             }
         };
         // A column that has one value may be left out.

@@ -165,7 +165,7 @@ impl Compiler<'_, '_> {
                 if self.filtering == Filtering::Forbidden =>
             {
                 let why = "Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING)";
-                return Err(PlanError::invalid(why).at(span));
+                return Err(PlanError::invalid(why).at(span).help("list the keys with IN; for ranges, make the column a clustering column of a table or materialized view"));
             }
             (ColumnKind::Clustering, FilterTest::Compare(op, term)) => {
                 let test = match RangeOp::of(op) {

@@ -37,12 +37,14 @@ impl<'a> Scope<'a> {
         let keyspace_name = self.keyspace_of(name)?;
         let Some(keyspace) = self.schema.keyspace(&keyspace_name) else {
             let known = self.schema.keyspaces().map(|keyspace| &*keyspace.name);
-            return Err(
-                PlanError::invalid(format!("Keyspace {keyspace_name} does not exist"))
-                    .with_code(DiagnosticCode::Keyspace)
-                    .at(name.span())
-                    .did_you_mean(&keyspace_name, known),
-            );
+            let error = PlanError::invalid(format!("Keyspace {keyspace_name} does not exist"))
+                .with_code(DiagnosticCode::Keyspace)
+                .at(name.span());
+            return Err(match keyspace_name.as_str() {
+                "information_schema" | "pg_catalog" => error
+                    .help("use DESCRIBE, or read system_schema.tables and system_schema.columns"),
+                _ => error.did_you_mean(&keyspace_name, known),
+            });
         };
         Ok(keyspace)
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cql_mutation::{ColumnSet, Order, Statics};
-use cql_schema::{Column, ColumnKind, Keyspace, Table};
+use cql_schema::{Column, ColumnKind, Keyspace, KeyspaceKind, Table};
 use cql_syntax::{OrderBy, OrderByColumn, Select, TableFunction};
 use cql_types::{ComponentOrder, CqlType};
 
@@ -11,7 +11,7 @@ use crate::compile::modify::UsingClause;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
 use crate::compile::selector::Masks;
-use crate::compile::{access, feed, fragments, index_hints, nearest};
+use crate::compile::{access, advice, feed, fragments, index_hints, nearest};
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{FeedPlan, FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
@@ -123,7 +123,7 @@ pub(super) fn plan(
         check_distinct(select, &projection, &restrictions, table)
             .with_code(DiagnosticCode::Distinct)?;
     }
-    check_restrictions(select, &restrictions, table).with_code(DiagnosticCode::Filtering)?;
+    check_filtering(select, &restrictions, keyspace, table).with_code(DiagnosticCode::Filtering)?;
     check_statics(select, &projection, &restrictions, table)?;
     if let (Some(limit), true) = (&select.per_partition_limit, is_one_row) {
         return Err(PlanError::invalid(
@@ -288,7 +288,8 @@ fn check_distinct(
             "SELECT DISTINCT queries must only request partition key columns and/or static columns (not {})",
             column.name
         ))
-        .at(span));
+        .at(span)
+        .help("create a materialized view with that column as its partition key"));
     }
     let missing = table
         .partition_key()
@@ -331,9 +332,10 @@ fn check_statics(
 
 const NEEDS_FILTERING: &str = "Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING";
 
-fn check_restrictions(
+fn check_filtering(
     select: &Select,
     restrictions: &Restrictions,
+    keyspace: &Keyspace,
     table: &Table,
 ) -> Result<(), PlanError> {
     let span = select.from.span();
@@ -354,7 +356,17 @@ fn check_restrictions(
             .filter(|(choice, _)| choice.is_none())
             .map(|(_, column)| &*column.name)
             .collect();
-        return Err(if filter.is_none() {
+        let takes_indexes = keyspace.kind == KeyspaceKind::User
+            && select.function.is_none()
+            && table.view.is_none()
+            && !table.is_cdc_log()
+            && !table.is_counter();
+        return Err(if filter.is_none() && takes_indexes {
+            error.help(format!(
+                "or restrict {} too, or create an index or a materialized view",
+                missing.join(", ")
+            ))
+        } else if filter.is_none() {
             error.help(format!("or restrict {} too", missing.join(", ")))
         } else if select
             .order_by
@@ -362,6 +374,8 @@ fn check_restrictions(
             .any(|part| matches!(part.by, OrderBy::Nearest(_)))
         {
             error.help(access::search_advice(restrictions, table))
+        } else if takes_indexes && let Some(advice) = advice::for_filters(restrictions, table) {
+            error.help(advice)
         } else if let Some(key) = restrictions.suggested_key(table) {
             error.help(format!("or store the rows in a table with {key}"))
         } else {
@@ -385,7 +399,8 @@ fn order(
         return Err(PlanError::invalid(
             "ORDER BY is only supported when the partition key is restricted by an EQ or an IN.",
         )
-        .at(span));
+        .at(span)
+        .help("restrict it and order by clustering columns; for another order, create a materialized view"));
     }
     let mut expected = 0;
     let mut reversed = None;
@@ -412,7 +427,8 @@ fn order(
             return Err(PlanError::invalid(
                 "Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration",
             )
-            .at(part.column.span));
+            .at(part.column.span)
+            .help("for another order, create a materialized view with those clustering columns"));
         }
         expected += 1;
         let this = wanted != column.order;

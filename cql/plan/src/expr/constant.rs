@@ -27,11 +27,24 @@ pub(super) fn constant<C>(
         Literal::Duration(text) => ("DURATION", &**text),
     };
     if !takes_constant(to.ty, literal) {
-        return Err(PlanError::invalid(format!(
+        let error = PlanError::invalid(format!(
             "Invalid {kind} constant ({text}) for \"{}\" of type {}",
             to.name, to.ty
         ))
-        .at(span));
+        .at(span);
+        let is_string = matches!(literal, Literal::String(_));
+        let is_text = matches!(to.ty, CqlType::Ascii | CqlType::Text);
+        return Err(if is_text {
+            error.help("put it in single quotes")
+        } else if is_string
+            && to.ty.is_scalar()
+            && parse_scalar(to.ty, text).is_ok()
+            && !text.is_empty()
+        {
+            error.help("write it without quotes")
+        } else {
+            error
+        });
     }
     if is_now(to.ty, text) {
         return Ok(current_timestamp());

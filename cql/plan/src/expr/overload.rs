@@ -216,10 +216,37 @@ fn unknown(name: &QualifiedName) -> PlanError {
             keyspace.as_str()
         ))
         .at(name.span()),
-        _ => PlanError::invalid(format!("Unknown function '{function}'"))
-            .at(name.span())
-            .did_you_mean(function, known.chain(aggregates)),
+        _ => {
+            let error =
+                PlanError::invalid(format!("Unknown function '{function}'")).at(name.span());
+            match sql_function_hint(function) {
+                Some(hint) => error.help(hint),
+                None => error.did_you_mean(function, known.chain(aggregates)),
+            }
+        }
     }
+}
+
+/// What takes the place of a function of SQL.
+fn sql_function_hint(function: &str) -> Option<&'static str> {
+    Some(match function {
+        "lower" | "upper" => {
+            "define it with CREATE FUNCTION; to search regardless of case, create an index USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}"
+        }
+        "coalesce" | "ifnull" | "isnull" | "nullif" | "nvl" => {
+            "define it with CREATE FUNCTION ... CALLED ON NULL INPUT"
+        }
+        "greatest" | "least" | "ltrim" | "replace" | "rtrim" | "substr" | "substring" | "trim" => {
+            "define it with CREATE FUNCTION"
+        }
+        "array_agg" | "group_concat" | "string_agg" => "define it with CREATE AGGREGATE",
+        "concat" => "join text with +",
+        "char_length" | "len" => "write length()",
+        "date_trunc" => "write floor(), as in floor(at, 1h)",
+        "getdate" | "sysdate" => "write current_timestamp()",
+        "gen_random_uuid" | "newid" | "nextval" | "uuid_generate_v4" => "write uuid()",
+        _ => return None,
+    })
 }
 
 pub(super) fn no_matching_overload<C>(

@@ -7,5 +7,6 @@ mod properties;
 mod replay;
 mod rows;
 mod single_row;
+mod sql_habits;
 mod support;
 mod transactions;

@@ -371,7 +371,10 @@ fn rename(
                 return Err(SchemaError::invalid(format!(
                     "Cannot rename non PRIMARY KEY column {from}"
                 ))
-                .at(from));
+                .at(from)
+                .help(
+                    "select it under another name with AS, or add a column and copy the values",
+                ));
             }
         }
         if taken {

@@ -2,6 +2,7 @@
 
 use cql_suggest::did_you_mean;
 
+use super::sql_habits;
 use super::tokens::{Expected, VALUE};
 use crate::keyword::Keyword;
 use crate::secret::is_password;
@@ -55,12 +56,19 @@ impl<'a> TokenContext<'a> {
         }
     }
 
+    fn starts_with(&self, verb: Keyword) -> bool {
+        let first = self.tokens.first().map(|token| token.kind);
+        first == Some(TokenKind::Word(Some(verb)))
+    }
+
+    /// Whether the statement ends at the token.
+    fn is_over(&self) -> bool {
+        self.is(0, ";") || self.found.kind == TokenKind::End
+    }
+
     /// Whether the statement defines something: then words stand where names of columns do.
     fn defines(&self) -> bool {
-        let first = self.tokens.first().map(|token| token.kind);
-        [Keyword::Create, Keyword::Alter]
-            .iter()
-            .any(|verb| first == Some(TokenKind::Word(Some(*verb))))
+        self.starts_with(Keyword::Create) || self.starts_with(Keyword::Alter)
     }
 }
 
@@ -70,6 +78,10 @@ pub(super) fn help(around: &TokenContext<'_>, expected: &[Expected]) -> Option<S
         .or_else(|| changes_hint(around))
         .or_else(|| function_hint(around, expected))
         .or_else(|| constraint_hint(around, expected))
+        .or_else(|| {
+            let is_definition = around.defines() || around.starts_with(Keyword::Drop);
+            sql_habits::hint(is_definition, |n| around.written(n))
+        })
         .map(str::to_owned)
         .or_else(|| sql_dialect_hint(around, expected))
         .or_else(|| near_word(around, expected))
@@ -100,8 +112,6 @@ fn constraint_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<&
     let is_check = |token: &Token| token.kind == TokenKind::Word(Some(Keyword::Check));
     if !around.defines() {
         None
-    } else if around.is(-1, "KEY") && around.is(0, "CHECK") {
-        Some("write CHECK before PRIMARY KEY")
     } else if around.is(1, "NOT")
         && around.is(2, "NULL")
         && (around.is(0, "SET") || around.is(-2, "CHECK"))
@@ -109,7 +119,7 @@ fn constraint_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<&
         Some("write CHECK NOT NULL")
     } else if around.is(0, "OR") && before.any(is_check) {
         Some("constraints can be joined only by AND")
-    } else if around.is(-3, "CHECK")
+    } else if (around.is(-3, "CHECK") || (around.is(-4, "CHECK") && around.is(-3, "(")))
         && !around.is(-1, "(")
         && expected.contains(&Expected::Kind(VALUE))
     {
@@ -134,12 +144,12 @@ fn expects_name(expected: &[Expected]) -> bool {
 /// What users of interactive transactions and stored procedures write.
 fn transaction_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<&'static str> {
     let expects = |keyword| expected.contains(&Expected::Keyword(keyword));
-    let is_over = around.is(0, ";") || around.found.kind == TokenKind::End;
     let is_interactive = match around.at {
         0 => ["COMMIT", "ROLLBACK", "START"]
             .iter()
             .any(|verb| around.is(0, verb)),
-        2 => is_over && expects(Keyword::Let),
+        1 => around.is(-1, "BEGIN") && (around.is_over() || around.is(0, "WORK")),
+        2 => around.is_over() && expects(Keyword::Let),
         _ => false,
     };
     if is_interactive {
@@ -184,16 +194,24 @@ fn sql_dialect_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<
     }
     let fixed = if around.is(0, "=") && around.is(-1, "=") {
         "use a single = for equality"
-    } else if around.is(0, ">") && around.is(-1, "<") && expected.contains(&Expected::Kind(VALUE)) {
-        "use != for inequality"
-    } else if around.is(0, "OR") && expects(Keyword::And) {
-        "CQL has no OR; use IN for several values of one column, or separate statements"
+    } else if around.is(0, "OR") && (expects(Keyword::And) || around.is(-4, "(")) {
+        "use IN for several values of one column, or separate statements; CQL has no OR"
+    } else if around.starts_with(Keyword::Select) && around.is_over() && expects(Keyword::From) {
+        "name a table with FROM; to compute a value without a table, add FROM system.local"
+    } else if around.is(0, "SELECT") && (expects(Keyword::Values) || expects(Keyword::Json)) {
+        "copy rows with COPY TO and COPY FROM, or keep a copy in a materialized view; CQL has no INSERT ... SELECT"
+    } else if around.is(0, "<>")
+        && ["LIST", "SET", "MAP", "TUPLE", "FROZEN", "VECTOR"]
+            .iter()
+            .any(|ty| around.is(-1, ty))
+    {
+        "name the types between < and >, as in list<text>"
     } else if expects(Keyword::Where) && joins(around) {
-        "CQL has no joins; a statement reads one table"
-    } else if expects(Keyword::Where) && around.is(-2, "FROM") && is_table_alias(around) {
-        "CQL has no table aliases; a statement reads one table"
+        "read each table by itself, or store together what is read together; CQL has no joins"
+    } else if expects(Keyword::Where) && is_table_alias(around) {
+        "omit the alias, and name columns without it; a statement reads one table"
     } else if around.is(0, "OFFSET") || (around.is(0, ",") && around.is(-2, "LIMIT")) {
-        "CQL has no OFFSET; use the driver's paging"
+        "use the driver's paging, or restrict the key to what follows the last row; CQL has no OFFSET"
     } else if around.is(0, "VALUES") && (around.is(-2, "INTO") || around.is(-4, "INTO")) {
         "name the columns: INSERT INTO t (a, b) VALUES (...)"
     } else if around.is(-1, "=")
@@ -218,8 +236,6 @@ fn sql_dialect_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<
         "only a DELETE outside of batches and transactions can bypass the guardrails"
     } else if around.is(-2, "GENERATED") && around.is(-1, "ROLE") {
         "the server chooses a new name for a generated role; only WITH can follow"
-    } else if around.is(-1, "CHECK") && around.is(0, "(") {
-        "constraints have no parentheses, and follow their column: age int CHECK age >= 0"
     } else if around.defines()
         && around.is(-1, "(")
         && ["LENGTH", "OCTET_LENGTH", "REGEXP", "JSON"]
@@ -241,10 +257,13 @@ fn is_table_alias(around: &TokenContext<'_>) -> bool {
     let found = around.found.kind;
     let ends = around.token(1).map(|token| token.kind);
     let goes_on = |word| around.is(1, word);
-    around.is(0, "AS")
-        || found == TokenKind::Word(None)
-            && (ends == Some(TokenKind::End)
-                || ["WHERE", "JOIN", ",", ";"].into_iter().any(goes_on))
+    let follows_table = around.is(-2, "FROM") || (around.is(-4, "FROM") && around.is(-2, "."));
+    let next = [
+        "WHERE", "JOIN", "INNER", "LEFT", "ORDER", "GROUP", "LIMIT", ",", ";",
+    ];
+    let is_alias = found == TokenKind::Word(None)
+        && (ends == Some(TokenKind::End) || next.into_iter().any(goes_on));
+    follows_table && (around.is(0, "AS") || is_alias)
 }
 
 fn joins(around: &TokenContext<'_>) -> bool {
@@ -253,31 +272,14 @@ fn joins(around: &TokenContext<'_>) -> bool {
 }
 
 fn sql_ddl_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
-    if around.at == 1 && around.is(0, "DATABASE") {
-        return Some("did you mean KEYSPACE?".to_owned());
-    }
     let is_type = matches!(around.token(-1)?.kind, TokenKind::Word(_));
     if is_type && around.is(0, "(") && around.token(1)?.kind == TokenKind::Integer {
         let ty = around.written(-1);
-        return Some(format!("types take no length: write {ty}"));
+        return Some(format!("write {ty} alone; types take no length"));
     }
-    for verb in ["ADD", "DROP", "RENAME"] {
-        // `ADD COLUMN x int` reads as a column that is called `column` and has the type x.
-        let back = if verb == "ADD" { -2 } else { -1 };
-        if around.is(back, "COLUMN") && around.is(back - 1, verb) {
-            return Some(format!(
-                "omit COLUMN: {verb} {} ...",
-                around.written(back + 1)
-            ));
-        }
-    }
-    let constraints = ["NULL", "DEFAULT", "UNIQUE", "REFERENCES", "AUTO_INCREMENT"];
     let in_column = expected.contains(&Expected::Keyword(Keyword::Static));
-    let is_it = |constraint: &&&str| around.is(0, constraint);
-    let constraint = constraints.iter().filter(|_| in_column).find(is_it)?;
-    Some(format!(
-        "columns have no {constraint}; their constraints are NOT NULL and CHECK"
-    ))
+    (in_column && around.is(0, "NULL"))
+        .then(|| "omit NULL; a column can be null unless it is NOT NULL".to_owned())
 }
 
 /// A misspelt keyword, or a reserved word where a name should stand.

@@ -130,11 +130,6 @@ pub(crate) fn with_hint(message: String, text: &str) -> String {
     {
         return format!("{message}; it is {found}");
     }
-    let is_select = code(text).next().is_some_and(|first| first.is("SELECT"));
-    let is_at_end = matches!(error.span.text(text), "" | ";");
-    if is_select && is_at_end && !code(text).any(|token| token.is("FROM")) {
-        return format!("{message}; to compute a value without a table, add FROM system.local");
-    }
     let word = error.span.text(text).to_ascii_uppercase();
     let command =
         cql_suggest::did_you_mean(&word, commands::names()).filter(|_| error.span.start == 0);
