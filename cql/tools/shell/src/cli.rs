@@ -13,6 +13,7 @@ use crate::config::{self, Config, leftovers};
 use crate::connection::Connection;
 use crate::copy_options::CopyOptions;
 use crate::dialect::{CQLSH_VERSION, Dialect};
+use crate::extension::Extension;
 use crate::failure::Failure;
 use crate::output::{Format, Output};
 use crate::script::Script;
@@ -108,6 +109,24 @@ pub fn main(
         environment,
         Dialect::Messina,
         &command().get_matches_from(args),
+        None,
+    ))
+}
+
+/// Runs the shell with further commands. The first of `args` is the command's name.
+///
+/// The caller says where to connect, so variables such as `CQLSH_HOST` and `CQL_USERNAME` have no effect.
+pub fn extended_main(
+    environment: &'static dyn Environment,
+    args: Vec<String>,
+    extension: Extension,
+) -> ExitCode {
+    let command = command().mut_args(|arg| arg.env(None));
+    exit(run(
+        environment,
+        Dialect::Messina,
+        &command.get_matches_from(args),
+        Some(extension),
     ))
 }
 
@@ -122,6 +141,7 @@ pub fn cqlsh_main(
         environment,
         Dialect::Cqlsh,
         &command.get_matches_from(args),
+        None,
     ))
 }
 
@@ -140,6 +160,7 @@ fn run(
     environment: &'static dyn Environment,
     dialect: Dialect,
     matches: &ArgMatches,
+    extension: Option<Extension>,
 ) -> Result<(), Failure> {
     let mut warnings = Vec::new();
     let mut config = Config::load(dialect, matches, &mut warnings)?;
@@ -172,6 +193,9 @@ fn run(
     };
     let connection = connect(environment, dialect, matches, &config, &output)?;
     let mut shell = Shell::new(connection, output);
+    if let Some(extension) = extension {
+        shell.extend_with(extension);
+    }
     shell.continues_on_error |= matches.get_flag("continue-on-error") || prompts;
     shell.prompts = prompts;
     shell.copy_options = CopyOptions {

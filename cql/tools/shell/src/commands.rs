@@ -6,6 +6,7 @@ use cql_text::Lookalike;
 use scylla::statement::{Consistency, SerialConsistency};
 use uuid::Uuid;
 
+use crate::extension;
 use crate::failure::Failure;
 use crate::output::{Expand, Format};
 use crate::scan::{Kind, Token, code};
@@ -34,8 +35,10 @@ const LEVELS: &[&str] = &[
     "LOCAL_SERIAL",
 ];
 
-/// The name of each command, how it is written, and the words that may follow the name.
-pub(crate) const COMMANDS: [(&str, &str, &[&str]); 18] = [
+/// The name of a command, how it is written, and the words that may follow the name.
+pub(crate) type Form = (&'static str, &'static str, &'static [&'static str]);
+
+const COMMANDS: [Form; 18] = [
     ("CAPTURE", "CAPTURE ['file' | OFF]", &["OFF"]),
     ("CLEAR", "CLEAR", &[]),
     ("CLS", "CLS", &[]),
@@ -95,8 +98,15 @@ pub(crate) enum Command {
     Tracing(Option<bool>),
 }
 
+/// The shell's own commands, and those of its caller.
+pub(crate) fn forms() -> impl Iterator<Item = Form> {
+    let added = extension::commands().iter();
+    let added = added.map(|command| (command.name, command.usage, command.words));
+    COMMANDS.into_iter().chain(added)
+}
+
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    COMMANDS.iter().map(|(name, ..)| *name)
+    forms().map(|(name, ..)| name)
 }
 
 /// If a statement that begins with `first` needs no semicolon, the tokens that it has at least.
@@ -111,8 +121,7 @@ pub(crate) fn ends_with_line(first: &Token<'_>) -> Option<usize> {
 /// The keywords that may follow the beginning of a command.
 pub(crate) fn next_words(tokens: &[Token<'_>]) -> &'static [&'static str] {
     match tokens {
-        [first] => COMMANDS
-            .iter()
+        [first] => forms()
             .find(|(name, ..)| first.is(name))
             .map_or(&[], |command| command.2),
         [first, _] if first.is("SERIAL") => SERIAL_LEVELS,

@@ -14,6 +14,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::Failure;
+use crate::terminal;
 
 /// Runs futures until they end or the user presses Ctrl-C.
 pub(crate) struct Waiter {
@@ -59,6 +60,8 @@ pub(crate) struct Connection {
     pub(crate) session: Arc<Session>,
     pub(crate) options: Options,
     pub(crate) waiter: Waiter,
+    /// The nodes to go on with when this one is down.
+    pub(crate) other_hosts: Vec<String>,
 }
 
 async fn open_session(
@@ -98,6 +101,7 @@ impl Connection {
             session,
             options,
             waiter,
+            other_hosts: Vec::new(),
         }))
     }
 
@@ -130,6 +134,30 @@ impl Connection {
         keyspace.map_or(Ok(()), |keyspace| self.use_keyspace(&keyspace))
     }
 
+    /// Connects to the same node again, or else to the first of the others that answers.
+    pub(crate) fn reopen(&mut self) -> Result<(), Failure> {
+        let own = self.reconnect(self.options.clone());
+        if !matches!(own, Err(Failure::Setup(_))) {
+            return own;
+        }
+        let before = self.options.clone();
+        for host in self.other_hosts.clone() {
+            match self.reconnect(Options {
+                host,
+                ..before.clone()
+            }) {
+                Err(Failure::Setup(_)) => {}
+                Ok(()) if self.options.host != before.host => {
+                    let address = self.options.address();
+                    terminal::note(&format!("The shell now uses the node at {address}."));
+                    return Ok(());
+                }
+                outcome => return outcome,
+            }
+        }
+        own
+    }
+
     /// One page. The inner error is the request's.
     pub(crate) fn query(
         &mut self,
@@ -145,7 +173,7 @@ impl Connection {
         match send(self)? {
             // Nothing was sent. The driver would come back to a restarted node only after its backoff.
             Err(ExecutionError::ConnectionPoolError(_) | ExecutionError::EmptyPlan) => {
-                self.reconnect(self.options.clone())?;
+                self.reopen()?;
                 send(self)
             }
             response => Ok(response),

@@ -1,7 +1,6 @@
 //! The texts of `HELP`.
 
-use crate::commands::COMMANDS;
-use crate::manual;
+use crate::{commands, extension, manual};
 
 /// What the commands do.
 const PURPOSES: [(&str, &str); 16] = [
@@ -32,6 +31,12 @@ const PURPOSES: [(&str, &str); 16] = [
 /// Each topic begins with `# ` and its names.
 const TOPICS: &str = include_str!("help/topics.txt");
 
+fn purposes() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let added = extension::commands().iter();
+    let added = added.map(|command| (command.name, command.purpose));
+    PURPOSES.into_iter().chain(added)
+}
+
 fn statements() -> impl Iterator<Item = (Vec<&'static str>, &'static str)> {
     let topics = TOPICS.trim_start_matches("# ").split("\n# ");
     let topics = topics.filter_map(|topic| topic.split_once('\n'));
@@ -41,7 +46,7 @@ fn statements() -> impl Iterator<Item = (Vec<&'static str>, &'static str)> {
 pub(crate) fn overview() -> String {
     let mut text = "CQL statements end with a semicolon. Tab completes, Ctrl-R searches the history,\nand Ctrl-C cancels.\n\n".to_owned();
     text.push_str("  DESCRIBE     Show the schema, as in DESCRIBE TABLES or DESCRIBE name\n");
-    for (name, purpose) in PURPOSES {
+    for (name, purpose) in purposes() {
         text.push_str(&format!("  {name:12} {purpose}\n"));
     }
     text + "\nHELP COPY, HELP CREATE INDEX or HELP TTL shows how one is written, with an example.\nHELP filtering explains the error code [errors#filtering]."
@@ -95,9 +100,9 @@ fn error(name: &str) -> Option<String> {
 }
 
 fn command(name: &str) -> Option<String> {
-    let (_, usage, words) = COMMANDS.iter().find(|(one, ..)| *one == name)?;
-    let mut text = (*usage).to_owned();
-    if let Some((_, purpose)) = PURPOSES.iter().find(|(one, _)| *one == name) {
+    let (_, usage, words) = commands::forms().find(|(one, ..)| *one == name)?;
+    let mut text = usage.to_owned();
+    if let Some((_, purpose)) = purposes().find(|(one, _)| *one == name) {
         text.push_str(&format!("\n{purpose}."));
     }
     let list = |words: Vec<&str>| words.join(", ").to_uppercase();
@@ -116,9 +121,8 @@ fn command(name: &str) -> Option<String> {
 /// The words that may follow `HELP` and these words.
 pub(crate) fn next_words(before: &[&str]) -> Vec<&'static str> {
     let titles = statements().filter_map(|(names, _)| names.first().copied());
-    let titles = PURPOSES
-        .iter()
-        .map(|(name, _)| *name)
+    let titles = purposes()
+        .map(|(name, _)| name)
         .chain(titles)
         .chain(["ERRORS"]);
     let next = |title: &'static str| {

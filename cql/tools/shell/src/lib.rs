@@ -16,6 +16,7 @@ mod connection;
 mod copy_options;
 mod dialect;
 mod editor;
+mod extension;
 mod failure;
 pub mod fuzz;
 mod help;
@@ -36,4 +37,5 @@ mod terminal;
 mod trace;
 mod undo;
 
-pub use cli::{command, cqlsh_main, main};
+pub use cli::{command, cqlsh_main, extended_main, main};
+pub use extension::{AddedCommand, Extension, Reply};

@@ -11,6 +11,7 @@ use crate::config::variable;
 use crate::connection::Connection;
 use crate::copy_options::CopyOptions;
 use crate::dialect::CQLSH_VERSION;
+use crate::extension::{self, Extension, Reply};
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::report::Report;
@@ -36,6 +37,7 @@ pub(crate) struct Shell {
     /// The entries at the prompt, oldest first.
     pub(crate) history: Vec<String>,
     pub(crate) has_exited: bool,
+    extension: Option<Extension>,
     depth: usize,
 }
 
@@ -68,8 +70,15 @@ impl Shell {
             prompts: false,
             history: Vec::new(),
             has_exited: false,
+            extension: None,
             depth: 0,
         }
+    }
+
+    pub(crate) fn extend_with(&mut self, extension: Extension) {
+        extension::register(&extension);
+        self.connection.other_hosts.clone_from(&extension.hosts);
+        self.extension = Some(extension);
     }
 
     /// Reports the statements that fail.
@@ -85,7 +94,10 @@ impl Shell {
             };
             let result = match problem {
                 Some(problem) => Err(Failure::statement(problem)),
-                None => self.run(&statement.text, &mut script),
+                None => match self.start_added(&statement.text) {
+                    Some(reply) => self.finish_added(reply),
+                    None => self.run(&statement.text, &mut script),
+                },
             };
             self.output.flush()?;
             let error = match result {
@@ -166,6 +178,23 @@ impl Shell {
             above.unwrap_or_default(),
             escape_controls(&prompt).into_owned(),
         )
+    }
+
+    /// `None` unless the text is a command of the shell's caller.
+    fn start_added(&self, text: &str) -> Option<Reply> {
+        let extension = self.extension.as_ref()?;
+        Some((extension.run)(extension::words(text)?))
+    }
+
+    fn finish_added(&mut self, reply: Reply) -> Result<(), Failure> {
+        let status = self.connection.waiter.wait(reply)?;
+        self.output.status(&status.map_err(Failure::statement)?)?;
+        // The command may have ended the shell's node, which the driver would notice only by losing a statement.
+        match self.connection.reopen() {
+            // If all nodes are down, the next statement says so.
+            Err(Failure::Setup(_)) => Ok(()),
+            outcome => outcome,
+        }
     }
 
     fn run(&mut self, text: &str, script: &mut Script) -> Result<(), Failure> {
