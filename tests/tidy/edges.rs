@@ -49,7 +49,13 @@ const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
 const TOOLS_FOLDER: &str = "cql/tools/";
 
 /// The crates in [`TOOLS_FOLDER`].
-const TOOLS: &[&str] = &["cql-client", "cql-environment", "cql-shell", "cql-transfer"];
+const TOOLS: &[&str] = &[
+    "cql-client",
+    "cql-demo",
+    "cql-environment",
+    "cql-shell",
+    "cql-transfer",
+];
 
 /// Libraries that bring an async runtime.
 const RUNTIMES: &[&str] = &["tokio", "tokio-util", "tokio-rustls", "scylla"];

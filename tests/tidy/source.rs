@@ -38,7 +38,14 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
         &["node/base/env/", "node/server/", "backends/"],
     ),
     ("thread::sleep", &["backends/"]),
-    ("std::net::Tcp", &["node/server/", "node/rest/api/"]),
+    (
+        "std::net::Tcp",
+        &[
+            "node/server/",
+            "node/rest/api/",
+            "cql/tools/demo/src/addresses.rs",
+        ],
+    ),
     (
         "tokio::net",
         &[
