@@ -28,6 +28,7 @@ pub(crate) fn script(arguments: impl IntoIterator<Item = OsString>) -> Result<St
             crate::local::command(),
             crate::convert::command(),
             cql_shell::command().name("cql"),
+            cql_demo::command(),
             cql_transfer::command(),
             cql_transfer::changes::command(),
             schema_dsl::cli::command().name("schema"),

@@ -40,6 +40,7 @@ const EXIT_FAIL_STOP: i32 = 3;
 #[must_use]
 #[warn(missing_docs, reason = "this function is part of the stable API")]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
+    cql_demo::end_with_demo();
     let file_limit = raise_limit();
     let program = std::env::args_os().next().unwrap_or_default();
     if Path::new(&program)
@@ -54,6 +55,10 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
         Some(command) if command == "convert" => return run_convert(engines),
         Some(command) if command == "cql" => {
             return cql_shell::main(cql_environment::system(), std::env::args_os().skip(1));
+        }
+        Some(command) if command == "demo" => {
+            let matches = cql_demo::command().get_matches_from(std::env::args_os().skip(1));
+            return cql_demo::run(cql_environment::system(), &matches);
         }
         Some(command) if command == "copy" => {
             return cql_transfer::main(cql_environment::system(), std::env::args_os().skip(1));
