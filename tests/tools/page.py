@@ -8,6 +8,7 @@ A comment before a block changes what happens to it:
 
     <!-- test: skip REASON -->          It is not run.
     <!-- test: node -->                 It starts the node. A page without such a block gets a node at its beginning.
+    <!-- test: demo -->                 It starts `messina demo` in place of that node. Its shell runs the CQL blocks.
     <!-- test: file PATH -->            It is saved as that file.
     <!-- test: output of COMMAND -->    It is what that shell command prints.
 
@@ -18,7 +19,6 @@ import contextlib
 import difflib
 import fcntl
 import functools
-import gc
 import io
 import os
 import re
@@ -38,7 +38,7 @@ from pexpect.popen_spawn import PopenSpawn
 # Seconds. Nothing measures time, so this only has to outlast an overloaded machine.
 TIMEOUT = 180
 LANGUAGES = {"sh": "sh", "bash": "sh", "shell": "sh", "console": "sh", "sql": "cql", "cql": "cql", "python": "python"}
-MARKER = re.compile(r"<!-- test: (?:(node)|(skip|file|output of|setup)\s+(\S.*?))\s*-->\s*", re.DOTALL)
+MARKER = re.compile(r"<!-- test: (?:(node|demo)|(skip|file|output of|setup)\s+(\S.*?))\s*-->\s*", re.DOTALL)
 PROMPT = r"(?m)^(?:\$|cql(?::\w+)?>| *\.\.\.) "
 
 
@@ -120,6 +120,10 @@ class Reader:
         self.node_terminal.sendline(step.code)
         read_until(self.node_terminal, "Startup complete")
 
+    def demo(self, step: Step) -> None:
+        self.cql_shell = PopenSpawn(["bash", "-c", step.code], encoding="utf-8")
+        self.cql(Step(step.line, "cql", ""))
+
     def file(self, step):
         path = Path(step.argument)
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -184,7 +188,7 @@ def visible(text):
 def run(page):
     steps = parse(page)
     examples = [step for step in steps if step.action != "skip"]
-    if examples and not any(step.action == "node" for step in steps):
+    if examples and not any(step.action in ("node", "demo") for step in steps):
         examples.insert(0, Step(1, "node", "exec messina"))
     reader, updates = Reader(page), []
     for step in examples:
@@ -220,8 +224,6 @@ if __name__ == "__main__":
     if os.getpid() != 1:
         sys.exit("Run `tests/tools/run --binary FILE test_guide.py` instead.")
     enable_loopback()
-    # Collections would scan the data set of the tutorial again and again while it loads.
-    gc.disable()
     try:
         run(Path(sys.argv[1]))
     except ExampleError as error:

@@ -36,6 +36,7 @@ def paste(binary, schema_dsl, tmp_path):
         "HOME": str(home),
         "PATH": f"{programs}:{home}/.local/bin:{os.environ['PATH']}",
         "LC_ALL": "C.UTF-8",
+        "TMPDIR": str(tmp_path),
         **{f"MESSINA_{name.upper()}": str(value) for name, value in OPTIONS.items()},
     }
 
@@ -67,6 +68,7 @@ BROKEN = {
     "http": ("- item\n\n  ```sh\n  curl http://127.0.0.1:10000/missing\n  ```", "404"),
     "output": ("```sh\necho new\n```\n\n```text\nold\n```", "-old\n+new"),
     "session": ("```text\n$ echo new\nold\n```", "-old\n+new"),
+    "demo": ("<!-- test: demo -->\n```sh\nmessina demo --nodes 1\n```\n```sql\nNODE KILL 2\n```", "page.md:5: failed"),
     "no reason": ("<!-- test: skip -->\n```sh\ntrue\n```", "no valid marker"),
     "stray marker": ("<!-- test: skip builds -->\nProse.\n\n```sh\ntrue\n```", "directly before a block"),
     "after a skip": ("<!-- test: skip builds -->\n```sh\nfalse\n```\n```sh\nfalse\n```", "page.md:5: failed"),
