@@ -99,7 +99,9 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 page_bytes: options.query_page_size_in_bytes,
                 unpaged_bytes: QueryLimits::default().unpaged_bytes.min(memory.requests),
                 batch_warn_bytes: kilobytes(options.batch_size_warn_threshold_in_kb),
-                batch_fail_bytes: kilobytes(options.batch_size_fail_threshold_in_kb),
+                // A batch must fit in half a segment, and this also bounds the memory in which one is gathered.
+                batch_fail_bytes: kilobytes(options.batch_size_fail_threshold_in_kb)
+                    .min(length_usize(config.segment_bytes() / 2)),
                 batch_warn_partitions: options.unlogged_batch_across_partitions_warn_threshold,
                 keys: KeyLimits {
                     partitions: options.max_partition_key_restrictions_per_query,

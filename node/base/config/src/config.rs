@@ -275,24 +275,6 @@ impl Config {
             check(!value.is_empty(), name, &|| "must not be empty".to_owned());
         }
         check(
-            options.batch_size_warn_threshold_in_kb <= options.batch_size_fail_threshold_in_kb,
-            "batch_size_warn_threshold_in_kb",
-            &|| "must not exceed batch_size_fail_threshold_in_kb".to_owned(),
-        );
-        check(
-            u64::from(options.batch_size_fail_threshold_in_kb) << 10 <= self.segment_bytes() / 2,
-            "batch_size_fail_threshold_in_kb",
-            &|| {
-                "a batch must fit in half a commit log segment; lower it, or raise commitlog_segment_size_in_mb"
-                    .to_owned()
-            },
-        );
-        check(
-            options.tombstone_warn_threshold <= options.tombstone_failure_threshold,
-            "tombstone_warn_threshold",
-            &|| "must not exceed tombstone_failure_threshold".to_owned(),
-        );
-        check(
             options.native_transport_max_frame_size.0 <= self.memory().0 / 2,
             "native_transport_max_frame_size",
             &|| format!("must not exceed half of memory, which is {}", self.memory()),

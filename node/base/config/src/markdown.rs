@@ -51,6 +51,12 @@ pub fn options_markdown() -> String {
             spec.kind,
             spec.variable()
         );
+        if spec.is_capped {
+            _ = writeln!(
+                page,
+                "A larger value in a flag, a variable or the file counts as the maximum, with a warning."
+            );
+        }
         if docker::OPTIONS.contains(&spec.name) {
             _ = writeln!(page, "Also `{}`.", docker::variable(spec.name));
         }

@@ -67,8 +67,8 @@ impl Merge {
             }
             let rewritten = alias.map_or(Ok(None), |alias| alias.rewritten(&entry.value));
             let set = match &rewritten {
-                Ok(Some(text)) => (spec.set)(&mut self.options, RawValue::Text(text)),
-                Ok(None) => (spec.set)(&mut self.options, RawValue::Node(&entry.value)),
+                Ok(Some(text)) => self.store(spec, RawValue::Text(text), &source),
+                Ok(None) => self.store(spec, RawValue::Node(&entry.value), &source),
                 Err(hint) => Err(hint.clone()),
             };
             match set {
@@ -130,10 +130,27 @@ impl Merge {
     }
 
     pub(crate) fn set(&mut self, spec: &'static OptionSpec, value: &str, source: Source) {
-        match (spec.set)(&mut self.options, RawValue::Text(value)) {
+        match self.store(spec, RawValue::Text(value), &source) {
             Ok(()) => drop(self.sources.insert(spec.name, source)),
             Err(hint) => self.problem(spec.name, value, source, hint),
         }
+    }
+
+    /// A value that is merely too large must not keep a node from starting.
+    fn store(
+        &mut self,
+        spec: &OptionSpec,
+        given: RawValue<'_>,
+        source: &Source,
+    ) -> Result<(), String> {
+        let Some(cap) = spec.cap_for(given) else {
+            return (spec.set)(&mut self.options, given);
+        };
+        self.warnings.push(format!(
+            "{} (from {source}) counts as {cap}, which is its maximum",
+            spec.name
+        ));
+        (spec.set)(&mut self.options, RawValue::Text(&cap.to_string()))
     }
 
     /// Takes data center and rack from a file of their own, if the snitch says so.

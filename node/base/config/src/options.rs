@@ -19,7 +19,7 @@ use crate::ttl::{Ttl, TtlPeriod};
 use crate::value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
     InternodeCompression, LogFormat, LogLevel, NetworkAuthorizer, OptionValue, Partitioner,
-    Restriction, RoleManager, Snitch,
+    Restriction, RoleManager, Snitch, exceeds,
 };
 use crate::yaml::Node;
 
@@ -54,6 +54,8 @@ pub struct OptionSpec {
     pub live: Live,
     /// Numbers that are allowed.
     pub range: Option<RangeInclusive<u64>>,
+    /// Whether a number above the range counts as its end. People switch a limit off with a huge number.
+    pub(crate) is_capped: bool,
     /// The default in words, for an option that is unset by default or depends on the node.
     derived_default: Option<&'static str>,
     pub(crate) set: fn(&mut Options, RawValue<'_>) -> Result<(), String>,
@@ -63,6 +65,16 @@ pub struct OptionSpec {
 }
 
 impl OptionSpec {
+    /// The end of a capped range, if the value is a number above it, of however many digits.
+    pub(crate) fn cap_for(&self, given: RawValue<'_>) -> Option<u64> {
+        let end = *self.range.as_ref().filter(|_| self.is_capped)?.end();
+        let text = match given {
+            RawValue::Text(text) => text.to_owned(),
+            RawValue::Node(node) => node.canonical_text()?,
+        };
+        exceeds(&text, end).then_some(end)
+    }
+
     /// The flag, without dashes in front: `native-transport-port`.
     #[must_use]
     pub fn flag(&self) -> String {
@@ -135,7 +147,7 @@ fn converted<T: OptionValue>(
 macro_rules! options {
     ($( $section:literal { $(
         $(#[doc = $doc:literal])+
-        $name:ident: $type:ty = $default:expr, $live:ident $(, in $range:expr)? $(, default $derived:literal)?;
+        $name:ident: $type:ty = $default:expr, $live:ident $(, in $range:expr)? $(, capped $capped:expr)? $(, default $derived:literal)?;
     )+ } )+) => {
         /// All options with their values. The fields are those of the table; see `docs/reference/options.md`.
         #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,10 +170,11 @@ macro_rules! options {
                 doc: concat!($($doc, "\n"),+),
                 kind: <$type as OptionValue>::KIND,
                 live: Live::$live,
-                range: options!(@some $($range)?),
+                range: options!(@some $($range)? $($capped)?),
+                is_capped: options!(@has $($capped)?),
                 derived_default: options!(@some $($derived)?),
                 set: |options, given| {
-                    let range: Option<RangeInclusive<u64>> = options!(@some $($range)?);
+                    let range: Option<RangeInclusive<u64>> = options!(@some $($range)? $($capped)?);
                     options.$name = converted::<$type>(given, range.as_ref())?;
                     Ok(())
                 },
@@ -170,15 +183,24 @@ macro_rules! options {
             },
         )+)+ ];
     };
+    (@has) => { false };
+    (@has $value:expr) => { true };
     (@some) => { None };
     (@some $value:expr) => { Some($value) };
 }
 
 /// Renamed options: the name in released versions, and the current one.
-const RENAMED: &[(&str, &str)] = &[("clock_jump_patience_in_ms", "clock_jump_grace_period_in_ms")];
+const RENAMED: &[(&str, &str)] = &[
+    ("clock_jump_patience_in_ms", "clock_jump_grace_period_in_ms"),
+    (
+        "alternator_ttl_period_in_seconds",
+        "row_ttl_period_in_seconds",
+    ),
+];
 
 /// An hour, for timeouts.
 const HOUR_MS: u64 = 3_600_000;
+const U32_MAX: u64 = 4_294_967_295;
 
 options! {
     "Node" {
@@ -326,7 +348,7 @@ options! {
         /// TLS for `prometheus_port`, with the same keys as `api_encryption_options`.
         prometheus_encryption_options: ClientEncryption = ClientEncryption::default(), AtStart, default "disabled";
         /// Maximum number of tables with metrics of their own; those with the most requests come first, then the largest.
-        max_table_metrics: u32 = 100, Yes, in 0..=1_000;
+        max_table_metrics: u32 = 100, Yes, capped 0..=1_000;
     }
     "Durability" {
         /// When a write is acknowledged: after the commit log is synced (`batch`), or immediately (`periodic`).
@@ -373,48 +395,48 @@ options! {
     }
     "Requests" {
         /// Coordinator timeout for reads by partition key.
-        read_request_timeout_in_ms: u64 = 5_000, Yes, in 1..=HOUR_MS;
+        read_request_timeout_in_ms: u64 = 5_000, Yes, capped 1..=HOUR_MS;
         /// Coordinator timeout for range scans.
-        range_request_timeout_in_ms: u64 = 10_000, Yes, in 1..=HOUR_MS;
+        range_request_timeout_in_ms: u64 = 10_000, Yes, capped 1..=HOUR_MS;
         /// Coordinator timeout for writes.
-        write_request_timeout_in_ms: u64 = 2_000, Yes, in 1..=HOUR_MS;
+        write_request_timeout_in_ms: u64 = 2_000, Yes, capped 1..=HOUR_MS;
         /// Coordinator timeout for counter writes.
-        counter_write_request_timeout_in_ms: u64 = 5_000, Yes, in 1..=HOUR_MS;
+        counter_write_request_timeout_in_ms: u64 = 5_000, Yes, capped 1..=HOUR_MS;
         /// How long the coordinator retries a contended lightweight transaction (LWT).
-        cas_contention_timeout_in_ms: u64 = 1_000, Yes, in 1..=HOUR_MS;
+        cas_contention_timeout_in_ms: u64 = 1_000, Yes, capped 1..=HOUR_MS;
         /// Coordinator timeout for TRUNCATE.
-        truncate_request_timeout_in_ms: u64 = 60_000, Yes, in 1..=HOUR_MS;
+        truncate_request_timeout_in_ms: u64 = 60_000, Yes, capped 1..=HOUR_MS;
         /// Coordinator timeout for requests that have no timeout option of their own.
         /// Has no effect yet.
-        request_timeout_in_ms: u64 = 10_000, AtStart, in 1..=HOUR_MS;
+        request_timeout_in_ms: u64 = 10_000, AtStart, capped 1..=HOUR_MS;
         /// Timeout for committing a schema change or other metadata change to the group 0 Raft log.
-        group0_raft_op_timeout_in_ms: u64 = 60_000, Yes, in 1..=HOUR_MS;
+        group0_raft_op_timeout_in_ms: u64 = 60_000, Yes, capped 1..=HOUR_MS;
         /// Warns about a multi-partition batch larger than this.
-        batch_size_warn_threshold_in_kb: u32 = 5, Yes, in 1..=1_048_576;
-        /// Rejects a multi-partition batch larger than this.
-        batch_size_fail_threshold_in_kb: u32 = 1_024, Yes, in 1..=1_048_576;
+        batch_size_warn_threshold_in_kb: u32 = 5, Yes, capped 0..=U32_MAX;
+        /// Rejects a multi-partition batch larger than this, or than half of a commit log segment.
+        batch_size_fail_threshold_in_kb: u32 = 1_024, Yes, capped 1..=U32_MAX;
         /// Warns about an unlogged batch that spans more partitions than this.
-        unlogged_batch_across_partitions_warn_threshold: u16 = 10, Yes, in 1..=65_535;
+        unlogged_batch_across_partitions_warn_threshold: u32 = 10, Yes, capped 0..=U32_MAX;
         /// Maximum number of partitions that a statement can select with IN; multiple IN restrictions multiply.
-        max_partition_key_restrictions_per_query: u16 = 20_000, Yes, in 1..=65_535;
+        max_partition_key_restrictions_per_query: u16 = 20_000, Yes, capped 1..=65_535;
         /// Maximum number of rows per partition that a statement can select with IN; multiple IN restrictions multiply.
-        max_clustering_key_restrictions_per_query: u16 = 20_000, Yes, in 1..=65_535;
+        max_clustering_key_restrictions_per_query: u16 = 20_000, Yes, capped 1..=65_535;
         /// Size at which a result page ends, even if it has fewer rows than requested.
-        query_page_size_in_bytes: u64 = 1 << 20, Yes, in 1_024..=(256 << 20);
+        query_page_size_in_bytes: u64 = 1 << 20, Yes, capped 1_024..=(256 << 20);
         /// Records larger partitions in `system.large_partitions`; 0 disables it.
-        compaction_large_partition_warning_threshold_mb: u32 = 100, Yes;
+        compaction_large_partition_warning_threshold_mb: u32 = 100, Yes, capped 0..=U32_MAX;
         /// Records partitions with more rows in `system.large_partitions`; 0 disables it.
-        compaction_rows_count_warning_threshold: u32 = 100_000, Yes;
+        compaction_rows_count_warning_threshold: u32 = 100_000, Yes, capped 0..=U32_MAX;
         /// Records larger rows in `system.large_rows`; 0 disables it.
-        compaction_large_row_warning_threshold_mb: u32 = 10, Yes;
+        compaction_large_row_warning_threshold_mb: u32 = 10, Yes, capped 0..=U32_MAX;
         /// Records larger cells and collections in `system.large_cells`; 0 disables it.
-        compaction_large_cell_warning_threshold_mb: u32 = 1, Yes;
+        compaction_large_cell_warning_threshold_mb: u32 = 1, Yes, capped 0..=U32_MAX;
         /// Records collections with more elements in `system.large_cells`; 0 disables it.
-        compaction_collection_elements_count_warning_threshold: u32 = 10_000, Yes;
+        compaction_collection_elements_count_warning_threshold: u32 = 10_000, Yes, capped 0..=U32_MAX;
         /// Warns about a read that scans more tombstones than this for one page.
-        tombstone_warn_threshold: u32 = 1_000, Yes, in 1..=4_294_967_295;
+        tombstone_warn_threshold: u32 = 1_000, Yes, capped 0..=U32_MAX;
         /// Fails a read that scans more tombstones than this for one page.
-        tombstone_failure_threshold: u32 = 100_000, Yes, in 1..=4_294_967_295;
+        tombstone_failure_threshold: u32 = 100_000, Yes, capped 1..=U32_MAX;
     }
     "Security" {
         /// How clients are authenticated.
@@ -555,11 +577,11 @@ options! {
         /// Stores hints for writes that another replica misses, and replays them when it is back.
         hinted_handoff_enabled: bool = true, Yes;
         /// How long hints are stored, and how long new hints are written for a node that is down.
-        max_hint_window_in_ms: u64 = 10_800_000, Yes, in 0..=2_592_000_000;
+        max_hint_window_in_ms: u64 = 10_800_000, Yes, capped 0..=2_592_000_000;
         /// Maximum hint replay throughput per second from one shard to one node; 0 means unthrottled.
-        hinted_handoff_throttle_in_kb: u32 = 10_240, Yes, in 0..=1_048_576;
+        hinted_handoff_throttle_in_kb: u32 = 10_240, Yes, capped 0..=1_048_576;
         /// Number of batchlog replay rounds, one per minute, between batchlog cleanups.
-        batchlog_replay_cleanup_after_replays: u32 = 1, Yes, in 1..=1_000_000;
+        batchlog_replay_cleanup_after_replays: u32 = 1, Yes, capped 1..=1_000_000;
     }
     "Repair" {
         /// Repairs tablets periodically, after lost hints, and after damage to a data file.
@@ -567,26 +589,26 @@ options! {
         /// Lost rows that block the move of a tablet are restored either way.
         auto_repair_enabled: bool = true, Yes;
         /// Time between automatic repairs of a tablet; 0 means half of its `gc_grace_seconds`, from one hour to five days.
-        auto_repair_interval_in_seconds: u32 = 0, Yes, in 0..=31_536_000;
+        auto_repair_interval_in_seconds: u32 = 0, Yes, capped 0..=31_536_000;
         /// Time after the last full repair of a tablet from which an incremental one compares all its data again; 0 makes every repair a full one.
-        full_repair_interval_in_seconds: u32 = 2_592_000, Yes, in 0..=31_536_000;
+        full_repair_interval_in_seconds: u32 = 2_592_000, Yes, capped 0..=31_536_000;
         /// Time within which the node checks every block of its data files for damage; 0 turns that off.
         /// See `docs/operations/repair.md`.
-        verify_interval_in_seconds: u32 = 604_800, Yes, in 0..=31_536_000;
+        verify_interval_in_seconds: u32 = 604_800, Yes, capped 0..=31_536_000;
     }
     "Per-row TTL" {
         /// Lets this node delete the expired rows of tables with a TTL column. Other nodes do not take over its share, so set it on all nodes.
         row_ttl_enabled: bool = true, Yes;
         /// Time from the start of one scan for expired rows to the start of the next.
-        /// It is rounded up to at least one second, and has ScyllaDB's name. See `docs/guide/row-ttl.md`.
-        alternator_ttl_period_in_seconds: TtlPeriod = TtlPeriod(86_400), Yes;
+        /// It is rounded up to at least one second. See `docs/guide/row-ttl.md`.
+        row_ttl_period_in_seconds: TtlPeriod = TtlPeriod(86_400), Yes;
     }
     "Data placement" {
         /// Number of most significant token bits that are ignored when mapping a token to a shard; advertised to drivers.
         /// Cannot be changed once the node has data.
         murmur3_partitioner_ignore_msb_bits: u8 = 12, AtStart, in 0..=63;
         /// Maximum throughput of this node's tablet streams, repairs, backups and restores, in MiB per second; 0 means unthrottled.
-        stream_io_throughput_mb_per_sec: u32 = 0, Yes, in 0..=1_048_576;
+        stream_io_throughput_mb_per_sec: u32 = 0, Yes, capped 0..=1_048_576;
         /// Lets this node receive tablets as the blocks of data files, which takes less CPU time than their rows.
         /// Small tablets, tables with indexes or views, and nodes with different storage engines use rows anyway.
         enable_file_stream: bool = true, Yes;
@@ -595,24 +617,24 @@ options! {
         background_work_limit_percent: u32 = 25, Yes, in 0..=100;
         /// Tablet size that splits and merges aim at: on disk, or before compression without `load_based_balancing_enabled`.
         /// The value of the Raft leader counts, so set it on all nodes.
-        target_tablet_size_in_bytes: u64 = 5 << 30, Yes, in 1_024..=(1 << 50);
+        target_tablet_size_in_bytes: u64 = 5 << 30, Yes, capped 1_024..=(1 << 50);
         /// Interval at which this node reports its disk usage and table sizes to the balancer.
         /// The Raft leader also asks all nodes for the load of their tablets at its interval.
-        tablet_load_stats_refresh_interval_in_seconds: u32 = 60, Yes, in 1..=86_400;
+        tablet_load_stats_refresh_interval_in_seconds: u32 = 60, Yes, capped 1..=86_400;
         /// Whether the balancer splits and moves tablets by their measured sizes and request rates; otherwise it takes a tablet's size from its share of the tokens, and ignores requests.
         /// The value of the Raft leader counts, so set it on all nodes.
         load_based_balancing_enabled: bool = true, Yes;
         /// Partition reads and writes per second on one replica up to which the balancer takes no tablet or shard for hot.
         /// The value of the Raft leader counts, so set it on all nodes.
-        hot_tablet_requests_per_second: u32 = 5_000, Yes, in 100..=100_000_000;
+        hot_tablet_requests_per_second: u32 = 5_000, Yes, capped 100..=U32_MAX;
         /// Time for which a node is down before its replicas are rebuilt on other nodes; 0 turns self-healing off.
         /// The value of the Raft leader counts, so set it on all nodes.
         /// See `docs/operations/self-healing.md`.
-        self_healing_delay_in_s: Option<u32> = None, Yes, in 0..=31_536_000, default "1800, or 0 in a cluster that a release before 0.5 has founded";
+        self_healing_delay_in_s: Option<u32> = None, Yes, capped 0..=31_536_000, default "1800, or 0 in a cluster that a release before 0.5 has founded";
         /// How long the task manager lists finished tablet transitions, streams and builds; at most the last 1,000, or 256 builds, until a restart.
-        task_ttl_in_seconds: u32 = 86_400, Yes, in 0..=2_592_000;
+        task_ttl_in_seconds: u32 = 86_400, Yes, capped 0..=2_592_000;
         /// How long the task manager lists its other finished tasks, such as topology requests, of which it keeps at most the last 100.
-        user_task_ttl_in_seconds: u32 = 2_592_000, Yes, in 0..=2_592_000;
+        user_task_ttl_in_seconds: u32 = 2_592_000, Yes, capped 0..=2_592_000;
     }
     "Testing" {
         /// Error injection points to enable before startup begins; for testing only.

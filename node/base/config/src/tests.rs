@@ -4,6 +4,7 @@ mod check;
 mod checklist;
 mod files;
 mod joining;
+mod large_values;
 mod released;
 mod variables;
 
@@ -228,7 +229,7 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::no_unit("read_request_timeout: 5000", &[], "missing unit; write 5000ms")]
 #[case::no_unit_of_size("commitlog_segment_size: 32", &[], "missing unit; write 32MiB")]
 #[case::half_a_unit("batch_size_fail_threshold: 1500B", &[], "whole number of KiB")]
-#[case::a_new_name_out_of_range("write_request_timeout: 2h", &[], "write_request_timeout = 2h (from m.yaml:1): must be from 1 to 3600000")]
+#[case::a_new_name_out_of_range("write_request_timeout: 0s", &[], "write_request_timeout = 0s (from m.yaml:1): must be from 1 to 3600000")]
 #[case::both_spellings("read_request_timeout: 5s\nread_request_timeout_in_ms: 5000\n", &[], "duplicates read_request_timeout, which sets the same option")]
 #[case::a_new_name_misspelt("read_request_timout: 5s", &[], "did you mean `read_request_timeout`?")]
 #[case::no_colon("smp 2", &[], "cannot use the options file m.yaml: line 1: missing colon")]
@@ -240,8 +241,6 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::one_port("", &["--api-port", "9042"], "conflicts with native_transport_port; choose another")]
 #[case::the_port_of_others("", &["--storage-port", "9042"], "storage_port = 9042 (from the flag --storage-port): conflicts with native_transport_port")]
 #[case::everywhere("rpc_address: 0.0.0.0", &[], "set broadcast_rpc_address")]
-#[case::thresholds("tombstone_warn_threshold: 200000", &[], "must not exceed tombstone_failure_threshold")]
-#[case::small_segments("commitlog_segment_size_in_mb: 1", &[], "a batch must fit in half a commit log segment")]
 #[case::an_unknown_flag("", &["--native-transport-prt", "1"], "--native-transport-port")]
 #[case::a_flag_not_served("", &["--maintenance-mode", "true"], "maintenance mode is not supported")]
 #[case::a_point_without_name("error_injections_at_startup: [{one_shot: true}]", &[], "missing the `name` of the injection point")]
@@ -500,6 +499,17 @@ fn a_command_without_nodetool_gets_a_tip() {
     assert!(!problem("", &[], &["--status"]).contains("To administer"));
 }
 
+#[test]
+fn the_period_of_row_expiry_has_a_plain_name_and_that_of_scylladb() {
+    for name in [
+        "row_ttl_period_in_seconds",
+        "alternator_ttl_period_in_seconds",
+    ] {
+        let config = config(&format!("{name}: 5"), &[], &[]);
+        assert_eq!(config.options.row_ttl_period_in_seconds, TtlPeriod(5));
+    }
+}
+
 #[rstest]
 #[case::file("clock_jump_patience_in_ms: 7000", &[], &[])]
 #[case::file_with_unit("clock_jump_patience: 7s", &[], &[])]
@@ -598,7 +608,7 @@ fn an_operator_changes_one_live_option() {
         ("smp", "2", "restart"),
         ("nothing", "2", "unknown option"),
         ("read_request_timeout_in_ms", "0", "from 1"),
-        ("batch_size_warn_threshold_in_kb", "4096", "must not exceed"),
+        ("read_request_timeout_in_ms", "3600001", "to 3600000"),
     ] {
         let error = now
             .with_live_value(name, value, &Source::Rest)

@@ -48,6 +48,13 @@ pub(crate) trait OptionValue: Sized {
     }
 }
 
+/// Whether a text is an integer above `most`, of however many digits.
+pub(crate) fn exceeds(text: &str, most: u64) -> bool {
+    let digits = text.trim();
+    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_number && !digits.parse::<u64>().is_ok_and(|number| number <= most)
+}
+
 macro_rules! numbers {
     ($($type:ty, $kind:literal;)*) => {$(
         impl OptionValue for $type {

@@ -44,7 +44,7 @@ pub struct QueryLimits {
     /// Above this a batch is rejected.
     pub batch_fail_bytes: usize,
     /// An unlogged batch over more partitions draws a warning.
-    pub batch_warn_partitions: u16,
+    pub batch_warn_partitions: u32,
     /// How much `IN` may ask for.
     pub keys: KeyLimits,
     /// Whether a guardrail names consistency levels of writes.

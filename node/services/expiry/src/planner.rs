@@ -167,12 +167,7 @@ impl PlannedTable {
         let (shared, down) = (Arc::clone(&self.scan), node.liveness.down.load());
         let pause = node.cutoff(table).err().map(|why| why.to_string());
         let now = node.env.clock.newest_time().millis();
-        let period = node
-            .config
-            .load()
-            .options
-            .alternator_ttl_period_in_seconds
-            .0;
+        let period = node.config.load().options.row_ttl_period_in_seconds.0;
         // The start lies ahead if the clock has been set back.
         let is_due = now.abs_diff(self.started.0) >= 1_000 * u64::from(period);
         let mut scan = shared.lock();

@@ -25,7 +25,7 @@ const HOUR: i64 = 3_600;
 
 fn set_expiry(member: &Member, is_enabled: bool) {
     let mut config = Config::clone(&member.node.shared.config.load());
-    config.options.alternator_ttl_period_in_seconds = TtlPeriod(1);
+    config.options.row_ttl_period_in_seconds = TtlPeriod(1);
     config.options.row_ttl_enabled = is_enabled;
     member.node.shared.config.publish(config);
 }

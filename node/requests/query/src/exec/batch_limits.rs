@@ -59,7 +59,7 @@ pub(super) fn check_batch(
     }
     if kind == WriteType::UnloggedBatch {
         let partitions = BTreeSet::from_iter(mutations.iter().map(|one| one.token)).len();
-        if partitions > limits.batch_warn_partitions.into() {
+        if partitions > limits.batch_warn_partitions as usize {
             warnings.push(format!(
                 "Unlogged batch covering {partitions} partitions detected against [{}]; separate writes balance the load better",
                 names()
