@@ -70,6 +70,14 @@ def test_flags_work_or_are_named(cqlsh, node, address):
     assert prompted.endswith("Use HELP for help.\ntest\ncqlsh> test\ncqlsh:system> test\ncqlsh:system> \n")
 
 
+def test_a_line_that_cannot_be_lexed_is_dropped(cqlsh, address, tmp_path):
+    (tmp_path / "seed.cql").write_text(f"# The node's row\n{ONE_ROW};\n")
+    done = cqlsh(address, "-f", "seed.cql", status=2)
+    assert done.stdout == LOCAL
+    assert done.stderr.startswith("seed.cql:2:Invalid syntax at line 1, char 1\n")
+    assert cqlsh(address, "-f", "seed.cql", status=2, link=False).stdout == ""
+
+
 def test_the_output_is_that_of_cqlsh(cqlsh, address, keyspace):
     script = r"""CREATE TABLE t (k int PRIMARY KEY, a text, b double, c timestamp, d map<date, frozen<list<float>>>);
         INSERT INTO t (k, a, b, c, d) VALUES (1, 'x\y', 3.14159265, 1709168523004, {'2024-02-29': [1.1, 2]});

@@ -4,7 +4,7 @@ use crate::complete::{Names, Schema, complete, is_in_file_name};
 use crate::copy_options::CopyOptions;
 use crate::ini::Ini;
 use crate::report::{Report, locate};
-use crate::split::split;
+use crate::split::{Splitter, split};
 use crate::terminal::Colors;
 use crate::{commands, config, help, highlight};
 
@@ -43,6 +43,12 @@ pub fn input(bytes: &[u8]) {
     }
     for at in [script.floor_char_boundary(script.len() / 2), script.len()] {
         assert!(complete(script, at, &OneName).0 <= at);
+    }
+    let mut as_cqlsh = Splitter::default();
+    for line in script.split('\n') {
+        if as_cqlsh.drop_unlexable(line).is_none() {
+            as_cqlsh.push(line);
+        }
     }
     let (statements, rest) = split(script);
     for statement in statements

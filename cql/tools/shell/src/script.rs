@@ -26,7 +26,7 @@ pub(crate) struct Script {
     ready: VecDeque<Statement>,
 }
 
-/// A statement, and the reason not to run it if the script ends within it.
+/// A statement, and the reason not to run it, such as that the script ends within it.
 pub(crate) type Next = (Statement, Option<String>);
 
 impl Script {
@@ -117,7 +117,7 @@ impl Script {
         }
     }
 
-    pub(crate) fn next(&mut self) -> Result<Option<Next>, Failure> {
+    pub(crate) fn next(&mut self, is_cqlsh: bool) -> Result<Option<Next>, Failure> {
         while self.ready.is_empty() {
             let Some(mut splitter) = self.splitter.take() else {
                 return Ok(None);
@@ -132,8 +132,12 @@ impl Script {
                 .or(line.strip_suffix(['\n', '\r']))
                 .unwrap_or(&line);
             // Files that were joined have a byte order mark each.
-            self.ready
-                .extend(splitter.push(line.trim_start_matches('\u{feff}')));
+            let line = line.trim_start_matches('\u{feff}');
+            if is_cqlsh && let Some((dropped, complaint)) = splitter.drop_unlexable(line) {
+                self.splitter = Some(splitter);
+                return Ok(Some((dropped, Some(complaint))));
+            }
+            self.ready.extend(splitter.push(line));
             self.splitter = Some(splitter);
         }
         Ok(self.ready.pop_front().map(|statement| (statement, None)))

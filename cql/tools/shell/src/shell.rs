@@ -89,7 +89,7 @@ impl Shell {
                 let (above, prompt) = self.prompt();
                 self.output.prompt(&(above + &prompt))?;
             }
-            let Some((statement, problem)) = script.next()? else {
+            let Some((statement, problem)) = script.next(self.output.is_cqlsh())? else {
                 break;
             };
             let result = match problem {

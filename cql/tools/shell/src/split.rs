@@ -4,7 +4,7 @@
 //! A shell command also ends with its line.
 
 use crate::commands::ends_with_line;
-use crate::scan::{Kind, Token, scan};
+use crate::scan::{Kind, Token, code, scan};
 
 /// A statement from its first token to its last, and where it stands in its input.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Block {
 }
 
 /// What the tokens of an unfinished statement have shown.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Progress {
     start: usize,
     end: usize,
@@ -110,6 +110,15 @@ impl Progress {
             self.block.take_if(|block| block.is_closed_by(self.last));
         }
         token.is(";") && self.block.is_none()
+    }
+}
+
+/// Whether cqlsh has no token that begins as this one does.
+fn is_unlexable(token: &Token<'_>) -> bool {
+    match token.kind {
+        Kind::Word => token.text.starts_with('_'),
+        Kind::Symbol => !"-+=%/,().:*;<>!?[]{}\u{b}".contains(token.text),
+        Kind::Number | Kind::String | Kind::QuotedName | Kind::Comment => false,
     }
 }
 
@@ -168,6 +177,52 @@ impl Splitter {
             .collect();
         self.discard_done();
         statements
+    }
+
+    /// If cqlsh cannot lex this line, drops it with the unfinished statement before it, as cqlsh does, and returns them with
+    /// cqlsh's complaint. Otherwise the line is still to be pushed.
+    pub(crate) fn drop_unlexable(&mut self, line: &str) -> Option<(Statement, String)> {
+        if self.awaited.is_some_and(|end| !line.contains(end)) {
+            return None;
+        }
+        let start = self.buffer.len();
+        self.buffer.push_str(line);
+        let Some(at) = self.first_unlexable() else {
+            self.buffer.truncate(start);
+            return None;
+        };
+        let row = self.buffer[..start].matches('\n').count() + 1;
+        let column = self.buffer[start..at.max(start)].chars().count() + 1;
+        let complaint = format!(
+            "Invalid syntax at line {row}, char {column}\n  {line}\n {}^",
+            " ".repeat(column)
+        );
+        let dropped = self.cut(0, self.buffer.len());
+        self.buffer.push('\n');
+        (self.progress, self.awaited) = (Progress::default(), None);
+        self.discard_done();
+        Some((dropped, complaint))
+    }
+
+    /// Where the buffer cannot be lexed, unless it must not be dropped for that.
+    fn first_unlexable(&self) -> Option<usize> {
+        let mut progress = self.progress.clone();
+        for token in scan(&self.buffer, self.scanned) {
+            if is_unlexable(&token) {
+                let first = code(&self.buffer).next();
+                // The rest of a block would run statement by statement, and so would the rows of `COPY FROM STDIN`.
+                let is_copy = first.is_some_and(|word| word.is("COPY"));
+                let has_rest = progress.block.is_some()
+                    || is_copy && code(&self.buffer).any(|word| word.is("STDIN"));
+                // A topic may be an error code, such as `errors#filtering`.
+                let is_help = first.is_some_and(|word| word.is_any(&["HELP", "?"]));
+                return (!has_rest && !is_help).then_some(token.start);
+            }
+            if token.kind != Kind::Comment && progress.add(&token) {
+                progress = Progress::default();
+            }
+        }
+        None
     }
 
     /// Counts a line that is no CQL.
@@ -247,6 +302,53 @@ pub(crate) fn split(text: &str) -> (Vec<Statement>, Option<(Statement, &'static 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_line_that_cqlsh_cannot_lex_is_dropped_with_its_statement() {
+        let cases: [(&str, &[&str], &[&str]); 9] = [
+            ("# it's\na;", &["a;"], &["line 1, char 1"]),
+            ("a;\nb\n c @ d;\ne;", &["a;", "e;"], &["line 2, char 4"]),
+            (
+                "a; # b\n____\n\u{e9}\nc;",
+                &["c;"],
+                &["line 1, char 4", "line 1, char 1", "line 1, char 1"],
+            ),
+            ("a '\n#\n' ~\nb;", &["b;"], &["line 3, char 3"]),
+            (
+                "a_b '#' \"#\" $$#$$ /* #\n# */ ?; -- #",
+                &["a_b '#' \"#\" $$#$$ /* #\n# */ ?;"],
+                &[],
+            ),
+            (
+                "BEGIN BATCH #\na;\n#\nAPPLY BATCH;",
+                &["BEGIN BATCH #\na;\n#\nAPPLY BATCH;"],
+                &[],
+            ),
+            (
+                "BEGIN BATCH\na;\nAPPLY BATCH; #\nb;",
+                &["b;"],
+                &["line 3, char 14"],
+            ),
+            ("HELP errors#filtering", &["HELP errors#filtering"], &[]),
+            ("COPY t FROM STDIN #;", &["COPY t FROM STDIN #;"], &[]),
+        ];
+        for (text, expected, places) in cases {
+            let mut splitter = Splitter::default();
+            let (mut texts, mut complaints) = (Vec::new(), Vec::new());
+            for line in text.split('\n') {
+                match splitter.drop_unlexable(line) {
+                    Some((_, complaint)) => complaints.push(complaint),
+                    None => texts.extend(splitter.push(line).into_iter().map(|one| one.text)),
+                }
+            }
+            assert_eq!(texts, expected, "{text}");
+            assert_eq!(complaints.len(), places.len(), "{text}");
+            for (complaint, place) in complaints.iter().zip(places) {
+                assert!(complaint.contains(&format!("{place}\n")), "{complaint}");
+            }
+            assert_eq!(splitter.finish(), None, "{text}");
+        }
+    }
 
     #[test]
     fn a_transaction_is_one_statement() {
