@@ -18,8 +18,8 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 999 --user-group --home-dir /var/lib/messina --create-home messina
 COPY --from=build /source/target/dist/messina /source/target/dist/schema-dsl /usr/local/bin/
-# Under this name, the binary is the shell.
-RUN ln -s messina /usr/local/bin/cqlsh
+# Under these names, the binary stands in for Cassandra's tools.
+RUN ln -s messina /usr/local/bin/cqlsh && ln -s messina /usr/local/bin/nodetool
 USER 999:999
 # COPY and `messina copy` write files into the current directory.
 WORKDIR /var/lib/messina

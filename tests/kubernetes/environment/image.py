@@ -52,7 +52,8 @@ def build(binary, previous):
         (ROOT / "previous/current").hardlink_to(ROOT / "local/messina")
         replace_file(ROOT / "previous/messina", IMITATION.encode(), 0o755)
     for folder in ("local", "previous"):
-        (ROOT / folder / "cqlsh").symlink_to("messina")
+        for name in re.findall(r"ln -s messina /usr/local/bin/(\w+)", " ".join(instructions("RUN"))):
+            (ROOT / folder / name).symlink_to("messina")
     added = re.search(r"--no-install-recommends ([^&]*)", instructions("RUN")[0])[1]
     files = subprocess.check_output(["dpkg", "--listfiles", *BASE_PACKAGES.split(), *added.split()], text=True)
     for name in {"sh", "awk", *re.findall(r"/bin/([^/\s]+)$", files, re.MULTILINE)}:

@@ -86,7 +86,7 @@ pub(crate) async fn run(
             "scrub supports only --mode VALIDATE; to recover from damage, see docs/operations/troubleshooting.md".to_owned(),
         ),
         _ if !keyspace.is_empty() => Err(format!("a data file can hold several tables, so {name} applies to the whole node; omit the keyspace")),
-        "compactionstats" => Ok(stats(&node.get(STATUS).await?, given.get_flag("human-readable"))),
+        "compactionstats" => Ok(stats(&node.get(STATUS).await?, given)),
         "compactionhistory" => {
             let records: Vec<_> = node.get("/compaction_manager/compaction_history").await?;
             Ok(history(&records, given.contains_id("format")))
@@ -102,8 +102,8 @@ pub(crate) async fn run(
     }
 }
 
-fn stats(status: &CompactionStatus, has_units: bool) -> Output {
-    let written = if has_units {
+fn stats(status: &CompactionStatus, given: &ArgMatches) -> Output {
+    let written = if given.get_flag("human-readable") {
         size(status.written_bytes)
     } else {
         status.written_bytes.to_string()
@@ -121,6 +121,11 @@ fn stats(status: &CompactionStatus, has_units: bool) -> Output {
         ["pending tasks", &pending],
         totals.map(|(name, value)| [name.to_owned(), value]),
     );
+    if given.get_flag("cassandra")
+        && let Some(first) = lines.first_mut()
+    {
+        *first = format!("pending tasks: {pending}");
+    }
     let rows = status.compactions.iter().map(|one| {
         let unknown = || "n/a".to_owned();
         [

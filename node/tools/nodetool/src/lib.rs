@@ -9,12 +9,15 @@ mod cidr_groups;
 mod client;
 mod cluster_snapshots;
 mod compaction;
+mod compatibility;
 mod data_at_risk;
 mod encryption;
 mod healing;
+mod help;
 mod histograms;
 pub mod http_client;
 mod init;
+mod keyspace_ring;
 mod logging;
 mod login;
 mod node;
@@ -59,7 +62,7 @@ pub use progress::Console;
 /// The command line of nodetool.
 #[must_use]
 pub fn command() -> Command {
-    remote::with_connection_arguments(Command::new("nodetool"))
+    let nodetool = remote::with_connection_arguments(Command::new("nodetool"))
         .bin_name("messina nodetool")
         .about("Inspects and administers a running node and its cluster through the REST API")
         .subcommand_required(true)
@@ -73,39 +76,93 @@ pub fn command() -> Command {
         .arg(
             flag(
                 "cassandra",
-                "Print `status` and the `ring` of a table with Cassandra's columns",
+                "Print Cassandra's layouts, and take its port 7199 for the default; implied under the name nodetool",
             )
             .global(true),
-        )
-        .subcommands(placement::commands())
-        .subcommands(node::commands())
-        .subcommands(availability::commands())
-        .subcommands([table_stats::command(), top_partitions::command()])
-        .subcommand(report::command())
-        .subcommand(checklist::command())
-        .subcommand(upgrade::command())
-        .subcommand(transactions::command())
-        .subcommands(histograms::commands())
-        .subcommands(compaction::commands())
-        .subcommands(snapshots::commands())
-        .subcommands(logging::commands())
-        .subcommand(roles::command())
-        .subcommands(cidr_groups::commands())
-        .subcommands(settings::commands())
-        .subcommand(init::command())
-        .subcommands(operations::commands())
-        .subcommands(removal::commands())
-        .subcommands(resize::commands())
-        .subcommands(healing::commands())
-        .subcommands(encryption::commands())
-        .subcommand(repair::command())
-        .mut_subcommand("cluster", |cluster| {
-            cluster
-                .subcommand(repair::cluster_command())
-                .subcommands(cluster_snapshots::commands())
-        })
-        .subcommands([recover::command(), recover_tablets::command()])
-        .subcommands(views::commands())
+        );
+    let nodetool = help::with_groups(nodetool, groups()).mut_subcommand("cluster", |cluster| {
+        cluster
+            .subcommand(repair::cluster_command())
+            .subcommands(cluster_snapshots::commands())
+    });
+    compatibility::with_ignored_flags(nodetool)
+}
+
+fn groups() -> [help::Group; 8] {
+    [
+        (
+            "Cluster",
+            [
+                Vec::from(placement::commands()),
+                Vec::from(availability::commands()),
+                vec![checklist::command(), init::command(), upgrade::command()],
+            ]
+            .concat(),
+        ),
+        (
+            "This node and its clients",
+            [Vec::from(node::commands()), vec![report::command()]].concat(),
+        ),
+        (
+            "Statistics",
+            [
+                vec![table_stats::command(), top_partitions::command()],
+                Vec::from(histograms::commands()),
+                vec![transactions::command()],
+            ]
+            .concat(),
+        ),
+        (
+            "Data files and snapshots",
+            [
+                Vec::from(compaction::commands()),
+                Vec::from(snapshots::commands()),
+                Vec::from(encryption::commands()),
+            ]
+            .concat(),
+        ),
+        (
+            "Topology and long operations",
+            [
+                Vec::from(removal::commands()),
+                Vec::from(resize::commands()),
+                Vec::from(operations::commands()),
+            ]
+            .concat(),
+        ),
+        (
+            "Repair and recovery",
+            [
+                vec![
+                    repair::command(),
+                    recover::command(),
+                    recover_tablets::command(),
+                ],
+                Vec::from(healing::commands()),
+                Vec::from(views::commands()),
+            ]
+            .concat(),
+        ),
+        (
+            "Roles and network access",
+            [vec![roles::command()], Vec::from(cidr_groups::commands())].concat(),
+        ),
+        (
+            "Log and live options",
+            [
+                Vec::from(logging::commands()),
+                Vec::from(settings::commands()),
+            ]
+            .concat(),
+        ),
+    ]
+}
+
+/// The command line under the name `nodetool`, which implies `--cassandra`.
+fn linked_command() -> Command {
+    command()
+        .bin_name("nodetool")
+        .mut_arg("cassandra", |flag| flag.default_value("true"))
 }
 
 /// Carries out a command line, `nodetool` first; gives the text to print. Long operations show their progress on `console`.
@@ -120,25 +177,47 @@ pub async fn run(
     read_file: ReadFile<'_>,
     console: Console<'_>,
 ) -> Result<Outcome, String> {
-    boxed_run(Vec::from_iter(arguments), read_file, console).await
+    boxed_run(command(), Vec::from_iter(arguments), read_file, console).await
+}
+
+/// As [`run`], for a program that is named `nodetool`.
+///
+/// # Errors
+/// As [`run`].
+///
+/// # Cancel safety
+/// As [`run`].
+pub async fn run_linked(
+    arguments: Vec<OsString>,
+    read_file: ReadFile<'_>,
+    console: Console<'_>,
+) -> Result<Outcome, String> {
+    boxed_run(linked_command(), arguments, read_file, console).await
 }
 
 /// With the box, the commands are compiled here, and not with every change to the server.
 #[inline(never)]
 fn boxed_run<'a>(
+    parser: Command,
     arguments: Vec<OsString>,
     read_file: ReadFile<'a>,
     console: Console<'a>,
 ) -> Pin<Box<dyn Future<Output = Result<Outcome, String>> + 'a>> {
-    Box::pin(run_command(arguments, read_file, console))
+    Box::pin(run_command(parser, arguments, read_file, console))
+}
+
+fn parse(parser: Command, arguments: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
+    let arguments = compatibility::with_long_switches(login::with_long_flags(arguments));
+    parser.try_get_matches_from(arguments)
 }
 
 async fn run_command(
+    parser: Command,
     arguments: Vec<OsString>,
     read_file: ReadFile<'_>,
     console: Console<'_>,
 ) -> Result<Outcome, String> {
-    let matches = match command().try_get_matches_from(login::with_long_flags(arguments)) {
+    let matches = match parse(parser, arguments) {
         Ok(matches) => matches,
         Err(error) if error.kind() == ErrorKind::InvalidSubcommand => {
             return Err(unsupported::explain(&error));
@@ -151,12 +230,19 @@ async fn run_command(
             });
         }
     };
-    let (Some((name, given)), Some(port)) = (matches.subcommand(), matches.get_one("port")) else {
+    let (Some((name, given)), Some(port)) = (matches.subcommand(), matches.get_one::<u16>("port"))
+    else {
         unreachable!("a command is required, and the port has a default")
     };
+    let host = text(&matches, "host");
+    let port = if given.get_flag("cassandra") {
+        compatibility::rest_port(host, *port).await
+    } else {
+        *port
+    };
     let node = Client {
-        host: text(&matches, "host"),
-        port: *port,
+        host,
+        port,
         credentials: login::credentials(given, read_file)?,
         tls: tls::connector(given, read_file)?,
     };
@@ -217,5 +303,88 @@ async fn dispatch(
         _ if is_in(&logging::commands()) => logging::run(node, name, given).await,
         _ if is_in(&settings::commands()) => settings::run(node, name, given).await,
         _ => operations::run(node, name, given, console).await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(parser: Command, line: &str) -> Result<ArgMatches, clap::Error> {
+        let words = ["nodetool"].into_iter().chain(line.split(' '));
+        parse(parser, Vec::from_iter(words.map(OsString::from)))
+    }
+
+    #[test]
+    fn the_name_nodetool_implies_cassandra() {
+        let is_cassandra = |parser, line| {
+            let matches = parsed(parser, line).unwrap();
+            matches.subcommand().unwrap().1.get_flag("cassandra")
+        };
+        assert!(!is_cassandra(command(), "status"));
+        assert!(is_cassandra(linked_command(), "status"));
+        assert!(is_cassandra(linked_command(), "--cassandra status"));
+    }
+
+    #[test]
+    fn flags_that_only_tune_are_accepted() {
+        for line in [
+            "-Dcom.sun.jndi.rmiURLParsing=legacy -Da -Xmx128m -XX:+UseG1GC -h db -p 7199 status -r",
+            "version -Da=b",
+            "cleanup -j 2 k t",
+            "scrub -m VALIDATE -ns --jobs 0",
+            "repair -pr -full -seq -j 4 -os k",
+            "repair -dcpar --job-threads=2",
+            "netstats -H",
+        ] {
+            assert!(parsed(linked_command(), line).is_ok(), "{line}");
+        }
+    }
+
+    #[test]
+    fn flags_that_ask_for_something_else_are_refused() {
+        for line in [
+            "repair -prv",
+            "repair --preview",
+            "repair -paxos-only",
+            "repair -pl",
+            "compact --user-defined a",
+            "cleanup -j k",
+            "status -seq",
+        ] {
+            assert!(parsed(linked_command(), line).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_property_for_tls_is_heeded() {
+        for line in ["-Dssl.enable=true status", "--ssl -Dssl.enable=true status"] {
+            assert!(parsed(command(), line).unwrap().get_flag("ssl"), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_key_or_a_password_may_look_like_a_flag() {
+        for (line, name, value) in [
+            ("getendpoints k t -seq", "key", "-seq"),
+            ("getendpoints k t -Da=b", "key", "-Da=b"),
+            ("repair -pw -seq", "password", "-seq"),
+        ] {
+            let matches = parsed(command(), line).unwrap();
+            assert_eq!(text(matches.subcommand().unwrap().1, name), value);
+        }
+    }
+
+    #[test]
+    fn the_help_lists_every_command_in_a_group() {
+        let help = command().render_help().to_string();
+        assert!(
+            help.contains("\nCluster:\n  status ") && help.contains("--token-file"),
+            "{help}"
+        );
+        for one in command().get_subcommands() {
+            let line = format!("\n  {} ", one.get_name());
+            assert_eq!(help.matches(&line).count(), 1, "{line}");
+        }
     }
 }

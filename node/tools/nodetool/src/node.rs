@@ -15,7 +15,8 @@ const NATIVE_TRANSPORT: &str = "/storage_service/native_transport";
 
 pub(crate) fn commands() -> [Command; 12] {
     [
-        Command::new("info").about("Print information about this node"),
+        Command::new("info").about("Print information about this node")
+            .arg(flag("tokens", "Also print its tokens").short('T')),
         Command::new("version")
             .about("Print the Cassandra version that the node reports to drivers")
             .arg(flag("verbose", "Also print its Messina version").short('v')),
@@ -52,7 +53,7 @@ pub(crate) async fn run(
     given: &ArgMatches,
 ) -> Result<Output, String> {
     match name {
-        "info" => info(node).await,
+        "info" => info(node, given.get_flag("tokens")).await,
         "version" => {
             let release: String = node.get("/storage_service/release_version").await?;
             let own: String = node.get("/storage_service/scylla_release_version").await?;
@@ -158,7 +159,7 @@ fn cell(object: &Value, field: &str) -> String {
     }
 }
 
-async fn info(node: &Client<'_>) -> Result<Output, String> {
+async fn info(node: &Client<'_>, has_tokens: bool) -> Result<Output, String> {
     let id: String = node.get("/storage_service/hostid/local").await?;
     let mode: String = node.get("/storage_service/operation_mode").await?;
     let is_active: bool = node.get(NATIVE_TRANSPORT).await?;
@@ -167,7 +168,7 @@ async fn info(node: &Client<'_>) -> Result<Output, String> {
     let uptime = node.get::<u64>("/system/uptime_ms").await? / 1_000;
     let datacenter: String = node.get("/snitch/datacenter").await?;
     let rack: String = node.get("/snitch/rack").await?;
-    let json = json!({
+    let mut json = json!({
         "host_id": id,
         "mode": mode,
         "gossip_active": is_gossiping,
@@ -177,6 +178,13 @@ async fn info(node: &Client<'_>) -> Result<Output, String> {
         "datacenter": datacenter,
         "rack": rack,
     });
+    let mut tokens: Vec<String> = Vec::new();
+    if has_tokens {
+        tokens = node.get("/storage_service/tokens").await?;
+        if let Some(object) = json.as_object_mut() {
+            object.insert("tokens".to_owned(), json!(tokens));
+        }
+    }
     let fields = [
         ("ID", id),
         ("Mode", mode),
@@ -187,8 +195,12 @@ async fn info(node: &Client<'_>) -> Result<Output, String> {
         ("Data Center", datacenter),
         ("Rack", rack),
     ];
+    let tokens = tokens.into_iter().map(|token| ("Token", token));
     Ok(Output::new(
-        fields.map(|(name, value)| format!("{name:23}: {value}")),
+        fields
+            .into_iter()
+            .chain(tokens)
+            .map(|(name, value)| format!("{name:23}: {value}")),
         json,
     ))
 }

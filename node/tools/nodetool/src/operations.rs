@@ -142,7 +142,7 @@ pub(crate) async fn run(
             node.wait(Method::POST, "/storage_service/drain").await?;
             "The node is drained, and can be stopped."
         }
-        "netstats" => return netstats(node).await,
+        "netstats" => return netstats(node, given.get_flag("cassandra")).await,
         "tasks" => return tasks(node, given, console).await,
         other => unreachable!("unknown command `{other}`"),
     };
@@ -268,12 +268,16 @@ async fn streamed_bytes(node: &Client<'_>) -> Result<(u64, u64), String> {
     ))
 }
 
-async fn netstats(node: &Client<'_>) -> Result<Output, String> {
+async fn netstats(node: &Client<'_>, is_cassandra: bool) -> Result<Output, String> {
     let mode: String = node.get("/storage_service/operation_mode").await?;
     let streams: Vec<Stream> = node.get("/stream_manager").await?;
     let topology: TopologyStatus = node.get("/messina/topology").await?;
     let (received, sent) = streamed_bytes(node).await?;
     let mut lines = vec![format!("Mode: {mode}")];
+    // A node lists only the streams that it receives, but it sends none while no tablet moves.
+    if is_cassandra && topology.tablets_in_transition == 0 {
+        lines.push("Not sending any streams.".to_owned());
+    }
     if streams.is_empty() {
         lines.push("Not receiving any streams.".to_owned());
     }

@@ -1,6 +1,7 @@
 //! The commands that show the nodes of the cluster, and where data is.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use clap::{Arg, ArgMatches, Command};
 use node_api_types::{APPLICATION_STATES, EndpointState, Pair, TokenRange};
@@ -8,24 +9,32 @@ use node_env::{ColdCollect as _, ColdSort as _};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::arguments::text;
+use crate::arguments::{flag, text};
 use crate::client::{Client, escaped};
+use crate::keyspace_ring;
 use crate::output::{Output, table};
 use crate::progress::size;
 
 pub(crate) fn commands() -> [Command; 6] {
     let required = |name| Arg::new(name).required(true);
+    let resolve = || {
+        flag(
+            "resolve-ip",
+            "Print the host names of addresses that have one",
+        )
+        .short('r')
+    };
     [
         Command::new("status")
             .about("Print the status of all nodes; with a table or a vnode keyspace, also their ownership of it")
-            .args([Arg::new("keyspace"), Arg::new("table")]),
-        Command::new("gossipinfo").about("Print this node's view of every node"),
+            .args([Arg::new("keyspace"), Arg::new("table"), resolve()]),
+        Command::new("gossipinfo").about("Print this node's view of every node").arg(resolve()),
         Command::new("describecluster").about("Print the cluster name, Raft leader and schema versions"),
         Command::new("ring")
             .about("Print the tokens of all nodes, or each replica of a table's tablets with the tablet's last token")
-            .args([Arg::new("keyspace"), Arg::new("table")]),
+            .args([Arg::new("keyspace"), Arg::new("table"), resolve()]),
         Command::new("describering")
-            .about("Print the token range and replicas of each tablet of a table, or of each vnode of a keyspace")
+            .about("Print the token range and replicas of each tablet of a table, or of each range of a keyspace")
             .args([required("keyspace"), Arg::new("table")]),
         Command::new("getendpoints").about("Print the replicas of a partition").args([
             required("keyspace"),
@@ -44,9 +53,15 @@ pub(crate) async fn run(
         ["keyspace", "table", "key"].map(|name| escaped(text(given, name)));
     let ring_path = format!("/storage_service/describe_ring/{keyspace}?table={table}");
     let is_cassandra = given.get_flag("cassandra");
+    let names = if matches!(name, "status" | "ring" | "gossipinfo") && given.get_flag("resolve-ip")
+    {
+        host_names(&nodes(node).await?)
+    } else {
+        HostNames::new()
+    };
     Ok(match name {
         "status" => {
-            let members = members(node, &keyspace, &table).await?;
+            let members = members(node, &keyspace, &table, &names).await?;
             Output::new(status(&members, is_cassandra), members)
         }
         "gossipinfo" => {
@@ -56,7 +71,7 @@ pub(crate) async fn run(
                 (&node.addrs, BTreeMap::from(fields))
             });
             Output::new(
-                nodes.iter().flat_map(gossip_info),
+                nodes.iter().flat_map(|node| gossip_info(node, &names)),
                 BTreeMap::from_iter(json),
             )
         }
@@ -64,7 +79,7 @@ pub(crate) async fn run(
         "ring" if table.is_empty() => {
             let tokens = tokens(node).await?;
             Output::new(
-                token_ring(&members(node, &keyspace, "").await?, &tokens),
+                token_ring(&members(node, &keyspace, "", &names).await?, &tokens),
                 tokens,
             )
         }
@@ -77,16 +92,29 @@ pub(crate) async fn run(
                 })
             }));
             let lines = if is_cassandra {
-                token_ring(&members(node, &keyspace, &table).await?, &tokens)
+                token_ring(&members(node, &keyspace, &table, &names).await?, &tokens)
             } else {
-                ring(ranges)
+                ring(ranges, &names)
             };
             Output::new(lines, tokens)
         }
         "describering" => {
-            let ranges: Vec<TokenRange> = node.get(&ring_path).await?;
-            let json = json!(ranges);
-            Output::new(describe_ring(ranges), json)
+            let ranges: Vec<TokenRange> = if table.is_empty() {
+                keyspace_ring::ranges(node, text(given, "keyspace")).await?
+            } else {
+                node.get(&ring_path).await?
+            };
+            let mut lines = Vec::new();
+            if is_cassandra {
+                let version: String = node.get("/storage_service/schema_version").await?;
+                lines.push(format!("Schema Version:{version}\nTokenRange: "));
+            }
+            lines.extend(
+                ranges
+                    .iter()
+                    .map(|range| describe_range(range, is_cassandra)),
+            );
+            Output::new(lines, ranges)
         }
         "getendpoints" => {
             let path =
@@ -106,6 +134,8 @@ struct RingEntry {
 #[derive(Serialize)]
 struct Member {
     address: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    host_name: Option<String>,
     host_id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
@@ -120,13 +150,31 @@ struct Member {
     owns: Option<f64>,
 }
 
+impl Member {
+    fn name_or_address(&self) -> String {
+        self.host_name.as_ref().unwrap_or(&self.address).clone()
+    }
+}
+
+/// The host name of each address that has one.
+type HostNames = BTreeMap<String, String>;
+
+/// It blocks until the resolver answers or times out, while nodetool has nothing else to do.
+fn host_names(nodes: &[EndpointState]) -> HostNames {
+    let named = nodes.iter().filter_map(|node| {
+        let address: IpAddr = node.addrs.parse().ok()?;
+        Some((node.addrs.clone(), dns_lookup::lookup_addr(&address).ok()?))
+    });
+    named.cold_collect()
+}
+
 fn or_unknown(text: Option<String>) -> String {
     text.unwrap_or_else(|| "?".to_owned())
 }
 
 async fn nodes(node: &Client<'_>) -> Result<Vec<EndpointState>, String> {
     let mut nodes: Vec<EndpointState> = node.get("/failure_detector/endpoints").await?;
-    nodes.cold_sort_by_key(|node| node.addrs.parse::<std::net::IpAddr>().ok());
+    nodes.cold_sort_by_key(|node| node.addrs.parse::<IpAddr>().ok());
     Ok(nodes)
 }
 
@@ -166,7 +214,12 @@ async fn shares(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<Pa
     shares
 }
 
-async fn members(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<Member>, String> {
+async fn members(
+    node: &Client<'_>,
+    keyspace: &str,
+    table: &str,
+    names: &HostNames,
+) -> Result<Vec<Member>, String> {
     let (nodes, shares) = (nodes(node).await?, shares(node, keyspace, table).await?);
     // A node of an older release does not tell them.
     let tokens = tokens(node).await.ok();
@@ -179,6 +232,7 @@ async fn members(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<M
         };
         Member {
             address: node.addrs.clone(),
+            host_name: names.get(&node.addrs).cloned(),
             host_id: node.state_value("HOST_ID").to_owned(),
             name: node.name.clone(),
             datacenter: node.state_value("DC").to_owned(),
@@ -226,7 +280,7 @@ fn status(members: &[Member], is_cassandra: bool) -> Vec<String> {
             .map(|one| {
                 [
                     String::from_iter([if one.up { 'U' } else { 'D' }, one.state_letter]),
-                    one.address.clone(),
+                    one.name_or_address(),
                     or_unknown(one.load_bytes.map(size)),
                     or_unknown(one.tokens.map(|count| count.to_string())),
                     or_unknown(one.owns.map(|owns| format!("{:.1}%", owns * 100.0))),
@@ -272,7 +326,7 @@ fn token_ring(members: &[Member], tokens: &[RingEntry]) -> Vec<String> {
                 .iter()
                 .find(|one| one.address == entry.address && one.datacenter == *datacenter)?;
             Some([
-                one.address.clone(),
+                one.name_or_address(),
                 one.rack.clone(),
                 if one.up { "Up" } else { "Down" }.to_owned(),
                 one.state.to_owned(),
@@ -293,9 +347,14 @@ fn token_ring(members: &[Member], tokens: &[RingEntry]) -> Vec<String> {
     lines
 }
 
-fn gossip_info(node: &EndpointState) -> impl Iterator<Item = String> {
+fn gossip_info(node: &EndpointState, names: &HostNames) -> Vec<String> {
     let fields = APPLICATION_STATES.map(|(_, name)| format!("  {name}:{}", node.state_value(name)));
-    [format!("/{}", node.addrs)].into_iter().chain(fields)
+    let host_name = names.get(&node.addrs).map_or("", String::as_str);
+    Vec::from_iter(
+        [format!("{host_name}/{}", node.addrs)]
+            .into_iter()
+            .chain(fields),
+    )
 }
 
 async fn describe_cluster(node: &Client<'_>) -> Result<Output, String> {
@@ -334,8 +393,9 @@ async fn describe_cluster(node: &Client<'_>) -> Result<Output, String> {
     Ok(Output::new(lines, json))
 }
 
-fn ring(ranges: Vec<TokenRange>) -> Vec<String> {
+fn ring(ranges: Vec<TokenRange>, names: &HostNames) -> Vec<String> {
     let row = |[address, data_center, rack, token]: [&str; 4]| {
+        let address = names.get(address).map_or(address, String::as_str);
         format!("{address:15}  {data_center:12}  {rack:8}  {token}")
     };
     let mut lines = vec![row(["Address", "Datacenter", "Rack", "Token"])];
@@ -350,15 +410,25 @@ fn ring(ranges: Vec<TokenRange>) -> Vec<String> {
     lines
 }
 
-fn describe_ring(ranges: Vec<TokenRange>) -> Vec<String> {
-    let line = |range: TokenRange| {
+fn describe_range(range: &TokenRange, is_cassandra: bool) -> String {
+    let fields = format!(
+        "start_token:{}, end_token:{}, endpoints:[{}], rpc_endpoints:[{}]",
+        range.start_token,
+        range.end_token,
+        range.endpoints.join(", "),
+        range.rpc_endpoints.join(", ")
+    );
+    if !is_cassandra {
+        return format!("TokenRange({fields})");
+    }
+    let details = range.endpoint_details.iter().map(|node| {
         format!(
-            "TokenRange(start_token:{}, end_token:{}, endpoints:[{}], rpc_endpoints:[{}])",
-            range.start_token,
-            range.end_token,
-            range.endpoints.join(", "),
-            range.rpc_endpoints.join(", ")
+            "EndpointDetails(host:{}, datacenter:{}, rack:{})",
+            node.host, node.datacenter, node.rack
         )
-    };
-    ranges.into_iter().map(line).collect()
+    });
+    format!(
+        "\tTokenRange({fields}, endpoint_details:[{}])",
+        Vec::from_iter(details).join(", ")
+    )
 }
