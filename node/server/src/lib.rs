@@ -13,6 +13,7 @@ pub mod boot;
 pub mod bugs;
 mod certificates;
 mod check_options;
+mod command_tree;
 mod completions;
 mod config_reload;
 mod convert;

@@ -9,16 +9,18 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use backend::Factory;
+use clap::Command;
 use cql_types::length_u32;
 use node_config::{
     Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, load_with_version,
 };
 use node_env::spawn::{RealSpawnOptions, local_runtime};
 use node_env::{Env, MemoryBudget};
-use node_nodetool::Console;
+use node_nodetool::{Console, Outcome};
 use node_roles::read_credentials;
 
 use crate::boot::PROGRAM;
+use crate::command_tree::{Invocation, Request, START, Subcommand, resolve};
 use crate::error::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
 use crate::open_files::{RaisedLimit, raise_limit};
@@ -35,53 +37,186 @@ const EXIT_REFUSED: i32 = 1;
 /// The node could not keep a promise and ended as after a crash.
 const EXIT_FAIL_STOP: i32 = 3;
 
-/// Runs the node that arguments, environment and configuration file describe, until it is told to stop. The option
-/// `backend` names one of the `engines`.
+/// In the order of `messina -h`.
+const SUBCOMMANDS: &[Subcommand] = &[
+    Subcommand {
+        name: "demo",
+        summary: "Try a cluster on this machine, with data, a load and the shell",
+        examples: &[
+            "",
+            "--nodes 5 --dir my-demo",
+            "--nodes 1 --empty --no-shell",
+        ],
+        command: cql_demo::command,
+        run: |given| {
+            let matches = cql_demo::command().get_matches_from(given.arguments);
+            cql_demo::run(cql_environment::system(), &matches)
+        },
+    },
+    Subcommand {
+        name: START,
+        summary: "Start a node",
+        examples: &[
+            "--workdir one",
+            "--workdir two --listen-address 127.0.0.2 --rpc-address 127.0.0.2 --seeds 127.0.0.1",
+            "--check-options --options-file messina.yaml",
+        ],
+        command: node_config::command,
+        run: start,
+    },
+    Subcommand {
+        name: "cql",
+        summary: "Run CQL statements in a shell, or from a script",
+        examples: &[
+            "",
+            "10.0.0.5 -e \"SELECT * FROM system.local\"",
+            "-k shop -f seed.cql",
+        ],
+        command: cql_shell::command,
+        run: |given| cql_shell::main(cql_environment::system(), given.arguments),
+    },
+    Subcommand {
+        name: "nodetool",
+        summary: "Inspect and administer a running node and its cluster",
+        examples: &["status", "-h 10.0.0.5 repair shop"],
+        command: node_nodetool::command,
+        run: |given| {
+            nodetool(node_nodetool::run(
+                given.arguments,
+                &read_credentials,
+                console(),
+            ))
+        },
+    },
+    Subcommand {
+        name: "schema",
+        summary: "Check schema files, and apply them to a cluster",
+        examples: &["plan shop.tables", "apply shop.tables"],
+        command: schema_dsl::cli::command,
+        run: schema,
+    },
+    Subcommand {
+        name: "changes",
+        summary: "Print the changes of a table, or send them to Kafka",
+        examples: &[
+            "shop.orders",
+            "shop.orders --snapshot --state orders.json --kafka kafka1:9092",
+        ],
+        command: cql_transfer::changes::command,
+        run: |given| cql_transfer::changes::main(cql_environment::system(), given.arguments),
+    },
+    Subcommand {
+        name: "copy",
+        summary: "Copy keyspaces from a Cassandra, ScyllaDB or Messina cluster",
+        examples: &[
+            "--check --from old.example.com shop",
+            "--from old.example.com --to new.example.com shop",
+        ],
+        command: cql_transfer::command,
+        run: |given| cql_transfer::main(cql_environment::system(), given.arguments),
+    },
+    Subcommand {
+        name: "backup",
+        summary: "Back up a running cluster, now or on a schedule",
+        examples: &[
+            "/mnt/backups",
+            "schedule set s3://backups/production --keep-for 30d --point-in-time",
+        ],
+        command: || {
+            let [command, _] = node_backup::commands();
+            command
+        },
+        run: backup,
+    },
+    Subcommand {
+        name: "restore",
+        summary: "Load a backup or a snapshot, or undo a DROP or TRUNCATE",
+        examples: &["/mnt/backups", "--undo shop.orders"],
+        command: || {
+            let [_, command] = node_backup::commands();
+            command
+        },
+        run: backup,
+    },
+    Subcommand {
+        name: "local",
+        summary: "Show and edit the system tables of a stopped node",
+        examples: &["tablets shop.orders -- --workdir one"],
+        command: local::command,
+        run: run_local,
+    },
+    Subcommand {
+        name: "convert",
+        summary: "Convert the data of a stopped node to another storage engine",
+        examples: &["--to sstable -- --workdir one"],
+        command: convert::command,
+        run: run_convert,
+    },
+    Subcommand {
+        name: "completions",
+        summary: "Print a script that completes commands in a shell",
+        examples: &["bash"],
+        command: completions::command,
+        run: print_completions,
+    },
+    Subcommand {
+        name: "version",
+        summary: "Print the version",
+        examples: &[""],
+        command: version_command,
+        run: print_version,
+    },
+];
+
+/// Runs the subcommand that the arguments name. Without one, it runs the node that arguments, environment and
+/// configuration file describe, until it is told to stop. The option `backend` names one of the `engines`.
 #[must_use]
 #[warn(missing_docs, reason = "this function is part of the stable API")]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     cql_demo::end_with_demo();
     let file_limit = raise_limit();
     let program = std::env::args_os().next().unwrap_or_default();
-    if Path::new(&program)
-        .file_stem()
-        .is_some_and(|name| name == "cqlsh")
-    {
+    let is_named = |name: &str| {
+        Path::new(&program)
+            .file_stem()
+            .is_some_and(|stem| stem == name)
+    };
+    if is_named("cqlsh") {
         return cql_shell::cqlsh_main(cql_environment::system(), std::env::args_os());
     }
-    match std::env::args_os().nth(1) {
-        Some(command) if command == "nodetool" => return nodetool(),
-        Some(command) if command == "local" => return run_local(engines),
-        Some(command) if command == "convert" => return run_convert(engines),
-        Some(command) if command == "cql" => {
-            return cql_shell::main(cql_environment::system(), std::env::args_os().skip(1));
-        }
-        Some(command) if command == "demo" => {
-            let matches = cql_demo::command().get_matches_from(std::env::args_os().skip(1));
-            return cql_demo::run(cql_environment::system(), &matches);
-        }
-        Some(command) if command == "copy" => {
-            return cql_transfer::main(cql_environment::system(), std::env::args_os().skip(1));
-        }
-        Some(command) if command == "changes" => {
-            let args = std::env::args_os().skip(1);
-            return cql_transfer::changes::main(cql_environment::system(), args);
-        }
-        Some(command) if command == "schema" => {
-            let environment = Some(cql_environment::system());
-            return schema_dsl::cli::main_with_version(
-                "messina schema",
-                PROGRAM.long_version,
-                environment,
-                std::env::args_os().skip(2),
-            );
-        }
-        Some(command) if command == "backup" || command == "restore" => return backup(),
-        Some(command) if command == "completions" => return print_completions(),
-        _ => {}
+    if is_named("nodetool") {
+        let arguments = std::env::args_os().collect();
+        return nodetool(node_nodetool::run_linked(
+            arguments,
+            &read_credentials,
+            console(),
+        ));
     }
+    match resolve(SUBCOMMANDS, std::env::args_os().skip(1).collect()) {
+        Request::Run(subcommand, arguments) => (subcommand.run)(Invocation {
+            arguments,
+            engines,
+            file_limit,
+        }),
+        Request::Help(text) => {
+            print(text.trim_end());
+            ExitCode::SUCCESS
+        }
+        Request::Mistake(text) => {
+            print_error(text.trim_end());
+            ExitCode::from(EXIT_USAGE)
+        }
+    }
+}
+
+fn start(given: Invocation<'_>) -> ExitCode {
+    let Invocation {
+        arguments,
+        engines,
+        file_limit,
+    } = given;
     let names: Vec<_> = engines.iter().map(|engine| engine.name()).collect();
-    let config = match read_sources(&names) {
+    let config = match read_arguments(arguments.clone(), &names) {
         Ok(Loaded::Run(config)) => config,
         Ok(Loaded::Check(config)) => return print_check(check_options::run(*config, engines)),
         Ok(Loaded::Print(text)) => {
@@ -107,7 +242,7 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     let Some(engine) = known.find(|engine| engine.name() == config.options.backend) else {
         unreachable!("the configuration names one of {names:?}");
     };
-    let ended = run_node(*config, names, &**engine, &log, file_limit);
+    let ended = run_node(*config, arguments, names, &**engine, &log, file_limit);
     if let Err(error) = &ended {
         tracing::error!("{error}");
     }
@@ -125,21 +260,41 @@ fn console() -> Console<'static> {
     }
 }
 
-fn nodetool() -> ExitCode {
+fn nodetool(command: impl Future<Output = Result<Outcome, String>>) -> ExitCode {
     let mut exit_code = None;
     let code = run_tool(async {
-        let arguments = std::env::args_os().skip(1);
-        let outcome = node_nodetool::run(arguments, &read_credentials, console()).await?;
+        let outcome = command.await?;
         exit_code = Some(outcome.exit_code);
         Ok(outcome.text)
     });
     exit_code.map_or(code, ExitCode::from)
 }
 
-fn backup() -> ExitCode {
+fn schema(given: Invocation<'_>) -> ExitCode {
+    schema_dsl::cli::main_with_version(
+        "messina schema",
+        PROGRAM.long_version,
+        Some(cql_environment::system()),
+        given.arguments.into_iter().skip(1),
+    )
+}
+
+fn version_command() -> Command {
+    Command::new("version")
+        .bin_name("messina version")
+        .about("Prints the version")
+}
+
+fn print_version(given: Invocation<'_>) -> ExitCode {
+    version_command().get_matches_from(given.arguments);
+    print(&format!("messina {}", PROGRAM.long_version));
+    ExitCode::SUCCESS
+}
+
+fn backup(given: Invocation<'_>) -> ExitCode {
     // It often runs beside a node, whose clients come first.
     let _is_lowered = rustix::process::nice(19);
-    let arguments = std::env::args_os().collect();
+    let arguments = [vec![OsString::from("messina")], given.arguments].concat();
     let mut failure_code = None;
     let code = run_tool(async {
         let result = node_backup::run(arguments, &read_credentials, console(), print).await;
@@ -166,10 +321,11 @@ fn run_tool(tool: impl Future<Output = Result<String, String>>) -> ExitCode {
     }
 }
 
-fn run_local(engines: &[Box<dyn Factory>]) -> ExitCode {
+fn run_local(given: Invocation<'_>) -> ExitCode {
+    let engines = given.engines;
     let matches = local::command()
         .bin_name("messina local")
-        .get_matches_from(std::env::args_os().skip(1));
+        .get_matches_from(given.arguments);
     let run = || -> Result<String, Box<dyn std::error::Error>> {
         let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
         let config = match read_arguments(local::node_arguments(&matches), &names)? {
@@ -189,10 +345,11 @@ fn run_local(engines: &[Box<dyn Factory>]) -> ExitCode {
     print_outcome(run())
 }
 
-fn run_convert(engines: &[Box<dyn Factory>]) -> ExitCode {
+fn run_convert(given: Invocation<'_>) -> ExitCode {
+    let engines = given.engines;
     let matches = convert::command()
         .bin_name("messina convert")
-        .get_matches_from(std::env::args_os().skip(1));
+        .get_matches_from(given.arguments);
     let run = || -> Result<String, Box<dyn std::error::Error>> {
         let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
         match read_arguments(convert::node_arguments(&matches), &names)? {
@@ -236,8 +393,8 @@ fn print_check(outcome: Result<Vec<String>, String>) -> ExitCode {
     }
 }
 
-fn print_completions() -> ExitCode {
-    match completions::script(std::env::args_os().skip(1)) {
+fn print_completions(given: Invocation<'_>) -> ExitCode {
+    match completions::script(SUBCOMMANDS, given.arguments) {
         Ok(script) => print(&script),
         Err(error) if error.use_stderr() => {
             print_error(&error.to_string());
@@ -246,10 +403,6 @@ fn print_completions() -> ExitCode {
         Err(help) => print(&help.to_string()),
     }
     ExitCode::SUCCESS
-}
-
-fn read_sources(engines: &[&'static str]) -> Result<Loaded, ConfigError> {
-    read_arguments(std::env::args_os().collect(), engines)
 }
 
 fn read_arguments(
@@ -268,8 +421,8 @@ fn read_arguments(
 }
 
 /// The options of a node that runs already.
-fn reload_config(engines: &[&'static str]) -> Result<Config, ConfigError> {
-    match read_sources(engines)? {
+fn reload_config(arguments: &[OsString], engines: &[&'static str]) -> Result<Config, ConfigError> {
+    match read_arguments(arguments.to_vec(), engines)? {
         Loaded::Run(config) => Ok(*config),
         Loaded::Check(_) => unreachable!("arguments that started a node cannot ask for a check"),
         Loaded::Print(text) => {
@@ -280,6 +433,7 @@ fn reload_config(engines: &[&'static str]) -> Result<Config, ConfigError> {
 
 fn run_node(
     config: Config,
+    arguments: Vec<OsString>,
     engines: Vec<&'static str>,
     engine: &dyn Factory,
     log: &Log,
@@ -305,7 +459,7 @@ fn run_node(
     let fail_stop = env.fail_stop.clone();
     let _whole = fail_stop.guard("controlling the node");
     let log_levels = Arc::clone(&log.levels);
-    let reload_config = Arc::new(move || reload_config(&engines));
+    let reload_config = Arc::new(move || reload_config(&arguments, &engines));
     runtime.block_on(run(
         config,
         reload_config,
@@ -375,4 +529,114 @@ fn print(text: &str) {
 /// For what is wrong before there is a log.
 fn print_error(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// Splits a line as a shell does, if its only quotes are double ones.
+    fn words(line: &str) -> Vec<OsString> {
+        let mut words = Vec::new();
+        for (part, is_quoted) in line.split('"').zip([false, true].into_iter().cycle()) {
+            if is_quoted {
+                words.push(OsString::from(part));
+            } else {
+                words.extend(part.split_whitespace().map(OsString::from));
+            }
+        }
+        words
+    }
+
+    fn answer(line: &str) -> String {
+        match resolve(SUBCOMMANDS, words(line)) {
+            Request::Run(one, arguments) => format!("run {}: {arguments:?}", one.name),
+            Request::Help(text) => format!("help: {text}"),
+            Request::Mistake(text) => format!("mistake: {text}"),
+        }
+    }
+
+    #[rstest]
+    fn the_short_help_fits_a_screen(#[values("-h", "help", "help help")] line: &str) {
+        let Request::Help(help) = resolve(SUBCOMMANDS, words(line)) else {
+            panic!("help was asked for")
+        };
+        // The last line of the screen is for the prompt.
+        assert!(help.lines().count() < 24, "{help}");
+        assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+        assert!(SUBCOMMANDS.iter().all(|one| help.contains(one.summary)));
+    }
+
+    #[rstest]
+    fn the_long_help_lists_every_option(
+        #[values("--help", "help start", "start --help")] line: &str,
+    ) {
+        let help = answer(line);
+        assert!(help.contains("--check-options"));
+        for spec in node_config::TABLE {
+            assert!(
+                help.contains(&format!("--{} ", spec.flag())),
+                "{}",
+                spec.name
+            );
+        }
+    }
+
+    #[test]
+    fn the_help_of_each_subcommand_has_examples_that_parse() {
+        for one in SUBCOMMANDS {
+            let name = one.name;
+            assert!(!one.examples.is_empty(), "{name}");
+            for line in [
+                format!("help {name}"),
+                format!("{name} --help"),
+                format!("{name} -h"),
+            ] {
+                let help = answer(&line);
+                assert!(
+                    help.contains(&format!("Examples:\n  messina {name}")),
+                    "{line}: {help}"
+                );
+            }
+            for example in one.examples {
+                let parsed = one
+                    .parser()
+                    .try_get_matches_from(words(&format!("{name} {example}")));
+                assert!(parsed.is_ok(), "{name} {example}: {parsed:?}");
+            }
+        }
+    }
+
+    #[rstest]
+    #[case("", r#"run start: ["start"]"#)]
+    #[case("--smp 2", r#"run start: ["start", "--smp", "2"]"#)]
+    #[case("start --smp 2", r#"run start: ["start", "--smp", "2"]"#)]
+    #[case("--version", "run start")]
+    #[case("nodetool -h db status", "run nodetool")]
+    #[case("help nodetool ring", "help: Print the tokens")]
+    #[case("nodetol status", "'nodetool'")]
+    #[case("help bakup", "'backup'")]
+    #[case("status", "'messina nodetool status'")]
+    #[case("cqlsh", "'messina cql'")]
+    #[case("-h db drain", "mistake: ")]
+    #[case("help nodetool nothing", "mistake: ")]
+    fn a_command_line_finds_its_subcommand(#[case] line: &str, #[case] expected: &str) {
+        let answer = answer(line);
+        assert!(answer.contains(expected), "{answer}");
+    }
+
+    #[rstest]
+    fn flags_and_nodetool_commands_are_completed(#[values("bash", "zsh", "fish")] shell: &str) {
+        let arguments = ["completions", shell].map(OsString::from);
+        let script = completions::script(SUBCOMMANDS, arguments).unwrap();
+        assert!(script.contains("cluster-name") && script.contains("describecluster"));
+    }
+
+    #[test]
+    fn an_unknown_shell_is_told_the_known_ones() {
+        let error = completions::script(SUBCOMMANDS, words("completions csh")).unwrap_err();
+        assert!(error.to_string().contains("bash"), "{error}");
+    }
 }

@@ -14,13 +14,8 @@ use crate::{control, shell};
 /// As much as a main thread has, since the driver's futures are large.
 const STACK_BYTES: usize = 8 << 20;
 
-const EXAMPLES: &str = "\
-Examples:
-  messina demo                               Three nodes, a shop under load, and the shell
-  messina demo --nodes 5 --dir my-demo       Five nodes whose data stays
-  messina demo --nodes 1 --empty --no-shell  A node for an application's tests
-
-In the shell, NODE lists the nodes. NODE KILL 1, NODE RESTART 1 and NODE ADD change them.";
+const SHELL_COMMANDS: &str =
+    "In the shell, NODE lists the nodes. NODE KILL 1, NODE RESTART 1 and NODE ADD change them.";
 
 /// The flags of `messina demo`.
 #[must_use]
@@ -34,7 +29,7 @@ pub fn command() -> clap::Command {
     clap::Command::new("demo")
         .bin_name("messina demo")
         .about("Try a cluster on this machine, with data, a load and the shell")
-        .after_help(EXAMPLES)
+        .after_help(SHELL_COMMANDS)
         .args([
             Arg::new("nodes")
                 .long("nodes")
@@ -90,17 +85,6 @@ pub fn run(environment: &'static dyn Environment, matches: &ArgMatches) -> ExitC
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_examples_of_the_help_parse() {
-        let examples = EXAMPLES
-            .lines()
-            .filter_map(|line| line.strip_prefix("  messina "));
-        for example in examples {
-            let (words, _) = example.split_once("  ").unwrap();
-            command().try_get_matches_from(words.split(' ')).unwrap();
-        }
-    }
 
     #[test]
     fn the_number_of_nodes_is_bounded() {

@@ -50,7 +50,7 @@ pub fn command() -> Command {
     Command::new("messina")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Runs a node of Messina, a database compatible with Apache Cassandra and ScyllaDB drivers")
-        .override_usage("messina [OPTIONS]\n       messina --check-options [OPTIONS]\n       messina cql [OPTIONS] [HOST] [PORT]\n       messina schema <COMMAND>\n       messina copy --from <HOST> [OPTIONS] [KEYSPACE]...\n       messina changes [OPTIONS] <KEYSPACE.TABLE>\n       messina nodetool [OPTIONS] <COMMAND>\n       messina backup [OPTIONS] <LOCATION>\n       messina restore [OPTIONS] <LOCATION>\n       messina local <COMMAND>\n       messina convert --to <ENGINE> [-- <OPTIONS>]\n       messina completions <SHELL>")
+        .override_usage("messina [start] [OPTIONS]")
         .after_help(
             "Precedence, highest first: flag, environment variable (MESSINA_API_PORT for --api-port), \
              CASSANDRA_* variable of Cassandra's Docker image, options file, default. No option is \
@@ -120,14 +120,6 @@ pub(crate) fn sentence(doc: &str) -> String {
 /// Reads the command line, program name first.
 pub(crate) fn parse(arguments: Vec<OsString>, version: &'static str) -> Result<Parsed, String> {
     use clap::error::ErrorKind;
-    let first = arguments.get(1).and_then(|argument| argument.to_str());
-    let tip = match first {
-        Some("cqlsh" | "shell" | "sql") => "For the CQL shell, try 'messina cql'.\n".to_owned(),
-        Some(word) if !word.starts_with('-') => {
-            format!("To administer a running node, try 'messina nodetool {word}'.\n")
-        }
-        Some(_) | None => String::new(),
-    };
     let command = command_for(&arguments).version(version);
     let matches = match command.try_get_matches_from(arguments) {
         Ok(matches) => matches,
@@ -139,7 +131,7 @@ pub(crate) fn parse(arguments: Vec<OsString>, version: &'static str) -> Result<P
         {
             return Ok(Parsed::Print(error.to_string()));
         }
-        Err(error) => return Err(format!("{error}{tip}")),
+        Err(error) => return Err(error.to_string()),
     };
     let given = |name: &'static str| {
         let value = matches.try_get_one::<String>(name).ok().flatten()?;

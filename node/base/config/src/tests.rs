@@ -494,12 +494,6 @@ fn help_states_every_default_and_points_to_pages_that_exist() {
 }
 
 #[test]
-fn a_command_without_nodetool_gets_a_tip() {
-    assert!(problem("", &[], &["status"]).contains("'messina nodetool status'"));
-    assert!(!problem("", &[], &["--status"]).contains("To administer"));
-}
-
-#[test]
 fn the_period_of_row_expiry_has_a_plain_name_and_that_of_scylladb() {
     for name in [
         "row_ttl_period_in_seconds",
