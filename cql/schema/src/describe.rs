@@ -9,7 +9,9 @@ pub use function::{describe_aggregate, describe_function};
 use crate::column::{Column, ColumnKind};
 use crate::index::{CLASS_NAME, Index, IndexClass, TARGET};
 use crate::keyspace::{Keyspace, KeyspaceKind};
-use crate::options::{OptionMap, RateLimit, TabletOptions, TombstoneGc, TransactionalMode};
+use crate::options::{
+    OptionMap, RateLimit, TableOptions, TabletOptions, TombstoneGc, TransactionalMode,
+};
 use crate::table::Table;
 use crate::types;
 use crate::view::MaterializedView;
@@ -162,7 +164,15 @@ pub fn describe_index(table: &Table, index: &Index) -> String {
 /// The statements that make a table or a materialized view, with its comments and security labels.
 #[must_use]
 pub fn describe_table(table: &Table, internals: Internals) -> String {
-    table_or_view(table, internals, true)
+    table_or_view(table, options(&table.options), internals, true)
+}
+
+/// As [`describe_table`], but without the options that have their default values.
+#[must_use]
+pub fn describe_table_briefly(table: &Table) -> String {
+    let (defaults, mut chosen) = (options(&TableOptions::default()), options(&table.options));
+    chosen.retain(|option| !defaults.contains(option));
+    table_or_view(table, chosen, Internals::Hide, true)
 }
 
 /// As [`describe_table`], but a `SELECT *` view names its columns if its base has since got a static one, which `*` would select.
@@ -175,20 +185,23 @@ pub fn describe_table_in(keyspace: &Keyspace, table: &Table, internals: Internal
     }
     let view = table.view.as_ref().and_then(|view| view.materialized());
     let base = view.and_then(|view| keyspace.table(&view.base_name));
-    table_or_view(table, internals, base.is_none_or(|base| !base.has_static()))
+    let allows_star = base.is_none_or(|base| !base.has_static());
+    table_or_view(table, options(&table.options), internals, allows_star)
 }
 
-fn table_or_view(table: &Table, internals: Internals, allows_star: bool) -> String {
-    let mut options = options(table);
-    let mut out = match table.view.as_ref().and_then(|view| view.materialized()) {
+fn table_or_view(
+    table: &Table,
+    mut options: Vec<String>,
+    internals: Internals,
+    allows_star: bool,
+) -> String {
+    let (mut out, with) = match table.view.as_ref().and_then(|view| view.materialized()) {
         Some(view) => {
             options.retain(|option| !option.starts_with("default_time_to_live"));
-            format!(
-                "CREATE {}\n WITH ",
-                view_with_query(table, view, allows_star)
-            )
+            let query = view_with_query(table, view, allows_star);
+            (format!("CREATE {query}"), "\n WITH ")
         }
-        None => format!("CREATE {} WITH ", table_with_columns(table)),
+        None => (format!("CREATE {}", table_with_columns(table)), " WITH "),
     };
     if table
         .view
@@ -228,6 +241,9 @@ fn table_or_view(table: &Table, internals: Internals, allows_star: bool) -> Stri
     }
     if internals == Internals::Show {
         options.insert(0, format!("ID = {}", table.id));
+    }
+    if !options.is_empty() {
+        out += with;
     }
     out += &options.join("\n    AND ");
     out.push(';');
@@ -396,8 +412,7 @@ fn clustering_order(table: &Table) -> String {
     format!("CLUSTERING ORDER BY ({})", orders.join(", "))
 }
 
-fn options(table: &Table) -> Vec<String> {
-    let options = &table.options;
+fn options(options: &TableOptions) -> Vec<String> {
     vec![
         format!(
             "additional_write_policy = {}",

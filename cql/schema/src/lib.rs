@@ -65,8 +65,8 @@ pub use delta::{ChangeKind, ChangeTarget, Delta, Diff, SchemaChange, function_ev
 pub use derived::{ViewParts, index_table};
 pub use describe::{
     Internals, describe_aggregate, describe_function, describe_index, describe_keyspace,
-    describe_keyspace_only, describe_table, describe_table_in, describe_type, describe_type_in,
-    describe_virtual_table,
+    describe_keyspace_only, describe_table, describe_table_briefly, describe_table_in,
+    describe_type, describe_type_in, describe_virtual_table,
 };
 pub use error::{SchemaError, SchemaErrorKind};
 pub use function::{Compiled, Signature, UserAggregate, UserFunction};

@@ -24,6 +24,9 @@ const TIME_PERCENT: u32 = 5;
 /// The most that is read of one table to count its partitions.
 const TABLE_READ_MAX: u64 = 1 << 20;
 
+/// An engine's estimate below this size says little, so the size of the rows counts instead.
+const BLOCK_BYTES: u64 = 4 << 10;
+
 /// The flushed data of one table on this node, estimated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableSize {
@@ -162,10 +165,13 @@ pub(crate) fn measure(state: &ClusterState, storage: &Storage) -> BTreeMap<Table
             .into_iter()
             .map(|space| storage.disk_bytes(space))
             .sum();
+        let row_bytes = estimate.partitions.saturating_mul(estimate.partition_bytes);
         let disk_bytes = match stored {
-            // Files are measured in blocks, which small tables share.
-            Some(bytes) if bytes > 0 && estimate.partitions > 0 => bytes,
-            Some(_) | None => estimate.partitions.saturating_mul(estimate.partition_bytes),
+            // Files are measured in blocks, which small tables share. An engine may count such a table as one byte.
+            Some(bytes) if bytes > 0 && estimate.partitions > 0 => {
+                bytes.max(row_bytes.min(BLOCK_BYTES))
+            }
+            Some(_) | None => row_bytes,
         };
         Some((
             table,

@@ -158,10 +158,11 @@ pub(super) fn all(
         .filter(|record| record.kind == LargeKind::Partition)
         .map(|record| {
             let rows = record.rows;
+            let noun = if rows == 1 { "row" } else { "rows" };
             (
                 (record.keyspace, record.table),
                 format!(
-                    "has {rows} rows and {:.2} MiB",
+                    "has {rows} {noun} and {:.2} MiB",
                     record.bytes as f64 / f64::from(1 << 20)
                 ),
             )

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_schema::{Internals, describe_table};
+use cql_schema::{Internals, describe_index, describe_table, describe_table_briefly};
 use cql_types::{HostId, ShardId, WriteTime};
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{StreamExt as _, poll_fn};
@@ -257,7 +257,15 @@ impl Monitor {
             Report::Schema => {
                 let names = selection.keyspace.as_ref().zip(selection.table.as_ref());
                 let table = names.and_then(|(keyspace, table)| state.schema.table(keyspace, table));
-                json!({ "cql": table.map(|table| describe_table(table, Internals::Hide)) })
+                let indexes = table.into_iter().flat_map(|table| {
+                    let indexes = table.indexes().iter();
+                    indexes.map(move |index| describe_index(table, index))
+                });
+                json!({
+                    "cql": table.map(|table| describe_table(table, Internals::Hide)),
+                    "brief": table.map(|table| describe_table_briefly(table)),
+                    "indexes": Vec::from_iter(indexes),
+                })
             }
             Report::HotKeys => json!({ "keys": self.hot_keys.hottest(&state, selection) }),
             Report::Transactions => json!({
