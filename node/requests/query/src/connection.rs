@@ -35,6 +35,7 @@ use std::time::Duration;
 use cql_protocol::{Events, Frame};
 use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use node_auth::Login;
 use node_coordinator::ShardResponse;
 use node_env::Deadline;
 use node_tls::TlsSession;
@@ -84,10 +85,25 @@ impl Queued {
 ///
 /// # Cancel safety
 /// Dropping it closes the socket; requests in flight may have been applied.
-pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
+pub fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     socket: S,
     client: SocketAddr,
     encrypted: Option<TlsSession>,
+    service: Rc<Service>,
+    stop: CancellationToken,
+) -> impl Future<Output = CloseReason> {
+    serve_as(socket, client, encrypted, None, service, stop)
+}
+
+/// As [`serve`]. With a `login`, which the REST API has checked, the client is asked for no credentials.
+///
+/// # Cancel safety
+/// As [`serve`].
+pub async fn serve_as<S: AsyncRead + AsyncWrite + Unpin>(
+    socket: S,
+    client: SocketAddr,
+    encrypted: Option<TlsSession>,
+    login: Option<Login>,
     service: Rc<Service>,
     stop: CancellationToken,
 ) -> CloseReason {
@@ -143,6 +159,9 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         shed_after: None,
     };
     connection.session.caller.stop = stop.clone();
+    if let Some(login) = login {
+        connection.set_user(login);
+    }
     connection
         .client
         .update(|client| client.encrypted = encrypted);

@@ -13,6 +13,7 @@ mod healing;
 mod jwt;
 mod maintenance;
 mod operations;
+mod queries;
 mod recovery;
 mod repair;
 pub mod reports;
@@ -38,6 +39,9 @@ pub use node_env::task_manager::{Progress, TaskState};
 pub use operations::{
     DryRun, NodeSelection, Operation, Removal, Stakes, Stream, StreamTotals, Task, TaskModule,
     TopologyStatus,
+};
+pub use queries::{
+    QUERY_TIMEOUT, QueryCell, QueryColumn, QueryError, QueryLimit, QueryRequest, QueryResult,
 };
 pub use recovery::{
     DataAtRisk, DeadNode, EmptiedRange, LostTablet, RecoveryNode, RecoveryStatus, TableAtRisk,

@@ -1,13 +1,13 @@
 //! A connection until it is ready: STARTUP, and the login. No statement is reached from here.
 //!
 //! ```text
-//!  STARTUP ─┬─ no logins ───────────────────────────────────► READY
+//!  STARTUP ─┬─ no logins, or a login by REST ───────────────► READY
 //!           ├─ a certificate that names a role ─────────────► READY
 //!           └─ AUTHENTICATE ─► AUTH_RESPONSE ─► hash, beside ─► AUTH_SUCCESS, or an error and another try
 //! ```
 
 use cql_protocol::{ErrorBody, Request, Startup};
-use node_auth::User;
+use node_auth::{Login, User};
 use node_tls::TLS_HANDSHAKE_FAILURE;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -107,11 +107,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             out,
         ) = (responder, &mut self.outbound.bytes);
         let authentication = self.service.policy.borrow_mut().load().authentication;
-        match authentication.certificates {
+        let needs_login = self.session.caller.user.is_none();
+        match authentication.certificates.filter(|_| needs_login) {
             Some(by) if self.names.is_some() || !authentication.accepts_passwords => {
                 return Ok(Some(Credentials::Certificate(by, self.names.take())));
             }
-            _ if authentication.accepts_passwords => {
+            _ if needs_login && authentication.accepts_passwords => {
                 encoder.authenticate(out, stream, PASSWORD_AUTHENTICATOR);
                 self.session.stage = Stage::Authenticating;
             }
@@ -152,15 +153,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             (Credentials::Certificate(..), Err(_)) => self.closing = Some(CloseReason::NoLogin),
         }
         let result = result.map(|login| {
-            self.client.update(|client| {
-                client.role = Some(login.role.clone());
-                client.direct_roles = login.direct_roles();
-            });
-            self.session.caller.user =
-                Some(User::new(login, &executor.coordinator().state().access));
+            self.set_user(login);
             self.mark_ready();
         });
         self.finish_handshake_request(responder, start, result);
+    }
+
+    pub(super) fn set_user(&mut self, login: Login) {
+        self.client.update(|client| {
+            client.role = Some(login.role.clone());
+            client.direct_roles = login.direct_roles();
+        });
+        let state = self.service.executor.coordinator().state();
+        self.session.caller.user = Some(User::new(login, &state.access));
     }
 
     fn mark_ready(&mut self) {
