@@ -31,6 +31,7 @@ mod process;
 mod process_memory;
 mod readiness;
 mod rest_host_names;
+mod rest_queries;
 mod run;
 mod shard_thread;
 mod signals;

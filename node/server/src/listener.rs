@@ -10,11 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::{ErrorBody, ErrorKind};
+use node_auth::Login;
 use node_config::{Config, Limit};
 use node_env::{Deadline, Env, FairOffload, Published};
-use node_query::{AccessCounters, CloseReason, Service, reject_connection, serve};
+use node_query::{AccessCounters, CloseReason, Service, reject_connection, serve, serve_as};
 use node_tls::{ClientTls, TLS_HANDSHAKE};
 use parking_lot::Mutex;
+use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -37,8 +39,24 @@ pub(crate) struct ClientListener {
     descriptors: Arc<Semaphore>,
 }
 
-/// A client's socket on its way to a shard.
-pub(crate) struct Accepted {
+/// A client's connection on its way to a shard.
+pub(crate) enum Accepted {
+    Socket(AcceptedSocket),
+    Rest(Box<RestConnection>),
+}
+
+/// The connection in memory that carries one query of the console.
+pub(crate) struct RestConnection {
+    pub(crate) stream: DuplexStream,
+    /// The address of the HTTP client.
+    pub(crate) peer: SocketAddr,
+    /// `None` on a node without an authenticator.
+    pub(crate) login: Option<Login>,
+    /// Cancelled when the node stops serving clients.
+    pub(crate) closing: CancellationToken,
+}
+
+pub(crate) struct AcceptedSocket {
     pub(crate) socket: std::net::TcpStream,
     /// To be kept for as long as the socket.
     pub(crate) descriptor: OwnedSemaphorePermit,
@@ -98,12 +116,12 @@ impl ClientListener {
             self.counters.connections_shed.add(1);
             return None;
         };
-        Some(Accepted {
+        Some(Accepted::Socket(AcceptedSocket {
             socket,
             descriptor,
             // One of its own: every wait of the connection takes its lock.
             closing: closing.child_token(),
-        })
+        }))
     }
 
     /// The error is the option or limit that allows no more.
@@ -133,6 +151,33 @@ impl ClientListener {
         Ok(ConnectionSlot(self, address))
     }
 
+    /// Counts a client that the limit `option` keeps out, and returns the error for it.
+    fn shed(&self, peer: SocketAddr, option: &'static str) -> ErrorBody {
+        self.counters.connections_shed.add(1);
+        tracing::warn!(%peer, option, "rejected a client: too many connections");
+        ErrorBody::new(
+            ErrorKind::Overloaded,
+            format!("too many connections (configured via {option})"),
+        )
+    }
+
+    /// Serves a query of the console, within the limits of all connections.
+    pub(crate) async fn serve_rest(&self, connection: RestConnection, service: Rc<Service>) {
+        let RestConnection {
+            stream,
+            peer,
+            login,
+            closing,
+        } = connection;
+        match self.acquire_slot(peer.ip()) {
+            Ok(_slot) => {
+                let ended = serve_as(stream, peer, None, login, service, closing).await;
+                tracing::debug!(%peer, ?ended, "the connection of a console query closed");
+            }
+            Err(option) => reject_connection(stream, &self.shed(peer, option)).await,
+        }
+    }
+
     /// Serves a client until its connection ends; `None` if it is refused, which is logged.
     pub(crate) async fn serve(
         &self,
@@ -144,16 +189,7 @@ impl ClientListener {
         let _slot = match self.acquire_slot(peer.ip()) {
             Ok(acquire_slot) => acquire_slot,
             Err(option) => {
-                self.counters.connections_shed.add(1);
-                tracing::warn!(%peer, option, "rejected a client: too many connections");
-                reject_connection(
-                    socket,
-                    &ErrorBody::new(
-                        ErrorKind::Overloaded,
-                        format!("too many connections (configured via {option})"),
-                    ),
-                )
-                .await;
+                reject_connection(socket, &self.shed(peer, option)).await;
                 return None;
             }
         };

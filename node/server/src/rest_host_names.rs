@@ -10,13 +10,18 @@ pub(crate) fn rest_host_names(config: &Config) -> Option<Arc<[String]>> {
     config
         .api()
         .filter(|(address, _)| address.to_canonical().is_loopback())?;
+    Some(known_host_names(config).into())
+}
+
+/// The configured names, and those of the machine.
+pub(crate) fn known_host_names(config: &Config) -> Vec<String> {
     let own = platform::host_name();
     let hosts = read_to_string("/etc/hosts").unwrap_or_default();
     let configured = config.options.api_host_names.0.iter().map(String::as_str);
     let names = configured
         .chain(config.host_names())
         .chain(machine_names(&own, &hosts));
-    Some(names.map(str::to_owned).collect())
+    names.map(str::to_owned).collect()
 }
 
 /// Its name, that name without the domain, and their aliases in the table of hosts, which has what `hostname -f` prints.

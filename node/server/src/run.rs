@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Factory;
-use node_api::{Guard, Services};
+use node_api::{Guard, Services, Startup};
 use node_config::{Config, Source};
 use node_env::{Deadline, Env, InjectionPoint, LoopHandle, TaskGroup};
 use node_liveness::Phase;
@@ -41,6 +41,7 @@ use crate::options::{check_injections, damaged_logs, enable_injections, node_opt
 use crate::policy::policy;
 use crate::readiness::{announce_ready, log_complete};
 use crate::rest_host_names::rest_host_names;
+use crate::rest_queries::RestQueries;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread, close};
 use crate::sockets::{bind, listen};
 use crate::tasks::spawn_until_stopped;
@@ -166,18 +167,11 @@ async fn start(
     let internode = listen_for_peers(&config)?;
     let (http, http_counters) = HttpPorts::open(&env, &config)?;
     let transport = tcp_transport(&config, internode);
-    let (closing, started) = (CancellationToken::new(), Arc::default());
+    let closing = CancellationToken::new();
     let guard = RestGuard::new(&config, policy(&config.options));
     let (guard, mut audit) = guard.context("use api_token_file")?.unzip();
-    let services = Services {
-        admin: Arc::clone(&started),
-        startup: Arc::clone(&options.startup),
-        log_levels: Arc::<NodeLogLevels>::clone(&log_levels),
-        injections: Some(env.injections.clone()),
-        guard: guard.clone().map(|guard| guard as Arc<dyn Guard>),
-        host_names: rest_host_names(&config),
-        metrics: config.metrics_url(),
-    };
+    let services = rest_services(&config, &env, &options.startup, &log_levels, guard.clone());
+    let (started, queries) = (Arc::clone(&services.admin), Arc::clone(&services.queries));
     let (monitor, init) = oneshot::channel();
     let admin_thread = start_admin_thread(&env, services, http, init, closing.clone());
     let on_locked = || guard.iter().for_each(|guard| guard.ensure_token());
@@ -204,6 +198,8 @@ async fn start(
         spawn_until_stopped(&tasks, "client certificate reload", Box::pin(renewal))?;
     }
     let queues = Vec::from_iter(shards.iter().map(|shard| shard.connections.clone()));
+    let rest = RestQueries::new(&config, guard.clone(), &node.clients, &queues, &stops_cql);
+    assert!(queries.set(Arc::new(rest)).is_ok(), "a node starts once");
     let ports = (listener, shard_aware);
     let native = NativeTransport::start(&node.clients, ports, clients, queues, &tasks, &stops_cql)?;
     let parts = AdminParts {
@@ -241,6 +237,26 @@ async fn start(
         closing,
         stops_cql,
     })
+}
+
+/// What REST has before the node has started; `admin` and `queries` are set then.
+fn rest_services(
+    config: &Config,
+    env: &Env,
+    startup: &Arc<Startup>,
+    log_levels: &Arc<NodeLogLevels>,
+    guard: Option<Arc<RestGuard>>,
+) -> Services {
+    Services {
+        admin: Arc::default(),
+        startup: Arc::clone(startup),
+        log_levels: Arc::<NodeLogLevels>::clone(log_levels),
+        injections: Some(env.injections.clone()),
+        guard: guard.map(|guard| guard as Arc<dyn Guard>),
+        queries: Arc::default(),
+        host_names: rest_host_names(config),
+        metrics: config.metrics_url(),
+    }
 }
 
 /// Applies the options that count before any port or file is opened. Returns the configuration with

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::boot::{Shard, ShardInit};
 use crate::error::BootError;
-use crate::listener::{Accepted, ClientListener};
+use crate::listener::{Accepted, AcceptedSocket, ClientListener};
 use crate::tasks::spawn_until_stopped;
 
 /// A connection begins, in a task that only its client relies on.
@@ -194,17 +194,31 @@ async fn take_connections(
     stop: &CancellationToken,
 ) {
     loop {
-        let Accepted {
-            socket,
-            descriptor,
-            closing,
-        } = tokio::select! {
+        let accepted = tokio::select! {
             biased;
             () = stop.cancelled() => return,
             socket = incoming.recv() => match socket {
                 Some(socket) => socket,
                 None => return,
             },
+        };
+        let AcceptedSocket {
+            socket,
+            descriptor,
+            closing,
+        } = match accepted {
+            Accepted::Socket(socket) => socket,
+            Accepted::Rest(connection) => {
+                let (service, clients) = (Rc::clone(service), Arc::clone(clients));
+                let served = connections.spawn("connection", async move {
+                    let _open = service.counters.connected();
+                    clients.serve_rest(*connection, Rc::clone(&service)).await;
+                });
+                if served.is_err() {
+                    return;
+                }
+                continue;
+            }
         };
         let peer = socket.peer_addr();
         let socket = peer.and_then(|peer| Ok((peer, tokio::net::TcpStream::from_std(socket)?)));

@@ -332,7 +332,7 @@ options! {
         /// Without an `authenticator` or required client certificates, anyone who can reach the API can administer the node: use a loopback address or a firewall.
         api_address: Option<Host> = None, AtStart, default "`listen_address`";
         /// Further host names, such as a proxy's, under which a REST API on a loopback address shows keys, schemas, statements, clients and options.
-        /// IP addresses, `localhost`, this machine's name and the names in the address options need no entry. On other addresses, the API accepts any name.
+        /// IP addresses, `localhost`, this machine's name and the names in the address options need no entry. On other addresses, the API accepts any name, except for the console's queries on a node without an `authenticator`.
         api_host_names: HostNames = HostNames::default(), AtStart, default "none";
         /// File with a token of 64 hexadecimal digits, which opens protected REST endpoints as the node's own `rest.token` does. Requires an `authenticator`.
         api_token_file: Option<PathBuf> = None, AtStart, default "none";

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use node_api_types::QueryError;
 use serde::Serialize;
 
 use crate::admin::AdminError;
@@ -117,6 +118,18 @@ impl From<AuthError> for ApiError {
             AuthError::Unauthenticated(why) => Self::new(StatusCode::UNAUTHORIZED, why),
             AuthError::Forbidden(why) => Self::forbidden(why),
             AuthError::Unavailable(why) => Self::new(StatusCode::SERVICE_UNAVAILABLE, why),
+        }
+    }
+}
+
+impl From<QueryError> for ApiError {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::Invalid(why) => Self::bad(why),
+            QueryError::Forbidden(why) => Self::forbidden(why),
+            QueryError::Unavailable(why) => Self::not_yet(why),
+            QueryError::Timeout(why) => Self::new(StatusCode::GATEWAY_TIMEOUT, why),
+            QueryError::Failed(why) => Self::new(StatusCode::INTERNAL_SERVER_ERROR, why),
         }
     }
 }

@@ -12,6 +12,7 @@
 //! Everything has a bound: connections, TLS handshakes, requests at a time, the size of heads and bodies, the time for an answer (but for
 //! changes of the cluster, which take as long as their data). A request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a
 //! node; nor can it read keys or schemas under a name of its own. On a node with an authenticator, a [`Guard`] authorizes and audits every endpoint that is not declared unprotected.
+//! The console's queries are the one POST that a page may send, and only the node's own; a [`QueryApi`] runs them for any role.
 //!
 //! Invariant: futures here are `Send`, because axum wants it, but run on the control thread; they never wait for user data
 //! longer than [`Limits`] says.
@@ -23,6 +24,7 @@ pub mod fuzz;
 mod guard;
 mod metrics;
 mod probes;
+mod queries;
 mod rest;
 mod serve;
 mod startup;
@@ -45,12 +47,14 @@ pub use node_api_types::{
     CompactionRecord, CompactionStatus, Credentials, DataAtRisk, DataProblem, DeadNode, Downgrade,
     DryRun, EmptiedRange, EncryptionStatus, HealingNode, ImportedRoles, Lack, ListedPartition,
     ListedTransaction, LostTablet, Maintenance, NodeSelection, NodeUpgrade, Operation, Progress,
-    RecoveryNode, RecoveryStatus, Removal, RepairId, RepairRequest, RepairTablets, RoleImport,
-    SavedBackup, SelfHealing, SnapshotRequest, SnapshotTable, Stakes, StopRequest, StopVerdict,
-    Stream, StreamTotals, TOKEN_DIGITS, TableAtRisk, TabletsLacking, Task, TaskModule, TaskState,
-    TopologyStatus, UnencryptedData, UpgradeStage, UpgradeStatus, ViewBuildStatus, ViewCheckResult,
-    checklist, reports,
+    QueryCell, QueryColumn, QueryError, QueryRequest, QueryResult, RecoveryNode, RecoveryStatus,
+    Removal, RepairId, RepairRequest, RepairTablets, RoleImport, SavedBackup, SelfHealing,
+    SnapshotRequest, SnapshotTable, Stakes, StopRequest, StopVerdict, Stream, StreamTotals,
+    TOKEN_DIGITS, TableAtRisk, TabletsLacking, Task, TaskModule, TaskState, TopologyStatus,
+    UnencryptedData, UpgradeStage, UpgradeStatus, ViewBuildStatus, ViewCheckResult, checklist,
+    reports,
 };
+pub use queries::{QueryApi, RoleSession};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use serve::{serve, serve_tls};
 pub use startup::{InitRequest, Startup};

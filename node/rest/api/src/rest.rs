@@ -35,6 +35,7 @@ mod metric_list;
 mod monitoring;
 mod not_found;
 mod openapi;
+mod query;
 mod raft;
 mod repair;
 mod ring;

@@ -7,10 +7,10 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use node_api::{AuditEntry, AuthError, Credentials, Guard};
-use node_auth::User;
+use node_auth::{Login, User};
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{AuditRecord, Coordinator};
@@ -58,6 +58,14 @@ pub struct RestGuard {
     first_policy: Arc<Policy>,
     throttle: LoginThrottle,
     records: mpsc::Sender<Queued>,
+}
+
+/// The sender of a request whose credentials are right.
+pub struct RestUser {
+    /// `None` for the node's token, which is no role.
+    pub login: Option<Login>,
+    /// Whether the user may call all protected endpoints.
+    pub is_superuser: bool,
 }
 
 /// The records that wait to be stored in `system.audit_log`, which a shard writes.
@@ -113,25 +121,56 @@ impl RestGuard {
         )
     }
 
+    /// Checks the credentials of any role that may log in from that address, or the token.
+    ///
+    /// # Errors
+    /// They are missing or wrong, or cannot be checked now.
+    pub fn log_in(
+        &self,
+        credentials: Option<Credentials>,
+        client: IpAddr,
+    ) -> BoxFuture<'_, Result<RestUser, AuthError>> {
+        let is_login = credentials.is_some();
+        let checking = self.check(credentials, client);
+        checking
+            .inspect_err(move |error| self.count(error, is_login))
+            .boxed()
+    }
+
+    fn count(&self, error: &AuthError, is_login: bool) {
+        let Some(counters) = self.node.get().map(|node| &node.clients.counters) else {
+            return;
+        };
+        match error {
+            AuthError::Unauthenticated(_) if is_login => counters.failed_logins.add(1),
+            AuthError::Unauthenticated(_) | AuthError::Forbidden(_) => counters.denied.add(1),
+            AuthError::Unavailable(_) => {}
+        }
+    }
+
     async fn check(
         &self,
         credentials: Option<Credentials>,
         client: IpAddr,
-    ) -> Result<Option<String>, AuthError> {
+    ) -> Result<RestUser, AuthError> {
         let token =
             format!("the token in {TOKEN_FILE} of the data directory, as `Authorization: Bearer`");
         // Roles have passwords under any authenticator, the first superuser even a well-known one.
         let accepts_passwords = self.policy().authentication.accepts_passwords;
         let why = match credentials {
-            Some(Credentials::Token(given)) if self.is_token(&given) => return Ok(None),
+            Some(Credentials::Token(given)) if self.is_token(&given) => {
+                return Ok(RestUser {
+                    login: None,
+                    is_superuser: true,
+                });
+            }
             Some(Credentials::Token(given))
                 if let Some(node) = self.node.get()
                     && node.clients.is_token(&given) =>
             {
                 return self
                     .check_password(node, client, "", given.as_bytes())
-                    .await
-                    .map(Some);
+                    .await;
             }
             Some(Credentials::Token(_)) => format!("invalid token; send {token}"),
             _ if !accepts_passwords => {
@@ -148,10 +187,7 @@ impl RestGuard {
                         "the node is starting and cannot verify passwords yet; send {token}"
                     )));
                 };
-                return self
-                    .check_password(node, client, &role, &password)
-                    .await
-                    .map(Some);
+                return self.check_password(node, client, &role, &password).await;
             }
         };
         Err(AuthError::Unauthenticated(why))
@@ -163,7 +199,7 @@ impl RestGuard {
         client: IpAddr,
         username: &str,
         password: &[u8],
-    ) -> Result<String, AuthError> {
+    ) -> Result<RestUser, AuthError> {
         let access = || node.published.load().access.clone();
         if !access().has_roles() {
             drop(node.group0.read_barrier(FIRST_ROLE_TIMEOUT).await);
@@ -187,13 +223,10 @@ impl RestGuard {
                 AuthError::Forbidden(why)
             },
         )?;
-        let name = login.role.to_string();
-        if !User::new(login, &access()).is_superuser() {
-            return Err(AuthError::Forbidden(format!(
-                "only superusers can call this endpoint, and {name:?} is not a superuser"
-            )));
-        }
-        Ok(name)
+        Ok(RestUser {
+            is_superuser: User::new(login.clone(), &access()).is_superuser(),
+            login: Some(login),
+        })
     }
 
     /// Whatever the categories and users of the audit are: these requests can change them.
@@ -257,20 +290,20 @@ impl Guard for RestGuard {
         credentials: Option<Credentials>,
         client: IpAddr,
     ) -> BoxFuture<'_, Result<Option<String>, AuthError>> {
-        let is_login = credentials.is_some();
-        let counted = move |verdict: &Result<Option<String>, AuthError>| {
-            let Some(counters) = self.node.get().map(|node| &node.clients.counters) else {
-                return;
-            };
-            match verdict {
-                Err(AuthError::Unauthenticated(_)) if is_login => counters.failed_logins.add(1),
-                Err(AuthError::Unauthenticated(_) | AuthError::Forbidden(_)) => {
-                    counters.denied.add(1)
-                }
-                Ok(_) | Err(AuthError::Unavailable(_)) => {}
+        async move {
+            let user = self.log_in(credentials, client).await?;
+            let name = user.login.map(|login| login.role.to_string());
+            if user.is_superuser {
+                return Ok(name);
             }
-        };
-        self.check(credentials, client).inspect(counted).boxed()
+            let refusal = AuthError::Forbidden(format!(
+                "only superusers can call this endpoint, and {:?} is not a superuser",
+                name.unwrap_or_default()
+            ));
+            self.count(&refusal, true);
+            Err(refusal)
+        }
+        .boxed()
     }
 
     fn audit(&self, entry: AuditEntry) -> BoxFuture<'_, bool> {

@@ -6,6 +6,7 @@ use axum::extract::ConnectInfo;
 use axum::http::Uri;
 use axum::http::header::{AUTHORIZATION, ORIGIN};
 use axum::http::request::Parts;
+use futures_util::future::BoxFuture;
 use node_api_types::{Credentials, TOKEN_DIGITS, without_jwts};
 use node_env::Deadline;
 
@@ -36,31 +37,31 @@ impl<'g> AuditedRequest<'g> {
         request: &Parts,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
-        let header = request.headers.get(AUTHORIZATION);
-        let credentials = header.and_then(|header| Credentials::parse(header.as_bytes()));
-        let username = credentials.as_ref().map(|credentials| match credentials {
-            Credentials::Password { role, .. } => redacted(role, NAME_BYTES_MAX),
-            Credentials::Token(_) => TOKEN_USER.to_owned(),
-        });
-        // A router that is called in memory has no peer.
-        let peer = request.extensions.get::<ConnectInfo<SocketAddr>>();
-        let source = peer.map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
         let verdict = match check_origin(endpoint, request) {
-            Ok(()) => deadline
-                .run(guard.authorize(credentials, source))
-                .await
-                .unwrap_or_else(|_| {
-                    Err(AuthError::Unavailable(
-                        "password verification timed out; retry, or send the token".to_owned(),
-                    ))
-                })
-                .map_err(ApiError::from),
+            Ok(()) => {
+                let authorizing = guard.authorize(credentials(request), peer(request).ip());
+                in_time(deadline, authorizing).await
+            }
             Err(refused) => Err(refused),
         };
+        Self::record(guard, endpoint, request, verdict).await
+    }
+
+    /// Records a request with the name of its user, or with the error that refuses it.
+    pub(super) async fn record(
+        guard: &'g dyn Guard,
+        endpoint: &Endpoint,
+        request: &Parts,
+        verdict: Result<Option<String>, ApiError>,
+    ) -> Result<Self, ApiError> {
+        let source = peer(request).ip();
         // An identity provider decides who the user is, whatever name the client has sent.
         let username = match &verdict {
             Ok(Some(name)) => Some(redacted(name, NAME_BYTES_MAX)),
-            Ok(None) | Err(_) => username,
+            Ok(None) | Err(_) => credentials(request).map(|credentials| match credentials {
+                Credentials::Password { role, .. } => redacted(&role, NAME_BYTES_MAX),
+                Credentials::Token(_) => TOKEN_USER.to_owned(),
+            }),
         };
         let entry = AuditEntry {
             username,
@@ -90,6 +91,29 @@ impl<'g> AuditedRequest<'g> {
             self.guard.audit(entry).await;
         }
     }
+}
+
+pub(super) fn credentials(request: &Parts) -> Option<Credentials> {
+    Credentials::parse(request.headers.get(AUTHORIZATION)?.as_bytes())
+}
+
+/// The client's address. A router that is called in memory has no peer.
+pub(super) fn peer(request: &Parts) -> SocketAddr {
+    let peer = request.extensions.get::<ConnectInfo<SocketAddr>>();
+    peer.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), |peer| peer.0)
+}
+
+/// Waits for the check of credentials until the deadline.
+pub(super) async fn in_time<T>(
+    deadline: Deadline,
+    checking: BoxFuture<'_, Result<T, AuthError>>,
+) -> Result<T, ApiError> {
+    let verdict = deadline.run(checking).await.unwrap_or_else(|_| {
+        Err(AuthError::Unavailable(
+            "password verification timed out; retry, or send the token".to_owned(),
+        ))
+    });
+    verdict.map_err(ApiError::from)
 }
 
 /// A web page can make its reader's browser send requests here, with the password that it has stored; browsers say so.

@@ -27,11 +27,42 @@ pub(super) fn check(
     }
     let known = host_names.filter(|_| endpoint.is_private);
     match foreign_host(&request.uri, &request.headers, known) {
-        Some(name) => Err(ApiError::forbidden(format!(
-            "this endpoint is not served under the host name `{name:.253}`; use an IP address or localhost, or add the name to the option api_host_names"
-        ))),
+        Some(name) => Err(unknown_host(&name)),
         None => Ok(()),
     }
+}
+
+/// Lets in the node's own pages, and programs, which send neither header. Another port of the same host is another origin.
+pub(super) fn check_same_origin(request: &Parts, known: Option<&[String]>) -> Result<(), ApiError> {
+    let header = |name: &str| {
+        let value = request.headers.get(name);
+        value.map(|value| value.to_str().unwrap_or_default())
+    };
+    // An opaque origin, such as that of a sandboxed frame, is `null`.
+    let origin = header("origin").map(|origin| Some(origin.split_once("://")?.1));
+    let is_same = match (header("sec-fetch-site"), origin) {
+        (_, Some(None)) => false,
+        // Browsers send it only over TLS or to a loopback address. It also holds behind a proxy that replaces `Host`.
+        (Some(site), _) => matches!(site, "same-origin" | "none"),
+        (None, Some(Some(origin))) => {
+            header("host").is_some_and(|host| host.eq_ignore_ascii_case(origin))
+        }
+        (None, None) => true,
+    };
+    if !is_same {
+        return Err(ApiError::forbidden(
+            "use this node's own console, or send the request from a program; the page of another site cannot use this endpoint",
+        ));
+    }
+    let foreign_origin = || foreign_name(origin??, known?).map(str::to_owned);
+    let foreign = foreign_host(&request.uri, &request.headers, known).or_else(foreign_origin);
+    foreign.map_or(Ok(()), |name| Err(unknown_host(&name)))
+}
+
+fn unknown_host(name: &str) -> ApiError {
+    ApiError::forbidden(format!(
+        "this endpoint is not served under the host name `{name:.253}`; use an IP address or localhost, or add the name to the option api_host_names"
+    ))
 }
 
 /// The name that a request is addressed to, unless the node knows it or accepts any. A request that names none is no browser's.

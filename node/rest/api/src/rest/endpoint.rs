@@ -1,5 +1,7 @@
 //! The definition of an endpoint.
 
+use std::sync::Arc;
+
 use axum::Json;
 use axum::body::Bytes;
 use axum::response::{IntoResponse, Response};
@@ -9,6 +11,7 @@ use serde::Serialize;
 use super::arguments::Arguments;
 use super::services::Services;
 use crate::error::ApiError;
+use crate::queries::RoleSession;
 
 /// One line of the table of endpoints.
 pub(crate) struct Endpoint {
@@ -20,7 +23,8 @@ pub(crate) struct Endpoint {
     /// For readers of the list: the answer, or the effect.
     pub(crate) summary: &'static str,
     pub(crate) handler: Handler,
-    /// Whether it needs a superuser on a node with an authenticator. True unless it is declared [`Endpoint::unprotected`].
+    /// Whether it needs a login on a node with an authenticator: a superuser's, except for [`Handler::AsRole`].
+    /// True unless it is declared [`Endpoint::unprotected`].
     pub(crate) is_protected: bool,
     /// Whether it shows keys, schemas, statements, clients or options, which the page of another site must not read.
     /// True for a protected GET, unless it is declared [`Endpoint::for_any_host`].
@@ -66,7 +70,13 @@ pub(crate) enum Handler {
     WithBody(fn(&Services, &Arguments, &Bytes) -> HandlerResult),
     /// As `LongRunning`, with a large binary body. Too frequent to be logged.
     Transfer(fn(&Services, Bytes) -> BoxFuture<'static, HandlerResult>),
+    /// Serves any role that may log in, and the node's own pages. It must change nothing.
+    AsRole(RoleHandler),
 }
+
+/// A function of the user, the arguments and the body.
+pub(crate) type RoleHandler =
+    fn(Arc<dyn RoleSession>, &Arguments, &Bytes) -> BoxFuture<'static, HandlerResult>;
 
 /// A response, or an error with its status.
 pub(crate) type HandlerResult = Result<Response, ApiError>;

@@ -5,8 +5,8 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, availability, backup_schedule, cidr_groups, config, console, docs, encryption, gossip,
-    healing, health, hints, init, injection, maintenance, monitoring, openapi, raft, repair, ring,
-    roles, snapshots, status_page, storage_service, swagger, system, tasks, topology, traces,
+    healing, health, hints, init, injection, maintenance, monitoring, openapi, query, raft, repair,
+    ring, roles, snapshots, status_page, storage_service, swagger, system, tasks, topology, traces,
     upgrade, views,
 };
 use crate::error::ApiError;
@@ -52,6 +52,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         console::ENDPOINTS,
         status_page::ENDPOINTS,
         monitoring::ENDPOINTS,
+        query::ENDPOINTS,
         health::ENDPOINTS,
         init::ENDPOINTS,
         availability::ENDPOINTS,

@@ -25,7 +25,7 @@ curl -X POST 'http://127.0.0.1:10000/storage_service/keyspace_flush/shop?cf=orde
 
 - Parameters go in the path and the query string. A path can end with a slash.
 - Responses are JSON. An operation without a result returns 200 and an empty body.
-- With an `authenticator`, *protected* endpoints require [credentials](../operations/security.md#rest): add `-u NAME` to `curl`.
+- With an `authenticator`, *protected* endpoints require [credentials](../operations/security.md#rest): add `-u NAME` to `curl`. They must be a superuser's, except for `/messina/login` and [`/messina/query`](../operations/console.md#query).
 - Until the node has loaded its data and joined its cluster, only the endpoints marked *at startup* are served. The others return 503 immediately, and the log says what the node is waiting for.
 - Ordinary requests time out after 10 seconds; 64 can run concurrently.
 - Long operations (such as flush, compaction and tablet moves) return when they finish and time out after one hour; 8 can run concurrently. An operation that has started continues after its request ends.
@@ -38,7 +38,7 @@ An error has the body `{\"message\": \"...\", \"code\": 400}`, where `code` is t
 |---|---|
 | 400 | invalid request, such as an unknown keyspace or parameter, or plain HTTP to a port that requires TLS |
 | 401 | missing or wrong credentials |
-| 403 | the role is not a superuser, the [host name](#host-names) is unknown, or the request comes from a web page that may not send it |
+| 403 | the role is not a superuser or lacks a permission, the [host name](#host-names) is unknown, or the request comes from a web page that may not send it |
 | 404 | unknown path or option |
 | 405 | wrong method |
 | 413 | the body is larger than 64 KiB, or than 288 MiB for a step of a restore |
@@ -57,6 +57,7 @@ const HOST_NAMES: &str = "
 
 On a loopback address, the endpoints below accept only a `Host` header with an IP address, `localhost`, the machine's name or a configured name.
 Add the name of a proxy to the option [`api_host_names`](options.md#api_host_names). All other endpoints, and the metrics port, accept any name.
+Without an authenticator, `/messina/login` and `/messina/query` check the name on every address.
 
 ";
 

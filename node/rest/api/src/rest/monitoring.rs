@@ -194,7 +194,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .with(&[KEYSPACE, TABLE]),
     Endpoint::get(
         "/messina/schema/{keyspace}/{table}",
-        "the CQL that creates a table",
+        "the CQL that creates a table; `brief` lacks the default options, and `indexes` has the CQL of its indexes",
         handler!(Local(Report::Schema)),
     ),
     Endpoint::get(

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use node_env::ColdFromIter as _;
 use serde_json::{Value, json};
 
-use super::endpoint::{Endpoint, Handler, Presence};
+use super::endpoint::{Endpoint, Handler, Method, Presence};
 
 pub(super) fn description(endpoints: impl Iterator<Item = &'static Endpoint>) -> Value {
     let mut paths = BTreeMap::<_, BTreeMap<_, _>>::new();
@@ -75,7 +75,9 @@ fn operation(endpoint: &Endpoint) -> BTreeMap<&'static str, Value> {
     if endpoint.is_protected {
         operation.insert("security", json!([{"superuser": []}, {"token": []}]));
     }
-    if let Handler::WithBody(_) = endpoint.handler {
+    if matches!(endpoint.handler, Handler::WithBody(_) | Handler::AsRole(_))
+        && endpoint.method == Method::Post
+    {
         operation.insert(
             "requestBody",
             json!({"content": {"application/json": {"schema": {"type": "object"}}}}),

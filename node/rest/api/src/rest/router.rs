@@ -11,15 +11,20 @@ use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
 use axum::routing::{MethodFilter, MethodRouter, on};
+use node_api_types::QUERY_TIMEOUT;
 use node_env::Deadline;
 use tokio::sync::Semaphore;
 
 use super::arguments::{Arguments, Authorized};
-use super::auth::{AuditedRequest, OPERATION_BYTES_MAX, check_origin, operation, redacted};
+use super::auth::{
+    AuditedRequest, OPERATION_BYTES_MAX, check_origin, credentials, in_time, operation, peer,
+    redacted,
+};
 use super::endpoint::{Endpoint, Handler, HandlerResult, Method};
 use super::services::Services;
 use super::{body, config, cross_site, listing, not_found};
 use crate::error::ApiError;
+use crate::queries::RoleSession;
 
 /// The rows of one import, which may end with the largest value.
 const TRANSFER_BYTES_MAX: usize = 288 << 20;
@@ -33,7 +38,7 @@ pub struct Limits {
     pub operation_timeout: Duration,
     /// Maximum number of concurrent ordinary requests, and of waits for changes of the cluster.
     pub concurrent: usize,
-    /// Maximum number of concurrent long operations.
+    /// Maximum number of concurrent long operations, and of queries.
     pub concurrent_operations: usize,
     /// Bytes of a request's body.
     pub body_bytes: usize,
@@ -58,6 +63,7 @@ struct RouterState {
     permits: Semaphore,
     operation_permits: Semaphore,
     transfer_permits: Semaphore,
+    query_permits: Semaphore,
     /// One very large body is in memory at a time.
     large_body_permit: Semaphore,
     /// Waits have no end, so those that anybody may begin must not keep out an operator's.
@@ -74,6 +80,7 @@ pub fn router(services: Services, limits: Limits) -> Router {
         permits: Semaphore::new(limits.concurrent),
         operation_permits: Semaphore::new(limits.concurrent_operations),
         transfer_permits: Semaphore::new(limits.concurrent_operations),
+        query_permits: Semaphore::new(limits.concurrent_operations),
         large_body_permit: Semaphore::new(1),
         protected_wait_permits: Semaphore::new(limits.concurrent),
         open_wait_permits: Semaphore::new(limits.concurrent),
@@ -130,6 +137,9 @@ impl RouterState {
         let (mut parts, body) = request.into_parts();
         // Before a challenge, which would make the browser ask for a password on behalf of another site.
         cross_site::check(endpoint, &parts, self.services.host_names.as_deref())?;
+        if let Handler::AsRole(_) = endpoint.handler {
+            return self.handle_as_role(endpoint, parts, body).await;
+        }
         let may_see_more =
             parts.headers.contains_key(AUTHORIZATION) && config::hides_values(parts.uri.path());
         let guard = self.services.guard.as_deref();
@@ -150,6 +160,43 @@ impl RouterState {
         result
     }
 
+    /// As for a superuser, the login comes before a permit is taken, and the record before any effect.
+    async fn handle_as_role(
+        &self,
+        endpoint: &'static Endpoint,
+        mut parts: Parts,
+        body: Body,
+    ) -> HandlerResult {
+        let queries = self.services.queries.get().ok_or_else(ApiError::starting)?;
+        let guard = self.services.guard.as_deref();
+        // Without logins, only the name keeps out a site that points its own at this node.
+        let is_name_checked = guard.is_none() || self.services.host_names.is_some();
+        let known = is_name_checked.then(|| queries.host_names());
+        let session = match cross_site::check_same_origin(&parts, known) {
+            Ok(()) => {
+                let deadline = Deadline::after(self.limits.request_timeout);
+                in_time(deadline, queries.log_in(credentials(&parts), peer(&parts))).await
+            }
+            Err(refused) => Err(refused),
+        };
+        let audited = match guard {
+            Some(guard) => {
+                let verdict = match &session {
+                    Ok(session) => Ok(session.name().map(str::to_owned)),
+                    Err(refused) => Err(refused.clone()),
+                };
+                Some(AuditedRequest::record(guard, endpoint, &parts, verdict).await?)
+            }
+            None => None,
+        };
+        parts.extensions.insert(session?);
+        let result = self.run_with_timeout(endpoint, parts, body).await;
+        if let Some(audited) = audited {
+            audited.finish(result.is_err()).await;
+        }
+        result
+    }
+
     async fn run_with_timeout(
         &self,
         endpoint: &'static Endpoint,
@@ -158,7 +205,13 @@ impl RouterState {
     ) -> HandlerResult {
         let limits = &self.limits;
         let (timeout, permits, concurrent) = match endpoint.handler {
-            Handler::Sync(_) | Handler::Async(_) | Handler::WithBody(_) => (
+            // A query ends by its own timeout, with the rows that it has. This one is for a client that withholds the body.
+            Handler::AsRole(_) if endpoint.method == Method::Post => (
+                Some(QUERY_TIMEOUT + limits.request_timeout),
+                &self.query_permits,
+                limits.concurrent_operations,
+            ),
+            Handler::Sync(_) | Handler::Async(_) | Handler::WithBody(_) | Handler::AsRole(_) => (
                 Some(limits.request_timeout),
                 &self.permits,
                 limits.concurrent,
@@ -224,6 +277,14 @@ impl RouterState {
                 let (body, _permit) =
                     body::read(body, self.limits.body_bytes, &self.large_body_permit).await?;
                 run(&self.services, &arguments, &body)
+            }
+            Handler::AsRole(run) => {
+                let Some(session) = parts.extensions.remove::<Arc<dyn RoleSession>>() else {
+                    unreachable!("the user has logged in before the request runs")
+                };
+                let (body, _permit) =
+                    body::read(body, self.limits.body_bytes, &self.large_body_permit).await?;
+                run(session, &arguments, &body).await
             }
         }
     }

@@ -7,6 +7,7 @@ use tokio::sync::SetOnce;
 
 use crate::admin::{AdminApi, LogLevels};
 use crate::guard::Guard;
+use crate::queries::QueryApi;
 use crate::startup::Startup;
 use crate::status::Mode;
 
@@ -23,6 +24,8 @@ pub struct Services {
     pub injections: Option<Injections>,
     /// Authorizes and audits requests to protected endpoints; `None` on a node without an authenticator.
     pub guard: Option<Arc<dyn Guard>>,
+    /// Runs the console's queries, once the node has started.
+    pub queries: Arc<SetOnce<Arc<dyn QueryApi>>>,
     /// The names, besides addresses and `localhost`, under which keys, schemas, statements, clients and options are shown;
     /// `None` for any name.
     pub host_names: Option<Arc<[String]>>,

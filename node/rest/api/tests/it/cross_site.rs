@@ -20,12 +20,16 @@ const FOR_ANY_HOST: [&str; 6] = [
 ];
 
 /// The other endpoints that do.
-const PRIVATE: [&str; 4] = [
+const PRIVATE: [&str; 5] = [
     "GET /service_levels/count_connections",
     "GET /v2/config",
     "GET /v2/config/{id}",
     "POST /messina/backup",
+    "POST /messina/query",
 ];
+
+/// Without an authenticator, these check the name on every address.
+const ALWAYS_CHECKED: [&str; 2] = ["/messina/login", "/messina/query"];
 
 fn rest(is_on_loopback: bool) -> Router {
     let mut services = services(FakeNode::new(Behavior::Serves));
@@ -57,13 +61,18 @@ fn exactly_the_private_endpoints_refuse_a_foreign_name() {
             let is_private = method == "GET" && is_protected && !FOR_ANY_HOST.contains(&path)
                 || PRIVATE.contains(&&*format!("{method} {path}"));
             refusals += usize::from(is_private);
+            let is_always_checked = ALWAYS_CHECKED.contains(&path);
             let path = path.replace(['{', '}'], "");
             for path in [format!("{path}/"), path] {
                 let answer = ask(&local, method, &path, foreign).await;
                 let is_refused = answer.starts_with("403") && answer.contains("api_host_names");
                 assert_eq!(is_refused, is_private, "{method} {path}: {answer:.200}");
                 let answer = ask(&public, method, &path, foreign).await;
-                assert!(!answer.starts_with("403"), "{method} {path}");
+                assert_eq!(
+                    answer.starts_with("403"),
+                    is_always_checked,
+                    "{method} {path}"
+                );
                 let answer = ask(&public, method, &path, ("sec-fetch-site", "cross-site")).await;
                 assert_eq!(
                     answer.starts_with("403"),

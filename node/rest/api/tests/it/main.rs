@@ -11,6 +11,7 @@ mod docs;
 mod fake;
 mod metrics;
 mod protection;
+mod query;
 mod scripts;
 mod sockets;
 mod swagger;

@@ -17,7 +17,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
+use crate::fake::queries::queries;
 use crate::fake::{Behavior, FakeNode, services};
+use crate::query::query;
 use crate::scripts::{SILENT, request, send};
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
@@ -37,7 +39,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 26] = [
+const PROTECTED_READS: [&str; 27] = [
     "/messina/backup/schedule",
     "/messina/cidr_groups",
     "/messina/cidr_groups/lookup",
@@ -58,6 +60,7 @@ const PROTECTED_READS: [&str; 26] = [
     "/messina/encryption",
     "/messina/events",
     "/messina/keyspaces",
+    "/messina/login",
     "/messina/schema/{keyspace}/{table}",
     "/messina/snapshots",
     "/messina/top_partitions",
@@ -113,6 +116,7 @@ fn guarded(has_started: bool) -> (Router, Arc<FakeGuard>) {
         last: Mutex::default(),
     });
     services.guard = Some(Arc::<FakeGuard>::clone(&guard));
+    services.queries = queries(true);
     if !has_started {
         services.admin = Default::default();
     }
@@ -256,6 +260,32 @@ fn a_request_is_recorded_before_its_effect_and_without_secrets() {
                 .as_bytes()
                 .starts_with(b"Basic realm=")
         );
+    });
+}
+
+#[test]
+fn any_role_runs_a_query_and_each_attempt_is_recorded() {
+    run(async {
+        let (router, guard) = guarded(true);
+        let cases: [(&str, &str, &str, &[bool]); 3] = [
+            ("right", "SELECT", "200", &[false]),
+            ("right", "deny", "403", &[false, true]),
+            ("wrong", "SELECT", "401", &[true]),
+        ];
+        for (password, statement, status, failures) in cases {
+            let (role, password) = ("ann".to_owned(), password.into());
+            let header = Credentials::Password { role, password }.header();
+            let answer = send(
+                &router,
+                query(statement, &[("authorization", header.as_str())]),
+            )
+            .await;
+            assert!(answer.starts_with(status), "{answer}");
+            let records = failures
+                .iter()
+                .map(|failed| format!("ann POST /messina/query {failed}"));
+            assert_eq!(guard.take(), Vec::from_iter(records));
+        }
     });
 }
 
