@@ -52,10 +52,10 @@ def test_the_node_itself_withholds_protected_data(node, path):
         rest(node, "GET", f"/messina/{path}")
 
 
-def test_only_a_superuser_or_the_token_logs_in(node, console):
+def test_wrong_credentials_are_refused_and_the_token_logs_in(node, console):
     console.expected_errors += ["status of 401", "status of 403"]
     schema = open_schema(console, node)
-    for role, secret in (("admin", "wrong"), ("ann", PASSWORD), ("", "wrong")):
+    for role, secret in (("admin", "wrong"), ("reader", PASSWORD), ("", "wrong")):
         console.log_in(role, secret)
         expect(console.page.get_by_role("dialog").get_by_role("alert")).not_to_be_empty()
         console.page.get_by_role("button", name="Cancel").click()
@@ -72,13 +72,20 @@ def test_a_superuser_logs_in_through_ldap_or_with_an_oidc_token(node, issuer, co
     schema = open_schema(console, node)
     for name, secret, message in (
         ("dba", "wrong", "incorrect"),
-        ("analyst", PASSWORD, "not a superuser"),
         ("", issuer.token(groups="admins", exp=1), "has expired"),
-        ("", issuer.token(sub="<b>ann</b>", groups="readers"), '<b>ann</b>" is not a superuser'),
     ):
         console.log_in(name, secret)
         expect(console.page.get_by_role("dialog").get_by_role("alert")).to_contain_text(message)
         console.page.get_by_role("button", name="Cancel").click()
+    for name, secret in (("ann", PASSWORD), ("analyst", PASSWORD), ("", issuer.token(groups="readers"))):
+        console.log_in(name, secret)
+        expect(schema.get_by_role("button", name="Log in as another role")).to_be_visible()
+        console.follow("Query")
+        console.page.get_by_role("textbox", name="Statement").fill("SELECT key FROM system.local")
+        console.page.get_by_role("button", name="Run").click()
+        expect(console.rows("Rows")).to_have_text(["local"])
+        console.page.go_back()
+        console.page.get_by_role("button", name="Log out").click()
     token = issuer.token(groups="admins", padding="a" * 20_000)
     for name, secret in (("dba", PASSWORD), ("", token), ("token", token)):
         expect(schema).to_contain_text(LOCKED)

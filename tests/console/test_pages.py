@@ -3,7 +3,10 @@
 import re
 from unittest import mock
 
-from nodes import connect, load, rest
+from cassandra.cluster import Session
+from console import Console
+from messina import Cluster
+from nodes import connect, create_keyspace, load, rest, start
 from playwright.sync_api import expect
 
 MARKUP = "<img src=x><b>&amp;</b>"
@@ -83,3 +86,53 @@ def test_markup_stays_text(cluster, session, console):
     with mock.patch("cassandra.connection.DRIVER_NAME", MARKUP), connect(cluster.nodes[2]):
         console.follow("Clients")
         expect_text("Connections")
+
+
+def test_the_page_of_a_table_shows_what_was_chosen_and_no_empty_panel(
+    cluster: Cluster, session: Session, console: Console
+) -> None:
+    session.execute(
+        "CREATE TABLE shop.users (id int PRIMARY KEY, email text) WITH transactional_mode = 'full' AND comment = 'Buyers'"
+    )
+    session.execute("CREATE UNIQUE INDEX by_email ON shop.users (email)")
+    console.open(cluster.nodes[0])
+    console.follow("Tables")
+    console.follow("shop.users")
+    schema = console.panel("Schema")
+    expect(schema).to_contain_text(re.compile(r"\) WITH comment = 'Buyers'.*CREATE UNIQUE INDEX by_email", re.DOTALL))
+    expect(schema).not_to_contain_text("gc_grace_seconds")
+    expect(console.page.get_by_role("main").get_by_role("heading", level=2)).to_have_text(["Size and requests", "Schema"])
+    schema.get_by_label("Default options").check()
+    expect(schema).to_contain_text("gc_grace_seconds")
+
+
+def test_a_small_table_has_the_size_of_its_rows(cluster: Cluster, session: Session) -> None:
+    for name in ("small_a", "small_b", "small_c"):
+        session.execute(f"CREATE TABLE shop.{name} (id int PRIMARY KEY, v text)")
+        session.execute(f"INSERT INTO shop.{name} (id, v) VALUES (1, '{'a' * 55}')")
+    for node in cluster.nodes:
+        rest(node, "POST", "/storage_service/flush")
+    nodes = rest(cluster.nodes[0], "GET", "/messina/cluster/tables?keyspace=shop&filter=small_")["nodes"]
+    sizes = [table["disk_bytes"] for node in nodes if node["report"] for table in node["report"]["tables"]]
+    assert [size for size in sizes if size and size < 55] == []
+
+
+def test_nodes_on_one_machine_count_it_once(cluster: Cluster, console: Console) -> None:
+    console.open(cluster.nodes[0])
+    limits = console.panel("Health").locator("dd small")
+    expect(limits).to_have_count(3)
+    cores_and_memory = limits.all_text_contents()[:2]
+    console.follow(cluster.nodes[0].address)
+    expect(console.page.get_by_role("heading", level=1)).to_contain_text("Node")
+    expect(limits).to_contain_text(cores_and_memory)
+
+
+def test_a_partition_of_one_row_gets_no_advice_on_buckets(console: Console) -> None:
+    with start(1, compaction_large_partition_warning_threshold_mb=1) as cluster, connect(cluster.nodes[0]) as session:
+        create_keyspace(session)
+        session.execute("CREATE TABLE shop.files (id int PRIMARY KEY, content text)")
+        session.execute(session.prepare("INSERT INTO shop.files (id, content) VALUES (1, ?)"), ["a" * 1_500_000])
+        rest(cluster.nodes[0], "POST", "/storage_service/flush")
+        console.open(cluster.nodes[0])
+        expect(console.problem("Large partition", "has 1 row and")).to_contain_text("Split large values")
+        console.page.close()

@@ -2,14 +2,18 @@
 
 import { compareText } from "./merge.js";
 
-/** @import {Availability, Cluster, LocalReports, Reports, Scope, TableName, TabletMap} from "./types.js" */
+/** @import {Availability, Cluster, LocalReports, QueryResult, Reports, Scope, TableName, TabletMap} from "./types.js" */
 /** @typedef {Record<string, string | number | null | undefined>} Query */
 
 /** Well above the time for which the node waits for its peers. */
 const TIMEOUT_MS = 10_000;
 
+/** Above the time that the node gives a login and a query. */
+const QUERY_TIMEOUT_MS = 50_000;
+
 /** The Authorization header. It is kept nowhere else. @type {string | null} */
 let credentials = null;
+let hasSuperuser = false;
 
 export class ApiError extends Error {
   /** @param {number | null} status Null without a response. @param {string} message */
@@ -25,15 +29,17 @@ export function queryString(query) {
   return pairs.length > 0 ? `?${pairs.join("&")}` : "";
 }
 
-/** @param {string} path @param {Query} query @param {string | null} authorization */
-async function request(path, query, authorization) {
+/** @param {string} path @param {Query} query @param {string | null} authorization @param {RequestInit} [init] */
+async function request(path, query, authorization, init) {
   // Keeps a 401 from opening the browser's own login dialog.
-  const headers = new Headers({ "X-Requested-With": "console" });
+  const headers = new Headers({ "X-Requested-With": "console", ...init?.headers });
   if (authorization) headers.set("Authorization", authorization);
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const response = await fetch(`${path}${queryString(query)}`, { headers, signal, cache: "no-store" }).catch(() => {
-    throw new ApiError(null, "The node does not respond.");
-  });
+  const signal = init?.signal ?? AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(`${path}${queryString(query)}`, { ...init, headers, signal, cache: "no-store" }).catch(
+    () => {
+      throw new ApiError(null, "The node does not respond.");
+    },
+  );
   if (response.ok) return response;
   const body = await response.json().catch(() => null);
   throw body?.message ? new ApiError(response.status, body.message) : unreadable(response);
@@ -94,7 +100,20 @@ export async function tablets(scope) {
 /** As the node that serves the console sees it. @param {Query} query @returns {Promise<Availability>} */
 export const availability = (query) => get("availability", query, null);
 
-/** @param {TableName} name @returns {Promise<{cql: string}>} */
+/**
+ * @param {{statement: string, consistency: string}} query @param {AbortSignal} abandoned
+ * @returns {Promise<QueryResult>}
+ */
+export function runQuery(query, abandoned) {
+  return request("messina/query", {}, credentials, {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify(query),
+    signal: AbortSignal.any([abandoned, AbortSignal.timeout(QUERY_TIMEOUT_MS)]),
+  }).then(json);
+}
+
+/** @param {TableName} name @returns {Promise<{cql: string, brief: string, indexes: string[]}>} */
 export function schema({ keyspace, table }) {
   return get(`schema/${encodeURIComponent(keyspace)}/${encodeURIComponent(table)}`, {}, credentials);
 }
@@ -107,7 +126,7 @@ export function schema({ keyspace, table }) {
 export async function logIn(role, secret) {
   const utf8 = String.fromCharCode(...new TextEncoder().encode(role ? `${role}:${secret}` : secret));
   const header = role ? `Basic ${btoa(utf8)}` : `Bearer ${utf8}`;
-  await get("cluster/hot_keys", {}, header);
+  hasSuperuser = (await get("login", {}, header)).is_superuser;
   credentials = header;
 }
 
@@ -116,3 +135,4 @@ export function logOut() {
 }
 
 export const isLoggedIn = () => credentials !== null;
+export const isSuperuser = () => isLoggedIn() && hasSuperuser;

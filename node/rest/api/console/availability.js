@@ -35,7 +35,7 @@ export function availabilityPanel(view) {
   /** @type {Map<string, TabletsLacking>} */
   let worst = new Map();
   view.livePanel(
-    { title: "Availability" },
+    { title: "Availability", isQuiet: Boolean(view.scope.table) },
     () => availability({ ...view.scope, limit: 1000 }),
     ({ lacking, total }, grid) => {
       worst = new Map(lacking.toReversed().map((row) => [format.tableName(row), row]));

@@ -4,6 +4,7 @@ import { mount } from "./chart.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { History, HOUR_MS } from "./history.js";
+import { isOneMachine } from "./machines.js";
 import { ratio } from "./merge.js";
 import { notice, pageUrl, select } from "./widgets.js";
 
@@ -108,22 +109,27 @@ const OF_NODE = RESOURCES.map(({ name, used, ...chart }) => ({
   lines: [line(used, "Used", "reads"), limit(`${name}_limit`)],
 }));
 
-/** A sum would hide the one node that is at its limit. @type {Chart[]} */
-const OF_CLUSTER = RESOURCES.map(({ name, title, used }) => ({
-  title,
-  unit: "share of the limit",
-  text: format.percent,
-  steps: [0.25, 0.5, 1, 2, 5, 10, 50],
-  lines: [
-    { label: "Highest node", hue: "orange", value: (sample) => ratio(sample[`${name}_percent`] ?? null, 100) },
-    {
-      label: "All nodes",
-      hue: "reads",
-      value: (sample) => ratio(sample[used] ?? null, sample[`${name}_limit`] ?? null),
-    },
-    { label: "Limit", hue: "bad", dash: DASH, value: () => 1 },
-  ],
-}));
+/** A sum would hide the one node that is at its limit. @param {boolean} isShared Whether all nodes are on one machine. @returns {Chart[]} */
+const ofCluster = (isShared) =>
+  RESOURCES.map(({ name, title, used }) => ({
+    title,
+    unit: "share of the limit",
+    text: format.percent,
+    steps: [0.25, 0.5, 1, 2, 5, 10, 50],
+    lines: [
+      { label: "Highest node", hue: "orange", value: (sample) => ratio(sample[`${name}_percent`] ?? null, 100) },
+      {
+        label: "All nodes",
+        hue: "reads",
+        value: (sample) => {
+          // The sum of the limits has a shared machine once for each node. The sum of the disks' files does too.
+          const repeats = isShared && name !== "disk" ? (sample.nodes ?? 1) : 1;
+          return ratio(sample[used] ?? null, ratio(sample[`${name}_limit`] ?? null, repeats));
+        },
+      },
+      { label: "Limit", hue: "bad", dash: DASH, value: () => 1 },
+    ],
+  }));
 
 /** @type {Chart[]} */
 const BACKGROUND = [
@@ -201,7 +207,7 @@ export class Graphs {
     this.#hostId = hostId;
     this.#groups = {
       requests: group(REQUESTS, view.signal),
-      resources: group(hostId ? OF_NODE : OF_CLUSTER, view.signal),
+      resources: group(hostId ? OF_NODE : ofCluster(isOneMachine(view.cluster.nodes)), view.signal),
       background: group(BACKGROUND, view.signal, "four"),
     };
   }

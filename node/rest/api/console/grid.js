@@ -12,9 +12,10 @@ import { button, empty } from "./widgets.js";
  * @template T
  * @typedef {object} Column
  * @property {string} title
+ * @property {string} [detail] A second line of the header.
  * @property {(row: T) => string | Figure | undefined} [value] The sort key, and the text unless there is `cell`.
  * @property {(row: T) => Content} [cell]
- * @property {"number" | "wide" | "widest"} [style]
+ * @property {"number" | "wide" | "widest" | "value"} [style]
  */
 
 /** @typedef {{title: string, descending: boolean}} Order */
@@ -85,13 +86,18 @@ export class Grid {
   }
 
   /** @template T @param {Column<T>} column @param {Order | null} order */
-  #header({ title, style, value }, order) {
+  #header({ title, detail, style, value }, order) {
     const active = order?.title === title;
     const sort = () => {
       this.#order = { title, descending: active ? !order.descending : style === "number" };
       this.#redraw();
     };
     const direction = active && (order.descending ? "descending" : "ascending");
-    return h("th", { scope: "col", class: style, "aria-sort": direction }, value ? button(title, sort) : title);
+    return h(
+      "th",
+      { scope: "col", class: style, "aria-sort": direction },
+      value ? button(title, sort) : title,
+      detail && h("small", { class: "muted" }, detail),
+    );
   }
 }

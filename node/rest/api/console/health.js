@@ -1,6 +1,6 @@
 // Turns the nodes' reports into a verdict and a list of problems, each with a remedy and the page that names its cause.
 
-import { tableName, words } from "./format.js";
+import { plural, tableName, words } from "./format.js";
 import { gather, groups, sum } from "./merge.js";
 import { nodeUrl, pageUrl } from "./widgets.js";
 
@@ -56,6 +56,9 @@ const FINDINGS = {
     remedy: "Check that its nodes are up, that the receiver has disk space, and that streaming is not throttled.",
   },
 };
+
+/** No bucket helps a partition of one row. */
+const LARGE_ROW = "Split large values or collections over several rows, or keep them in object storage.";
 
 /** By what tablets lack. @type {Partial<Record<string, {tone: Tone, label: string}>>} */
 export const LACKS = {
@@ -224,7 +227,7 @@ function scatteredFailures(cluster) {
       kind: "failing_statement",
       text:
         `A statement on ${tableName(row) || "no known table"} keeps failing: ${row.count} recent requests ` +
-        `to ${row.nodes} nodes got an error of the kind ${row.error}`,
+        `to ${plural(row.nodes, "node")} got an error of the kind ${row.error}`,
     }));
 }
 
@@ -243,7 +246,7 @@ function findings(cluster) {
       tone: "warn",
       label: words(kind),
       text,
-      remedy,
+      remedy: kind === "large_partition" && / has 1 rows? /.test(text) ? LARGE_ROW : remedy,
       action,
       href: pageUrl(page, same[0], kind),
       nodes: same.map(({ node }) => node),

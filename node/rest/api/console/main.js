@@ -9,6 +9,7 @@ import { clientsPage } from "./page-clients.js";
 import { eventsPage } from "./page-events.js";
 import { keyspacesPage } from "./page-keyspaces.js";
 import { nodePage, overviewPage } from "./page-overview.js";
+import { queryPage } from "./page-query.js";
 import { apiPage, countersPage, errorsPage, limitsPage } from "./page-reference.js";
 import { statementsPage } from "./page-statements.js";
 import { tablePage, tablesPage } from "./page-tables.js";
@@ -29,6 +30,7 @@ const ROUTES = [
   { path: "#/keyspaces", page: keyspacesPage },
   { path: "#/tables", page: tablesPage },
   { path: "#/table", page: tablePage, parent: "#/tables" },
+  { path: "#/query", page: queryPage },
   { path: "#/tablets", page: tabletsPage },
   { path: "#/statements", page: statementsPage },
   { path: "#/clients", page: clientsPage },

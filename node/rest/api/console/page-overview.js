@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { nodeStatus, problems, verdict } from "./health.js";
+import { distinct } from "./machines.js";
 import { groups, ratio, sum } from "./merge.js";
 import { eventsPanel } from "./page-events.js";
 import { warningsPanel } from "./page-warnings.js";
@@ -56,7 +57,10 @@ const dataBytes = ({ report }) =>
 
 /** @param {Member<Overview>[]} nodes @param {string} used @param {string} limit @param {typeof format.bytes} text */
 function usage(nodes, used, limit, text) {
-  const [part, whole] = [used, limit].map((name) => sum(nodes, ({ report }) => report?.sample?.[name]));
+  const owners = distinct(nodes, limit);
+  // A node reports what its own process uses, but all files on its disk.
+  const part = sum(used === "disk_bytes" ? owners : nodes, ({ report }) => report?.sample?.[used]);
+  const whole = sum(owners, ({ report }) => report?.sample?.[limit]);
   return [text(part), whole !== null && h("small", { class: "muted" }, ` of ${text(whole)}`)];
 }
 

@@ -1,6 +1,6 @@
 // All tables, and one table.
 
-import { report, schema } from "./api.js";
+import { queryString, report, schema } from "./api.js";
 import { availabilityPanel } from "./availability.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
@@ -22,7 +22,7 @@ import {
 } from "./widgets.js";
 
 /** @import {Column, Grid} from "./grid.js" */
-/** @import {Cluster, Reports, TableStats} from "./types.js" */
+/** @import {Cluster, Reports, TableName, TableStats} from "./types.js" */
 /** @import {View} from "./view.js" */
 
 const LISTED_TABLES = 100;
@@ -76,7 +76,8 @@ const WEIGHTS = {
   name: () => 0,
 };
 
-const NOTE = "Sizes include memtables, and count every replica. Requests count on their coordinator, since it started.";
+const NOTE =
+  "Sizes and partitions include memtables, and count every replica. Requests count on their coordinator, since it started.";
 
 /** @param {View} view */
 export function tablesPage(view) {
@@ -156,24 +157,36 @@ function summary(cluster, grid) {
   ];
 }
 
+/** Always in quotes, because a name may be a reserved word. @param {string} name */
+const identifier = (name) => `"${name.replaceAll('"', '""')}"`;
+
+/** @param {View} view @param {TableName} name */
+function schemaPanel(view, name) {
+  const showsDefaults = h("input", { type: "checkbox" });
+  showsDefaults.onchange = view.protectedPanel(
+    { title: "Schema", controls: [h("label", {}, showsDefaults, " Default options")] },
+    () => schema(name),
+    ({ cql, brief, indexes }) => h("pre", {}, [showsDefaults.checked ? cql : brief, ...indexes].join("\n\n")),
+  );
+}
+
 /** @param {View} view */
 export function tablePage(view) {
   const { scope } = view;
   if (!scope.keyspace || !scope.table) return tablesPage(view);
   view.title(format.tableName(scope));
   availabilityPanel(view);
+  const statement = `SELECT * FROM ${identifier(scope.keyspace)}.${identifier(scope.table)} LIMIT 100`;
   const controls = [
+    link(`#/query${queryString({ statement })}`, "Query its rows"),
+    muted("·"),
     link(pageUrl("statements", scope), "Its statements"),
     muted("·"),
     link(pageUrl("tablets", scope), "Its tablets"),
   ];
   view.livePanel({ title: "Size and requests", note: NOTE, controls }, () => report("tables", scope), summary);
+  schemaPanel(view, scope);
   hotKeysPanel(view);
   largeDataPanel(view);
   transactionPanels(view);
-  view.protectedPanel(
-    { title: "Schema" },
-    () => schema(scope),
-    ({ cql }) => h("pre", {}, cql),
-  );
 }

@@ -20,6 +20,7 @@ export function hotKeysPanel(view, hostId) {
   const heading = {
     title: "Hot keys",
     explains: "hot_key",
+    isQuiet: Boolean(view.scope.table),
     note: "The most requested partitions of the last minute, estimated from a sample.",
   };
   view.protectedPanel(
@@ -71,6 +72,7 @@ export function largeDataPanel(view) {
   const heading = {
     title: "Large partitions, rows and cells",
     explains: "large_partition",
+    isQuiet: Boolean(view.scope.table),
     note: "Above the warning thresholds; found at flush and compaction.",
   };
   view.protectedPanel(

@@ -13,7 +13,11 @@ const CONTENDED_KEYS = 10;
 /** @param {View} view */
 function contendedKeysPanel(view) {
   view.protectedPanel(
-    { title: "Contended keys", note: "The partitions whose locks were waited for most often in the last minute." },
+    {
+      title: "Contended keys",
+      isQuiet: Boolean(view.scope.table),
+      note: "The partitions whose locks were waited for most often in the last minute.",
+    },
     () => report("transactions", view.scope),
     (cluster, grid) => {
       const rows = groups(
@@ -43,6 +47,7 @@ function blockedPartitionsPanel(view) {
   view.protectedPanel(
     {
       title: "Blocked partitions",
+      isQuiet: Boolean(view.scope.table),
       note: "Locked for over 5 s by a transaction that waits for a tablet without a leader.",
     },
     () => report("transactions", view.scope),

@@ -101,4 +101,10 @@
  * @property {Counter[]} counters
  */
 
+/**
+ * @typedef {string | {prefix: string, bytes: number} | null} QueryCell
+ * @typedef {{columns: {name: string, type: string}[], rows: QueryCell[][], truncated_by: string | null,
+ *   plan: string[], warnings: string[]}} QueryResult
+ */
+
 export {};

@@ -1,6 +1,6 @@
 // The page on screen: its panels, and when they load.
 
-import { ApiError, isLoggedIn } from "./api.js";
+import { ApiError, isLoggedIn, isSuperuser } from "./api.js";
 import { h, patch } from "./dom.js";
 import { Grid } from "./grid.js";
 import { endSession, openLogin } from "./login.js";
@@ -16,6 +16,8 @@ import { button, empty, notice, prose } from "./widgets.js";
  * @property {string} [note]
  * @property {HTMLElement[]} [controls]
  * @property {boolean} [headless] The title is only for screen readers.
+ * @property {boolean} [isQuiet] The panel is hidden while it has no table or notice, unless it has a button to refresh it.
+ * @property {boolean} [isResult] The panel is hidden while it has no content.
  * @property {string} [explains] The panel comes first if a finding of this kind led to the page.
  */
 
@@ -68,7 +70,7 @@ export class View {
    * @param {Heading} heading @param {Render<D>} render @param {HTMLElement} [status]
    * @returns {(data: D) => void}
    */
-  panel({ title, note = "", controls, headless, explains }, render, status) {
+  panel({ title, note = "", controls, headless, isQuiet, isResult, explains }, render, status) {
     const heading = h(
       "div",
       { class: "heading" },
@@ -77,7 +79,8 @@ export class View {
       h("div", { class: "controls" }, controls),
     );
     const body = h("div");
-    const section = h("section", { "aria-label": title }, !headless && heading, status, body);
+    const style = isResult ? "result" : isQuiet && explains !== this.finding && "quiet";
+    const section = h("section", { "aria-label": title, class: style }, !headless && heading, status, body);
     if (explains === this.finding) this.#root.querySelector("h1")?.after(section);
     else this.#root.append(section);
     /** @type {D} */
@@ -131,7 +134,7 @@ export class View {
   protectedPanel(heading, load, render) {
     if (!this.cluster.requires_login) {
       return this.livePanel(heading, load, render);
-    } else if (isLoggedIn()) {
+    } else if (isSuperuser()) {
       const controls = [...(heading.controls ?? []), button("Refresh", () => reload())];
       const reload = this.#loadingPanel({ ...heading, controls }, load, render);
       reload();
@@ -140,7 +143,7 @@ export class View {
       this.panel(heading, () =>
         empty(
           "Only superusers can see this.",
-          button("Log in", () => openLogin()),
+          button(isLoggedIn() ? "Log in as another role" : "Log in", () => openLogin()),
         ),
       )(null);
       return () => {};
