@@ -5,16 +5,20 @@ use std::path::Path;
 /// Words of the glossary are found by looking, so they are sorted.
 #[test]
 fn the_glossary_is_sorted() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/internals/glossary.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/glossary.md");
     let page = std::fs::read_to_string(path).unwrap();
-    let rows = page.lines().skip_while(|line| !line.starts_with("|---"));
-    let words: Vec<String> = rows
-        .skip(1)
-        .map(|row| row.split('|').nth(1).unwrap().trim().to_lowercase())
-        .collect();
-    assert!(words.len() > 10);
-    let unsorted = words.windows(2).find(|pair| pair[0] >= pair[1]);
-    assert_eq!(unsorted, None);
+    let tables: Vec<&str> = page.split("|---|---|\n").skip(1).collect();
+    assert!(!tables.is_empty());
+    for table in tables {
+        let words: Vec<String> = table
+            .lines()
+            .take_while(|line| line.starts_with('|'))
+            .map(|row| row.split('|').nth(1).unwrap().trim().to_lowercase())
+            .collect();
+        assert!(words.len() > 10);
+        let unsorted = words.windows(2).find(|pair| pair[0] >= pair[1]);
+        assert_eq!(unsorted, None);
+    }
 }
 
 /// Metrics that the pages for operators mention are in the generated reference.
