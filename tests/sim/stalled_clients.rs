@@ -191,6 +191,17 @@ fn a_client_that_pauses_in_an_oversized_row_delays_no_other() {
 }
 
 #[test]
+fn the_oversized_reads_of_a_client_that_pauses_keep_their_time() {
+    run(1, async {
+        let mut machine = roomy_machine();
+        let (_node, _other, mut paused) = stall_in_oversized_rows(&mut machine, 1).await;
+        sleep(20 * SECOND).await;
+        let answers = paused[0].drain().await;
+        assert_eq!(Vec::from_iter(answers.iter().map(Answer::error)), [None; 4]);
+    });
+}
+
+#[test]
 fn many_clients_that_pause_in_oversized_rows_fail_no_other() {
     run(1, async {
         let mut machine = roomy_machine();

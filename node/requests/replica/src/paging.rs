@@ -162,6 +162,8 @@ pub struct Pager<'p, R> {
     pub scope: Scope,
     /// Whether the caller can resume where the page ends.
     pub may_end: bool,
+    /// Whether the caller begins again if the read gives up because its flow [is blocked](ReadMemory::is_blocked).
+    pub can_restart: bool,
     /// The caller enforces it; the pager only ends a page early.
     pub deadline: ReadDeadline,
 }
@@ -184,7 +186,6 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         mut permit: ReadPermit,
     ) -> Result<ReadPage, ReadError> {
         let (memory, table, may_end) = (self.memory, self.table, self.may_end);
-        let deadline = self.deadline.at;
         let mut limit = command.page;
         if may_end {
             limit.bytes = limit.bytes.min(permit.page_bytes());
@@ -232,9 +233,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                     self.grow(&mut permit, &page).await?;
                 }
                 if filled >= permit.response_bytes() {
-                    memory
-                        .acquire_large(&mut permit, page.byte_count(), deadline)
-                        .await?;
+                    self.acquire_large(&mut permit, &page).await?;
                 }
                 command.page = self.response_limit(page_left, &permit);
                 let response = self.read_part(&part.target, &command, routed_at).await?;
@@ -266,9 +265,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                 }
                 if is_too_long && !permit.is_large() {
                     // Storage does not wait for memory itself: two shards could wait for each other.
-                    memory
-                        .acquire_large(&mut permit, page.byte_count(), deadline)
-                        .await?;
+                    self.acquire_large(&mut permit, &page).await?;
                     continue;
                 }
                 let response =
@@ -307,6 +304,17 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         let (bytes, deadline) = (page.byte_count(), self.deadline.at);
         // On the heap, so that short reads do not carry it.
         Box::pin(self.memory.grow(permit, bytes, deadline)).await
+    }
+
+    async fn acquire_large(
+        &self,
+        permit: &mut ReadPermit,
+        page: &ReadPage,
+    ) -> Result<(), ReadError> {
+        let (bytes, deadline) = (page.byte_count(), self.deadline.at);
+        self.memory
+            .acquire_slot(permit, bytes, deadline, self.can_restart)
+            .await
     }
 
     /// Reads the next parts side by side, unless that was done. Together they get the bytes of one response.

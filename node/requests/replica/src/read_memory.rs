@@ -404,22 +404,39 @@ impl ReadMemory {
         bytes: u64,
         deadline: Deadline,
     ) -> Result<(), ReadError> {
+        self.acquire_slot(permit, bytes, deadline, false).await
+    }
+
+    /// As [`ReadMemory::acquire_large`]. A read that `can_restart` does not wait for its client while it holds memory and its
+    /// time runs: as in [`ReadMemory::grow`], it fails with [`ReadError::RowOutgrowsPage`] if its flow is blocked.
+    pub(crate) async fn acquire_slot(
+        &self,
+        permit: &mut ReadPermit,
+        bytes: u64,
+        deadline: Deadline,
+        can_restart: bool,
+    ) -> Result<(), ReadError> {
         if permit.large.is_none() {
             permit.is_in_advance = false;
             permit.reserved.release_above(bytes);
             let flow = self.flow();
             let waiting = async {
                 loop {
-                    let slot = self.large.slots.acquire(&self.budget, flow).await;
-                    let Some(unblocked) = self.budget.when_unblocked(flow) else {
-                        break slot;
-                    };
                     // Its response could only wait behind the others that the client has not taken.
-                    drop(slot);
-                    let _closed = unblocked.await;
+                    if let Some(unblocked) = self.budget.when_unblocked(flow) {
+                        if can_restart {
+                            break None;
+                        }
+                        let _closed = unblocked.await;
+                    }
+                    let slot = self.large.slots.acquire(&self.budget, flow).await;
+                    if !self.budget.is_blocked(flow) {
+                        break Some(slot);
+                    }
                 }
             };
-            permit.large = Some(Box::new(self.wait(deadline, waiting).await?));
+            let slot = self.wait(deadline, waiting).await?;
+            permit.large = Some(Box::new(slot.ok_or(ReadError::RowOutgrowsPage)?));
         }
         Ok(())
     }

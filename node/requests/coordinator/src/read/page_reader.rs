@@ -41,7 +41,7 @@ impl PageReader<'_> {
         permit: ReadPermit,
     ) -> Result<ReadPage, ReadError> {
         let parts = route_read(&self.local.state(), table, &command, self.replicas.scope())?;
-        self.read_parts(table, command, parts, permit).await
+        self.read_parts(table, command, parts, permit, false).await
     }
 
     /// Reserves memory for a command that is routed, as its rows need it, and reads a page.
@@ -64,7 +64,7 @@ impl PageReader<'_> {
             } else {
                 memory.acquire_pausing(bytes, deadline).await?
             };
-            let reading = self.read_parts(table, command.clone(), parts, permit);
+            let reading = self.read_parts(table, command.clone(), parts, permit, true);
             match self.context.deadline.run(reading).await {
                 // It has given back what it held, and begins again once its client takes responses.
                 Ok(Err(ReadError::RowOutgrowsPage)) if memory.is_blocked() => {}
@@ -84,6 +84,7 @@ impl PageReader<'_> {
         command: ReadCommand,
         parts: RoutedParts,
         permit: ReadPermit,
+        can_restart: bool,
     ) -> Result<ReadPage, ReadError> {
         let pager = Pager {
             local: self.local,
@@ -102,6 +103,7 @@ impl PageReader<'_> {
             scope: self.replicas.scope(),
             // Without a limit of rows nobody could resume, so the response is whole.
             may_end: command.page.rows != u64::MAX,
+            can_restart,
             deadline: self.deadline(),
         };
         pager.read_page(command, parts, permit).await

@@ -250,6 +250,7 @@ impl LocalShards {
             table,
             scope: Scope::Node,
             may_end: true,
+            can_restart: false,
             deadline: ReadDeadline {
                 at: deadline,
                 timeout: deadline.remaining(),

@@ -213,6 +213,28 @@ fn one_response_at_a_time_exceeds_its_permit() {
 }
 
 #[test]
+fn a_read_that_can_restart_gives_up_its_slot_while_its_flow_is_blocked() {
+    run(async {
+        let memory = memory();
+        let (deadline, flow) = (Deadline::after(TIMEOUT), memory.scheduler.flow());
+        let mut one = step(&memory, &flow, &mut page(&memory)).unwrap();
+        let mut other = page(&memory).await.unwrap();
+        memory.acquire_large(&mut other, 0, deadline).await.unwrap();
+        let mut waiting = Box::pin(memory.acquire_slot(&mut one, PAGE, deadline, true));
+        let mut wait = || memory.scheduler.run(&flow, || poll(waiting.as_mut()));
+        assert!(wait().is_pending());
+        memory.set_blocked(flow.id(), true);
+        drop(other);
+        assert!(matches!(
+            wait(),
+            Poll::Ready(Err(ReadError::RowOutgrowsPage))
+        ));
+        let mut next = page(&memory).await.unwrap();
+        memory.acquire_large(&mut next, 0, deadline).await.unwrap();
+    });
+}
+
+#[test]
 fn paused_calls_leave_memory_to_other_flows() {
     run(async {
         let memory = memory();
