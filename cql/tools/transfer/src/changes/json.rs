@@ -1,4 +1,4 @@
-//! The JSON line of a change. Its shape is stable; see `docs/guide/changes.md`.
+//! The JSON line of a change. Its shape is stable; see `docs/reference/cdc.md`.
 
 use std::fmt::{Display, Write as _};
 
