@@ -1,0 +1,163 @@
+// Ranks the pages for a question, and the sections of each page. It runs in the browser, as a part of search.js.
+
+const STOP_WORDS = new Set(
+  `a about after all am an and any are as at be been before being best between but by can could did do does doing for from
+  get gets getting got had happen happens has have how i if in into is it its just keep keeps let like make many me messina
+  much must my need of on one or our please possible s safely say says see should so some someone something still that the their them then there
+  these they this to too up us use using very want was way we were what when where which who why will with without would you
+  your`.split(/\s+/),
+);
+const SYNONYM_WEIGHT = 0.8;
+/** The weight of a completion or a correction of a word that the manual does not have. */
+const GUESS_WEIGHT = 0.6;
+/** How much the text of the whole page counts beside that of its best section. */
+const PAGE_WEIGHT = 0.7;
+/** What a section gains if one of its lines has all the words of the question, and again if its heading has. */
+const LINE_BONUS = 0.5;
+const WORDS_MAX = 24;
+const CANDIDATES = 100;
+const HITS = 10;
+
+const words = (text) =>
+  text
+    .toLowerCase()
+    .replace(/\b(?:[a-z]+n['’]t|cannot)\b/g, "not")
+    .match(/[a-z0-9]+(?:_[a-z0-9]+)*/g) ?? [];
+const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
+
+/** Returns the function from a question to its hits. */
+module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }) {
+  const stems = new Map();
+  function stem(word) {
+    // The stemmer knows only the American endings.
+    if (!stems.has(word)) stems.set(word, stemWord(word.replace(/(?<=...)is(e[ds]?|ing|ation)$/, "iz$1")));
+    return stems.get(word);
+  }
+  const keyTerms = (list) => list.filter((word) => !STOP_WORDS.has(word)).map(stem);
+  // A name such as `tombstone_gc` is found as a whole and by its parts.
+  const terms = (text) =>
+    keyTerms(words(text).flatMap((word) => (word.includes("_") ? [word, ...word.split("_")] : word)));
+
+  function index(documents, boost) {
+    const created = new MiniSearch({
+      fields: Object.keys(boost),
+      tokenize: terms,
+      processTerm: (term) => term,
+      searchOptions: {
+        boost,
+        combineWith: "AND",
+        tokenize: (text) => text.split(" "),
+        bm25: { k: 1.2, b: 0.6, d: 0.2 },
+      },
+    });
+    created.addAll(documents.map((document, id) => ({ ...document, id })));
+    return created;
+  }
+  const sections = pages.flatMap((page, pageId) =>
+    page.sections.map((section) => ({ ...section, pageId, text: section.lines.join("\n") })),
+  );
+  const sectionIndex = index(sections, { heading: 1.2, text: 1 });
+  const pageIndex = index(
+    pages.map((page) => ({
+      title: `${page.label} ${page.sections[0]?.heading}`,
+      opening: page.sections[0]?.lines[0] ?? "",
+      text: page.sections.flatMap((section) => [section.heading, ...section.lines]).join("\n"),
+    })),
+    { title: 1.5, opening: 0.5, text: 2 },
+  );
+
+  const thesaurus = new Map();
+  for (const line of synonyms) {
+    const [asked, written] = line.split(":").map((side) => side.split(",").map(words));
+    for (const phrase of asked.map((list) => list.map(stem).join(" "))) {
+      thesaurus.set(phrase, [...(thesaurus.get(phrase) ?? []), ...written.map(keyTerms)]);
+    }
+  }
+
+  /** The words of the manual that an unfinished or misspelt word may mean. */
+  function guesses(term) {
+    if (term.length < 3 || pageIndex.search(term).length) return [];
+    const found = pageIndex.search(term, { prefix: true, fuzzy: term.length > 4 && 0.2 });
+    return [...new Set(found.flatMap((hit) => hit.terms))].slice(0, 5);
+  }
+
+  /** Splits a question into words and known phrases. Each is a list of alternatives, of which only the best counts. */
+  function parse(question) {
+    const list = words(question).slice(0, WORDS_MAX);
+    const groups = [];
+    for (let at = 0, length; at < list.length; at += length) {
+      const known = (count) =>
+        thesaurus.get(
+          list
+            .slice(at, at + count)
+            .map(stem)
+            .join(" "),
+        );
+      length = [3, 2].find((count) => at + count <= list.length && known(count)) ?? 1;
+      const literal = keyTerms(list.slice(at, at + length));
+      const others = known(length)?.map((terms) => ({ terms, weight: SYNONYM_WEIGHT }));
+      const guessed = () => literal.flatMap(guesses).map((term) => ({ terms: [term], weight: GUESS_WEIGHT }));
+      // What stop words leave of a phrase, such as the "back" of "back up", means something else.
+      const own = literal.length === length ? [{ terms: literal, weight: 1 }] : [];
+      groups.push([...own, ...(others ?? guessed())]);
+    }
+    return groups.filter((group) => group.length);
+  }
+
+  /** The BM25 score of each document, lowered by the share of the question that the document lacks. */
+  function scores(searched, groups) {
+    const matches = new Map();
+    for (const group of groups) {
+      const best = new Map();
+      for (const { terms, weight } of group) {
+        for (const { id, score } of searched.search(terms.join(" "))) {
+          // MiniSearch multiplies the sum by the number of terms, and a phrase is to count little more than a word.
+          best.set(id, Math.max(best.get(id) ?? 0, (weight * score) / terms.length ** 1.5));
+        }
+      }
+      for (const [id, score] of best) matches.set(id, [...(matches.get(id) ?? []), score]);
+    }
+    return new Map([...matches].map(([id, found]) => [id, sum(found) * Math.sqrt(found.length / groups.length)]));
+  }
+
+  /** The share of the question that a text has. */
+  function coverage(text, groups) {
+    const present = new Set(terms(text));
+    const weights = (group) =>
+      group.map(({ terms, weight }) => (terms.every((term) => present.has(term)) ? weight : 0));
+    return sum(groups.map((group) => Math.max(...weights(group)))) / groups.length;
+  }
+
+  return function search(question) {
+    const groups = parse(question);
+    const pageScores = scores(pageIndex, groups);
+    const byScore = (a, b) => b.score - a.score;
+    const candidates = [...scores(sectionIndex, groups)]
+      .map(([id, own]) => {
+        const section = sections[id];
+        return {
+          section,
+          score: pages[section.pageId].weight * (own + PAGE_WEIGHT * (pageScores.get(section.pageId) ?? 0)),
+        };
+      })
+      .sort(byScore)
+      .slice(0, CANDIDATES)
+      .map(({ section, score }) => {
+        const [line] = section.lines.map((text) => ({ text, score: coverage(text, groups) })).sort(byScore);
+        const bonus = (line?.score ?? 0) ** 2 + coverage(section.heading, groups) ** 2;
+        return { section, excerpt: line?.text ?? "", score: score * (1 + LINE_BONUS * bonus) };
+      })
+      .sort(byScore);
+
+    // A page is one hit, so that a long one does not crowd out the others.
+    const hits = new Map();
+    for (const { section, excerpt } of candidates) {
+      const { url, label } = pages[section.pageId];
+      const place = { url: `${url}#${section.anchor}`, heading: section.heading };
+      if (hits.has(url)) hits.get(url).more.push(place);
+      else hits.set(url, { ...place, label, excerpt, more: [] });
+    }
+    const asked = new Set(groups.flat().flatMap((alternative) => alternative.terms));
+    return { hits: [...hits.values()].slice(0, HITS), isMatch: (word) => terms(word).some((term) => asked.has(term)) };
+  };
+};
