@@ -139,6 +139,8 @@ fi
 
 lints
 step console-lints tests/console/lint
+# It takes seconds, and any source file may link to the manual, so it is always due.
+step site docs/site/run check
 step licenses cargo deny check licenses bans sources
 step test-build build_tests
 ((SECONDS < build_minutes * 60)) || deadline_minutes=0

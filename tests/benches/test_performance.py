@@ -242,14 +242,6 @@ def test_the_readme_has_its_markers(tmp_path: Path) -> None:
     assert readme.rewrite(tmp_path, "new")
 
 
-def test_every_image_of_the_manual_exists() -> None:
-    pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
-    pattern = re.compile(r"!\[[^]]+]\((\S+)\)")
-    images = [each.parent / name for each in pages for name in pattern.findall(each.read_text())]
-    assert images
-    assert [each for each in images if not each.is_file()] == []
-
-
 def test_the_measurements_fit_into_95_minutes() -> None:
     assert sum(each.minutes for each in MEASUREMENTS) <= 95
 

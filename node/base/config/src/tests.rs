@@ -479,18 +479,12 @@ fn help_is_made_from_the_table() {
 }
 
 #[test]
-fn help_states_every_default_and_points_to_pages_that_exist() {
+fn help_states_every_default() {
     let Loaded::Print(help) = loaded("", &[], &["--help"]).unwrap() else {
         panic!("help was asked for")
     };
     assert_eq!(help.matches("[default: ").count(), TABLE.len());
     assert!(help.contains("[default: commitlog in workdir]"), "{help}");
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
-    let pages = Vec::from_iter(help.split('`').filter(|part| part.ends_with(".md")));
-    assert!(!pages.is_empty());
-    for page in pages {
-        assert!(root.join(page).is_file(), "{page}");
-    }
 }
 
 #[test]
