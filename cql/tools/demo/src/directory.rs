@@ -4,6 +4,7 @@
 
 use std::fs::{self, File, Permissions, TryLockError};
 use std::io::{self, ErrorKind, Read as _};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::addresses::Ports;
 use crate::settings::NODES_MAX;
 
 const TEMPORARY_PREFIX: &str = "messina-demo-";
-/// This file says that the directory may be removed once its lock is free.
+/// This file says that the directory may be removed once its lock is free. It holds the directory's name, so a copy under
+/// another name stays.
 const TEMPORARY_MARK: &str = "temporary";
 const LOCK: &str = "demo.lock";
 const STATE: &str = "demo.json";
@@ -70,7 +72,8 @@ impl Directory {
             let lock = open_lock(&path)?;
             lock.lock()?;
             // The mark follows the lock, so no other demo takes this directory for abandoned.
-            File::create(path.join(TEMPORARY_MARK))?;
+            let name = path.file_name().unwrap_or_default();
+            fs::write(path.join(TEMPORARY_MARK), name.as_bytes())?;
             Ok(Self {
                 path,
                 temporary: Some(temporary),
@@ -196,7 +199,7 @@ fn remove_if_abandoned(entry: &fs::DirEntry) -> io::Result<()> {
     let metadata = entry.metadata()?;
     let path = entry.path();
     let is_own = metadata.is_dir() && metadata.uid() == rustix::process::geteuid().as_raw();
-    if is_own && path.join(TEMPORARY_MARK).exists() {
+    if is_own && fs::read(path.join(TEMPORARY_MARK))? == name.as_bytes() {
         let lock = File::options().append(true).open(path.join(LOCK))?;
         if lock.try_lock().is_ok() {
             fs::remove_dir_all(&path)?;
@@ -233,6 +236,17 @@ mod tests {
         assert!(running.path.exists() && unmarked.exists());
         drop(running);
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_directory_that_its_user_has_renamed_stays() {
+        let parent = tempfile::tempdir().unwrap();
+        let (killed, lock) = abandon(Directory::temporary(parent.path()).unwrap());
+        drop(lock);
+        let saved = parent.path().join("messina-demo-saved");
+        fs::rename(killed, &saved).unwrap();
+        drop(Directory::temporary(parent.path()).unwrap());
+        assert!(saved.exists());
     }
 
     #[test]
