@@ -400,6 +400,13 @@ impl Config {
                 self.machine.memory
             ));
         }
+        let batch_kb_max = (self.segment_bytes() / 2) >> 10;
+        if u64::from(self.options.batch_size_fail_threshold_in_kb) > batch_kb_max {
+            warnings.insert(format!(
+                "batch_size_fail_threshold_in_kb counts as {batch_kb_max}, because a batch must fit in half a commit log segment; \
+                 for larger batches, raise commitlog_segment_size_in_mb"
+            ));
+        }
         warnings.extend(self.loopback_warnings());
         warnings.extend(self.options.join_warnings());
         let new: Vec<String> = warnings

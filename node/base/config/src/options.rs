@@ -517,27 +517,27 @@ options! {
     "Overload" {
         /// Maximum number of CQL connections; further ones are rejected.
         /// -1 means unlimited.
-        native_transport_max_concurrent_connections: Limit = Limit(None), Yes;
+        native_transport_max_concurrent_connections: Limit = Limit(None), Yes, capped 0..=U32_MAX;
         /// Maximum number of CQL connections from one IP address; further ones are rejected.
         /// -1 means unlimited.
-        native_transport_max_concurrent_connections_per_ip: Limit = Limit(None), Yes;
+        native_transport_max_concurrent_connections_per_ip: Limit = Limit(None), Yes, capped 0..=U32_MAX;
         /// Maximum number of in-flight requests per shard; further ones fail with OVERLOADED.
         /// -1 means unlimited.
-        max_concurrent_requests_per_shard: Limit = Limit(None), Yes;
+        max_concurrent_requests_per_shard: Limit = Limit(None), Yes, capped 0..=U32_MAX;
     }
     "Guardrails" {
         /// Warns about a keyspace whose replication factor in a data center is below this; a factor of 0 is exempt.
         /// -1 disables it.
-        minimum_replication_factor_warn_threshold: Limit = Limit(None), Yes;
+        minimum_replication_factor_warn_threshold: Limit = Limit(None), Yes, capped 0..=U32_MAX;
         /// Rejects a keyspace whose replication factor in a data center is below this; a factor of 0 is exempt.
         /// -1 disables it.
-        minimum_replication_factor_fail_threshold: Limit = Limit(None), Yes;
+        minimum_replication_factor_fail_threshold: Limit = Limit(None), Yes, capped 0..=U32_MAX;
         /// Warns about a keyspace whose replication factor in a data center is above this.
         /// -1 disables it.
-        maximum_replication_factor_warn_threshold: Limit = Limit(None), Yes;
+        maximum_replication_factor_warn_threshold: Limit = Limit(None), Yes, capped 0..=U32_MAX;
         /// Rejects a keyspace whose replication factor in a data center is above this.
         /// -1 disables it.
-        maximum_replication_factor_fail_threshold: Limit = Limit(None), Yes;
+        maximum_replication_factor_fail_threshold: Limit = Limit(None), Yes, capped 0..=U32_MAX;
         /// Replication strategies that trigger a warning.
         replication_strategy_warn_list: Strategies = Strategies::default(), Yes;
         /// Replication strategies that are rejected.
@@ -550,7 +550,7 @@ options! {
         write_consistency_levels_disallowed: Levels = Levels::default(), Yes;
         /// Maximum number of `TimeWindowCompactionStrategy` windows that a table's default TTL can span.
         /// -1 means unlimited.
-        twcs_max_window_count: Limit = Limit(None), Yes;
+        twcs_max_window_count: Limit = Limit(None), Yes, capped 0..=U32_MAX;
         /// Whether a `TimeWindowCompactionStrategy` table without a default TTL is allowed (`false`), triggers a warning (`warn`) or is rejected (`true`).
         restrict_twcs_without_default_ttl: Restriction = Restriction::No, Yes;
         /// The class of `CREATE INDEX` without `USING`.
@@ -559,19 +559,19 @@ options! {
         enable_create_table_with_compact_storage: bool = true, Yes;
         /// Maximum size of one write to a partition, in tables with `large_data_guardrails_enabled`.
         /// Warns above half of it; -1 disables it.
-        large_partition_fail_threshold_mb: Limit = Limit(Some(2_000)), Yes;
+        large_partition_fail_threshold_mb: Limit = Limit(Some(2_000)), Yes, capped 0..=U32_MAX;
         /// Maximum size of one write to a row, in tables with `large_data_guardrails_enabled`.
         /// Warns above half of it; -1 disables it.
-        large_row_fail_threshold_mb: Limit = Limit(Some(20)), Yes;
+        large_row_fail_threshold_mb: Limit = Limit(Some(20)), Yes, capped 0..=U32_MAX;
         /// Maximum size of one write to a cell, in tables with `large_data_guardrails_enabled`.
         /// Warns above half of it; -1 disables it.
-        large_cell_fail_threshold_mb: Limit = Limit(Some(2)), Yes;
+        large_cell_fail_threshold_mb: Limit = Limit(Some(2)), Yes, capped 0..=U32_MAX;
         /// Maximum number of rows in one write to a partition, in tables with `large_data_guardrails_enabled`.
         /// Warns above half of it; -1 disables it.
-        rows_count_fail_threshold: Limit = Limit(Some(200_000)), Yes;
+        rows_count_fail_threshold: Limit = Limit(Some(200_000)), Yes, capped 0..=U32_MAX;
         /// Maximum number of elements in one write to a collection, in tables with `large_data_guardrails_enabled`.
         /// Warns above half of it; -1 disables it.
-        large_collection_elements_fail_threshold: Limit = Limit(Some(20_000)), Yes;
+        large_collection_elements_fail_threshold: Limit = Limit(Some(20_000)), Yes, capped 0..=U32_MAX;
     }
     "Hints and batchlog" {
         /// Stores hints for writes that another replica misses, and replays them when it is back.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::json;
 
-use crate::value::{OptionValue, exceeds, field, mapping};
+use crate::value::{OptionValue, field, mapping};
 use crate::yaml::{self, Node};
 
 macro_rules! lists {
@@ -81,7 +81,6 @@ impl OptionValue for Limit {
     fn from_text(text: &str) -> Result<Self, String> {
         match text.trim() {
             "-1" | "0" => Ok(Self(None)),
-            number if exceeds(number, u32::MAX.into()) => Ok(Self(Some(u32::MAX))),
             number => Option::from_text(number).map(Self),
         }
     }

@@ -50,3 +50,26 @@ fn a_value_above_a_capped_range_counts_as_its_end() {
     );
     assert!(text.contains("read_request_timeout_in_ms"), "{text}");
 }
+
+#[test]
+fn a_limit_that_is_lowered_gets_a_warning() {
+    for (file, warning) in [
+        (
+            "rows_count_fail_threshold: 4294967296",
+            "rows_count_fail_threshold (from m.yaml:1) counts as 4294967295",
+        ),
+        (
+            "batch_size_fail_threshold_in_kb: 16385",
+            "batch_size_fail_threshold_in_kb counts as 16384",
+        ),
+        (
+            "commitlog_segment_size_in_mb: 1",
+            "batch_size_fail_threshold_in_kb counts as 512",
+        ),
+    ] {
+        let warnings = config(file, &[], &[]).warnings.concat();
+        assert!(warnings.contains(warning), "{file}: {warnings}");
+    }
+    let file = "rows_count_fail_threshold: -1\nbatch_size_fail_threshold_in_kb: 16384";
+    assert_eq!(config(file, &[], &[]).warnings, [""; 0]);
+}
