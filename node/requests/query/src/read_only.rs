@@ -92,8 +92,18 @@ impl ReadOnlyQuery {
             Ok(Ok(None)) => {
                 let explain = format!("EXPLAIN {}", self.text);
                 let plan = deadline.run(client.plan(&explain)).await;
+                let too_late = || QueryError::Timeout("the console's time is up".to_owned());
                 // The rows are of use without their plan.
-                result.plan = plan.ok().and_then(Result::ok).unwrap_or_default();
+                match plan.unwrap_or_else(|_| Err(too_late())) {
+                    Ok(plan) => result.plan = plan,
+                    Err(
+                        QueryError::Invalid(why)
+                        | QueryError::Forbidden(why)
+                        | QueryError::Unavailable(why)
+                        | QueryError::Timeout(why)
+                        | QueryError::Failed(why),
+                    ) => client.warnings.push(format!("The plan is missing: {why}")),
+                }
             }
             Ok(Err(error)) => return Err(error),
             Err(_) if result.rows.is_empty() => {

@@ -3,7 +3,7 @@
 use cql_types::CqlType;
 use node_api_types::{QueryCell, QueryError, QueryRequest};
 use node_env::simulation::run;
-use tokio::io::duplex;
+use tokio::io::{AsyncWriteExt as _, duplex};
 
 use super::ReadOnlyQuery;
 use super::rows::cell;
@@ -63,6 +63,39 @@ fn a_query_ends_if_its_shard_is_silent_or_gone() {
         let result = select().run(client).await;
         let is_unavailable = matches!(result, Err(QueryError::Unavailable(_)));
         assert!(is_unavailable, "{result:?}");
+    });
+}
+
+#[test]
+fn a_plan_that_fails_becomes_a_warning() {
+    let ready: (u8, &[u8]) = (0x02, b"");
+    // The result has the column `k.t.v` of type int, and one row with null.
+    let rows: (u8, &[u8]) = (
+        0x08,
+        b"\0\0\0\x02\0\0\0\x01\0\0\0\x01\0\x01k\0\x01t\0\x01v\0\x09\0\0\0\x01\xff\xff\xff\xff",
+    );
+    let overloaded: (u8, &[u8]) = (0x00, b"\0\0\x10\x01\0\x04busy");
+    run(async move {
+        let (client, mut shard) = duplex(4_096);
+        for (opcode, body) in [ready, rows, overloaded] {
+            let header = [
+                0x84,
+                0,
+                0,
+                0,
+                opcode,
+                0,
+                0,
+                0,
+                u8::try_from(body.len()).unwrap(),
+            ];
+            shard.write_all(&header).await.unwrap();
+            shard.write_all(body).await.unwrap();
+        }
+        let select = query("SELECT v FROM k.t", None).unwrap();
+        let result = select.run(client).await.unwrap();
+        assert_eq!((result.rows.len(), result.plan.len()), (1, 0));
+        assert_eq!(result.warnings, ["The plan is missing: busy"]);
     });
 }
 
