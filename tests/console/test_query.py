@@ -129,9 +129,34 @@ def test_each_role_has_its_own_permissions_and_masks_and_is_audited(guarded: tup
     assert post(node, STAFF, basic("bob"))[1]["rows"] == [["zoe", "plenty"]]
     for headers, status in ((basic("eve"), 403), ({}, 401), ({"Authorization": f"Bearer {token}"}, 403)):
         assert post(node, STAFF, headers)[0] == status
+    assert "of any role" in post(node, STAFF)[1]
     records = [row for row in session.execute("SELECT * FROM system.audit_log") if row.username == "bob"]
     assert {("ADMIN", "POST /messina/query"), ("QUERY", STAFF)} <= {(row.category, row.operation) for row in records}
     assert len({row.source for row in records}) == 1
+
+
+def test_a_query_has_the_service_level_of_its_role(guarded: tuple[Node, Session]) -> None:
+    node, session = guarded
+    for statement in (
+        "CREATE ROLE ida WITH LOGIN = true AND SUPERUSER = true AND PASSWORD = 'secret'",
+        "CREATE SERVICE LEVEL reports",
+        "ATTACH SERVICE LEVEL reports TO ida",
+    ):
+        session.execute(statement)
+    assert ["ida", "sl:reports"] in post(node, "SELECT username, scheduling_group FROM system.clients", basic("ida"))[1]["rows"]
+
+
+def test_a_role_queries_only_from_its_networks() -> None:
+    enforce = {"class_name": "CassandraCIDRAuthorizer", "parameters": {"cidr_authorizer_mode": "ENFORCE"}}
+    with start(1, authenticator="PasswordAuthenticator", authorizer="CassandraAuthorizer", cidr_authorizer=enforce) as cluster:
+        node = cluster.nodes[0]
+        with connect(node, auth_provider=PlainTextAuthProvider("cassandra", "cassandra")) as session:
+            for name, network in (("near", "('127.0.0.0', 8)"), ("far", "('192.0.2.0', 24)")):
+                session.execute(f"INSERT INTO system_auth.cidr_groups (cidr_group, cidrs) VALUES ('{name}', {{{network}}})")
+                session.execute(f"CREATE ROLE {name} WITH LOGIN = true AND PASSWORD = 'secret' AND ACCESS FROM CIDRS {{'{name}'}}")
+        assert post(node, "SELECT key FROM system.local", basic("near"))[0] == 200
+        status, message = post(node, "SELECT key FROM system.local", basic("far"))
+        assert (status, "You do not have access" in message) == (403, True)
 
 
 def test_a_role_that_is_no_superuser_logs_in_to_query(guarded: tuple[Node, Session], console: Console) -> None:

@@ -130,8 +130,18 @@ impl RestGuard {
         credentials: Option<Credentials>,
         client: IpAddr,
     ) -> BoxFuture<'_, Result<RestUser, AuthError>> {
+        self.counted_check(credentials, client, false)
+    }
+
+    /// `needs_superuser` only decides what a client without credentials is told to send.
+    fn counted_check(
+        &self,
+        credentials: Option<Credentials>,
+        client: IpAddr,
+        needs_superuser: bool,
+    ) -> BoxFuture<'_, Result<RestUser, AuthError>> {
         let is_login = credentials.is_some();
-        let checking = self.check(credentials, client);
+        let checking = self.check(credentials, client, needs_superuser);
         checking
             .inspect_err(move |error| self.count(error, is_login))
             .boxed()
@@ -152,6 +162,7 @@ impl RestGuard {
         &self,
         credentials: Option<Credentials>,
         client: IpAddr,
+        needs_superuser: bool,
     ) -> Result<RestUser, AuthError> {
         let token =
             format!("the token in {TOKEN_FILE} of the data directory, as `Authorization: Bearer`");
@@ -177,6 +188,9 @@ impl RestGuard {
                 format!(
                     "this endpoint is protected, and the authenticator does not accept passwords; send {token}"
                 )
+            }
+            None if !needs_superuser => {
+                "send the name and password of any role with HTTP Basic authentication; this endpoint needs a login".to_owned()
             }
             None => format!(
                 "this endpoint is protected; send a superuser's name and password with HTTP Basic authentication, or {token}"
@@ -291,7 +305,7 @@ impl Guard for RestGuard {
         client: IpAddr,
     ) -> BoxFuture<'_, Result<Option<String>, AuthError>> {
         async move {
-            let user = self.log_in(credentials, client).await?;
+            let user = self.counted_check(credentials, client, true).await?;
             let name = user.login.map(|login| login.role.to_string());
             if user.is_superuser {
                 return Ok(name);
