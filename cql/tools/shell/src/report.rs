@@ -142,6 +142,19 @@ pub(crate) fn with_hint(message: String, text: &str) -> String {
     }
 }
 
+/// A message of our planner without its hint, and that hint. The parser's messages begin with theirs.
+fn split_hint(message: &str) -> Option<(String, &str)> {
+    let (text, code) = message.rsplit_once(" [errors#")?;
+    let is_outside_value = |cause: &str| {
+        cause.matches('(').count() == cause.matches(')').count()
+            && cause.matches('\'').count().is_multiple_of(2)
+    };
+    let mut splits = text.match_indices("; ").map(|(at, _)| text.split_at(at));
+    let (cause, hint) = splits.find(|(cause, _)| is_outside_value(cause))?;
+    let hint = hint.strip_prefix("; ").filter(|_| code != "syntax]")?;
+    Some((format!("{cause} [errors#{code}"), hint))
+}
+
 /// An error and what it is about.
 pub(crate) struct Report<'a> {
     pub(crate) message: &'a str,
@@ -205,8 +218,16 @@ impl Report<'_> {
             report = format!("{}:{}:{}: ", escape_controls(file), line + row, column + 1);
         }
         let used = width(&report) + "error: ".len();
-        let message = fill(&escape_lines(&message), used, columns.unwrap_or(usize::MAX));
-        report += &format!("{} {message}", colors.paint(style::ERROR, "error:"));
+        let filled =
+            |text: &str, used| fill(&escape_lines(text), used, columns.unwrap_or(usize::MAX));
+        // The cause comes first for the tools that match it, so a person gets the hint on a line of its own.
+        let split = split_hint(&message).filter(|_| columns.is_some() && place.is_some());
+        let cause = split.as_ref().map_or(&message, |(cause, _)| cause);
+        report += &format!(
+            "{} {}",
+            colors.paint(style::ERROR, "error:"),
+            filled(cause, used)
+        );
         let first = row.saturating_sub(CONTEXT_LINES);
         let last = if place.is_some() { row } else { CONTEXT_LINES };
         let digits = (line + last).to_string().len();
@@ -222,6 +243,10 @@ impl Report<'_> {
                 let marker = colors.paint(style::ERROR, &"^".repeat(length));
                 report += &format!("\n{} {}{marker}", margin(""), " ".repeat(indent));
             }
+        }
+        if let Some((_, hint)) = split {
+            let line = filled(&format!("hint: {hint}"), 0);
+            report += &format!("\n{}", colors.paint(style::BOLD, &line));
         }
         report
     }
@@ -303,6 +328,23 @@ mod tests {
             ),
         ] {
             assert_eq!(render(message, text, 80), expected);
+        }
+    }
+
+    #[test]
+    fn the_hint_of_the_planner_has_its_own_line() {
+        for (message, expected) in [
+            (
+                "bad (a; b) (line 1:4 'k'); quote it; or not [errors#value]",
+                "bad (a; b) [errors#value]\n 7 | USE k;\n   |     ^\nhint: quote it; or not",
+            ),
+            (
+                "line 1:4 use IN; no OR (found 'k') [errors#syntax]",
+                "use IN; no OR (found 'k') [errors#syntax]\n 7 | USE k;\n   |     ^",
+            ),
+        ] {
+            let expected = format!("a.cql:7:7: error: {expected}");
+            assert_eq!(render(message, "USE k;", 80), expected);
         }
     }
 
