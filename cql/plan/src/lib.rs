@@ -20,7 +20,6 @@ mod error;
 mod expr;
 mod pattern;
 mod plan;
-mod type_names;
 
 pub use bind::{
     APPLIED, BoundConditional, BoundFeed, BoundTransaction, ComputedValues, ConditionalBinder,

@@ -36,6 +36,7 @@ mod print;
 mod secret;
 mod shape;
 mod token;
+mod type_names;
 
 pub use ast::*;
 pub use cql_lexer::{Position, Span, Spanned};
@@ -49,3 +50,4 @@ pub use parse::{
 pub use print::{print_name, print_string};
 pub use secret::without_passwords;
 pub use shape::{LiteralToken, scan_shape};
+pub use type_names::standard_type;

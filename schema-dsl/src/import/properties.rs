@@ -42,7 +42,7 @@ pub(super) fn keyspace(reader: &mut Reader<'_>, create: &CreateKeyspace) -> Keys
         span: reader.span(create.name.span),
         name: create.name.text.to_string(),
         doc: String::new(),
-        replication: BTreeMap::from([("class".to_owned(), "LocalStrategy".to_owned())]),
+        replication: BTreeMap::new(),
         durable_writes: true,
         tablets: BTreeMap::new(),
         is_strongly_consistent: false,
@@ -64,6 +64,21 @@ pub(super) fn keyspace(reader: &mut Reader<'_>, create: &CreateKeyspace) -> Keys
             ("fast_path", Value::Scalar(word)) if word == "simple" => {}
             _ => skip(reader, property),
         }
+    }
+    // The server's default depends on the number of nodes, which a file cannot know.
+    if keyspace.replication.is_empty() {
+        let default = [
+            ("class", "NetworkTopologyStrategy"),
+            ("replication_factor", "3"),
+        ];
+        keyspace.replication =
+            BTreeMap::from(default.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        reader.warn(
+            codes::S0207,
+            keyspace.span,
+            "the keyspace names no replication, so it is imported with three replicas in each data center",
+            "lower the factor if a data center has fewer nodes",
+        );
     }
     keyspace
 }

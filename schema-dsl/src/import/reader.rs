@@ -1,5 +1,7 @@
 //! What the statements of a script share: the current keyspace, places, and diagnostics.
 
+use std::collections::BTreeSet;
+
 use cql_syntax::{QualifiedName, SyntaxError};
 use schema_compiler::clause::tokens::{self, Kind};
 
@@ -20,6 +22,8 @@ pub(super) struct Reader<'a> {
     pub(super) offset: u32,
     /// The keyspace of USE, or the last one created.
     pub(super) keyspace: Option<String>,
+    /// The names of the types that the script creates anywhere. They are not taken for SQL's names.
+    pub(super) user_types: BTreeSet<String>,
     pub(super) diagnostics: Vec<Diagnostic>,
 }
 

@@ -44,6 +44,7 @@ pub(super) fn read(file: FileId, text: &str, tokens: &[Token]) -> (Schema, Vec<D
         statement: "",
         offset: 0,
         keyspace: None,
+        user_types: created_types(tokens),
         diagnostics: Vec::new(),
     };
     let mut schema = Schema::default();
@@ -145,6 +146,21 @@ fn statement(reader: &mut Reader<'_>, schema: &mut Schema, is_optional: bool) ->
         _ => unreachable!("only the statements of `IMPORTED` and `OPTIONAL` are parsed"),
     }
     Ok(())
+}
+
+fn created_types(tokens: &[Token]) -> BTreeSet<String> {
+    let statements = tokens.split(|token| token.kind == Kind::Punct(';'));
+    let creations = statements.filter(|tokens| starts_with(tokens, &["create", "type"]));
+    let names = creations.filter_map(|tokens| {
+        let head = tokens
+            .split(|token| token.kind == Kind::Punct('('))
+            .next()?;
+        match &head.last()?.kind {
+            Kind::Word(name) | Kind::Name(name) => Some(name.clone()),
+            Kind::Text(_) | Kind::Punct(_) => None,
+        }
+    });
+    names.collect()
 }
 
 fn user_type(reader: &mut Reader<'_>, create: &CreateType) -> Imported<UserType> {

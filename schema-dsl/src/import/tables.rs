@@ -2,7 +2,7 @@
 
 use cql_syntax::{
     AlterTable, AlterTableAction, ColumnDefinition, ColumnMask, CreateTable, Name, PrimaryKey,
-    QualifiedName, Span, TypeName, TypeNameKind,
+    QualifiedName, Span, TypeName, TypeNameKind, standard_type,
 };
 use schema_compiler::clause;
 use schema_compiler::clause::tokens::Kind;
@@ -38,10 +38,15 @@ pub(super) fn table(reader: &mut Reader<'_>, create: &CreateTable) -> Imported<T
             );
         };
         let order = orders.get(name).copied().unwrap_or_default();
+        let mut column = rest.remove(place);
+        // A key is never null anyway, and the server ignores SQL's `NOT NULL` on it.
+        column
+            .constraints
+            .retain(|one| *one != Constraint::NOT_NULL);
         columns.push(Column {
             role,
             order,
-            ..rest.remove(place)
+            ..column
         });
     }
     columns.append(&mut rest);
@@ -149,7 +154,9 @@ pub(super) fn ty(reader: &mut Reader<'_>, written: &TypeName, depth: usize) -> I
     if depth >= DEPTH_MAX {
         return reader.fail(written.span, "the type is nested too deeply");
     }
-    Ok(match &written.kind {
+    let standard =
+        (depth == 0).then(|| standard_type(written, &|name| reader.user_types.contains(name)));
+    Ok(match &standard.as_ref().unwrap_or(written).kind {
         TypeNameKind::Custom(class) => Type::Literal(names::cql_text(class)),
         TypeNameKind::Named(QualifiedName { keyspace, name }) => match name.as_str() {
             "varchar" => Type::Named("text".to_owned()),

@@ -98,3 +98,30 @@ fn a_transactional_table_is_imported_and_a_transaction_is_skipped_whole(#[case] 
     let skipped = Vec::from_iter(found.iter().map(|(.., place)| *place));
     assert_eq!(skipped, ["BEGIN", "TRUNCATE"]);
 }
+
+#[test]
+fn the_spellings_of_sql_import_as_those_of_cql() {
+    let table = |columns: &str| {
+        let script = format!("USE ks; CREATE TABLE t ({columns})");
+        let (text, found) = imported(&script);
+        assert!(found.is_empty(), "{found:?}");
+        text
+    };
+    assert_eq!(
+        table("p integer NOT NULL PRIMARY KEY, a list<bool>, b double precision CHECK (b <> 0)"),
+        table("p int PRIMARY KEY, a list<boolean>, b double CHECK b != 0")
+    );
+    let with_type =
+        "USE ks; CREATE TABLE t (p int PRIMARY KEY, a numeric); CREATE TYPE numeric (n int)";
+    assert!(!imported(with_type).0.contains("decimal"));
+}
+
+#[test]
+fn a_keyspace_without_replication_is_not_local() {
+    let (text, found) = imported("CREATE KEYSPACE app");
+    assert!(text.contains("NetworkTopologyStrategy"), "{text}");
+    assert!(
+        matches!(&found[..], [(Severity::Warning, _, "app")]),
+        "{found:?}"
+    );
+}

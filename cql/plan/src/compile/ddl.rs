@@ -17,7 +17,6 @@ use cql_types::{ComponentOrder, WriteTime};
 use crate::compile::resolve::Scope;
 use crate::compile::{constraint, mask, view};
 use crate::error::{PlanError, PlanErrorKind};
-use crate::type_names::standard_type;
 
 /// The change that a schema statement asks for, or `None` if the statement is none.
 pub(crate) fn plan(
@@ -486,7 +485,7 @@ pub(crate) fn type_text(
     check_dimensions(ty)?;
     let keyspace = scope.keyspace_of(owner)?;
     let is_user_type = |name: &str| scope.schema.user_type(&keyspace, name).is_some();
-    Ok(standard_type(ty, &is_user_type).to_string())
+    Ok(ast::standard_type(ty, &is_user_type).to_string())
 }
 
 fn check_dimensions(ty: &ast::TypeName) -> Result<(), PlanError> {

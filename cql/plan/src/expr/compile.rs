@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName};
+use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName, standard_type};
 use cql_types::{CqlType, UdtType, parse_type};
 
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
@@ -20,7 +20,6 @@ use crate::expr::typed::{Typed, assignable};
 use crate::expr::user_call::UserCall;
 use crate::expr::user_overload::suggest_user_function;
 use crate::expr::values;
-use crate::type_names::standard_type;
 
 /// The meaning of the names in an expression, which depends on its clause.
 pub(crate) trait Names: Sized {

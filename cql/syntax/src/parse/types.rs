@@ -5,7 +5,7 @@ use cql_lexer::string_content;
 use super::lenient;
 use super::tokens::{Expected, Parsed, Tokens, comma_list, qualified, symbol};
 use crate::Spanned;
-use crate::ast::{TypeName, TypeNameKind};
+use crate::ast::{QualifiedName, TypeName, TypeNameKind};
 use crate::error::SyntaxErrorKind;
 use crate::keyword::Keyword;
 use crate::token::{Symbol, TokenKind};
@@ -65,24 +65,30 @@ fn type_kind(input: Tokens<'_>) -> Parsed<'_, TypeNameKind> {
             ))
         }),
         _ => {
-            let (rest, name) = qualified("a type")(input)?;
-            let is_double_precision = input.keyword_at(0) == Some(Keyword::Double)
-                && input
-                    .text_of(input.ahead(1).span)
-                    .eq_ignore_ascii_case("precision");
-            let rest = if is_double_precision {
-                rest.advance()
-            } else {
-                rest
-            };
+            let (rest, name) = simple_name(input)?;
             Ok((rest, TypeNameKind::Named(name)))
         }
     }
 }
 
+/// A type's name. SQL's `double precision` is `double`.
+fn simple_name(input: Tokens<'_>) -> Parsed<'_, QualifiedName> {
+    let (rest, name) = qualified("a type")(input)?;
+    let is_double_precision = input.keyword_at(0) == Some(Keyword::Double)
+        && input
+            .text_of(input.ahead(1).span)
+            .eq_ignore_ascii_case("precision");
+    let rest = if is_double_precision {
+        rest.advance()
+    } else {
+        rest
+    };
+    Ok((rest, name))
+}
+
 /// A name, perhaps with arguments.
 fn lenient_type_kind(input: Tokens<'_>) -> Parsed<'_, TypeNameKind> {
-    let (input, name) = qualified("a type")(input)?;
+    let (input, name) = simple_name(input)?;
     if !input.is_symbol(0, Symbol::Less) {
         return Ok((input, TypeNameKind::Named(name)));
     }

@@ -63,7 +63,9 @@ pub fn lex(file: FileId, text: &str) -> (Vec<Token>, Vec<Diagnostic>) {
         let kind = match token.kind {
             TokenKind::End => return (tokens, diagnostics),
             TokenKind::Symbol(_) | TokenKind::Stray => {
-                for c in written.chars() {
+                // The server stores SQL's `<>` as `!=`.
+                let symbol = if written == "<>" { "!=" } else { written };
+                for c in symbol.chars() {
                     diagnostics.extend(mistake(c, span));
                     tokens.push(Token {
                         kind: Kind::Punct(c),

@@ -1,9 +1,9 @@
 //! SQL's names for the types of CQL.
 //!
-//! They are replaced while a statement is planned, so that permissions, the schema and other nodes
+//! The planner replaces them, so that permissions, the schema and other nodes
 //! see only the names of CQL.
 
-use cql_syntax::{QualifiedName, TypeName, TypeNameKind};
+use crate::ast::{QualifiedName, TypeName, TypeNameKind};
 
 /// Only names with one meaning are here: `real`, `int8` and `datetime` differ between databases.
 const SQL_NAMES: [(&str, &str); 9] = [
@@ -19,7 +19,8 @@ const SQL_NAMES: [(&str, &str); 9] = [
 ];
 
 /// The type with the names of CQL. A user type keeps its name, whichever that is.
-pub(crate) fn standard_type(ty: &TypeName, is_user_type: &dyn Fn(&str) -> bool) -> TypeName {
+#[must_use]
+pub fn standard_type(ty: &TypeName, is_user_type: &dyn Fn(&str) -> bool) -> TypeName {
     let mut standard = ty.clone();
     replace_names(&mut standard, is_user_type);
     standard
