@@ -9,6 +9,7 @@ A comment before a block changes what happens to it:
     <!-- test: skip REASON -->          It is not run.
     <!-- test: node -->                 It starts the node. A page without such a block gets a node at its beginning.
     <!-- test: demo -->                 It starts `messina demo` in place of that node. Its shell runs the CQL blocks.
+    <!-- test: shell -->                It starts the shell that runs the CQL blocks, in place of a plain `messina cql`.
     <!-- test: file PATH -->            It is saved as that file.
     <!-- test: output of COMMAND -->    It is what that shell command prints.
 
@@ -38,7 +39,7 @@ from pexpect.popen_spawn import PopenSpawn
 # Seconds. Nothing measures time, so this only has to outlast an overloaded machine.
 TIMEOUT = 180
 LANGUAGES = {"sh": "sh", "bash": "sh", "shell": "sh", "console": "sh", "sql": "cql", "cql": "cql", "python": "python"}
-MARKER = re.compile(r"<!-- test: (?:(node|demo)|(skip|file|output of|setup)\s+(\S.*?))\s*-->\s*", re.DOTALL)
+MARKER = re.compile(r"<!-- test: (?:(node|demo|shell)|(skip|file|output of|setup)\s+(\S.*?))\s*-->\s*", re.DOTALL)
 PROMPT = r"(?m)^(?:\$|cql(?::\w+)?>| *\.\.\.) "
 
 
@@ -123,6 +124,8 @@ class Reader:
     def demo(self, step: Step) -> None:
         self.cql_shell = PopenSpawn(["bash", "-c", step.code], encoding="utf-8")
         self.cql(Step(step.line, "cql", ""))
+
+    shell = demo
 
     def file(self, step):
         path = Path(step.argument)

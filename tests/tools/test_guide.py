@@ -1,4 +1,4 @@
-"""The examples of the README and the guide, as a reader would paste them. `page.py` has the rules and the markers."""
+"""The examples of the README, the guide and the CQL reference, as a reader would paste them. `page.py` has the rules."""
 
 import os
 import subprocess
@@ -9,7 +9,12 @@ import pytest
 from page import TIMEOUT
 
 ROOT = Path(__file__).parents[2]
-PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/guide/*.md"))]
+REFERENCE = ["statements", "types", "functions", "table-options", "schema-language"]
+PAGES = [
+    ROOT / "README.md",
+    *sorted(ROOT.glob("docs/guide/*.md")),
+    *(ROOT / f"docs/reference/{name}.md" for name in REFERENCE),
+]
 # In a network of its own, a default address reaches only the page's node. All processes of a page end with the first.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child"]
 OPTIONS = {
@@ -55,7 +60,7 @@ def paste(binary, schema_dsl, tmp_path):
     return paste
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_the_examples_work(paste, page):
     if problem := paste(page, os.environ.get("UPDATE_GOLDENFILES", "")):
         pytest.fail(problem, pytrace=False)

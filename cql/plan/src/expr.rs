@@ -19,6 +19,8 @@ mod masked;
 mod meter;
 mod number;
 mod overload;
+#[cfg(test)]
+mod reference_tests;
 mod references;
 mod signature;
 mod term;

@@ -19,16 +19,20 @@ pub(crate) enum Aggregate {
 }
 
 impl Aggregate {
+    /// The aggregates that a statement can name.
+    pub(crate) const NAMED: [(&'static str, Self); 5] = [
+        ("count", Self::Count),
+        ("min", Self::Min),
+        ("max", Self::Max),
+        ("sum", Self::Sum),
+        ("avg", Self::Average),
+    ];
+
     /// Finds an aggregate by its name.
     pub(crate) fn find(name: &str) -> Option<Self> {
-        Some(match name {
-            "count" => Self::Count,
-            "min" => Self::Min,
-            "max" => Self::Max,
-            "sum" => Self::Sum,
-            "avg" => Self::Average,
-            _ => return None,
-        })
+        Self::NAMED
+            .into_iter()
+            .find_map(|(known, aggregate)| (known == name).then_some(aggregate))
     }
 
     /// Whether it takes values of the type.
