@@ -54,6 +54,7 @@ mod varint;
 mod vint;
 
 pub use bound::Bound;
+pub use calendar::{civil_from_days, days_from_civil, days_of_month};
 pub use cdc_stream::CdcStream;
 pub use collections::{
     ListIter, MapIter, TupleIter, VectorIter, push_count, push_element, push_vector_element,
