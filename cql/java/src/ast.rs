@@ -2,7 +2,7 @@
 
 use crate::error::Position;
 use crate::operators::{Binary, Unary};
-use crate::types::Type;
+use crate::types::{Class, Type};
 use crate::value::Value;
 
 pub(crate) struct Expression {
@@ -75,8 +75,21 @@ pub(crate) enum StatementKind {
     Break,
     Continue,
     Return(Expression),
-    /// The full name of an exception, and its message.
-    Throw(&'static str, Option<Expression>),
+    Throw(Expression),
+    Try(Box<Try>),
+}
+
+pub(crate) struct Try {
+    pub(crate) body: Statement,
+    pub(crate) catches: Vec<Catch>,
+    pub(crate) finally: Option<Statement>,
+}
+
+pub(crate) struct Catch {
+    pub(crate) at: Position,
+    pub(crate) classes: Vec<Class>,
+    pub(crate) name: String,
+    pub(crate) body: Statement,
 }
 
 pub(crate) struct Variable {

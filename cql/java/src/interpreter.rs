@@ -9,8 +9,10 @@ use cql_types::CqlType;
 
 use crate::error::{Failure, Outcome};
 use crate::operators::{Binary, Unary};
+use crate::runtime::boxed::{Boxed, Throwable};
 use crate::runtime::heap::{Heap, Native};
 use crate::runtime::object::Object;
+use crate::runtime::text::utf16;
 use crate::runtime::{arrays, codec};
 use crate::types::{Class, Primitive};
 use crate::value::Value;
@@ -48,7 +50,11 @@ pub(crate) enum Op {
     /// Skips if this boolean is on the stack, and pops it otherwise.
     SkipIf(bool, isize),
     Return,
-    Throw(&'static str),
+    Throw,
+    /// Sets the index of the instruction that handles exceptions from now on.
+    Guard(Option<usize>),
+    /// Pushes the exception. A handler begins with it.
+    Caught,
 }
 
 /// The most values that the code has on the stack.
@@ -56,7 +62,12 @@ pub(crate) fn stack_size(code: &[Op]) -> usize {
     let (mut size, mut most) = (0, 0);
     for op in code {
         match op {
-            Op::Push(_) | Op::Text(_) | Op::Record(_) | Op::Load(_) | Op::Duplicate => size += 1,
+            Op::Push(_)
+            | Op::Text(_)
+            | Op::Record(_)
+            | Op::Load(_)
+            | Op::Duplicate
+            | Op::Caught => size += 1,
             Op::Call(_, count) | Op::Array(_, count) => size = size + 1 - count,
             Op::Store(_)
             | Op::Pop
@@ -65,12 +76,13 @@ pub(crate) fn stack_size(code: &[Op]) -> usize {
             | Op::Skip(_)
             | Op::SkipIf(..)
             | Op::Return
-            | Op::Throw(_) => size -= 1,
+            | Op::Throw => size -= 1,
             Op::Convert(_)
             | Op::Cast(_)
             | Op::InstanceOf(_)
             | Op::Unary(_)
             | Op::Fill(_)
+            | Op::Guard(_)
             | Op::Jump(_) => {}
         }
         most = most.max(size);
@@ -83,19 +95,74 @@ pub(crate) fn stack_size(code: &[Op]) -> usize {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place {
     /// The index of an instruction.
-    pub(crate) next: usize,
+    next: usize,
     /// The frame holds the variables and the stack below this index.
-    pub(crate) top: usize,
+    top: usize,
+    variables: usize,
+    handler: Option<usize>,
+    /// The exception that is on its way to the handler.
+    thrown: Value,
+}
+
+impl Place {
+    #[inline]
+    pub(crate) fn start(variables: usize) -> Self {
+        Self {
+            next: 0,
+            top: variables,
+            variables,
+            handler: None,
+            thrown: Value::Null,
+        }
+    }
+
+    /// Moves to the handler, if there is one and the failure can be caught.
+    #[cold]
+    fn catch(&mut self, failure: Failure, heap: &mut Heap) -> Outcome<()> {
+        let exception = failure
+            .catchable()
+            .and_then(|it| Some((self.handler?, Class::named(it.class)?, it)));
+        let Some((handler, class, exception)) = exception else {
+            return Err(failure);
+        };
+        // This also covers the instructions since the last jump, which all come before the handler.
+        heap.charge(100 + handler / INSTRUCTIONS_PER_STEP)?;
+        if self.thrown.is_null() {
+            self.thrown = heap.add_boxed(Boxed::Throwable(Throwable {
+                class,
+                message: exception.message.as_deref().map(utf16),
+                is_exact: exception.is_exact,
+                is_vague: class == Class::IndexOutOfBoundsException,
+            }))?;
+        }
+        (self.next, self.top) = (handler, self.variables);
+        Ok(())
+    }
 }
 
 /// Runs code until it returns. `None` means that it has paused, and has moved `place`.
+#[inline]
 pub(crate) fn run(
     code: &[Op],
     frame: &mut [Value],
     place: &mut Place,
     heap: &mut Heap,
 ) -> Outcome<Option<Value>> {
-    let Place { mut next, mut top } = *place;
+    loop {
+        match run_to_failure(code, frame, place, heap) {
+            Ok(value) => return Ok(value),
+            Err(failure) => place.catch(failure, heap)?,
+        }
+    }
+}
+
+fn run_to_failure(
+    code: &[Op],
+    frame: &mut [Value],
+    place: &mut Place,
+    heap: &mut Heap,
+) -> Outcome<Option<Value>> {
+    let (mut next, mut top) = (place.next, place.top);
     let mut unpaid = 0;
     loop {
         let op = &code[next];
@@ -139,10 +206,7 @@ pub(crate) fn run(
             }
             // A method and the conversion of the result cannot pause, so they begin with fresh steps.
             Op::Call(..) | Op::Return if heap.is_pause_due() => {
-                *place = Place {
-                    next: next - 1,
-                    top,
-                };
+                (place.next, place.top) = (next - 1, top);
                 return Ok(None);
             }
             Op::Call(native, count) => {
@@ -163,7 +227,7 @@ pub(crate) fn run(
                 unpaid %= INSTRUCTIONS_PER_STEP;
                 next = next.wrapping_add_signed(by);
                 if heap.is_pause_due() {
-                    *place = Place { next, top };
+                    (place.next, place.top) = (next, top);
                     return Ok(None);
                 }
             }
@@ -179,15 +243,23 @@ pub(crate) fn run(
                 heap.charge(unpaid.div_ceil(INSTRUCTIONS_PER_STEP))?;
                 return Ok(Some(frame[top - 1]));
             }
-            Op::Throw(class) => return Err(exception(heap, class, frame[top - 1])),
+            Op::Throw => return Err(throw(heap, place, frame[top - 1])),
+            Op::Guard(handler) => place.handler = handler,
+            Op::Caught => {
+                frame[top] = std::mem::take(&mut place.thrown);
+                top += 1;
+            }
         }
     }
 }
 
 #[cold]
-fn exception(heap: &Heap, class: &'static str, message: Value) -> Failure {
-    match heap.text(message) {
-        Ok(message) => Failure::new(class, String::from_utf16_lossy(message)),
-        Err(_) => Failure::bare(class),
+fn throw(heap: &Heap, place: &mut Place, exception: Value) -> Failure {
+    place.thrown = exception;
+    match heap.throwable(exception) {
+        // A handler takes the object, so its message need not be converted.
+        Ok(it) if place.handler.is_some() => Failure::bare(it.class.full_name()),
+        Ok(it) => it.failure(),
+        Err(failure) => failure,
     }
 }

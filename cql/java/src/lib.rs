@@ -8,7 +8,7 @@
 //! # Invariants
 //! * A body computes what it computes in Cassandra, or [`compile`] refuses it. `docs/reference/java.md` lists the
 //!   exceptions.
-//! * A body reaches nothing but its arguments and the statement's time: there is no clock, randomness, I/O or reflection.
+//! * A body reaches nothing but its arguments, the statement's time and the request's seed: there is no clock, I/O or reflection.
 //! * Work and memory are charged before they are spent, unless they are linear in what has been charged.
 //! * Every recursion has a fixed bound, whatever the body and its values are.
 
@@ -19,6 +19,7 @@
 
 mod ast;
 mod check;
+mod constants;
 mod error;
 mod interpreter;
 mod lexer;
@@ -27,7 +28,9 @@ mod limits;
 mod operators;
 mod parser;
 mod program;
+mod regex;
 mod runtime;
+mod time;
 mod type_budget;
 mod types;
 mod value;
@@ -37,4 +40,5 @@ pub use error::{CompileError, Failure};
 pub use library::library_members;
 pub use limits::{BODY_BYTES_MAX, MEMORY_MAX, STEPS_MAX};
 pub use program::{Budget, Program, State, compile};
+pub use regex::parser::parse_pattern;
 pub use runtime::float_text::float_text;

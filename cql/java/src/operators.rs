@@ -83,7 +83,7 @@ macro_rules! on_integers {
             Self::Subtract => $a.wrapping_sub($b),
             Self::Multiply => $a.wrapping_mul($b),
             Self::Divide | Self::Remainder if $b == 0 => {
-                return Err(Failure::new(ARITHMETIC, "/ by zero"))
+                return Err(Failure::new(ARITHMETIC, "/ by zero").with_exact_message())
             }
             Self::Divide => $a.wrapping_div($b),
             Self::Remainder => $a.wrapping_rem($b),
@@ -133,6 +133,7 @@ impl Binary {
                 Self::Xor => Value::Boolean(a ^ b),
                 _ => self.compare(a, b),
             },
+            (Value::Constant(_, a), Value::Constant(_, b)) => self.compare(a, b),
             _ => self.compare(left.is_null(), right.is_null()),
         })
     }

@@ -30,6 +30,7 @@ pub struct Program {
     parameters: Box<[CqlType]>,
     returns: CqlType,
     called_on_null_input: bool,
+    is_new: bool,
 }
 
 /// Compiles the body of a function.
@@ -43,8 +44,8 @@ pub fn compile(signature: &Signature<'_>, body: &str) -> Result<Program, Compile
             body.len()
         )));
     }
-    let (statements, end) = parse(body)?;
-    let (code, variables) = check(signature, &statements, end)?;
+    let (statements, end, has_new_syntax) = parse(body)?;
+    let (code, variables, has_new_members) = check(signature, &statements, end)?;
     let parameters = Box::from_iter(signature.parameters.iter().map(|(_, ty)| ty.clone()));
     Ok(Program {
         frame: variables + stack_size(&code),
@@ -53,6 +54,7 @@ pub fn compile(signature: &Signature<'_>, body: &str) -> Result<Program, Compile
         parameters,
         returns: signature.returns.clone(),
         called_on_null_input: signature.called_on_null_input,
+        is_new: has_new_syntax || has_new_members,
     })
 }
 
@@ -61,6 +63,10 @@ pub fn compile(signature: &Signature<'_>, body: &str) -> Result<Program, Compile
 pub struct Budget {
     /// Each call adds its steps.
     pub steps: u64,
+    /// A number that differs between requests. `new Random()` and `Math.random()` derive their values from it.
+    pub seed: u64,
+    /// The calls so far, which get different values from one seed.
+    calls: u64,
     allows_pauses: bool,
     paused: Option<Box<PausedCall>>,
     /// The steps of the paused call before its last resumption.
@@ -129,6 +135,8 @@ impl Budget {
     #[inline]
     fn begin(&mut self, heap: &mut Heap, arguments: &[Option<&[u8]>], now_millis: i64) {
         heap.now_millis = now_millis;
+        self.calls = self.calls.wrapping_add(1);
+        heap.seed = [self.seed, self.calls << 32];
         if self.allows_pauses {
             self.earlier_steps = 0;
             heap.allow_pauses(arguments.iter().flatten().map(|bytes| bytes.len()).sum());
@@ -143,6 +151,12 @@ impl Budget {
 }
 
 impl Program {
+    /// Whether release 0.5 refuses the body.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.is_new
+    }
+
     /// About the bytes that it takes.
     #[must_use]
     pub fn memory_usage(&self) -> usize {
@@ -312,10 +326,7 @@ impl Program {
                 return Ok(Exit::Skipped);
             }
         }
-        let mut place = Place {
-            next: 0,
-            top: self.variables,
-        };
+        let mut place = Place::start(self.variables);
         Ok(match run(&self.code, frame, &mut place, heap)? {
             Some(value) => Exit::Returned(value),
             None => Exit::Paused(Box::new(Frame {

@@ -2,6 +2,7 @@
 
 pub(crate) mod arrays;
 pub(crate) mod big;
+pub(crate) mod boxed;
 pub(crate) mod codec;
 pub(crate) mod collections;
 pub(crate) mod equality;

@@ -87,8 +87,21 @@ macro_rules! classes {
         impl Class {
             pub(crate) const ALL: &[Self] = &[$($(Self::$class,)*)*];
 
+            /// Two classes of `java.time` go by their full names, since Cassandra has classes with their simple ones.
             pub(crate) fn name(self) -> &'static str {
+                if matches!(self, Self::IsoDate | Self::IsoDuration) {
+                    return self.full_name();
+                }
                 match self { $($(Self::$class => stringify!($class),)*)* }
+            }
+
+            pub(crate) fn full_name(self) -> &'static str {
+                match self {
+                    Self::IsoDate => return "java.time.LocalDate",
+                    Self::IsoDuration => return "java.time.Duration",
+                    _ => {}
+                }
+                match self { $($(Self::$class => concat!($package, stringify!($class)),)*)* }
             }
 
             fn package(self) -> &'static str {
@@ -124,7 +137,38 @@ classes! {
     "java.math." { BigInteger 0 Number, BigDecimal 0 Number, MathContext 0 Object, RoundingMode 0 Object, }
     "java.net." { InetAddress 0 Object, }
     "java.nio." { ByteBuffer 0 Object, }
-    CASSANDRA_PACKAGE { TupleValue 0 Object, UDTValue 0 Object, LocalDate 0 Object, Duration 0 Object, }
+    "org.apache.cassandra.cql3.functions.types." {
+        TupleValue 0 Object, UDTValue 0 Object, LocalDate 0 Object, Duration 0 Object,
+        // Release 0.5 has the classes above.
+        TupleType 0 Object, UserType 0 Object,
+    }
+    "java.util." {
+        StringJoiner 0 Object, Random 0 Object, Locale 0 Object, TimeZone 0 Object, Calendar 0 Object,
+        GregorianCalendar 0 Calendar, Base64 0 Object,
+    }
+    "java.util.Base64." { Encoder 0 Object, Decoder 0 Object, }
+    "java.util.regex." { Pattern 0 Object, Matcher 0 Object, }
+    "java.text." { DateFormat 0 Object, SimpleDateFormat 0 DateFormat, ParseException 0 Exception, }
+    "java.time." {
+        Instant 0 Temporal, IsoDate 0 Temporal, LocalTime 0 Temporal, LocalDateTime 0 Temporal, OffsetDateTime 0 Temporal,
+        ZonedDateTime 0 Temporal, IsoDuration 0 TemporalAmount, Period 0 TemporalAmount, ZoneId 0 Object, ZoneOffset 0 ZoneId,
+        DayOfWeek 0 Object, Month 0 Object, DateTimeException 0 RuntimeException,
+    }
+    "java.time.format." { DateTimeFormatter 0 Object, TextStyle 0 Object, DateTimeParseException 0 DateTimeException, }
+    "java.time.temporal." {
+        TemporalAccessor 0 Object, Temporal 0 TemporalAccessor, TemporalAmount 0 Object, TemporalField 0 Object,
+        ChronoField 0 TemporalField, IsoFields 0 Object, ChronoUnit 0 Object, TemporalAdjuster 0 Object, TemporalAdjusters 0 Object,
+    }
+    "java.lang." {
+        Throwable 0 Object, Exception 0 Throwable, RuntimeException 0 Exception, ArithmeticException 0 RuntimeException,
+        ClassCastException 0 RuntimeException, IllegalArgumentException 0 RuntimeException,
+        NumberFormatException 0 IllegalArgumentException, IllegalStateException 0 RuntimeException,
+        IndexOutOfBoundsException 0 RuntimeException, ArrayIndexOutOfBoundsException 0 IndexOutOfBoundsException,
+        StringIndexOutOfBoundsException 0 IndexOutOfBoundsException, NegativeArraySizeException 0 RuntimeException,
+        NullPointerException 0 RuntimeException, UnsupportedOperationException 0 RuntimeException,
+    }
+    "java.util." { NoSuchElementException 0 RuntimeException, ConcurrentModificationException 0 RuntimeException, }
+    "java.nio." { BufferUnderflowException 0 RuntimeException, BufferOverflowException 0 RuntimeException, }
 }
 
 impl Class {
@@ -134,17 +178,28 @@ impl Class {
 
     /// Finds the class that a body means by a name.
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let class = Self::with_simple_name(name.rsplit('.').next()?)?;
-        let prefix = name.strip_suffix(class.name())?;
-        let is_alias = prefix == DRIVER_PACKAGE && class.package() == CASSANDRA_PACKAGE;
-        (is_alias || prefix == class.package() || name == class.source_name()).then_some(class)
+        Self::ALL.iter().copied().find(|class| {
+            name.strip_suffix(class.name()).is_some_and(|prefix| {
+                prefix == DRIVER_PACKAGE && class.package() == CASSANDRA_PACKAGE
+                    || name == class.full_name()
+                    || name == class.source_name()
+            })
+        })
     }
 
     /// The shortest name under the imports that Cassandra gives a body.
     pub(crate) fn source_name(self) -> String {
         let prefix = match (self, self.package()) {
             (Self::Entry, _) => "Map.",
-            (Self::ByteBuffer | Self::TupleValue | Self::UDTValue, _)
+            (Self::Encoder | Self::Decoder, _) => "Base64.",
+            (
+                Self::IsoDate
+                | Self::IsoDuration
+                | Self::ByteBuffer
+                | Self::TupleValue
+                | Self::UDTValue,
+                _,
+            )
             | (_, "java.lang." | "java.util.") => "",
             (_, package) => package,
         };
@@ -164,8 +219,25 @@ impl Class {
         Primitive::ALL.into_iter().find(|it| it.wrapper() == self)
     }
 
+    /// Whether release 0.5 lacks it.
+    pub(crate) fn is_new(self) -> bool {
+        self > Self::Duration
+    }
+
+    /// Whether `==` is supported, because each value exists once.
+    pub(crate) fn is_enum(self) -> bool {
+        matches!(self, Self::DayOfWeek | Self::Month | Self::ChronoUnit)
+    }
+
+    /// Whether it is an exception that a body must catch.
+    pub(crate) fn is_checked(self) -> bool {
+        self.extends(Self::Throwable) && !self.extends(Self::RuntimeException)
+    }
+
     pub(crate) fn is_comparable(self) -> bool {
         self.primitive().is_some()
+            || self.parent() == Self::Temporal
+            || matches!(self, Self::IsoDuration | Self::DayOfWeek | Self::Month)
             || matches!(
                 self,
                 Self::String
@@ -179,6 +251,18 @@ impl Class {
 
     /// Whether `toString` is supported. For the others it shows an address, a time zone or Cassandra's internals.
     pub(crate) fn has_text(self) -> bool {
+        if self.is_new() {
+            let roots = [
+                Self::TemporalAccessor,
+                Self::TemporalAmount,
+                Self::ZoneId,
+                Self::DayOfWeek,
+                Self::Month,
+                Self::StringJoiner,
+                Self::Throwable,
+            ];
+            return roots.into_iter().any(|it| self.extends(it));
+        }
         !matches!(
             self,
             Self::Class
@@ -194,7 +278,7 @@ impl Class {
 
     /// Whether `hashCode` is supported for every instance, given that it is for the elements.
     pub(crate) fn has_hash_code(self) -> bool {
-        self.is_comparable()
+        self.is_comparable() && !self.is_new()
             || [Self::List, Self::Set, Self::Map, Self::Entry]
                 .into_iter()
                 .any(|it| self.extends(it))

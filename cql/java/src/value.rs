@@ -23,6 +23,8 @@ pub(crate) enum Value {
     Context(u32, Rounding),
     /// A `LocalDate`, in days since 1970.
     Day(i32),
+    /// A constant of an enum, or of a class that is used like one.
+    Constant(Class, u8),
     /// The index of an object in the heap.
     Object(u32),
 }
@@ -104,6 +106,7 @@ impl Value {
             | Self::Rounding(_)
             | Self::Context(..)
             | Self::Day(_)
+            | Self::Constant(..)
             | Self::Object(_) => return None,
         })
     }

@@ -1,7 +1,6 @@
 //! The regular expressions of constraints, which match in linear time.
 
 mod alphabet;
-mod parser;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -108,7 +107,7 @@ fn parse(text: &str, checks_only: bool) -> Result<Hir, String> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(format!("it must not exceed {TEXT_BYTES_MAX} bytes"));
     }
-    let tree = parser::parse(text, checks_only)?;
+    let tree = cql_java::parse_pattern(text, checks_only)?;
     Ok(Hir::concat(vec![tree, Hir::look(Look::End)]))
 }
 

@@ -1,8 +1,10 @@
 """Generates well-typed bodies. Their loops and sizes are bounded, since Cassandra cannot stop a function."""
 
 import re
+from dataclasses import replace
 from random import Random
 
+import special
 from arguments import COLUMNS, FIELDS
 from library import MEMBERS, Member
 
@@ -98,6 +100,7 @@ FORMS = {
     # Cassandra's compiler can crash on a constant that is cast to its box.
     **{box: [f"{box}.valueOf(«{it}»)"] for it, box in BOXES.items()},
     **{f"{it}[]": [f"(new {it}[] {{«{it}», «{it}», «{it}»}})"] for it in [*BOXES, "String"]},
+    **special.FORMS,
 }
 SHOWN = {
     "Date": "#.getTime()",
@@ -109,6 +112,7 @@ SHOWN = {
     "UDTValue": "#.getInt(0)",
     "HashSet<Integer>": "new TreeSet<Integer>(#)",
     "HashMap<String,Integer>": "new TreeMap<String,Integer>(#)",
+    **special.SHOWN,
 }
 # These can differ in the last bit.
 INEXACT = re.compile(r"Math: .* (pow|cbrt|hypot|exp|log|a?sin|a?cos|a?tan)")
@@ -130,7 +134,10 @@ SPECIAL = {
 }
 # Nested values have other fields, and the buffer of a field is a window too.
 RANDOM = [
-    it for it in MEMBERS if not re.search(r"(TupleValue|UDTValue|ByteBuffer getBytes)\(", it.label)
+    it
+    for it in MEMBERS
+    if not re.search(r"(TupleValue|UDTValue|ByteBuffer getBytes)\(", it.label)
+    and not special.is_separate(it)
 ]
 EFFECTS = [
     it
@@ -244,6 +251,10 @@ class Generator:
     def operands(self, member: Member, depth: int) -> list[str]:
         """The receiver, if any, and the arguments."""
         operands = [self.expression(member.receiver, depth)] if member.receiver else []
+        if special.is_separate(member):
+            if member.receiver == "Date":
+                operands = [self.fill(special.DATE, 0)]
+            return operands + [self.fill(it, 0) for it in special.arguments(member)]
         is_collection = "<" in (member.receiver or "") or member.owner == "Collections"
         for index, ty in enumerate(member.parameters or []):
             if index == 0 and member.owner in ("TupleValue", "UDTValue"):
@@ -301,16 +312,39 @@ class Generator:
         ):
             return RETURNS[member.owner], f"return {self.call(member, operands)};"
         first, lines = member.receiver or (member.parameters or [""])[0], []
-        if re.search(r"<|\[|Builder|Buffer|^Date", first):
+        if re.search(
+            r"<|\[|Builder|Buffer|^Date(Format)?$|Calendar|Joiner|Random|Matcher|Throwable", first
+        ):
             lines.append(self.declare(first, operands[0]))
             operands[0] = self.variables[0][1]
         if member.label == "Iterator: void remove()":
             lines.append(f"if (k1 > 0) {operands[0]}.next();")
+        if member.owner == "Matcher" and member.name in ("start", "end", "group"):
+            lines.append(f"{operands[0]}.find();")
         call = self.call(member, operands)
+        if member.name in ("now", "getInstance") or re.search(
+            r"new GregorianCalendar\((TimeZone)?\)", member.label
+        ):
+            # The clocks differ.
+            call = f"({call} != null)"
+            member = replace(member, returns="boolean")
+        elif member.label.endswith(("new Random()", " random()")):
+            call = f"(({call}{'.nextDouble()' if member.name == 'new' else ''} * 2 - 1) < 1)"
+            member = replace(member, returns="boolean")
+        elif member.name in ("systemDefault", "getDefault"):
+            # The machine has its own name for UTC.
+            call = f'{call}.get{"Id" if member.owner == "ZoneId" else "ID"}().endsWith("UTC")'
+            member = replace(member, returns="boolean")
         lines.append(f"{call};" if member.returns == "void" else self.declare(member.returns, call))
         if member.owner == "ByteBuffer" and member.name.startswith("put"):
             lines.append(self.declare("byte[]", f"{operands[0]}.array()"))
-        return "text", " ".join([*lines, self.summary()])
+        body = " ".join([*lines, self.summary()])
+        if member.label.endswith("Date parse(String)"):
+            body = (
+                f"try {{ {body} }} catch (java.text.ParseException e) {{ return e.getMessage(); }}"
+            )
+        # A failure to convert a field cannot be caught here.
+        return "text", body if member.owner in ("TupleValue", "UDTValue") else special.caught(body)
 
     def block(self, depth: int) -> str:
         outer = len(self.variables)

@@ -6,7 +6,15 @@ from pathlib import Path
 
 PAGE = Path(__file__).parents[3] / "docs/reference/java-library.md"
 SECTIONS = re.findall(r"## (\S+)\n\n```java\n(.*?)\n```", PAGE.read_text(), re.DOTALL)
-FULL_NAMES = {name.split(".")[-1]: name for name, _ in SECTIONS if "." in name}
+# Cassandra has classes with the simple names of these.
+AMBIGUOUS = ("java.time.LocalDate", "java.time.Duration")
+FULL_NAMES = {
+    name.split(".")[-1]: name for name, _ in SECTIONS if "." in name and name not in AMBIGUOUS
+}
+# These have no members, so the page has no heading for them.
+FULL_NAMES |= {
+    it: f"java.time.temporal.{it}" for it in ("TemporalAdjuster", "TemporalAmount", "TemporalField")
+}
 
 
 @dataclass(frozen=True)
@@ -43,7 +51,7 @@ def with_arguments(name: str) -> str:
 
 
 def parse(full_name: str, signature: str) -> Member:
-    owner = full_name.split(".")[-1]
+    owner = full_name if full_name in AMBIGUOUS else full_name.split(".")[-1]
     head, bracket, rest = concrete(signature).rstrip(")").partition("(")
     *modifiers, returns, name = head.split()
     parameters = [with_arguments(it) for it in rest.split(", ") if it] if bracket else None

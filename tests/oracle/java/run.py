@@ -136,11 +136,11 @@ def record(server: Server, path: Path, all_cases: Iterator[Case], keeps_values: 
             )
         for case in all_cases:
             answer = server.answer(case)
-            if case.label not in ("written", "random", "mutant") and set(answer.split(",")) <= {
-                "null",
-                "failure",
-                "invalid",
-            }:
+            if case.label not in ("written", "random", "mutant") and all(
+                # A text that begins with an exclamation mark names an exception.
+                it in ("null", "failure", "invalid") or re.fullmatch("21(3.)+", it)
+                for it in answer.split(",")
+            ):
                 raise RuntimeError(f"no call succeeds, so the member is not tested: {case}")
             print(*case, answer if keeps_values else checksum(answer), sep="\t", file=out)
 

@@ -6,7 +6,7 @@ use crate::check::operations;
 use crate::check::typed::Typed;
 use crate::error::{Compiled, Position};
 use crate::interpreter::Op;
-use crate::library::{Member, MemberKind, literal_pattern, members};
+use crate::library::{Member, MemberKind, members};
 use crate::limits::TYPE_PARTS_MAX;
 use crate::runtime::heap::Heap;
 use crate::types::{Class, Type, listed};
@@ -84,6 +84,13 @@ impl Bindings {
                 }
                 _ => actual.is_subtype(formal) && (formal == actual || !actual.is_primitive()),
             },
+            // The class that a setter takes must cover the value before it.
+            (Type::Class(Class::Class, formals), Type::Class(Class::Class, actuals))
+                if let ([Type::Variable(name)], [actual]) = (&**formals, &**actuals)
+                    && let Some(Type::AtLeast(bound)) = self.0.get(name) =>
+            {
+                bound.widens_to(actual)
+            }
             // An unchecked conversion fits any type arguments, and infers none.
             (Type::Class(class, formals), Type::Class(own, _)) if actual.is_raw() => {
                 for formal in formals {
@@ -221,10 +228,12 @@ fn check_argument(member: &Member, formal: &Type, argument: &Typed) -> Compiled<
     let takes_null = matches!(formal, Type::Variable(_) | Type::Class(Class::Object, _))
         || member.name.starts_with("set") && formal.class() != Some(Class::Class);
     match member.name.as_str() {
-        _ if argument.ty == Type::Null && !takes_null => Err(argument.at.unsupported(format!("null without a cast as an argument of {}", member.name))),
-        "append" | "insert" | "toString" | "valueOf" if *formal == Type::OBJECT => argument.check_text(),
-        "split" if *formal == Type::STRING && argument.string_literal().and_then(literal_pattern).is_none() => {
-            Err(argument.at.error("regular expressions are not supported; split takes a string literal whose special characters are escaped"))
+        _ if argument.ty == Type::Null && !takes_null => Err(argument.at.unsupported(format!(
+            "null without a cast as an argument of {}",
+            member.name
+        ))),
+        "append" | "format" | "insert" | "toString" | "valueOf" if *formal == Type::OBJECT => {
+            argument.check_text()
         }
         _ => Ok(()),
     }
@@ -247,6 +256,18 @@ fn invoke(
         .iter()
         .zip(&arguments)
         .try_for_each(|(formal, argument)| check_argument(member, formal, argument))?;
+    let first_string = choice
+        .formals
+        .iter()
+        .zip(&arguments)
+        .find(|(formal, _)| **formal == Type::STRING);
+    let literal = first_string.and_then(|(_, it)| it.string_literal());
+    if let Some(((_, argument), text)) = first_string.zip(literal) {
+        member
+            .check_literal(text)
+            .map_err(|it| it.at(argument.at))?;
+    }
+    let is_new = member.is_new_with(literal);
     if choice.phase == Phase::VariableArity {
         let rest = arguments.split_off(member.parameters.len() - 1);
         arguments.push(operations::array(at, &Type::OBJECT, rest));
@@ -260,12 +281,17 @@ fn invoke(
             .flat_map(|(argument, formal)| argument.coerced(formal).code),
     );
     code.push(Op::Call(member.native, count));
-    Ok(match member.returns {
+    let typed = match member.returns {
         Type::Variable(name) => Typed {
             is_inferred: !"EKV".contains(name),
             ..Typed::new(at, result.settled(), code).with_class_check()
         },
         _ => Typed::new(at, result, code),
+    };
+    Ok(Typed {
+        is_new,
+        throws: member.throws(),
+        ..typed
     })
 }
 
@@ -366,11 +392,16 @@ pub(super) fn static_field(at: Position, class: Class, name: &str) -> Compiled<T
             vec![Op::Push(Value::Class(class))],
         ));
     }
-    let field = members(class)
-        .iter()
+    let field = class
+        .ancestors()
+        .take(if class.extends(Class::Calendar) { 2 } else { 1 })
+        .flat_map(members)
         .find(|member| member.kind == MemberKind::Field && member.name == name)
         .ok_or_else(|| at.unsupported(format!("{}.{name}", class.name())))?;
-    let op = match (field.native)(&mut Heap::new(Vec::new()), &[]) {
+    let op = match field
+        .constant
+        .map_or_else(|| (field.native)(&mut Heap::new(Vec::new()), &[]), Ok)
+    {
         Ok(Value::Object(_)) | Err(_) => Op::Call(field.native, 0),
         Ok(constant) => Op::Push(constant),
     };

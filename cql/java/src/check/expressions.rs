@@ -87,7 +87,7 @@ impl Scope<'_> {
             }
         }?;
         self.budget.charge(at, typed.ty.size())?;
-        Ok(typed)
+        Ok(self.note(typed))
     }
 
     fn operations(
@@ -162,6 +162,7 @@ impl Scope<'_> {
         };
         for (at, selector) in rest {
             self.budget.charge(*at, typed.ty.size())?;
+            typed = self.note(typed);
             typed = match selector {
                 Selector::Call(name, arguments) => {
                     calls::method(*at, typed, name, self.values(arguments)?)?
@@ -195,7 +196,9 @@ impl Scope<'_> {
         rest: &mut &Selectors,
     ) -> Compiled<Typed> {
         for _ in 0..NAME_PARTS_MAX {
-            match (Class::named(&path), rest.split_off_first()) {
+            let class = Class::named(&path);
+            self.is_new |= class.is_some_and(Class::is_new);
+            match (class, rest.split_off_first()) {
                 (Some(class), Some((_, Selector::Call(name, arguments)))) => {
                     return calls::static_method(start, class, name, self.values(arguments)?);
                 }
@@ -223,6 +226,7 @@ impl Scope<'_> {
                 if let [rest @ .., (_, Selector::Index(index))] = &**selectors =>
             {
                 let array = self.selectors(first, rest)?;
+                let array = self.note(array);
                 self.assign_element(array, index, assignment)
             }
             _ => Err(at.error("only a variable or an element of an array can be assigned")),

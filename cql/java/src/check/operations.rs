@@ -76,7 +76,8 @@ pub(super) fn binary(
         && !left.ty.is_primitive()
         && !right.ty.is_primitive()
     {
-        if left.ty != Type::Null && right.ty != Type::Null {
+        let is_enum = left.ty == right.ty && left.ty.class().is_some_and(Class::is_enum);
+        if left.ty != Type::Null && right.ty != Type::Null && !is_enum {
             return Err(at.error(format!(
                 "{} compares identity, which is not supported; use equals()",
                 operation()

@@ -8,7 +8,7 @@ use crate::lexer::{Token, tokenize};
 use crate::limits::PARAMETER_BYTES_MAX;
 use crate::parser::unknown_class;
 use crate::type_budget::TypeBudget;
-use crate::types::Type;
+use crate::types::{Class, Type};
 use crate::value::Value;
 
 pub(super) struct Local {
@@ -26,6 +26,10 @@ pub(super) struct Scope<'a> {
     pub(super) slots: usize,
     pub(super) assigned: Assigned,
     pub(super) budget: TypeBudget,
+    /// Whether the body uses a member or a class that release 0.5 lacks.
+    pub(super) is_new: bool,
+    /// The checked exceptions that no `catch` has taken so far.
+    pub(super) uncaught: Vec<(Position, Class)>,
 }
 
 impl<'a> Scope<'a> {
@@ -36,6 +40,8 @@ impl<'a> Scope<'a> {
             slots: 0,
             assigned: 0,
             budget: TypeBudget::default(),
+            is_new: false,
+            uncaught: Vec::new(),
         };
         for (name, ty) in signature.parameters {
             if name.len() > PARAMETER_BYTES_MAX {
@@ -80,6 +86,14 @@ impl<'a> Scope<'a> {
         self.slots = self.slots.max(slot + 1);
         self.assigned &= !(1 << slot);
         Ok(slot)
+    }
+
+    /// Takes over what a use of a member means for the whole body.
+    pub(super) fn note(&mut self, mut typed: Typed) -> Typed {
+        self.is_new |= typed.is_new;
+        self.uncaught
+            .extend(typed.throws.take().map(|class| (typed.at, class)));
+        typed
     }
 
     pub(super) fn temporary(&mut self, at: Position) -> Compiled<usize> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::ast::{Case, Expression, Statement, StatementKind as Kind, Variable};
+use crate::ast::{Case, Catch, Expression, Statement, StatementKind as Kind, Try, Variable};
 use crate::check::context::Signature;
 use crate::check::scope::Scope;
 use crate::check::typed::{Assigned, Typed};
@@ -14,18 +14,20 @@ use crate::operators::Binary;
 use crate::types::{Class, Primitive, Type};
 use crate::value::Value;
 
-/// Returns the code of a body, and the number of its variables.
+/// Returns the code of a body, the number of its variables, and whether it uses members that release 0.5 lacks.
 pub(crate) fn check(
     signature: &Signature<'_>,
     statements: &[Statement],
     end: Position,
-) -> Compiled<(Vec<Op>, usize)> {
+) -> Compiled<(Vec<Op>, usize, bool)> {
     let mut body = Body {
         scope: Scope::new(signature)?,
         returns: signature.java_type(signature.returns)?,
         code: Vec::new(),
         breaks: Vec::new(),
         continues: Vec::new(),
+        tries: Vec::new(),
+        caught: Vec::new(),
     };
     if body.sequence(statements)? {
         return Err(end.error(format!(
@@ -33,7 +35,13 @@ pub(crate) fn check(
             body.returns
         )));
     }
-    Ok((body.code, body.scope.slots))
+    if let Some((at, class)) = body.scope.uncaught.first() {
+        return Err(at.error(format!(
+            "{} is a checked exception; put a try around this, and catch it",
+            class.name()
+        )));
+    }
+    Ok((body.code, body.scope.slots, body.scope.is_new))
 }
 
 /// A jump whose target is not known yet, and what is assigned when it is taken.
@@ -46,6 +54,26 @@ struct Body<'a> {
     /// The exits of each enclosing loop or switch.
     breaks: Vec<Vec<Exit>>,
     continues: Vec<Vec<Exit>>,
+    tries: Vec<OpenTry>,
+    /// The parameter of each enclosing `catch`, with the checked exceptions that it can hold.
+    caught: Vec<(usize, Vec<Class>)>,
+}
+
+/// A `try` whose block or clauses are being walked. It also has an entry in `breaks` and `continues`, unless they are empty.
+struct OpenTry {
+    /// The variable for an exception or a result.
+    value: usize,
+    /// The instructions that wait for the place of its next handler.
+    guards: Vec<usize>,
+    returns: Vec<Exit>,
+}
+
+#[derive(Clone, Copy)]
+enum Transfer {
+    Break,
+    Continue,
+    Return,
+    Throw,
 }
 
 impl Body<'_> {
@@ -111,29 +139,15 @@ impl Body<'_> {
             Kind::Do(body, condition) => self.do_loop(body, condition),
             Kind::ForEach(parts) => self.for_each(parts),
             Kind::Switch(selector, cases) => self.switch(selector, cases),
-            Kind::Break => {
-                let exit = self.leave(Op::Jump(0));
-                self.breaks
-                    .last_mut()
-                    .ok_or_else(|| at.error("break is outside a loop or a switch"))?
-                    .push(exit);
-                Ok(false)
-            }
-            Kind::Continue => {
-                let exit = self.leave(Op::Jump(0));
-                self.continues
-                    .last_mut()
-                    .ok_or_else(|| at.error("continue is outside a loop"))?
-                    .push(exit);
-                Ok(false)
-            }
+            Kind::Break => self.transfer(at, Transfer::Break),
+            Kind::Continue => self.transfer(at, Transfer::Continue),
             Kind::Return(value) => {
                 self.code
                     .extend(self.scope.value_of(value, &self.returns)?.code);
-                self.leave(Op::Return);
-                Ok(false)
+                self.transfer(at, Transfer::Return)
             }
-            Kind::Throw(class, message) => self.throw(class, message.as_ref()),
+            Kind::Throw(exception) => self.throw(exception),
+            Kind::Try(parts) => self.try_statement(at, parts),
         }?;
         self.scope.locals.truncate(outer);
         if self.code.len() > INSTRUCTIONS_MAX {
@@ -144,17 +158,240 @@ impl Body<'_> {
         Ok(completes)
     }
 
-    fn throw(&mut self, class: &'static str, message: Option<&Expression>) -> Compiled<bool> {
-        match message.map(|it| self.scope.value(it)).transpose()? {
-            Some(message) if message.ty == Type::STRING => self.code.extend(message.code),
-            Some(other) => {
-                return Err(other
-                    .at
-                    .error("the message of an exception must be a String"));
+    /// Leaves a statement abruptly. The result or the exception is on the stack.
+    fn transfer(&mut self, at: Position, transfer: Transfer) -> Compiled<bool> {
+        let op = match (transfer, self.tries.last()) {
+            (Transfer::Throw, _) => Op::Throw,
+            (Transfer::Return, None) => Op::Return,
+            (Transfer::Return, Some(open)) => {
+                self.code.push(Op::Store(open.value));
+                Op::Jump(0)
             }
-            None => self.code.push(Op::Push(Value::Null)),
+            (Transfer::Break | Transfer::Continue, _) => Op::Jump(0),
+        };
+        let exit = self.leave(op);
+        let exits = match transfer {
+            Transfer::Throw => None,
+            Transfer::Return => self.tries.last_mut().map(|it| &mut it.returns),
+            Transfer::Break => Some(
+                self.breaks
+                    .last_mut()
+                    .ok_or_else(|| at.error("break is outside a loop or a switch"))?,
+            ),
+            Transfer::Continue => Some(
+                self.continues
+                    .last_mut()
+                    .ok_or_else(|| at.error("continue is outside a loop"))?,
+            ),
+        };
+        if let Some(exits) = exits {
+            exits.push(exit);
         }
-        self.leave(Op::Throw(class));
+        Ok(false)
+    }
+
+    fn throw(&mut self, exception: &Expression) -> Compiled<bool> {
+        let value = self.scope.value(exception)?;
+        let class = value.ty.class().filter(|it| it.extends(Class::Throwable));
+        let class = class.ok_or_else(|| {
+            value
+                .at
+                .error(format!("cannot throw {}; it is not an exception", value.ty))
+        })?;
+        // The parameter of a catch can only be what that has caught.
+        let caught = self
+            .caught
+            .iter()
+            .find(|(slot, _)| matches!(*value.code, [Op::Load(it)] if it == *slot));
+        let classes = caught.map_or(vec![class], |(_, classes)| classes.clone());
+        self.scope.uncaught.extend(
+            classes
+                .into_iter()
+                .filter(|it| it.is_checked())
+                .map(|it| (value.at, it)),
+        );
+        self.code.extend(value.code);
+        self.transfer(value.at, Transfer::Throw)
+    }
+
+    /// Sends exceptions to the innermost open `try` from here on.
+    fn guard(&mut self) {
+        if let Some(open) = self.tries.last_mut() {
+            open.guards.push(self.code.len());
+        }
+        self.code.push(Op::Guard(None));
+    }
+
+    /// Makes the exceptions that were sent to the innermost `try` arrive here, in its variable.
+    fn handler(&mut self, assigned: Assigned) {
+        let here = self.code.len();
+        if let Some(open) = self.tries.last_mut() {
+            for guard in open.guards.drain(..) {
+                if let Some(Op::Guard(handler)) = self.code.get_mut(guard) {
+                    *handler = Some(here);
+                }
+            }
+            self.code.extend([Op::Caught, Op::Store(open.value)]);
+        }
+        self.scope.assigned = assigned;
+    }
+
+    /// Emits the clauses, and returns the jumps of those that complete. `thrown` has the checked exceptions of the block.
+    fn catches(
+        &mut self,
+        catches: &[Catch],
+        exception: usize,
+        thrown: &mut Vec<(Position, Class)>,
+    ) -> Compiled<Vec<Exit>> {
+        let (mut ends, mut earlier) = (Vec::new(), Vec::<Class>::new());
+        let all = BTreeSet::from_iter(thrown.iter().map(|it| it.1));
+        for Catch {
+            at,
+            classes,
+            name,
+            body,
+        } in catches
+        {
+            let (mut matches, mut taken, first) = (Vec::new(), Vec::new(), earlier.len());
+            for class in classes {
+                let is_covered = |(index, it): (usize, &Class)| {
+                    class.extends(*it) || index >= first && it.extends(*class)
+                };
+                if earlier.iter().enumerate().any(is_covered) {
+                    return Err(at.error(format!("{} is already caught", class.name())));
+                }
+                if *class == Class::ParseException && !all.iter().any(|it| class.extends(*it)) {
+                    return Err(
+                        at.error(format!("nothing in the try block throws {}", class.name()))
+                    );
+                }
+                earlier.push(*class);
+                taken.extend(
+                    thrown
+                        .iter()
+                        .any(|it| class.extends(it.1))
+                        .then_some(*class),
+                );
+                taken.extend(BTreeSet::from_iter(
+                    thrown
+                        .extract_if(.., |it| it.1.extends(*class))
+                        .map(|it| it.1),
+                ));
+                self.code.extend([
+                    Op::Load(exception),
+                    Op::Push(Value::Class(*class)),
+                    Op::Call(language::CATCHES, 2),
+                    Op::JumpIf(true, 0),
+                ]);
+                matches.push((self.code.len() - 1, self.scope.assigned));
+            }
+            let other = self.leave(Op::Jump(0));
+            self.arrive(matches);
+            let mut ancestors = classes.iter().flat_map(|it| it.ancestors());
+            let common = ancestors
+                .find(|it| classes.iter().all(|class| class.extends(*it)))
+                .unwrap_or(Class::Throwable);
+            let variable = Variable {
+                at: *at,
+                name: name.clone(),
+                ty: None,
+                is_final: true,
+            };
+            let slot = self.scope.declare(*at, name, Type::Void)?;
+            self.initialize(
+                &variable,
+                Typed::new(*at, Type::plain(common), vec![Op::Load(exception)]),
+            )?;
+            self.caught.push((slot, taken));
+            if self.statement(body)? {
+                ends.push(self.leave(Op::Jump(0)));
+            }
+            self.caught.pop();
+            self.scope.locals.truncate(slot);
+            self.scope.assigned = Assigned::MAX;
+            self.arrive([other]);
+        }
+        Ok(ends)
+    }
+
+    /// Every way out of the block and the clauses leaves its number in a variable, passes `finally`, and is then resumed.
+    fn try_statement(&mut self, at: Position, parts: &Try) -> Compiled<bool> {
+        let (value, way) = (self.scope.temporary(at)?, self.scope.temporary(at)?);
+        let (before, mark) = (self.scope.assigned, self.scope.uncaught.len());
+        self.tries.push(OpenTry {
+            value,
+            guards: Vec::new(),
+            returns: Vec::new(),
+        });
+        for exits in [&mut self.breaks, &mut self.continues] {
+            exits.extend((!exits.is_empty()).then(Vec::new));
+        }
+        self.guard();
+        let mut ends = Vec::from_iter(
+            self.statement(&parts.body)?
+                .then(|| self.leave(Op::Jump(0))),
+        );
+        self.handler(before);
+        self.guard();
+        let mut thrown = self.scope.uncaught.split_off(mark);
+        ends.extend(self.catches(&parts.catches, value, &mut thrown)?);
+        self.scope.uncaught.extend(thrown);
+        let unmatched = self.leave(Op::Jump(0));
+        self.handler(before);
+        let exits = [
+            (
+                Some(Transfer::Throw),
+                vec![self.leave(Op::Jump(0)), unmatched],
+            ),
+            (
+                Some(Transfer::Return),
+                self.tries.pop().map(|it| it.returns).unwrap_or_default(),
+            ),
+            (Some(Transfer::Break), self.breaks.pop().unwrap_or_default()),
+            (
+                Some(Transfer::Continue),
+                self.continues.pop().unwrap_or_default(),
+            ),
+            (None, ends),
+        ];
+        let (mut ways, mut jumps) = (Vec::new(), Vec::new());
+        for (number, (transfer, exits)) in (0..).zip(exits) {
+            if self.arrive(exits) {
+                ways.push((number, transfer, self.scope.assigned));
+                self.code
+                    .extend([Op::Push(Value::Int(number)), Op::Store(way)]);
+                jumps.push(self.leave(Op::Jump(0)));
+            }
+        }
+        self.arrive(jumps);
+        self.scope.assigned = before;
+        self.guard();
+        if !parts
+            .finally
+            .as_ref()
+            .map_or(Ok(true), |it| self.statement(it))?
+        {
+            return Ok(false);
+        }
+        let after = self.scope.assigned;
+        for (number, transfer, assigned) in ways {
+            self.scope.assigned = assigned | after;
+            let Some(transfer) = transfer else {
+                return Ok(true);
+            };
+            self.code.extend([
+                Op::Load(way),
+                Op::Push(Value::Int(number)),
+                Op::Binary(Binary::Equal),
+                Op::JumpIf(false, 0),
+            ]);
+            let other = (self.code.len() - 1, Assigned::MAX);
+            self.code.extend(
+                matches!(transfer, Transfer::Return | Transfer::Throw).then_some(Op::Load(value)),
+            );
+            self.transfer(at, transfer)?;
+            self.arrive([other]);
+        }
         Ok(false)
     }
 

@@ -19,6 +19,9 @@ pub(super) struct Typed {
     pub(super) is_inferred: bool,
     /// Whether it is such a `?:` with a primitive operand. It stays boxed only where it is assigned or passed.
     pub(super) has_primitive: bool,
+    /// Whether the member that it ends with is newer than release 0.5, and the checked exception that it declares.
+    pub(super) is_new: bool,
+    pub(super) throws: Option<Class>,
 }
 
 impl Typed {
@@ -30,6 +33,8 @@ impl Typed {
             branches: None,
             is_inferred: false,
             has_primitive: false,
+            is_new: false,
+            throws: None,
         }
     }
 

@@ -55,7 +55,7 @@ fn writable_array(heap: &Heap, buffer: Value) -> Outcome<Value> {
         !buffer.is_nested,
         UNSUPPORTED,
         "a blob inside a field's collection, tuple or UDT has no put() or array(); copy it with get(byte[]) first",
-    )?;
+    ).map_err(Failure::uncatchable)?;
     Ok(buffer.array)
 }
 

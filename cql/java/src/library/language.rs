@@ -1,5 +1,6 @@
 //! What operators and statements compile to, and the methods that all objects have.
 
+use crate::error::Failure;
 use crate::library::row::{NonNull, native, sections};
 use crate::operators::Binary;
 use crate::runtime::equality::{compare, equals, hash};
@@ -7,9 +8,31 @@ use crate::runtime::heap::Native;
 use crate::runtime::object::Object;
 use crate::runtime::text::text_of;
 use crate::runtime::{arrays, collections, iteration};
-use crate::types::Primitive;
+use crate::types::{Class, Primitive};
 use crate::value::Value;
 
+#[cold]
+fn of_array(failure: Failure, array: Value) -> Failure {
+    if array.is_null() {
+        failure
+    } else {
+        failure.narrowed("java.lang.ArrayIndexOutOfBoundsException")
+    }
+}
+
+/// Whether a `catch` for a class takes an exception.
+pub(crate) const CATCHES: Native = native!(|h, it: Value, class: Class| {
+    let it = h.throwable(it)?;
+    if it.is_vague && class != it.class && class.extends(it.class) {
+        return Err(Failure::refusal(format!(
+            "cannot tell whether {} has the class {}; catch {}",
+            it.failure(),
+            class.name(),
+            it.class.name()
+        )));
+    }
+    it.class.extends(class)
+});
 /// It always copies, so that a concatenation can append to the result.
 pub(crate) const NEW_TEXT: Native = native!(|h, it: Value| text_of(h, it));
 pub(crate) const APPEND: Native = native!(|h, text: Value, it: Value| {
@@ -19,9 +42,13 @@ pub(crate) const APPEND: Native = native!(|h, text: Value, it: Value| {
     text
 });
 pub(crate) const LENGTH: Native = native!(|h, array: Value| arrays::length(h, array));
-pub(crate) const LOAD: Native = native!(|h, array: Value, at: i32| arrays::load(h, array, at));
-pub(crate) const STORE: Native =
-    native!(|h, array: Value, at: i32, it: Value| arrays::store(h, array, at, it));
+pub(crate) const LOAD: Native = native!(
+    |h, array: Value, at: i32| arrays::load(h, array, at).map_err(|it| of_array(it, array))
+);
+pub(crate) const STORE: Native = native!(|h, array: Value, at: i32, it: Value| arrays::store(
+    h, array, at, it
+)
+.map_err(|it| of_array(it, array)));
 pub(crate) const ITERATOR: Native =
     native!(|h, it: Value| iteration::begin(h, it).map(Object::Cursor));
 pub(crate) const HAS_NEXT: Native = native!(|h, it: Value| iteration::has_next(h, h.cursor(it)?));

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use cql_types::Decimal;
 use num_bigint::{BigInt, Sign};
 
-use crate::error::{Failure, NUMBER_FORMAT, Outcome, UNSUPPORTED, require};
+use crate::error::{Failure, NUMBER_FORMAT, Outcome, require};
 use crate::library::characters::digit;
 use crate::library::row::{WholeText, sections};
 use crate::library::strings::equals_ignoring_case;
@@ -40,9 +40,17 @@ pub(super) fn parse_big(heap: &Heap, text: &[u16], radix: i32) -> Outcome<BigInt
 fn parse_integer<T: TryFrom<BigInt>>(heap: &Heap, text: Value, radix: Option<i32>) -> Outcome<T> {
     require(!text.is_null(), NUMBER_FORMAT, "Cannot parse null string")?;
     let text = heap.text(text)?;
-    parse_big(heap, text, radix.unwrap_or(10))?
-        .try_into()
-        .map_err(|_| malformed(text))
+    let number = parse_big(heap, text, radix.unwrap_or(10))
+        .and_then(|it| it.try_into().map_err(|_| malformed(text)));
+    // Java has other words for a small type, another radix and an empty text.
+    let is_exact = size_of::<T>() >= 4 && radix.is_none() && !text.is_empty();
+    number.map_err(|it| {
+        if is_exact {
+            it.with_exact_message()
+        } else {
+            it
+        }
+    })
 }
 
 fn parse_float<T: FromStr + Copy + Into<f64>>(heap: &Heap, source: &[u16]) -> Outcome<T> {
@@ -51,10 +59,7 @@ fn parse_float<T: FromStr + Copy + Into<f64>>(heap: &Heap, source: &[u16]) -> Ou
     let number = match text.trim_start_matches(['+', '-']).as_bytes() {
         b"NaN" | b"Infinity" => text,
         [b'0', b'x' | b'X', ..] if text.contains(['p', 'P']) => {
-            return Err(Failure::new(
-                UNSUPPORTED,
-                "hexadecimal floating-point text is not in the supported subset of Java",
-            ));
+            return Err(Failure::unsupported("hexadecimal floating-point text"));
         }
         [b'0'..=b'9' | b'.', ..] => text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text),
         _ => "",

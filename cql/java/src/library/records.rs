@@ -2,11 +2,13 @@
 
 use cql_types::CqlType;
 
-use crate::error::{Failure, Outcome};
-use crate::library::row::sections;
+use crate::error::{Failure, ILLEGAL_ARGUMENT, Outcome, require};
+use crate::library::row::{Section, native, sections};
 use crate::runtime::arrays::{at_mut, out_of_bounds};
-use crate::runtime::codec::{decode, encode, field_named};
+use crate::runtime::boxed::Boxed;
+use crate::runtime::codec::{decode, decode_record, encode, field_named};
 use crate::runtime::heap::Heap;
+use crate::runtime::iteration::elements;
 use crate::runtime::object::{Field, Object, field_type};
 use crate::runtime::text::to_utf8;
 use crate::types::{Class, Primitive, Type, element_types};
@@ -35,6 +37,7 @@ fn no_codec(ty: &CqlType) -> Failure {
         "CodecNotFoundException",
         format!("the field has the type {ty}; access it as {}", Type::of(ty)),
     )
+    .uncatchable()
 }
 
 /// Finds a field by index or name. `classes` are those of the field and of its elements, or empty for any.
@@ -123,54 +126,106 @@ fn set(
         Field::Shared(duplicate(heap, value)?)
     } else {
         let (ty, mut bytes) = (ty.clone(), Vec::new());
-        encode(heap, &ty, value, &mut bytes)?;
+        // Cassandra has classes of its own for these failures.
+        encode(heap, &ty, value, &mut bytes).map_err(Failure::uncatchable)?;
         Field::Serialized(bytes.into())
     };
     *at_mut(&mut heap.record_mut(record)?.fields, index)? = new;
     Ok(record)
 }
 
+/// A tuple with a value for each field, or for none.
+fn new_value(heap: &mut Heap, ty: Value, values: Option<Value>) -> Outcome<Value> {
+    let ty = heap.record_type(ty)?.clone();
+    let record = decode_record(heap, &ty, &[])?;
+    if let Some(values) = values {
+        let values = elements(heap, values)?;
+        require(
+            values.len() == heap.record(record)?.fields.len(),
+            ILLEGAL_ARGUMENT,
+            "the tuple has another number of fields",
+        )?;
+        for (index, value) in (0..).zip(values) {
+            set(heap, record, Value::Int(index), value, &[])?;
+        }
+    }
+    Ok(record)
+}
+
+const RECORDS: &[(Class, &str)] = &[(Class::TupleValue, "int"), (Class::UDTValue, "int String")];
+
+/// Makes a getter and a setter of each entry: the end of their names, the type of the value, and its class.
+macro_rules! accessors {
+    (primitives { $($name:literal $ty:literal $primitive:ident,)* } objects { $($object:literal $class:ident,)* }) => {
+        pub(super) const ACCESSORS: &[Section] = &[Section {
+            classes: RECORDS,
+            rows: &[
+                $(
+                    (&[concat!($ty, " get", $name, "($)")], native!(|h, it: Value, key: Value| get_primitive(h, it, key, Primitive::$primitive))),
+                    (&[concat!("This set", $name, "($, ", $ty, ")")],
+                        native!(|h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Primitive::$primitive.wrapper()]))),
+                )*
+                $(
+                    (&[concat!(stringify!($class), " get", $object, "($)")], native!(|h, it: Value, key: Value| get(h, it, key, &[Class::$class]))),
+                    (&[concat!("This set", $object, "($, ", stringify!($class), ")")],
+                        native!(|h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::$class]))),
+                )*
+            ],
+        }];
+    };
+}
+
+accessors! {
+    primitives {
+        "Bool" "boolean" Boolean, "Byte" "byte" Byte, "Short" "short" Short, "Int" "int" Int, "Long" "long" Long,
+        "Time" "long" Long, "Float" "float" Float, "Double" "double" Double,
+    }
+    objects {
+        "String" String, "Bytes" ByteBuffer, "Varint" BigInteger, "Decimal" BigDecimal, "UUID" UUID, "Timestamp" Date,
+        "Date" LocalDate, "Inet" InetAddress, "TupleValue" TupleValue, "UDTValue" UDTValue,
+    }
+}
+
+/// Makes a getter and a setter that take classes. The setters are apart, because release 0.5 lacks them.
+macro_rules! accessors_with_classes {
+    ($($getter:literal $setter:literal |$($class:ident),*| $classes:expr;)*) => {
+        pub(super) const GETTERS_WITH_CLASSES: &[Section] = &[Section {
+            classes: RECORDS,
+            rows: &[$((&[$getter], native!(|h, it: Value, key: Value $(, $class: Class)*| get(h, it, key, &$classes)))),*],
+        }];
+        pub(super) const SETTERS_WITH_CLASSES: &[Section] = &[Section {
+            classes: RECORDS,
+            rows: &[$((&[$setter], native!(|h, it: Value, key: Value, new: Value $(, $class: Class)*| set(h, it, key, new, &$classes)))),*],
+        }];
+    };
+}
+
+accessors_with_classes! {
+    "X get($, Class<X>)" "This set($, T, Class<T>)" |class| [class];
+    "List<X> getList($, Class<X>)" "This setList($, List<T>, Class<T>)" |of| [Class::List, of];
+    "Set<X> getSet($, Class<X>)" "This setSet($, Set<T>, Class<T>)" |of| [Class::Set, of];
+    "Map<X,Y> getMap($, Class<X>, Class<Y>)" "This setMap($, Map<T,U>, Class<T>, Class<U>)" |from, to| [Class::Map, from, to];
+}
+
 sections! {
     TupleValue "int", UDTValue "int String" {
         "boolean isNull($)" => |h, it: Value, key: Value| matches!(field(h, it, key, &[])?.2, Field::Inline(Value::Null));
-        "boolean getBool($)" => |h, it: Value, key: Value| get_primitive(h, it, key, Primitive::Boolean);
-        "byte getByte($)" => |h, it: Value, key: Value| get_primitive(h, it, key, Primitive::Byte);
-        "short getShort($)" => |h, it: Value, key: Value| get_primitive(h, it, key, Primitive::Short);
-        "int getInt($)" => |h, it: Value, key: Value| get_primitive(h, it, key, Primitive::Int);
-        "long getLong($)" | "long getTime($)" => |h, it: Value, key: Value| get_primitive(h, it, key, Primitive::Long);
-        "float getFloat($)" => |h, it: Value, key: Value| get_primitive(h, it, key, Primitive::Float);
-        "double getDouble($)" => |h, it: Value, key: Value| get_primitive(h, it, key, Primitive::Double);
-        "String getString($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::String]);
-        "ByteBuffer getBytes($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::ByteBuffer]);
-        "BigInteger getVarint($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::BigInteger]);
-        "BigDecimal getDecimal($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::BigDecimal]);
-        "UUID getUUID($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::UUID]);
-        "Date getTimestamp($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::Date]);
-        "LocalDate getDate($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::LocalDate]);
-        "InetAddress getInet($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::InetAddress]);
-        "TupleValue getTupleValue($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::TupleValue]);
-        "UDTValue getUDTValue($)" => |h, it: Value, key: Value| get(h, it, key, &[Class::UDTValue]);
-        "List<X> getList($, Class<X>)" | "List<X> getVector($, Class<X>)"
-            => |h, it: Value, key: Value, of: Class| get(h, it, key, &[Class::List, of]);
-        "Set<X> getSet($, Class<X>)" => |h, it: Value, key: Value, of: Class| get(h, it, key, &[Class::Set, of]);
-        "Map<X,Y> getMap($, Class<X>, Class<Y>)"
-            => |h, it: Value, key: Value, from: Class, to: Class| get(h, it, key, &[Class::Map, from, to]);
-        "X get($, Class<X>)" => |h, it: Value, key: Value, class: Class| get(h, it, key, &[class]);
+        "List<X> getVector($, Class<X>)" => |h, it: Value, key: Value, of: Class| get(h, it, key, &[Class::List, of]);
         "Object getObject($)" => |h, it: Value, key: Value| get(h, it, key, &[]);
-        "This setBool($, boolean)" | "This setByte($, byte)" | "This setShort($, short)" | "This setInt($, int)"
-            | "This setLong($, long)" | "This setTime($, long)" | "This setFloat($, float)" | "This setDouble($, double)"
-            => |h, it: Value, key: Value, new: Value| set(h, it, key, new, new.primitive().map(Primitive::wrapper).as_slice());
-        "This setString($, String)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::String]);
-        "This setBytes($, ByteBuffer)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::ByteBuffer]);
-        "This setVarint($, BigInteger)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::BigInteger]);
-        "This setDecimal($, BigDecimal)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::BigDecimal]);
-        "This setUUID($, UUID)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::UUID]);
-        "This setTimestamp($, Date)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::Date]);
-        "This setDate($, LocalDate)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::LocalDate]);
-        "This setInet($, InetAddress)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::InetAddress]);
-        "This setTupleValue($, TupleValue)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::TupleValue]);
-        "This setUDTValue($, UDTValue)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[Class::UDTValue]);
         "This setList($, List<T>)" | "This setVector($, List<T>)" | "This setSet($, Set<T>)" | "This setMap($, Map<T,U>)"
             | "This setToNull($)" => |h, it: Value, key: Value, new: Value| set(h, it, key, new, &[]);
+    }
+}
+
+sections! {
+    TYPES:
+    TupleValue "TupleType", UDTValue "UserType" {
+        "$ getType()" => |h, it: Value| Boxed::RecordType(h.record(it)?.ty.clone());
+    }
+    TupleType "TupleValue", UserType "UDTValue" {
+        "$ newValue()" => |h, it: Value| new_value(h, it, None);
+    }
+    TupleType {
+        "TupleValue newValue(Object...)" => |h, it: Value, values: Value| new_value(h, it, Some(values));
     }
 }

@@ -6,9 +6,12 @@ use cql_types::{CqlDuration, Decimal};
 use num_bigint::BigInt;
 
 use crate::error::Outcome;
+use crate::runtime::boxed::Boxed;
 use crate::runtime::heap::{Heap, Native};
 use crate::runtime::object::Object;
 use crate::runtime::{big, text};
+use crate::time::moment::{Moment, Unit};
+use crate::time::zone::Zone;
 use crate::types::Class;
 use crate::value::{Rounding, Value};
 
@@ -33,12 +36,13 @@ macro_rules! native {
 }
 
 macro_rules! sections {
-    ($($($class:ident $($types:literal)?),+ { $($($signature:literal)|+ => $native:tt $($name:ident $(, $argument:tt: $ty:ty)*| $body:expr)?;)* })*) => {
-        pub(super) const SECTIONS: &[$crate::library::row::Section] = &[$($crate::library::row::Section {
+    ($list:ident: $($($class:ident $($types:literal)?),+ { $($($signature:literal)|+ => $native:tt $($name:ident $(, $argument:tt: $ty:ty)*| $body:expr)?;)* })*) => {
+        pub(super) const $list: &[$crate::library::row::Section] = &[$($crate::library::row::Section {
             classes: &[$(($crate::types::Class::$class, concat!($($types)?))),+],
             rows: &[$((&[$($signature),+], $crate::library::row::native!($native $($name $(, $argument: $ty)*| $body)?))),*],
         }),*];
     };
+    ($($rows:tt)*) => { $crate::library::row::sections! { SECTIONS: $($rows)* } };
 }
 
 pub(super) use {native, sections};
@@ -58,6 +62,10 @@ pub(super) enum Text {}
 pub(super) enum WholeText {}
 pub(super) enum Day {}
 pub(super) enum Context {}
+pub(super) enum Constant {}
+/// A `java.time.Duration`.
+pub(super) enum Nanos {}
+pub(super) enum Period {}
 
 macro_rules! arguments {
     (|$heap:ident, $value:ident| $($ty:ty => $read:ty: $source:expr, $pattern:pat => $result:expr;)*) => {$(
@@ -83,6 +91,8 @@ arguments! {
     f64 => f64: value, Value::Double(it) => it;
     Class => Class: value, Value::Class(it) => it;
     Day => i32: value, Value::Day(it) => it;
+    Constant => (Class, u8): value, Value::Constant(class, index) => (class, index);
+    Unit => Unit: value, Value::Constant(Class::ChronoUnit, index) => *Unit::ALL.get(usize::from(index)).ok_or_else(|| value.mismatch())?;
     Rounding => Rounding: value, Value::Rounding(it) => it;
     Context => (i64, Rounding): value, Value::Context(digits, mode) => (digits.into(), mode);
 }
@@ -94,6 +104,10 @@ arguments! {
     BigInt => &'h BigInt: heap.get(value), Some(Object::BigInteger(it)) => heap.charge(big::words(it) / 4).map(|()| it)?;
     Decimal => &'h Decimal: heap.get(value), Some(Object::BigDecimal(it)) => heap.charge(big::words(&it.unscaled) / 4).map(|()| it)?;
     [i64; 2] => [i64; 2]: heap.get(value), Some(Object::Uuid(it)) => *it;
+    Moment => Moment: heap.moment(value), Ok(it) => heap.charge(16).map(|()| *it)?;
+    Nanos => i128: heap.duration(value), Ok(it) => heap.charge(4).map(|()| *it)?;
+    Period => [i32; 3]: heap.period(value), Ok(it) => *it;
+    Zone => Zone: heap.zone_id(value), Ok(it) => *it;
     IpAddr => IpAddr: heap.get(value), Some(Object::Inet(it)) => *it;
     CqlDuration => CqlDuration: heap.get(value), Some(Object::Duration(it)) => *it;
 }
@@ -152,6 +166,10 @@ results! {
     f64: |it, _| Ok(Value::Double(it));
     Rounding: |it, _| Ok(Value::Rounding(it));
     Object: |it, heap| heap.add(it);
+    Boxed: |it, heap| heap.add_boxed(it);
+    Moment: |it, heap| heap.add_boxed(Boxed::Moment(it));
+    Zone: |it, heap| heap.add_boxed(Boxed::ZoneId(it));
+    Option<Vec<u16>>: |text, heap| text.map_or(Ok(Value::Null), |it| it.store(heap));
     Vec<u8>: |it, heap| heap.add(Object::Bytes(it));
     Vec<u16>: |it, heap| heap.add(Object::String(it));
     String: |it, heap| heap.add(Object::String(text::utf16(&it)));

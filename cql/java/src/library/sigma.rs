@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::error::{Failure, Outcome, UNSUPPORTED};
+use crate::error::{Failure, Outcome};
 use crate::runtime::heap::Heap;
 
 const SIGMA: u16 = 'Σ' as u16;
@@ -78,8 +78,7 @@ pub(super) fn lower_sigmas<'t>(heap: &Heap, text: &'t [u16]) -> Outcome<Cow<'t, 
         match (has_cased(before.iter().rev()), has_cased(rest.iter().skip(1))) {
             (Some(true), Some(false)) => Ok('ς' as u16),
             (Some(false), _) | (_, Some(true)) => Ok('σ' as u16),
-            _ => Err(Failure::new(
-                UNSUPPORTED,
+            _ => Err(Failure::refusal(
                 format!("toLowerCase() cannot tell whether the Σ at index {index} ends a word; replace it with σ or ς first"),
             )),
         }

@@ -2,7 +2,8 @@
 
 use crate::error::{ILLEGAL_ARGUMENT, OUT_OF_BOUNDS, Outcome, require};
 use crate::library::characters::{is_whitespace, lower, upper};
-use crate::library::row::{NonNull, Text, WholeText, sections};
+use crate::library::patterns;
+use crate::library::row::{Constant, NonNull, Text, WholeText, sections};
 use crate::library::sigma::lower_sigmas;
 use crate::runtime::arrays::{self, at, at_mut, between};
 use crate::runtime::heap::Heap;
@@ -12,13 +13,15 @@ use crate::runtime::text::{from_utf8, push, text_of, to_utf8, write};
 use crate::types::Class;
 use crate::value::Value;
 
+const STRING_INDEX: &str = "java.lang.StringIndexOutOfBoundsException";
+
 /// A lone surrogate is a code point of its own.
 fn code_points(text: &[u16]) -> impl Iterator<Item = u32> {
     char::decode_utf16(text.iter().copied())
         .map(|it| it.map_or_else(|lone| lone.unpaired_surrogate().into(), u32::from))
 }
 
-fn units(point: u32) -> Option<Vec<u16>> {
+pub(super) fn units(point: u32) -> Option<Vec<u16>> {
     u16::try_from(point)
         .ok()
         .map(|unit| vec![unit])
@@ -101,7 +104,7 @@ fn replace(heap: &Heap, text: &[u16], old: &[u16], new: &[u16]) -> Outcome<Vec<u
 }
 
 /// The only text that a regular expression matches, if it consists of plain and escaped characters.
-pub(crate) fn literal_pattern(pattern: &[u16]) -> Option<Vec<u16>> {
+pub(super) fn literal_pattern(pattern: &[u16]) -> Option<Vec<u16>> {
     let pattern = String::from_utf16(pattern).ok()?;
     let (mut chars, mut text) = (pattern.chars(), String::new());
     while let Some(char) = chars.next() {
@@ -120,8 +123,10 @@ pub(crate) fn literal_pattern(pattern: &[u16]) -> Option<Vec<u16>> {
 }
 
 fn split(heap: &Heap, text: &[u16], pattern: &[u16], limit: i32) -> Outcome<Vec<Vec<u16>>> {
-    let separator = literal_pattern(pattern).expect("the compiler has checked the pattern");
-    let mut parts = parts(heap, text, &separator, limit as usize)?;
+    let mut parts = match literal_pattern(pattern) {
+        Some(separator) => parts(heap, text, &separator, limit as usize)?,
+        None => patterns::split(heap, text, pattern, limit as usize)?,
+    };
     while limit == 0 && !text.is_empty() && parts.pop_if(|it| it.is_empty()).is_some() {}
     Ok(parts.into_iter().map(Vec::from).collect())
 }
@@ -153,7 +158,7 @@ fn trimmed(mut text: &[u16], is_blank: fn(u16) -> bool) -> Vec<u16> {
 }
 
 /// Maps the runs between lone surrogates, which stay.
-fn with_case(heap: &Heap, text: &[u16], map: fn(&str) -> String) -> Outcome<Vec<u16>> {
+pub(super) fn with_case(heap: &Heap, text: &[u16], map: fn(&str) -> String) -> Outcome<Vec<u16>> {
     heap.charge(text.iter().filter(|unit| **unit > 0x7f).count() * 2)?;
     let (mut out, mut run) = (Vec::with_capacity(text.len()), String::new());
     for point in code_points(text) {
@@ -202,9 +207,17 @@ fn reverse(text: &mut [u16]) {
 }
 
 sections! {
+    NEW_SECTIONS:
+    String {
+        "String toLowerCase(Locale)" => |h, it: WholeText, _: Constant| with_case(h, &lower_sigmas(h, it)?, str::to_lowercase);
+        "String toUpperCase(Locale)" => |h, it: WholeText, _: Constant| with_case(h, it, str::to_uppercase);
+    }
+}
+
+sections! {
     CharSequence {
         "int length()" => |h, it: Text| it.len();
-        "char charAt(int)" => |h, it: Text, index: i32| *at(it, index)?;
+        "char charAt(int)" => |h, it: Text, index: i32| *at(it, index).map_err(|it| it.narrowed(STRING_INDEX))?;
     }
     String "int String", StringBuilder "String" {
         "int indexOf($)" | "int indexOf($, int)" => |h, it: Text, wanted: Value, from: Option<i32>| {
@@ -216,7 +229,7 @@ sections! {
     }
     String, StringBuilder {
         "String substring(int)" | "String substring(int, int)" => |h, it: Text, begin: i32, end: Option<i32>| {
-            between(it, begin, end.unwrap_or(it.len() as i32))?.to_vec()
+            between(it, begin, end.unwrap_or(it.len() as i32)).map_err(|it| it.narrowed(STRING_INDEX))?.to_vec()
         };
     }
     String {

@@ -1,35 +1,23 @@
 //! The grammar of statements.
 
 use crate::ast::{
-    Case, Expression, ExpressionKind, Selector, Statement, StatementKind as Kind, Variable,
+    Case, Catch, Expression, ExpressionKind, Selector, Statement, StatementKind as Kind, Try,
+    Variable,
 };
-use crate::error::{self, Compiled, Position};
+use crate::error::{Compiled, Position};
 use crate::lexer::{Token, tokenize};
 use crate::parser::tokens::Parser;
-use crate::types::Type;
+use crate::types::{Class, Type};
 use crate::value::Value;
 
-/// The exceptions that a body can throw.
-const EXCEPTIONS: &[&str] = &[
-    "java.lang.RuntimeException",
-    error::ARITHMETIC,
-    error::ILLEGAL_ARGUMENT,
-    error::ILLEGAL_STATE,
-    error::NO_SUCH_ELEMENT,
-    error::NULL_POINTER,
-    error::NUMBER_FORMAT,
-    error::OUT_OF_BOUNDS,
-    error::UNSUPPORTED,
-];
-
-/// The statements of a body, and its end.
-pub(crate) fn parse(body: &str) -> Compiled<(Vec<Statement>, Position)> {
+/// The statements of a body, its end, and whether it has syntax or types that release 0.5 lacks.
+pub(crate) fn parse(body: &str) -> Compiled<(Vec<Statement>, Position, bool)> {
     let mut parser = Parser::new(tokenize(body)?);
     let statements = parser.statements()?;
     if *parser.peek(0) != Token::End {
         return Err(parser.expected("a statement"));
     }
-    Ok((statements, parser.at()))
+    Ok((statements, parser.at(), parser.novelties > 0))
 }
 
 impl Parser {
@@ -101,6 +89,7 @@ impl Parser {
             "do" => Self::do_loop,
             "for" => Self::for_loop,
             "switch" => Self::switch,
+            "try" => Self::try_statement,
             _ => Self::simple,
         };
         self.nested(parse).map(|kind| Statement { at, kind })
@@ -123,7 +112,7 @@ impl Parser {
         } else if self.eat("continue") {
             Kind::Continue
         } else if self.eat("throw") {
-            self.exception()?
+            self.throw()?
         } else if self.symbol(1) == ":" {
             return Err(self.at().unsupported("a label"));
         } else if self.is_declaration() {
@@ -135,18 +124,59 @@ impl Parser {
         Ok(kind)
     }
 
-    fn exception(&mut self) -> Compiled<Kind> {
-        self.require("new")?;
-        let (at, name) = (self.at(), self.qualified_name()?);
-        let class = EXCEPTIONS
-            .iter()
-            .find(|full| **full == name || full.rsplit('.').next() == Some(&name))
-            .ok_or_else(|| at.error(format!("a body cannot throw {name}; use RuntimeException")))?;
-        let mut arguments = self.arguments()?;
-        if arguments.len() > 1 {
-            return Err(at.unsupported("an exception with a cause"));
+    fn throw(&mut self) -> Compiled<Kind> {
+        let exception = self.expression()?;
+        // Release 0.5 names an exception only here, and the checker knows which constructors it has.
+        match &exception.kind {
+            ExpressionKind::New { ty, .. } if ty.class().is_some_and(Class::is_new) => {
+                self.novelties -= 1
+            }
+            _ => self.novelties += 1,
         }
-        Ok(Kind::Throw(class, arguments.pop()))
+        Ok(Kind::Throw(exception))
+    }
+
+    fn braced(&mut self) -> Compiled<Statement> {
+        if self.symbol(0) != "{" {
+            return Err(self.expected("'{'"));
+        }
+        self.statement()
+    }
+
+    fn try_statement(&mut self) -> Compiled<Kind> {
+        self.advance();
+        self.novelties += 1;
+        if self.symbol(0) == "(" {
+            return Err(self.at().unsupported("try with resources"));
+        }
+        let (body, mut catches) = (self.braced()?, Vec::new());
+        while self.eat("catch") {
+            self.require("(")?;
+            self.eat("final");
+            let (at, mut classes) = (self.at(), Vec::new());
+            while classes.is_empty() || self.eat("|") {
+                let ty = self.ty()?;
+                let class = ty.class().filter(|it| it.extends(Class::Throwable));
+                classes.push(class.ok_or_else(|| at.error(format!("{ty} is not an exception")))?);
+            }
+            let name = self.name()?;
+            self.require(")")?;
+            catches.push(Catch {
+                at,
+                classes,
+                name,
+                body: self.braced()?,
+            });
+        }
+        let finally = self.eat("finally").then(|| self.braced()).transpose()?;
+        if catches.is_empty() && finally.is_none() {
+            return Err(self.expected("'catch' or 'finally'"));
+        }
+        Ok(Kind::Try(Box::new(Try {
+            body,
+            catches,
+            finally,
+        })))
     }
 
     /// An expression that Java allows as a statement.

@@ -11,6 +11,8 @@ pub(super) struct Parser {
     tokens: Vec<(Token, Position)>,
     depth: usize,
     pub(super) budget: TypeBudget,
+    /// How many constructs and names of classes release 0.5 would refuse.
+    pub(super) novelties: usize,
 }
 
 /// Refuses a name, with the full one if only the package is missing.
@@ -39,6 +41,7 @@ impl Parser {
             tokens,
             depth: 0,
             budget: TypeBudget::default(),
+            novelties: 0,
         }
     }
 
@@ -86,7 +89,7 @@ impl Parser {
         let found = match self.peek(0) {
             Token::Symbol(
                 word @ ("assert" | "class" | "enum" | "import" | "interface" | "super"
-                | "synchronized" | "this" | "try"),
+                | "synchronized" | "this"),
             ) => {
                 return self.at().unsupported(format!("'{word}'"));
             }
@@ -199,6 +202,7 @@ impl Parser {
         }
         let name = self.qualified_name()?;
         let class = Class::named(&name).ok_or_else(|| unknown_class(&name, at))?;
+        self.novelties += usize::from(class.is_new());
         if self.symbol(1) == ">" || !self.eat("<") {
             return Ok(Type::plain(class));
         }

@@ -20,7 +20,7 @@ use crate::value::Value;
 
 #[cold]
 fn invalid(cause: impl Display) -> Failure {
-    Failure::new("InvalidTypeException", cause.to_string())
+    Failure::new("InvalidTypeException", cause.to_string()).uncatchable()
 }
 
 fn exactly<const N: usize>(bytes: &[u8]) -> Outcome<[u8; N]> {

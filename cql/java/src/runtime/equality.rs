@@ -39,6 +39,7 @@ pub(crate) fn equals(heap: &mut Heap, a: Value, b: Value) -> Outcome<bool> {
             x.len() == y.len() && heap.scan(x.len()).map(|()| x == y)?
         }
         (Object::BigDecimal(x), Object::BigDecimal(y)) if x.scale != y.scale => false,
+        (Object::Boxed(x), Object::Boxed(y)) => heap.charge(16).and_then(|()| x.equals(y))?,
         (Object::Inet(x), Object::Inet(y)) => x == y,
         (Object::Duration(x), Object::Duration(y)) => x == y,
         (Object::Record(x), Object::Record(y)) => {
@@ -169,6 +170,7 @@ pub(crate) fn hash(heap: &mut Heap, value: Value) -> Outcome<i32> {
             Value::Boolean(false) => 1237,
             Value::Long(_) | Value::Double(_) => hash_long(value.bits()?),
             Value::Int(it) | Value::Day(it) => it,
+            Value::Constant(_, index) => index.into(),
             Value::Byte(_) | Value::Short(_) | Value::Char(_) | Value::Float(_) => {
                 value.bits()? as i32
             }
@@ -200,6 +202,7 @@ pub(crate) fn hash(heap: &mut Heap, value: Value) -> Outcome<i32> {
             .fold(0, |hash, byte| {
                 (hash ^ i32::from(byte)).wrapping_mul(0x0100_0193)
             })),
+        Object::Boxed(it) => Ok(it.hash()),
         Object::Builder(_) | Object::Bytes(_) | Object::Cursor(_) => Ok(0),
         Object::List(_) | Object::Table(_) | Object::View(..) | Object::Entry(_) => {
             heap.nested(|heap| hash_parts(heap, value))
@@ -252,6 +255,11 @@ pub(crate) fn compare(heap: &Heap, a: Value, b: Value) -> Outcome<i32> {
             }
         }
         (Value::Rounding(a), Value::Rounding(b)) => return Ok(a as i32 - b as i32),
+        (Value::Constant(class, a), Value::Constant(other, b))
+            if class == other && class.is_enum() =>
+        {
+            return Ok(i32::from(a) - i32::from(b));
+        }
         _ if a.primitive().is_some() && a.primitive() == b.primitive() => {
             return Ok((a.integer()? - b.integer()?) as i32);
         }
@@ -270,6 +278,11 @@ pub(crate) fn compare(heap: &Heap, a: Value, b: Value) -> Outcome<i32> {
             Some((Object::BigDecimal(a), Object::BigDecimal(b))) => big::compare(heap, a, b)?,
             Some((Object::Uuid(a), Object::Uuid(b))) => a.cmp(b),
             Some((Object::Date(a), Object::Date(b))) => a.cmp(b),
+            Some((Object::Boxed(x), Object::Boxed(y))) => {
+                heap.charge(16)?;
+                // Java can also order some other classes, such as calendars.
+                return x.compare(y).ok_or_else(|| b.mismatch().uncatchable());
+            }
             _ => return Err(b.mismatch()),
         },
     };

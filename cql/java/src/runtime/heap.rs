@@ -2,13 +2,22 @@
 
 use std::cell::Cell;
 use std::mem;
+use std::sync::Arc;
+
+use cql_types::CqlType;
 
 use crate::error::{Failure, ILLEGAL_STATE, Outcome, require};
 use crate::limits::{
     DEPTH_MAX, MEMORY_MAX, METHOD_STEPS_MAX, METHOD_STEPS_PER_BYTE, PAUSE_STEPS, STEPS_MAX,
 };
+use crate::regex::search::Regex;
+use crate::runtime::boxed::{Boxed, Joiner, Matcher, Throwable};
 use crate::runtime::object::{Buffer, Cursor, List, MapEntry, Object, Part, Record, Validity};
 use crate::runtime::table::Table;
+use crate::time::calendar::Calendar;
+use crate::time::moment::Moment;
+use crate::time::pattern::Format;
+use crate::time::zone::Zone;
 use crate::types::Class;
 use crate::value::Value;
 
@@ -33,6 +42,8 @@ pub(crate) struct Heap {
     depth: usize,
     /// The time of the statement.
     pub(crate) now_millis: i64,
+    /// The seed of the request, and a count of the calls and of their random values.
+    pub(crate) seed: [u64; 2],
 }
 
 macro_rules! accessors {
@@ -55,6 +66,25 @@ macro_rules! accessors {
     )*};
 }
 
+macro_rules! boxed_accessors {
+    ($($get:ident $(/ $get_mut:ident)? : $variant:ident $ty:ty;)*) => {$(
+        pub(crate) fn $get(&self, value: Value) -> Outcome<&$ty> {
+            match self.boxed(value) {
+                Some(Boxed::$variant(it)) => Ok(it),
+                _ => Err(value.mismatch()),
+            }
+        }
+
+        $(pub(crate) fn $get_mut(&mut self, value: Value) -> Outcome<&mut $ty> {
+            if let Some(Object::Boxed(boxed)) = self.get_mut(value) && let Boxed::$variant(it) = &mut **boxed {
+                Ok(it)
+            } else {
+                Err(value.mismatch())
+            }
+        })?
+    )*};
+}
+
 impl Heap {
     #[inline]
     pub(crate) fn new(objects: Vec<Object>) -> Self {
@@ -68,6 +98,7 @@ impl Heap {
             bytes_max: MEMORY_MAX,
             depth: 0,
             now_millis: 0,
+            seed: [0; 2],
         }
     }
 
@@ -167,7 +198,8 @@ impl Heap {
             self.depth < DEPTH_MAX,
             "java.lang.StackOverflowError",
             "a collection contains itself, or is nested too deeply",
-        )?;
+        )
+        .map_err(Failure::uncatchable)?;
         self.charge(4)?;
         self.depth += 1;
         let result = work(self);
@@ -207,6 +239,34 @@ impl Heap {
         any_entry entry_mut MapEntry: Entry;
         cursor cursor_mut Cursor: Cursor;
         record record_mut Record: Record;
+    }
+
+    pub(crate) fn add_boxed(&mut self, boxed: Boxed) -> Outcome<Value> {
+        self.add(Object::Boxed(Box::new(boxed)))
+    }
+
+    pub(crate) fn boxed(&self, value: Value) -> Option<&Boxed> {
+        if let Object::Boxed(boxed) = self.get(value)? {
+            Some(boxed)
+        } else {
+            None
+        }
+    }
+
+    boxed_accessors! {
+        moment: Moment Moment;
+        duration: Duration i128;
+        period: Period [i32; 3];
+        zone_id: ZoneId Zone;
+        time_zone: TimeZone Zone;
+        format / format_mut: Format Format;
+        calendar / calendar_mut: Calendar Calendar;
+        joiner / joiner_mut: Joiner Joiner;
+        random / random_mut: Random i64;
+        pattern: Pattern Arc<Regex>;
+        matcher / matcher_mut: Matcher Matcher;
+        throwable: Throwable Throwable;
+        record_type: RecordType CqlType;
     }
 
     /// An entry whose key and value are defined.
@@ -267,6 +327,7 @@ impl Heap {
             Value::Rounding(_) => Class::RoundingMode,
             Value::Context(..) => Class::MathContext,
             Value::Day(_) => Class::LocalDate,
+            Value::Constant(class, _) => class,
             _ => value.primitive()?.wrapper(),
         })
     }
@@ -291,7 +352,7 @@ pub(crate) fn check_entry(is_defined: bool) -> Outcome<()> {
         is_defined,
         ILLEGAL_STATE,
         "Java leaves this entry undefined after a removal from its TreeMap; use it before the removal",
-    )
+    ).map_err(Failure::uncatchable)
 }
 
 /// Keeps what `root` reaches, by Cheney's algorithm, and returns its bytes.

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use cql_types::{CqlDuration, CqlType, Decimal};
 use num_bigint::BigInt;
 
+use crate::runtime::boxed::Boxed;
 use crate::runtime::table::Table;
 use crate::types::Class;
 use crate::value::Value;
@@ -32,6 +33,7 @@ pub(crate) enum Object {
     Entry(Box<MapEntry>),
     Cursor(Cursor),
     Record(Box<Record>),
+    Boxed(Box<Boxed>),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -170,6 +172,7 @@ impl Object {
             Self::Entry(_) => Class::Entry,
             Self::Cursor(_) => Class::Iterator,
             Self::Record(record) => Class::of(&record.ty),
+            Self::Boxed(it) => it.class(),
         }
     }
 
@@ -182,6 +185,7 @@ impl Object {
             Self::Bytes(bytes) => bytes.capacity(),
             Self::List(list) => list.items.capacity() * size_of::<Value>(),
             Self::Table(table) => table.bytes(),
+            Self::Boxed(it) => it.bytes(),
             Self::Entry(_) => size_of::<MapEntry>(),
             Self::Record(record) => record
                 .fields
@@ -241,6 +245,7 @@ impl Object {
             | Self::Date(_)
             | Self::Inet(_)
             | Self::Duration(_)
+            | Self::Boxed(_)
             | Self::Bytes(_) => {}
         }
     }

@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
-use cql_types::{CqlType, Uuid, to_text};
+use cql_types::{CqlType, Uuid, civil_from_days, to_text};
 
-use crate::error::{Failure, Outcome, UNSUPPORTED};
+use crate::constants;
+use crate::error::{Failure, Outcome};
 use crate::runtime::big;
 use crate::runtime::float_text::float_text;
 use crate::runtime::heap::Heap;
@@ -58,13 +59,10 @@ pub(crate) fn host_address(heap: &Heap, address: IpAddr) -> Outcome<String> {
     Ok(to_text(&CqlType::Inet, &octets(address)).unwrap_or_default())
 }
 
-/// The year, the month and the day, which `cql_types` gives only as text.
+/// The year, the month and the day.
 pub(crate) fn calendar_date(heap: &Heap, days: i32) -> Outcome<[i32; 3]> {
-    heap.charge(16)?;
-    let text = to_text(&CqlType::Date, &(days ^ i32::MIN).to_be_bytes()).unwrap_or_default();
-    let mut parts = text.rsplitn(3, '-').flat_map(str::parse);
-    let [day, month, year] = [(); 3].map(|()| parts.next().expect("a date has three numbers"));
-    Ok([year, month, day])
+    heap.charge(2)?;
+    Ok(<[i64; 3]>::from(civil_from_days(days.into())).map(|it| it as i32))
 }
 
 /// `String.valueOf`. The caller charges for the memory if it keeps the text.
@@ -116,6 +114,13 @@ pub(crate) fn write(heap: &mut Heap, value: Value, out: &mut Vec<u16>) -> Outcom
         (_, Some(Object::Uuid([high, low]))) => {
             Uuid::from_u64_pair(*high as u64, *low as u64).to_string()
         }
+        (Value::Constant(class, index), _) if class.has_text() => {
+            constants::name(class, index).to_owned()
+        }
+        (_, Some(Object::Boxed(it))) if let Some(text) = it.text()? => {
+            heap.charge(60)?;
+            return push(heap, &text, out);
+        }
         (_, Some(Object::Inet(address))) => format!("/{}", host_address(heap, *address)?),
         _ => return heap.nested(|heap| write_parts(heap, value, out)),
     };
@@ -133,13 +138,10 @@ fn write_parts(heap: &mut Heap, value: Value, out: &mut Vec<u16>) -> Outcome<()>
         }
         class if class.extends(Class::Map) => write_collection(heap, value, true, out),
         class if class.extends(Class::Collection) => write_collection(heap, value, false, out),
-        class => Err(Failure::new(
-            UNSUPPORTED,
-            format!(
-                "the text of this {} is not in the supported subset of Java",
-                class.name()
-            ),
-        )),
+        class => Err(Failure::unsupported(format!(
+            "the text of this {}",
+            class.name()
+        ))),
     }
 }
 

@@ -1,6 +1,9 @@
 //! Messages, and the results in which Cassandra is no oracle.
 
+use std::collections::BTreeSet;
 use std::io::Write;
+
+use cql_java::Budget;
 
 use crate::support::{call, evaluate, function};
 
@@ -56,4 +59,50 @@ fn an_empty_number_is_null() {
         call(&boxed, &[Some(&[]), Some(&[])]),
         Ok(Some(b"null".to_vec()))
     );
+}
+
+#[test]
+fn a_body_knows_whether_release_0_5_refuses_it() {
+    let is_new = |body| {
+        function(&[("a", "text")], "int", true, body)
+            .unwrap()
+            .is_new()
+    };
+    for body in [
+        r#"return a.split("\\.").length + new Date(1).hashCode();"#,
+        "throw new java.lang.IllegalStateException(a);",
+        r#"return udfContext.newTupleValue("tuple<int>").setInt(0, 1).get(0, Integer.class);"#,
+    ] {
+        assert!(!is_new(body), "{body}");
+    }
+    for body in [
+        r#"return a.split(".").length;"#,
+        "a.split(a)[0] = a; return 1;",
+        "return a.replaceAll(a, a).length();",
+        "return Calendar.MONTH;",
+        "Random b = null; return 1;",
+        "try { return 1; } finally {}",
+        "throw new RuntimeException(new RuntimeException());",
+        "new RuntimeException(); return 1;",
+    ] {
+        assert!(is_new(body), "{body}");
+    }
+}
+
+#[test]
+fn random_numbers_differ_between_calls_and_follow_the_seed() {
+    let body = r#"return new Random().nextLong() + " " + Math.random() + " " + Math.random();"#;
+    let program = function(&[], "text", true, body).unwrap();
+    let numbers = |seed| {
+        let (mut budget, mut out) = (Budget::default(), Vec::new());
+        budget.seed = seed;
+        for _ in 0..2 {
+            program.call(&[], 0, &mut out, &mut budget).unwrap();
+            out.push(b' ');
+        }
+        String::from_utf8(out).unwrap()
+    };
+    assert_eq!(numbers(1), numbers(1));
+    let all = numbers(1) + &numbers(2);
+    assert_eq!(BTreeSet::from_iter(all.split_whitespace()).len(), 12);
 }

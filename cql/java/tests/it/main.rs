@@ -10,5 +10,6 @@ mod aggregates;
 mod bodies;
 mod limits;
 mod oracle;
+mod patterns;
 mod properties;
 mod support;

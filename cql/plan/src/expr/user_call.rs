@@ -168,6 +168,7 @@ impl<C> UserCall<C> {
         meter: &mut Meter,
     ) -> Result<Option<&'b [u8]>, PlanError> {
         buffer.clear();
+        meter.budget.seed = ctx.unique;
         let last = self.final_function();
         let finished = match last {
             Some(function) => {
@@ -258,6 +259,7 @@ impl<C> UserCall<C> {
             meter.count_value(slot.map_or(0, <[u8]>::len));
         }
         meter.budget.steps += CALL_STEPS;
+        meter.budget.seed = ctx.unique;
         run(program, arguments, &mut meter.budget).map_err(|cause| self.failed(function, &cause))
     }
 

@@ -2,23 +2,38 @@
 //!
 //! Rust's own syntax reads many of the same texts differently, such as `\d`, `.`, `\<` and `[[:alpha:]]`.
 
-use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Look, Repetition};
+use regex_syntax::hir::{
+    Capture, Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Look, Repetition,
+};
 
 const DEPTH_MAX: u8 = 20;
 
 type Parsed<T> = Result<T, &'static str>;
 
-/// The error names the position, and what is wrong there. With `checks_only`, the tree lacks the ranges of named classes.
-pub(super) fn parse(text: &str, checks_only: bool) -> Result<Hir, String> {
+/// Parses a pattern that is to match a whole text. With `checks_only`, the tree lacks the ranges of named classes.
+///
+/// # Errors
+/// The text names the position, and what is wrong there.
+pub fn parse_pattern(text: &str, checks_only: bool) -> Result<Hir, String> {
+    parse(text, checks_only, None).map(|(tree, _)| tree)
+}
+
+/// Also keeps the groups and the order of alternatives, and counts the groups. [`Look::EndLF`] stands for Java's `$`.
+pub(crate) fn parse_for_search(text: &str, checks_only: bool) -> Result<(Hir, u32), String> {
+    parse(text, checks_only, Some(0))
+}
+
+fn parse(text: &str, checks_only: bool, groups: Option<u32>) -> Result<(Hir, u32), String> {
     let mut parser = Parser {
         rest: text,
         ignores_case: false,
         dot_matches_all: false,
         depth: 0,
         checks_only,
+        groups,
     };
     let why = match parser.alternatives() {
-        Ok(hir) if !parser.eat(")") => return Ok(hir),
+        Ok(hir) if !parser.eat(")") => return Ok((hir, parser.groups.unwrap_or(0))),
         Ok(_) => "this ) closes no group",
         Err(why) => why,
     };
@@ -33,6 +48,8 @@ struct Parser<'t> {
     dot_matches_all: bool,
     depth: u8,
     checks_only: bool,
+    /// The groups so far, if the pattern is for a search.
+    groups: Option<u32>,
 }
 
 /// What can stand both inside and outside of brackets.
@@ -79,6 +96,10 @@ impl<'t> Parser<'t> {
         while self.eat("|") {
             all.push(self.sequence()?);
         }
+        // A common prefix would be factored out, which can change the match that is preferred.
+        if self.groups.is_some() && all.len() > 1 {
+            all = all.into_iter().map(|it| capture(0, it)).collect();
+        }
         Ok(Hir::alternation(all))
     }
 
@@ -113,6 +134,12 @@ impl<'t> Parser<'t> {
     fn atom(&mut self) -> Parsed<Hir> {
         Ok(if self.eat("^") || self.eat(r"\A") {
             Hir::look(Look::Start)
+        } else if self.groups.is_some() && (self.eat("$") || self.eat(r"\Z")) {
+            Hir::look(Look::EndLF)
+        } else if self.groups.is_some() && self.eat(r"\b") {
+            Hir::look(Look::WordAscii)
+        } else if self.groups.is_some() && self.eat(r"\B") {
+            Hir::look(Look::WordAsciiNegate)
         } else if self.eat("$") || self.eat(r"\z") || self.eat(r"\Z") {
             Hir::look(Look::End)
         } else if self.eat(".") {
@@ -177,6 +204,9 @@ impl<'t> Parser<'t> {
         {
             return Err("lookaround and atomic groups are not supported");
         }
+        let is_capturing = self.rest.starts_with("?<") || !self.rest.starts_with('?');
+        self.groups = self.groups.map(|count| count + u32::from(is_capturing));
+        let index = self.groups.filter(|_| is_capturing);
         if self.eat("?<") {
             let name = self.until(">")?.as_bytes();
             if !(name.first().is_some_and(u8::is_ascii_alphabetic)
@@ -204,9 +234,13 @@ impl<'t> Parser<'t> {
         let inside = self.alternatives()?;
         *self = Self {
             rest: self.rest.strip_prefix(')').ok_or("a group is not closed")?,
+            groups: self.groups,
             ..outer
         };
-        Ok(Some(inside))
+        Ok(Some(match index {
+            Some(index) => capture(index, inside),
+            None => inside,
+        }))
     }
 
     fn brackets(&mut self) -> Parsed<ClassUnicode> {
@@ -313,6 +347,14 @@ fn number(digits: &str, radix: u32) -> Parsed<u32> {
     number
         .filter(|_| !digits.starts_with('+'))
         .ok_or("a number is malformed")
+}
+
+fn capture(index: u32, inside: Hir) -> Hir {
+    Hir::capture(Capture {
+        index,
+        name: None,
+        sub: Box::new(inside),
+    })
 }
 
 fn class(set: ClassUnicode) -> Hir {
