@@ -108,6 +108,19 @@ impl UserCode {
         matches!(self.definitions.first(), Some(Definition::Body(_)))
     }
 
+    /// Whether the statement defines a function whose body release 0.5 refuses. This compiles the body.
+    #[must_use]
+    pub fn defines_new_java(&self, schema: &Schema) -> bool {
+        if let Some(Definition::Body(create)) = self.definitions.first()
+            && let Some(keyspace) = schema.keyspace(&create.keyspace)
+            && let Ok(function) = create.to_function(keyspace)
+        {
+            compile_body(&function, keyspace).is_ok_and(|program| program.is_new())
+        } else {
+            false
+        }
+    }
+
     /// Compiles all the patterns and bodies that a change defines, on the calling thread.
     ///
     /// # Errors
