@@ -46,6 +46,7 @@ function render(root, output, summary, files) {
     for (const file of ["book.toml", "site.css", "search-box.js"]) {
       fs.copyFileSync(path.join(__dirname, file), path.join(book, file));
     }
+    write(path.join(book, "theme/favicon.svg"), fs.readFileSync(path.join(__dirname, "favicon.svg")));
     write(path.join(book, "src/SUMMARY.md"), summary);
     for (const file of files) write(path.join(book, "src", file), fs.readFileSync(path.join(root, file)));
     const env = { ...process.env, MDBOOK_LOG: "warn" };
