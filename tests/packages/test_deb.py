@@ -32,6 +32,14 @@ def test_the_unit_fits_the_package(service):
     assert {path.name for path in (ROOT / "usr/share/messina/monitoring").iterdir()} == {"alerts.yml", "dashboard.json"}
 
 
+def test_the_manual_has_all_its_pages_and_not_the_scripts_of_the_site():
+    docs = ROOT / "usr/share/doc/messina/docs"
+    pages = re.findall(r"]\((\S+\.md)\)", (docs / "SUMMARY.md").read_text())
+    assert pages
+    assert [page for page in pages if not page.startswith("../") and not (docs / page).is_file()] == []
+    assert not (docs / "site").exists()
+
+
 def test_the_manual_has_its_images():
     pages = (ROOT / "usr/share/doc/messina").rglob("*.md")
     images = [page.parent / name for page in pages for name in re.findall(r"!\[[^]]+]\((\S+)\)", page.read_text())]
