@@ -10,7 +10,7 @@ const { loadSearch, readLines, writeSearch } = require("./search-index.js");
 const ROOT = path.join(__dirname, "../..");
 const OUTPUT = path.join(ROOT, "target/site");
 /** This share of the questions must have an answer among their first hits. */
-const ANSWERED_MIN = 0.9;
+const ANSWERED_MIN = 0.95;
 const FIRST_HITS = 3;
 
 function printHits(question, hits) {
@@ -28,10 +28,15 @@ function checkQuestions(pages) {
   for (const line of lines) {
     const [question, names] = line.split(": ");
     const answers = names.split(" ").map((name) => `docs/${name}`);
-    const gone = answers.filter((answer) => !pages.has(`${answer}.md`));
-    problems.push(...gone.map((answer) => `docs/site/questions.txt: there is no page ${answer}.md`));
+    const gone = answers.filter((answer) => {
+      const [file, anchor] = answer.split("#");
+      const page = pages.get(`${file}.md`);
+      return !page || (anchor && !page.main.getElementById(anchor));
+    });
+    problems.push(...gone.map((answer) => `docs/site/questions.txt: there is no ${answer}`));
     const hits = search(question).hits.slice(0, FIRST_HITS);
-    if (hits.some(({ url }) => answers.includes(url.split(".html")[0]))) answered += 1;
+    const found = hits.flatMap(({ url }) => [url.replace(".html", ""), url.split(".html")[0]]);
+    if (answers.some((answer) => found.includes(answer))) answered += 1;
     else printHits(`Missed: ${line}`, hits);
   }
   console.log(`The search answers ${answered} of ${lines.length} questions within its first ${FIRST_HITS} hits.`);

@@ -2,18 +2,27 @@
 
 const STOP_WORDS = new Set(
   `a about after all am an and any are as at be been before being best between but by can could did do does doing for from
-  get gets getting got had happen happens has have how i if in into is it its just keep keeps let like make many me messina
-  much must my need of on one or our please possible s safely say says see should so some someone something still that the their them then there
-  these they this to too up us use using very want was way we were what when where which who why will with without would you
+  get gets getting got had happen happens has have how i if in into is it its just keep keeps let make many me messina
+  much must my need of on one or our please possible s safely say says second see should so some someone something still that the their them then there
+  these they this three to too two up us use using very want was way we were what when where which why will with without would you
   your`.split(/\s+/),
 );
 const SYNONYM_WEIGHT = 0.8;
 /** The weight of a completion or a correction of a word that the manual does not have. */
 const GUESS_WEIGHT = 0.6;
 /** How much the text of the whole page counts beside that of its best section. */
-const PAGE_WEIGHT = 0.7;
-/** What a section gains if one of its lines has all the words of the question, and again if its heading has. */
-const LINE_BONUS = 0.5;
+const PAGE_WEIGHT = 0.4;
+/** What a section gains if one of its lines has all the words of the question. */
+const LINE_BONUS = 0.6;
+/** What it gains if its heading, with the title of the page, has them all and no others. */
+const HEADING_BONUS = 1.8;
+/** What it gains if a line or the heading has the words in the order of the question, as of a pasted error. */
+const PHRASE_BONUS = 1;
+/** A question such as "what is a tablet" asks for a definition, and these pages have them. */
+const DEFINITION = /^\s*what(?: is| are|['’]s) (?:an? )?\w+(?: \w+)?\W*$/i;
+const DEFINING_PAGE = /\/(concepts|glossary)\.html$/;
+const DEFINITION_BONUS = 2;
+const QUESTION_MAX = 1000;
 const WORDS_MAX = 24;
 const CANDIDATES = 100;
 const HITS = 10;
@@ -21,6 +30,7 @@ const HITS = 10;
 const words = (text) =>
   text
     .toLowerCase()
+    .replace(/\bc#/g, "csharp")
     .replace(/\b(?:[a-z]+n['’]t|cannot)\b/g, "not")
     .match(/[a-z0-9]+(?:_[a-z0-9]+)*/g) ?? [];
 const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
@@ -54,9 +64,9 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     return created;
   }
   const sections = pages.flatMap((page, pageId) =>
-    page.sections.map((section) => ({ ...section, pageId, text: section.lines.join("\n") })),
+    page.sections.map((section) => ({ ...section, pageId, title: page.label, text: section.lines.join("\n") })),
   );
-  const sectionIndex = index(sections, { heading: 1.2, text: 1 });
+  const sectionIndex = index(sections, { heading: 1.2, title: 0.8, text: 1 });
   const pageIndex = index(
     pages.map((page) => ({
       title: `${page.label} ${page.sections[0]?.heading}`,
@@ -79,6 +89,12 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     if (term.length < 3 || pageIndex.search(term).length) return [];
     const found = pageIndex.search(term, { prefix: true, fuzzy: term.length > 4 && 0.2 });
     return [...new Set(found.flatMap((hit) => hit.terms))].slice(0, 5);
+  }
+
+  /** Drivers name errors such as `ReadTimeoutException`, which the manual has as separate words. */
+  function splitName(name) {
+    const parts = name.replace(/(?<=.)(Exception|Error)$/, "").replace(/(?<=[a-z])(?=[A-Z])/g, " ");
+    return /(Timeout|Failure)$/.test(name) || !pageIndex.search(stem(name.toLowerCase())).length ? parts : name;
   }
 
   /** Splits a question into words and known phrases. Each is a list of alternatives, of which only the best counts. */
@@ -109,11 +125,16 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     const matches = new Map();
     for (const group of groups) {
       const best = new Map();
+      let ceiling = Infinity;
       for (const { terms, weight } of group) {
-        for (const { id, score } of searched.search(terms.join(" "))) {
-          // MiniSearch multiplies the sum by the number of terms, and a phrase is to count little more than a word.
-          best.set(id, Math.max(best.get(id) ?? 0, (weight * score) / terms.length ** 1.5));
-        }
+        const found = searched.search(terms.join(" "));
+        if (!found.length) continue;
+        // MiniSearch multiplies the sum by the number of terms, and a phrase is to count little more than a word.
+        const top = found[0].score / terms.length ** 1.5;
+        // A rare synonym must not outweigh the word that was typed.
+        if (weight === 1) ceiling = top;
+        const scale = (weight * Math.min(top, ceiling)) / found[0].score;
+        for (const { id, score } of found) best.set(id, Math.max(best.get(id) ?? 0, scale * score));
       }
       for (const [id, score] of best) matches.set(id, [...(matches.get(id) ?? []), score]);
     }
@@ -128,8 +149,32 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     return sum(groups.map((group) => Math.max(...weights(group)))) / groups.length;
   }
 
-  return function search(question) {
+  /** How well a heading names the question: it has the question's words, or the page's title has, and few others. */
+  function headingFit({ heading, title }, groups, asked) {
+    const own = terms(heading);
+    const precision = own.filter((term) => asked.has(term)).length / (own.length || 1);
+    return precision && coverage(`${title} ${heading}`, groups) ** 2 * (0.5 + precision / 2);
+  }
+
+  /** The pairs of neighbouring words of a text. Articles do not part them, and two stop words are no pair. */
+  function pairs(text) {
+    const list = words(text).filter((word) => !["a", "an", "the", "my", "your"].includes(word));
+    return list
+      .slice(1)
+      .flatMap((word, at) => (keyTerms([list[at], word]).length ? `${stem(list[at])} ${stem(word)}` : []));
+  }
+
+  /** The share of the question's pairs that a text has. */
+  function phraseFit(text, wanted) {
+    const present = new Set(pairs(text));
+    return wanted.filter((pair) => present.has(pair)).length / (wanted.length || 1);
+  }
+
+  return function search(typed) {
+    const question = typed.slice(0, QUESTION_MAX).replace(/\b(?:[A-Z][a-z]+){2,}\b/g, splitName);
     const groups = parse(question);
+    const asked = new Set(groups.flat().flatMap((alternative) => alternative.terms));
+    const wanted = pairs(question).slice(0, WORDS_MAX);
     const pageScores = scores(pageIndex, groups);
     const byScore = (a, b) => b.score - a.score;
     const candidates = [...scores(sectionIndex, groups)]
@@ -144,8 +189,13 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
       .slice(0, CANDIDATES)
       .map(({ section, score }) => {
         const [line] = section.lines.map((text) => ({ text, score: coverage(text, groups) })).sort(byScore);
-        const bonus = (line?.score ?? 0) ** 2 + coverage(section.heading, groups) ** 2;
-        return { section, excerpt: line?.text ?? "", score: score * (1 + LINE_BONUS * bonus) };
+        const phrase = Math.max(...[section.heading, line?.text ?? ""].map((text) => phraseFit(text, wanted)));
+        const bonus =
+          (DEFINITION.test(question) && DEFINING_PAGE.test(pages[section.pageId].url) ? DEFINITION_BONUS : 0) +
+          LINE_BONUS * (line?.score ?? 0) ** 2 +
+          HEADING_BONUS * headingFit(section, groups, asked) +
+          PHRASE_BONUS * phrase ** 2;
+        return { section, excerpt: line?.text ?? "", score: score * (1 + bonus) };
       })
       .sort(byScore);
 
@@ -154,10 +204,11 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     for (const { section, excerpt } of candidates) {
       const { url, label } = pages[section.pageId];
       const place = { url: `${url}#${section.anchor}`, heading: section.heading };
-      if (hits.has(url)) hits.get(url).more.push(place);
-      else hits.set(url, { ...place, label, excerpt, more: [] });
+      if (hits.has(url)) {
+        const hit = hits.get(url);
+        if (![hit, ...hit.more].some((other) => other.url === place.url)) hit.more.push(place);
+      } else hits.set(url, { ...place, label, excerpt, more: [] });
     }
-    const asked = new Set(groups.flat().flatMap((alternative) => alternative.terms));
     return { hits: [...hits.values()].slice(0, HITS), isMatch: (word) => terms(word).some((term) => asked.has(term)) };
   };
 };

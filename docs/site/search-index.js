@@ -21,6 +21,7 @@ const WEIGHTS = [
 /** These list every name that the program knows, so they have some of the words of any question. */
 const LISTS = /^docs\/reference\/(options|metrics|rest-api|system-tables|java-library)\.md$/;
 const LIST_WEIGHT = 0.6;
+const GLOSSARY = "docs/reference/glossary.md";
 
 /** The lines of one of this folder's text files, without comments. */
 function readLines(name) {
@@ -45,6 +46,16 @@ function sections(main) {
   return found;
 }
 
+/** Each term of the glossary is found by itself, under the anchor of its table. */
+function glossaryTerms(main) {
+  return sections(main).flatMap((section) =>
+    section.lines.map((line) => {
+      const [term, meaning] = line.split(" · ");
+      return { ...section, heading: meaning ? term : section.heading, lines: [line] };
+    }),
+  );
+}
+
 function writeSearch(output, pages) {
   // Stubs have no label, and the other two only name pages.
   const searched = [...pages].filter(([file, { label }]) => label && file !== HOME && file !== NAVIGATION);
@@ -54,7 +65,7 @@ function writeSearch(output, pages) {
       url: htmlPath(file),
       label,
       weight: LISTS.test(file) ? LIST_WEIGHT : WEIGHTS.find(([prefix]) => file.startsWith(prefix))[1],
-      sections: sections(main),
+      sections: file === GLOSSARY ? glossaryTerms(main) : sections(main),
     })),
   };
   // A page in a local folder can load a plain script, but neither a module nor JSON.

@@ -78,11 +78,20 @@ test("a page that only a release links to needs a stub", (context) => {
   assert.match(site.read("docs/guide/b.html"), /url=a.html/);
 });
 
+test("the search prefers the heading that names the question and little else", (context) => {
+  const headings = ["Add a column without breaking generated code", "Column to add", "Add a column"];
+  const site = repository(context, {
+    "docs/guide/a.md": `# A\n${headings.map((text) => `\n## ${text}\n\nText.\n`).join("")}`,
+  });
+  site.check();
+  assert.equal(loadSearch(site.output)("add a column").hits[0].url, "docs/guide/a.html#add-a-column");
+});
+
 test("the search takes synonyms, endings, typing errors and odd input", (context) => {
   const site = repository(context, {});
   site.check();
   const search = loadSearch(site.output);
-  for (const question of ["how do I turn on SSL?", "flags", "enabel", "ena", "a_b"]) {
+  for (const question of ["how do I turn on SSL?", "flags", "enabel", "ena", "a_b", "EnableFlagException"]) {
     assert.equal(search(question).hits[0]?.url, "docs/guide/a.html#set-a_b-or-not", question);
   }
   for (const question of ["", "how do I", "<(*", "constructor __proto__", "zebra ".repeat(10_000)]) {
