@@ -45,6 +45,15 @@ impl UserCode {
         (!is_empty).then(|| Arc::new(code))
     }
 
+    /// What a change of the schema defines.
+    #[must_use]
+    pub fn of_change(change: &Change) -> Self {
+        Self {
+            definitions: definitions(change),
+            ..Self::default()
+        }
+    }
+
     fn add(&mut self, kind: &PreparedKind, schema: &Schema) {
         match kind {
             PreparedKind::Write(plan) => self.add_write(plan, schema),

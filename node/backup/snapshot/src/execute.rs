@@ -4,7 +4,7 @@ use cql_plan::{PreparedKind, UserCode, prepare};
 use cql_schema::{Change, Schema};
 use cql_syntax::{Statement, parse_statement};
 use node_auth::{AccessStatement, CidrGroup, CidrGroupChange, operator_login};
-use node_cluster::{ClusterState, RestoreMarker};
+use node_cluster::{ClusterFeature, ClusterState, RestoreMarker};
 use node_env::ColdSort as _;
 use node_group0::{Author, Group0Error, Group0Handle, recovery};
 use system_tables::types::UpgradeState;
@@ -47,7 +47,8 @@ pub(crate) async fn execute(
             }
         }
     } else {
-        let change = schema_change(&statement, &state.schema, column_order)?;
+        let is_finalized = state.feature_enabled(ClusterFeature::FINALIZED);
+        let change = schema_change(&statement, &state.schema, column_order, is_finalized)?;
         group0.change_schema(change, author, &description).await
     };
     outcome.map(|outcome| outcome.warnings).map_err(step_error)
@@ -108,6 +109,7 @@ pub(crate) fn schema_change(
     statement: &Statement,
     schema: &Schema,
     column_order: &[String],
+    is_finalized: bool,
 ) -> Result<Change, StepError> {
     let prepared = prepare(statement, schema, None)
         .map_err(|error| StepError::Permanent(error.to_string()))?;
@@ -117,6 +119,12 @@ pub(crate) fn schema_change(
     let change = repeatable(change, column_order).ok_or_else(|| refused(statement))?;
     UserCode::check_definitions(&change, schema)
         .map_err(|error| StepError::Permanent(error.to_string()))?;
+    if !is_finalized && UserCode::of_change(&change).defines_new_java(schema) {
+        return Err(StepError::Permanent(format!(
+            "the body uses Java that release 0.5 cannot run, and {}",
+            ClusterFeature::FINALIZED.not_enabled()
+        )));
+    }
     Ok(change)
 }
 
@@ -194,8 +202,25 @@ mod tests {
                 "it is too large",
             ),
         ] {
-            let error = schema_change(&parse(text).unwrap(), &schema, &[]).unwrap_err();
+            let error = schema_change(&parse(text).unwrap(), &schema, &[], true).unwrap_err();
             assert!(error.to_string().contains(cause), "{error}");
         }
+    }
+
+    #[test]
+    fn newer_java_waits_until_the_upgrade_is_finalized() {
+        let keyspace = Keyspace::new("k", KeyspaceKind::User, Replication::Simple { rf: 1 });
+        let schema = Schema::from_parts(vec![keyspace], Uuid::nil());
+        let change = |body: &str, is_finalized: bool| {
+            let text = format!(
+                "CREATE FUNCTION k.f(a int) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS '{body}'"
+            );
+            schema_change(&parse(&text).unwrap(), &schema, &[], is_finalized)
+        };
+        let newer = "try { return a; } finally {}";
+        change("return a;", false).unwrap();
+        change(newer, true).unwrap();
+        let error = change(newer, false).unwrap_err();
+        assert!(error.to_string().contains("0.5 cannot run"), "{error}");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_schema::{Change, DataCenter, Proposer, Replication, Schema, apply};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterFeature, ClusterState};
 use node_env::ColdFromIter as _;
 
 use crate::error::StepError;
@@ -60,8 +60,9 @@ pub(crate) fn plan(
     } else {
         state.schema.clone()
     };
+    let is_finalized = is_from_scratch || state.feature_enabled(ClusterFeature::FINALIZED);
     let mut run = |text: &str| {
-        let change = schema_change(&parse(text)?, &schema, &[])?;
+        let change = schema_change(&parse(text)?, &schema, &[], is_finalized)?;
         let after = apply(&change, &schema, &mut trial)?.schema;
         if let Change::CreateTable(create) = &change
             && !is_from_scratch
