@@ -132,12 +132,17 @@ sections! {
         "This put(int, byte)" | "This putShort(int, short)" | "This putInt(int, int)" | "This putLong(int, long)"
             | "This putFloat(int, float)" | "This putDouble(int, double)"
             => |h, it: Value, at: Option<i32>, number: Value| write_number(h, it, at, number);
-        "This put(byte[])" => |h, it: Value, from: Value| h.bytes(from).cloned().and_then(|bytes| write(h, it, None, &bytes));
+        "This put(byte[])" => |h, it: Value, from: Value| {
+            h.buffer(it)?;
+            h.bytes(from).cloned().and_then(|bytes| write(h, it, None, &bytes))
+        };
         "This put(This)" => |h, it: Value, from: Value| {
-            let bytes = h.remaining(from)?.to_vec();
+            // A body can catch a failure, so none may follow an unpaid copy or a change of the source.
+            h.buffer(it)?;
             require(it != from, ILLEGAL_ARGUMENT, "The source buffer is this buffer")?;
-            adjust(h, from, |_, limit| (limit, limit))?;
-            write(h, it, None, &bytes)
+            let bytes = h.remaining(from)?.to_vec();
+            write(h, it, None, &bytes)?;
+            adjust(h, from, |_, limit| (limit, limit)).map(|_| it)
         };
     }
 }

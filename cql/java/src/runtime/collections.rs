@@ -38,6 +38,16 @@ pub(crate) fn resizable(heap: &mut Heap, list: Value) -> Outcome<&mut Vec<Value>
     Ok(&mut list.items)
 }
 
+/// The length of a list that allows structural changes. A change that fails must leave its iterators valid.
+fn resizable_len(heap: &Heap, list: Value) -> Outcome<usize> {
+    let list = heap.array(heap.backing(list).0)?;
+    check_modifiable(matches!(
+        list.kind,
+        ListKind::ArrayList | ListKind::LinkedList
+    ))?;
+    Ok(list.items.len())
+}
+
 /// The elements of a list, for replacing some.
 pub(crate) fn replaceable(heap: &mut Heap, list: Value) -> Outcome<&mut Vec<Value>> {
     let list = heap.array_mut(heap.backing(list).0)?;
@@ -55,14 +65,14 @@ pub(crate) fn writable(heap: &mut Heap, table: Value) -> Outcome<&mut Table> {
 }
 
 pub(crate) fn insert(heap: &mut Heap, list: Value, index: i32, element: Value) -> Outcome<()> {
-    let len = resizable(heap, list)?.len();
+    let len = resizable_len(heap, list)?;
     heap.scan(
         len.checked_sub(index as usize)
             .ok_or_else(|| arrays::out_of_bounds(index, len))?,
     )?;
     // A vector doubles when it grows.
     heap.allocate(2 * size_of::<Value>())?;
-    heap.array_mut(list)?.items.insert(index as usize, element);
+    resizable(heap, list)?.insert(index as usize, element);
     Ok(())
 }
 
@@ -131,8 +141,11 @@ fn invalidate_entries(heap: &mut Heap, map: Value, removed: usize) -> Outcome<()
 pub(crate) fn remove_at(heap: &mut Heap, collection: Value, index: i32) -> Outcome<Value> {
     let (source, part) = heap.backing(collection);
     let (removed, moved) = if part == Part::Elements {
+        let len = resizable_len(heap, source)?;
+        if index as usize >= len {
+            return Err(arrays::out_of_bounds(index, len));
+        }
         let items = resizable(heap, source)?;
-        arrays::at(items, index)?;
         (items.remove(index as usize), items.len() - index as usize)
     } else {
         invalidate_entries(heap, source, index as usize)?;

@@ -90,6 +90,20 @@ fn a_body_knows_whether_release_0_5_refuses_it() {
 }
 
 #[test]
+fn a_caught_failure_changes_nothing() {
+    for body in [
+        "ByteBuffer b = ByteBuffer.allocate(2); \
+         try { ByteBuffer.allocate(1).put(b); } catch (RuntimeException e) {} return b.remaining();",
+        "List<Integer> l = new ArrayList<Integer>(Arrays.asList(1, 1)); int n = 0; \
+         for (int i : l) { try { l.remove(9); } catch (RuntimeException e) { n += i; } } return n;",
+        "List<Integer> l = new ArrayList<Integer>(Arrays.asList(1, 1)); int n = 0; \
+         for (int i : l) { try { l.add(9, 1); } catch (RuntimeException e) { n += i; } } return n;",
+    ] {
+        assert_eq!(evaluate("int", body), "2", "{body}");
+    }
+}
+
+#[test]
 fn random_numbers_differ_between_calls_and_follow_the_seed() {
     let body = r#"return new Random().nextLong() + " " + Math.random() + " " + Math.random();"#;
     let program = function(&[], "text", true, body).unwrap();
