@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from urllib.request import urlopen
 
 import pexpect
 import pytest
@@ -104,6 +105,15 @@ def test_transactions_survive_the_loss_of_each_node(demos: Demos) -> None:
     assert re.search(r"\b103\n", printed), printed
     assert "majority" not in printed
     demos.assert_clean()
+
+
+def test_following_the_orders_shows_no_failed_statement_in_the_console(demos: Demos) -> None:
+    with demos.start("--no-shell", "--nodes=1") as process:
+        demo = ready(process)
+        command = [str(demos.binary), "changes", f"--port={demo['cql_port']}", "shop.orders", "--until-caught-up"]
+        subprocess.run(command, capture_output=True, timeout=TIMEOUT, check=True)
+        with urlopen(demo["console"] + "messina/cluster/errors", timeout=TIMEOUT) as response:
+            assert b"USING TIMESTAMP" not in response.read()
 
 
 def test_the_shell_returns_after_all_nodes_were_down(demos: Demos) -> None:

@@ -1,6 +1,6 @@
 //! Reads a table as rows of cells, each with its write time and TTL.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::net::IpAddr;
 
 use cql_client::{Environment, describe_failure};
@@ -21,6 +21,8 @@ use crate::request::{
 };
 use crate::table::{Column, Kind, Table, is_list, joined};
 use crate::value::cql_type;
+
+pub(crate) type Extensions = BTreeMap<String, Vec<u8>>;
 
 pub(crate) struct Cluster {
     pub(crate) environment: &'static dyn Environment,
@@ -45,8 +47,21 @@ impl Cluster {
         Ok(statement)
     }
 
+    /// The options of a table that have no column in `system_schema.tables`; `None` if it is not listed, as a view is not.
+    pub(crate) async fn extensions(&self, table: &Table) -> Result<Option<Extensions>, Error> {
+        let query = "SELECT extensions FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?";
+        let mut rows: Vec<(Option<Extensions>,)> =
+            self.query(query, (&table.keyspace, &table.name)).await?;
+        Ok(rows.pop().map(|(all,)| all.unwrap_or_default()))
+    }
+
     /// Whether a table takes `USING TIMESTAMP`, as strongly consistent ones do not.
     pub(crate) async fn takes_times(&self, table: &Table) -> Result<bool, Error> {
+        // The console reports a refused probe as a failing statement, so the schema comes first.
+        let extensions = self.extensions(table).await?;
+        if extensions.is_some_and(|all| all.contains_key("transactional_mode")) {
+            return Ok(false);
+        }
         let (name, key) = (table.quoted(), key_condition(table, true));
         let text = format!("DELETE FROM {name} USING TIMESTAMP ? WHERE {key}");
         let prepare = || async { Ok(self.session.prepare(text.as_str()).await?) };

@@ -14,13 +14,9 @@ pub(crate) struct CdcOption(BTreeMap<String, String>);
 
 impl CdcOption {
     pub(crate) async fn load(cluster: &Cluster, table: &Table) -> Result<Self, Error> {
-        type Extensions = Option<BTreeMap<String, Vec<u8>>>;
-        let query = "SELECT extensions FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?";
-        let rows: Vec<(Extensions,)> = cluster.query(query, (&table.keyspace, &table.name)).await?;
-        let (extensions,) = rows
-            .first()
-            .ok_or_else(|| cluster.blame(&"it is not a table"))?;
-        match extensions.as_ref().and_then(|all| all.get("cdc")) {
+        let extensions = cluster.extensions(table).await?;
+        let extensions = extensions.ok_or_else(|| cluster.blame(&"it is not a table"))?;
+        match extensions.get("cdc") {
             Some(bytes) => {
                 Self::decode(bytes).ok_or_else(|| cluster.blame(&"the option cdc is malformed"))
             }
