@@ -75,6 +75,7 @@ pub(crate) fn run(
             Box::pin(ask(requests.clone(), words))
         }),
         hosts: Vec::from_iter((1..=NODES_MAX).map(|node| host(node).to_string())),
+        rest_port: target.ports.rest(),
     };
     cql_shell::extended_main(environment, args, extension)
 }

@@ -62,6 +62,8 @@ pub(crate) struct Connection {
     pub(crate) waiter: Waiter,
     /// The nodes to go on with when this one is down.
     pub(crate) other_hosts: Vec<String>,
+    /// The REST port of the nodes, if the shell's caller knows it.
+    pub(crate) rest_port: Option<u16>,
 }
 
 async fn open_session(
@@ -102,6 +104,7 @@ impl Connection {
             options,
             waiter,
             other_hosts: Vec::new(),
+            rest_port: None,
         }))
     }
 

@@ -30,6 +30,8 @@ pub struct Extension {
     pub run: Box<dyn Fn(Vec<String>) -> Reply>,
     /// The shell goes on with the first of these that answers when its own node is down. All have the same port.
     pub hosts: Vec<String>,
+    /// The REST port of those nodes, for the commands that the shell suggests.
+    pub rest_port: u16,
 }
 
 pub(crate) fn register(extension: &Extension) {

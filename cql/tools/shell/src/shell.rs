@@ -78,6 +78,7 @@ impl Shell {
     pub(crate) fn extend_with(&mut self, extension: Extension) {
         extension::register(&extension);
         self.connection.other_hosts.clone_from(&extension.hosts);
+        self.connection.rest_port = Some(extension.rest_port);
         self.extension = Some(extension);
     }
 

@@ -140,7 +140,7 @@ pub(crate) fn run(
     if let Some(removal) = removal
         && let Some(advice) = removal.advice(connection)?
     {
-        terminal::note(&terminal::filled(&advice, 0, io::stderr()));
+        terminal::note(&advice);
     }
     for id in traces {
         // The statement has run, and must not be taken for failed.

@@ -1,12 +1,14 @@
 //! Tells a person who drops or truncates a table that a snapshot can undo it.
 
 use std::collections::BTreeSet;
+use std::io;
 
 use cql_client::{escape_controls, quote_literal};
 
 use crate::connection::Connection;
 use crate::failure::Failure;
 use crate::scan::code;
+use crate::terminal;
 
 /// A statement that removes data, and the automatic snapshots that the node had before it.
 pub(crate) struct Removal {
@@ -36,6 +38,15 @@ fn target(text: &str, current: Option<String>) -> Option<(String, Option<String>
         Some(_) => Some((name, Some(tokens.next()?.name()?))),
         None => Some((current?, Some(name))),
     }
+}
+
+/// It names the shell's node, because the default one may belong to another cluster.
+fn command(host: &str, rest_port: Option<u16>, name: &str) -> String {
+    let mut words = vec!["messina restore".to_owned()];
+    words.extend((host != "127.0.0.1").then(|| format!("--host {host}")));
+    words.extend(rest_port.map(|port| format!("--port {port}")));
+    words.push(format!("--undo {name}"));
+    words.join(" ")
 }
 
 impl Removal {
@@ -84,8 +95,13 @@ impl Removal {
             format!("{}.{table}", self.keyspace)
         });
         Ok(now.difference(&self.before).next().map(|tag| {
-            let advice = format!("The data is kept in the snapshot {tag} until that expires. To undo this, run: messina restore --undo {name}");
-            escape_controls(&advice).into_owned()
+            let kept = format!(
+                "The data is kept in the snapshot {tag} until that expires. To undo this, run:"
+            );
+            let kept = terminal::filled(&escape_controls(&kept), 0, io::stderr());
+            // A line break within the command would keep it from being pasted.
+            let command = command(&connection.options.host, connection.rest_port, &name);
+            format!("{kept}\n  {}", escape_controls(&command))
         }))
     }
 }
