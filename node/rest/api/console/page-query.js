@@ -91,8 +91,8 @@ export function queryPage(view) {
     status,
   );
   const note = view.cluster.requires_login
-    ? "One `SELECT`, with your own permissions and masks. It changes nothing."
-    : "One `SELECT`. It changes nothing.";
+    ? "One `SELECT` from `keyspace.table`, with your own permissions and masks. It changes nothing."
+    : "One `SELECT` from `keyspace.table`. It changes nothing.";
   view.panel({ title: "Editor", note }, () => form)(null);
   const showRows = view.panel(
     { title: "Rows", isResult: true },
