@@ -211,6 +211,19 @@ def test_a_kept_directory_resumes(demos: Demos) -> None:
         assert "another demo is running" in demos.run("", kept, status=1)
 
 
+def test_a_kept_directory_resumes_without_a_node_that_has_left(demos: Demos) -> None:
+    kept = f"--dir={demos.root / 'kept'}"
+    demos.run(f"NODE ADD\n{TRANSFER}", kept, "--nodes=1")
+    with demos.start(kept, "--no-shell") as process:
+        command = [str(demos.binary), "nodetool", f"--port={ready(process)['rest_port']}", "decommission"]
+        subprocess.run(command, capture_output=True, timeout=TIMEOUT, check=True)
+        until(lambda: len(demos.nodes()) == 1)
+    printed = demos.run(BALANCE, kept)
+    assert re.search(r"warning: node 1 has ended.*decommissioned", printed), printed
+    assert "messina nodetool --host 127.0.0.2 --port" in printed
+    assert re.search(r"\b101\n", printed), printed
+
+
 def test_a_directory_with_other_files_is_left_alone(demos: Demos) -> None:
     (demos.root / "notes.txt").write_text("mine")
     assert "notes.txt" in demos.run("", f"--dir={demos.root}", status=1)

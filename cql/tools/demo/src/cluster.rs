@@ -29,7 +29,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Returns once all nodes serve.
+    /// Returns once all nodes serve, except for those of a resumed demo that have ended.
     pub(crate) async fn start(
         environment: &'static dyn Environment,
         settings: &Settings,
@@ -40,7 +40,9 @@ impl Cluster {
             Some(path) => Directory::kept(path).await?,
             None => Directory::temporary(&std::env::temp_dir())?,
         };
-        let (claim, state) = if let Some(state) = directory.load()? {
+        let saved = directory.load()?;
+        let is_new = saved.is_none();
+        let (claim, state) = if let Some(state) = saved {
             check_resumable(&state, settings)?;
             (Claim::again(state.ports)?, state)
         } else {
@@ -73,7 +75,9 @@ impl Cluster {
         for node in 1..=cluster.state.nodes {
             cluster.spawn(node)?;
         }
-        cluster.until_ready().await?;
+        // A node that was decommissioned, removed or damaged must not keep the user from the data on the others.
+        let needed = Vec::from_iter((1..=cluster.state.nodes).filter(|_| is_new));
+        cluster.until_ready(&needed).await?;
         Ok(cluster)
     }
 
@@ -83,6 +87,17 @@ impl Cluster {
             .retain_mut(|(_, process)| process.is_running());
         let processes = self.processes.iter();
         Vec::from_iter(processes.map(|(node, process)| (*node, process.id())))
+    }
+
+    /// The node that clients are sent to.
+    pub(crate) fn first(&mut self) -> u8 {
+        self.running().first().map_or(1, |(node, _)| *node)
+    }
+
+    /// For each node that is down, what its log says last.
+    pub(crate) fn ended(&mut self) -> Vec<String> {
+        let down = Vec::from_iter((1..=self.state.nodes).filter(|node| !self.is_running(*node)));
+        Vec::from_iter(down.iter().map(|node| self.failure(*node, "has ended")))
     }
 
     fn is_running(&mut self, node: u8) -> bool {
@@ -120,7 +135,7 @@ impl Cluster {
         self.processes
             .retain_mut(|(other, process)| *other != node && process.is_running());
         self.spawn(node)?;
-        self.until_ready().await?;
+        self.until_ready(&[node]).await?;
         Ok(self.report(&format!("Restarted node {node}.")))
     }
 
@@ -139,7 +154,7 @@ impl Cluster {
         self.state.nodes = node;
         self.directory.save(&self.state)?;
         self.spawn(node)?;
-        self.until_ready().await?;
+        self.until_ready(&[node]).await?;
         let address = self.state.ports.client_options(node).address();
         Ok(self.report(&format!("Added node {node} at {address}.")))
     }
@@ -167,28 +182,29 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until each node that was started takes all the others for members that are up.
-    async fn until_ready(&mut self) -> Result<(), String> {
-        let nodes = Vec::from_iter(self.processes.iter().map(|(node, _)| *node));
+    /// Waits until each running node takes all the others for members that are up. It fails if a `needed` node ends, or if all do.
+    async fn until_ready(&mut self, needed: &[u8]) -> Result<(), String> {
         let mut awaited = 1;
         let waiting = async {
-            for node in &nodes {
-                awaited = *node;
-                let options = self.state.ports.client_options(*node);
-                loop {
+            'nodes: loop {
+                let nodes = Vec::from_iter(self.running().into_iter().map(|(node, _)| node));
+                let ended = needed.iter().copied().find(|node| !nodes.contains(node));
+                if let Some(ended) = ended.or(nodes.is_empty().then_some(1)) {
+                    return Err(self.failure(ended, "has ended"));
+                }
+                for node in &nodes {
+                    awaited = *node;
+                    let options = self.state.ports.client_options(*node);
                     let seen = live_members(self.environment, &options).await;
                     let seen = seen.unwrap_or_default();
                     let is_seen = |other: &u8| seen.contains(&IpAddr::V4(host(*other)));
-                    if nodes.iter().all(is_seen) {
-                        break;
+                    if !nodes.iter().all(is_seen) {
+                        sleep(READY_PAUSE).await;
+                        continue 'nodes;
                     }
-                    if let Some(ended) = nodes.iter().find(|other| !self.is_running(**other)) {
-                        return Err(self.failure(*ended, "has ended"));
-                    }
-                    sleep(READY_PAUSE).await;
                 }
+                return Ok(());
             }
-            Ok(())
         };
         let outcome = timeout(READY_TIMEOUT, waiting).await;
         outcome.unwrap_or_else(|_| {

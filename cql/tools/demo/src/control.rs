@@ -100,13 +100,20 @@ async fn serve(
 ) -> Result<(), String> {
     // The driver's futures are large and deeply nested, so each step that uses them is boxed.
     let mut cluster = Box::pin(Cluster::start(environment, settings)).await?;
-    let ports = cluster.state.ports;
+    for failure in cluster.ended() {
+        note(&format!("warning: {failure}"));
+    }
+    let (ports, node) = (cluster.state.ports, cluster.first());
     let has_load = cluster.state.shop != Shop::Unwanted;
     let has_shop = has_load && Box::pin(open_shop(environment, &mut cluster)).await?;
     is_ready.set(true);
     if settings.has_shell {
-        note(&greeting(&cluster, has_shop));
-        let _is_awaited = ready.send(Target { ports, has_shop });
+        note(&greeting(&mut cluster, has_shop));
+        let _is_awaited = ready.send(Target {
+            ports,
+            node,
+            has_shop,
+        });
     } else {
         let line = description(&mut cluster, has_shop);
         writeln!(io::stdout(), "{line}")
@@ -134,7 +141,8 @@ async fn open_shop(
     environment: &'static dyn Environment,
     cluster: &mut Cluster,
 ) -> Result<bool, String> {
-    let options = cluster.state.ports.client_options(1);
+    let node = cluster.first();
+    let options = cluster.state.ports.client_options(node);
     let session = connect(environment, &options).await;
     let session = session.map_err(|error| error.to_string())?;
     if cluster.state.shop == Shop::Wanted {
@@ -155,10 +163,14 @@ async fn act(cluster: &mut Cluster, action: Action) -> Result<String, String> {
 }
 
 /// What a person needs to know before the first prompt.
-fn greeting(cluster: &Cluster, has_shop: bool) -> String {
-    let ports = cluster.state.ports;
-    let (address, cql, rest, console) = (host(1), ports.cql(), ports.rest(), ports.console(1));
-    let nodes = match cluster.state.nodes {
+fn greeting(cluster: &mut Cluster, has_shop: bool) -> String {
+    let (ports, node) = (cluster.state.ports, cluster.first());
+    let (address, cql, console) = (host(node), ports.cql(), ports.console(node));
+    let rest = match node {
+        1 => format!("--port {}", ports.rest()),
+        _ => format!("--host {address} --port {}", ports.rest()),
+    };
+    let nodes = match cluster.running().len() {
         1 => "1 node is".to_owned(),
         nodes => format!("{nodes} nodes are"),
     };
@@ -181,8 +193,8 @@ Data and logs are in {path}, and {fate}.
   Drivers   {address}, port {cql}, data center datacenter1
   Commands  messina cql {address}:{cql}
             messina changes --host {address}:{cql} {table}
-            messina nodetool --port {rest} status
-            messina restore --port {rest} --undo {table}
+            messina nodetool {rest} status
+            messina restore {rest} --undo {table}
 
 NODE lists the nodes. NODE KILL 1, NODE RESTART 1 and NODE ADD change them. EXIT ends the demo.
 "
@@ -191,13 +203,13 @@ NODE lists the nodes. NODE KILL 1, NODE RESTART 1 and NODE ADD change them. EXIT
 
 /// What a program needs to know.
 fn description(cluster: &mut Cluster, has_shop: bool) -> serde_json::Value {
-    let ports = cluster.state.ports;
+    let (ports, first) = (cluster.state.ports, cluster.first());
     let nodes = cluster.running().into_iter();
     let nodes = nodes.map(|(node, pid)| json!({ "host": host(node).to_string(), "pid": pid }));
     let nodes = Vec::from_iter(nodes);
     json!({
         "cluster_name": cluster.state.cluster_name,
-        "console": ports.console(1),
+        "console": ports.console(first),
         "cql_port": ports.cql(),
         "datacenter": "datacenter1",
         "directory": cluster.directory.path.display().to_string(),

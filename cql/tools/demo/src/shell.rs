@@ -22,6 +22,7 @@ const COMMANDS: &[AddedCommand] = &[AddedCommand {
 #[derive(Clone, Copy)]
 pub(crate) struct Target {
     pub(crate) ports: Ports,
+    pub(crate) node: u8,
     pub(crate) has_shop: bool,
 }
 
@@ -65,7 +66,8 @@ pub(crate) fn run(
     target: Target,
     requests: mpsc::Sender<Request>,
 ) -> ExitCode {
-    let mut args = vec!["cql".to_owned(), target.ports.client_options(1).address()];
+    let address = target.ports.client_options(target.node).address();
+    let mut args = vec!["cql".to_owned(), address];
     if target.has_shop {
         args.push(format!("--keyspace={}", shop::KEYSPACE));
     }
