@@ -113,11 +113,11 @@ impl Progress {
     }
 }
 
-/// Whether cqlsh has no token that begins as this one does.
+/// Whether cqlsh has no token that begins as this one does. The micro signs pass, because CQL has them in durations.
 fn is_unlexable(token: &Token<'_>) -> bool {
     match token.kind {
         Kind::Word => token.text.starts_with('_'),
-        Kind::Symbol => !"-+=%/,().:*;<>!?[]{}\u{b}".contains(token.text),
+        Kind::Symbol => !"-+=%/,().:*;<>!?[]{}\u{b}\u{b5}\u{3bc}".contains(token.text),
         Kind::Number | Kind::String | Kind::QuotedName | Kind::Comment => false,
     }
 }
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn a_line_that_cqlsh_cannot_lex_is_dropped_with_its_statement() {
-        let cases: [(&str, &[&str], &[&str]); 9] = [
+        let cases: [(&str, &[&str], &[&str]); 10] = [
             ("# it's\na;", &["a;"], &["line 1, char 1"]),
             ("a;\nb\n c @ d;\ne;", &["a;", "e;"], &["line 2, char 4"]),
             (
@@ -329,6 +329,7 @@ mod tests {
                 &["b;"],
                 &["line 3, char 14"],
             ),
+            ("a 5\u{b5}s 5\u{3bc}s;", &["a 5\u{b5}s 5\u{3bc}s;"], &[]),
             ("HELP errors#filtering", &["HELP errors#filtering"], &[]),
             ("COPY t FROM STDIN #;", &["COPY t FROM STDIN #;"], &[]),
         ];
