@@ -23,7 +23,7 @@ const THREADS: [(&str, &str); 3] = [
 ];
 
 /// A command, and the short and the long form of a switch.
-const SWITCHES: [(&str, &str, &str); 13] = [
+const SWITCHES: [(&str, &str, &str); 14] = [
     // These choose how a repair is scheduled, and not what it repairs.
     ("repair", "-seq", "sequential"),
     ("repair", "-par", "parallel"),
@@ -34,6 +34,7 @@ const SWITCHES: [(&str, &str, &str); 13] = [
     ("repair", "-iuk", "ignore-unreplicated-keyspaces"),
     ("repair", "-skip-paxos", "skip-paxos"),
     ("scrub", "-ns", "no-snapshot"),
+    ("verify", "-e", "extended-verify"),
     ("verify", "-f", "force"),
     ("verify", "-q", "quick"),
     ("disablebinary", "-f", "force"),

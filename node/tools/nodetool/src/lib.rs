@@ -335,6 +335,7 @@ mod tests {
             "scrub -m VALIDATE -ns --jobs 0",
             "repair -pr -full -seq -j 4 -os k",
             "repair -dcpar --job-threads=2",
+            "verify -e",
             "netstats -H",
         ] {
             assert!(parsed(linked_command(), line).is_ok(), "{line}");
