@@ -143,7 +143,7 @@ GRANT SELECT ON k TO ann;
 @as ann SELECT open FROM t WHERE m CONTAINS 5 ALLOW FILTERING;
 -- error UNAUTHORIZED: User ann has no UNMASK nor SELECT_MASKED permission on table $KS.t, cannot query masked columns [m] [errors#unauthorized]
 @as ann SELECT open FROM t WHERE n = 10;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'n = 10'); or store the rows in a table with PRIMARY KEY ((n), p, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'n = 10'); or create an index with CREATE INDEX ON $KS.t (n) USING 'sai', or a materialized view or another table with PRIMARY KEY ((n), p, c) [errors#filtering]
 @as ann SELECT b FROM k WHERE p = 1 AND (c) > (1);
 -- error UNAUTHORIZED: User ann has no UNMASK nor SELECT_MASKED permission on table $KS.k, cannot query masked columns [c] [errors#unauthorized]
 @as ann SELECT b FROM k WHERE a = 'x';

@@ -64,7 +64,7 @@ CREATE ROLE typo WITH PASSWORD = "$PASSWORD";
 CREATE ROLE typo WITH PASSWORD = $PASSWORD;
 -- error SYNTAX_ERROR: line 1:33 expected a string but found '***' [errors#syntax]
 CREATE ROLE typo WITH PASWORD = '$PASSWORD';
--- error SYNTAX_ERROR: line 1:22 expected PASSWORD, HASHED, GENERATED, LOGIN, SUPERUSER, OPTIONS or ACCESS but found 'PASWORD'; did you mean PASSWORD? [errors#syntax]
+-- error SYNTAX_ERROR: line 1:22 did you mean PASSWORD? (expected PASSWORD, HASHED, GENERATED, LOGIN, SUPERUSER, OPTIONS or ACCESS but found 'PASWORD') [errors#syntax]
 CREATE ROLE typo WITH PASSWORD = '$PASSWORD;
 -- error SYNTAX_ERROR: line 1:33 unterminated string; to include a quote, double it [errors#syntax]
 

@@ -115,13 +115,13 @@ SELECT v FROM t WHERE pk = 1 AND b = 1;
 SELECT v FROM t WHERE pk = 1 AND a > 1 AND b = 1;
 -- error INVALID: Clustering column "b" cannot be restricted (preceding column "a" is restricted by a non-EQ relation) (line 1:43 'b = 1') [errors#where]
 SELECT v FROM t WHERE a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict pk too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict pk too, or create an index or a materialized view [errors#filtering]
 SELECT v FROM t WHERE pk = 1 ORDER BY b;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:38 'b') [errors#order-by]
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:38 'b'); for another order, create a materialized view with those clustering columns [errors#order-by]
 SELECT v FROM t WHERE pk = 1 ORDER BY a ASC, b DESC;
 -- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:45 'b') [errors#order-by]
 SELECT v FROM t WHERE v = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or store the rows in a table with PRIMARY KEY ((v), pk, a, b, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or create an index with CREATE INDEX ON $KS.t (v) USING 'sai', or a materialized view or another table with PRIMARY KEY ((v), pk, a, b, c) [errors#filtering]
 SELECT v FROM t WHERE pk = 1 AND a = null;
 -- error INVALID: Invalid null value in condition for column a [errors#invalid]
 CREATE TABLE d (pk int, a int, b text, v int, PRIMARY KEY (pk, a, b)) WITH CLUSTERING ORDER BY (a DESC, b ASC);

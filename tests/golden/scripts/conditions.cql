@@ -337,7 +337,7 @@ UPDATE t SET v = 1 WHERE k = 1 IF nope = 1;
 UPDATE t SET v = 1 WHERE k = 1 IF v = 'a';
 -- error INVALID: Invalid STRING constant (a) for "v" of type int (line 1:38 ''a'') [errors#value]
 UPDATE t SET v = 1 WHERE k = 1 IF v = v;
--- error SYNTAX_ERROR: line 1:38 expected a value but found 'v'; write a string as 'v' [errors#syntax]
+-- error SYNTAX_ERROR: line 1:38 write a string as 'v' (expected a value but found 'v') [errors#syntax]
 UPDATE t SET v = 1 WHERE k = 1 IF v[0] = 1;
 -- error INVALID: Invalid element access syntax for non-collection column v (line 1:34 'v[0] = 1') [errors#condition]
 UPDATE t SET v = 1 WHERE k = 1 IF v.a = 1;
@@ -358,9 +358,9 @@ UPDATE t SET v = 1 WHERE k = 1 IF v BETWEEN 1 AND 2;
 UPDATE t SET v = 1 WHERE k = 1 IF (v, w) = (1, 'a');
 -- error SYNTAX_ERROR: line 1:34 expected EXISTS or a column but found '(' [errors#syntax]
 UPDATE t SET v = 1 WHERE k = 1 IF token(k) = 1;
--- error SYNTAX_ERROR: line 1:34 expected EXISTS or a column but found 'token'; TOKEN is a reserved word; to use it as a name, write "token" [errors#syntax]
+-- error SYNTAX_ERROR: line 1:34 TOKEN is a reserved word; to use it as a name, write "token" (expected EXISTS or a column but found 'token') [errors#syntax]
 UPDATE t SET v = 1 WHERE k = 1 IF v = 1 OR v = 2;
--- error SYNTAX_ERROR: line 1:40 expected AND, ';' or the end of the statement but found 'OR'; CQL has no OR; use IN for several values of one column, or separate statements [errors#syntax]
+-- error SYNTAX_ERROR: line 1:40 use IN for several values of one column, or separate statements; CQL has no OR (expected AND, ';' or the end of the statement but found 'OR') [errors#syntax]
 UPDATE t SET v = 1 WHERE k = 1 IF EXISTS AND v = 1;
 -- error SYNTAX_ERROR: line 1:41 expected ';' or the end of the statement but found 'AND' [errors#syntax]
 UPDATE t SET v = 1 WHERE k = 1 IF NOT EXISTS;

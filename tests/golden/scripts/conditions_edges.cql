@@ -49,7 +49,7 @@ UPDATE t SET v = 2 WHERE a = 1 AND b IN ('', 'x') AND c = 1 IF v = 2;
 UPDATE t SET v = 2 WHERE a = 1 AND c = 1 IF v = 2;
 -- error INVALID: Some partition key parts are missing: b (line 1:0 'UPDATE t SET v = 2 WHERE a = 1 AND c = 1...') [errors#write]
 UPDATE t SET v = 2 WHERE a = 1 AND b = '' AND c = 1 AND v = 2 IF v = 2;
--- error INVALID: Non PRIMARY KEY columns found in where clause: v (line 1:56 'v = 2') [errors#write]
+-- error INVALID: Non PRIMARY KEY columns found in where clause: v (line 1:56 'v = 2'); SELECT the keys first, by an index or with ALLOW FILTERING, and write by those; to test a column of one row, use IF [errors#write]
 
 INSERT INTO t (a, b, c, id, at) VALUES (4, '', 1, now(), current_timestamp()) IF NOT EXISTS;
 -- [applied] boolean

@@ -48,7 +48,7 @@ ALTER TABLE t ALTER n CHECK nothing;
 ALTER TABLE t ALTER n CHECK nothing() > 1;
 -- error INVALID: Unrecognized constraint nothing (line 1:28 'nothing'); write NOT NULL, JSON, LENGTH() < n, OCTET_LENGTH() < n, REGEXP() = 'pattern' or REGEXP() != 'pattern' [errors#constraint]
 ALTER TABLE t ALTER t CHECK t > 'a';
--- error INVALID: Only numbers, dates and times can be compared in a constraint, and 't' has type text (line 1:28 't > 'a'') [errors#constraint]
+-- error INVALID: Only numbers, dates and times can be compared in a constraint, and 't' has type text (line 1:28 't > 'a''); test text with LENGTH() or REGEXP() [errors#constraint]
 ALTER TABLE t ALTER t CHECK LENGTH() > 1 AND LENGTH() < 5 AND OCTET_LENGTH() < 9;
 -- updated table $KS.t
 ALTER TABLE t ALTER t CHECK LENGTH() > 5 AND LENGTH() < 1;
@@ -81,7 +81,7 @@ ALTER TABLE t ALTER at CHECK at > '2020-01-01 00:00:00+0000';
 ALTER TABLE t ALTER day CHECK day > 'soon';
 -- error INVALID: Cannot parse the constant for column 'day' as date (line 1:36 ''soon'') [errors#constraint]
 ALTER TABLE t ALTER u CHECK u > 1;
--- error INVALID: Only numbers, dates and times can be compared in a constraint, and 'u' has type uuid (line 1:28 'u > 1') [errors#constraint]
+-- error INVALID: Only numbers, dates and times can be compared in a constraint, and 'u' has type uuid (line 1:28 'u > 1'); test text with LENGTH() or REGEXP() [errors#constraint]
 ALTER TABLE t ALTER l CHECK NOT NULL;
 -- error INVALID: Constraint cannot be defined on the column l of type list<int> (line 1:28 'NOT NULL'); tuples, user types and collections that are not frozen have no constraints [errors#constraint]
 ALTER TABLE t ALTER f CHECK NOT NULL;

@@ -311,7 +311,7 @@ UPDATE other SET n = n + null WHERE k = 'a';
 UPDATE other SET n = n + 1.5 WHERE k = 'a';
 -- error INVALID: Invalid FLOAT constant (1.5) for "n" of type counter (line 1:25 '1.5') [errors#value]
 UPDATE other SET n = n + '1' WHERE k = 'a';
--- error INVALID: Invalid STRING constant (1) for "n" of type counter (line 1:25 ''1'') [errors#value]
+-- error INVALID: Invalid STRING constant (1) for "n" of type counter (line 1:25 ''1''); write it without quotes [errors#value]
 UPDATE other SET n = n + [1] WHERE k = 'a';
 -- error INVALID: Invalid list literal for n of type counter (line 1:25 '[1]') [errors#value]
 UPDATE other SET n[0] = 1 WHERE k = 'a';

@@ -34,7 +34,7 @@ SELECT * FROM t WHERE key = 1;
 -- key int | v int | w text
 -- 1       | 1     | null
 ALTER TABLE t RENAME v TO vv;
--- error INVALID: Cannot rename non PRIMARY KEY column v (line 1:21 'v') [errors#definition]
+-- error INVALID: Cannot rename non PRIMARY KEY column v (line 1:21 'v'); select it under another name with AS, or add a column and copy the values [errors#definition]
 ALTER TABLE t WITH comment = 'about' AND gc_grace_seconds = 100;
 -- updated table $KS.t
 SELECT comment, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = '$KS' AND table_name = 't';

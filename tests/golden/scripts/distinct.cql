@@ -35,9 +35,9 @@ SELECT DISTINCT a FROM t WHERE a = 1 AND b IN (2, 1);
 -- 1
 -- 1
 SELECT DISTINCT a, b, c FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:29 't') [errors#distinct]
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:29 't'); create a materialized view with that column as its partition key [errors#distinct]
 SELECT DISTINCT a, b, v FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not v) (line 1:29 't') [errors#distinct]
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not v) (line 1:29 't'); create a materialized view with that column as its partition key [errors#distinct]
 SELECT DISTINCT a, b, s FROM t WHERE s = 7 ALLOW FILTERING;
 -- a int | b int | s int
 -- 1     | 1     | 7
@@ -71,4 +71,4 @@ SELECT DISTINCT a, b FROM t LIMIT 1;
 -- a int | b int
 -- 1     | 2
 SELECT DISTINCT * FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:23 't') [errors#distinct]
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:23 't'); create a materialized view with that column as its partition key [errors#distinct]

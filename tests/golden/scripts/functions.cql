@@ -33,7 +33,7 @@ SELECT id, i, b FROM t WHERE id IN (2, 4);
 SELECT nosuch(i) FROM t;
 -- error INVALID: Unknown function 'nosuch' (line 1:7 'nosuch') [errors#function]
 SELECT DISTINCT i FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not i) (line 1:23 't') [errors#distinct]
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not i) (line 1:23 't'); create a materialized view with that column as its partition key [errors#distinct]
 SELECT i FROM t GROUP BY id;
 -- i int
 -- null

@@ -74,7 +74,7 @@ SELECT * FROM t GROUP BY p, at;
 SELECT * FROM t GROUP BY p, p;
 -- error INVALID: Group by currently only support groups of columns following their declared order in the PRIMARY KEY (line 1:28 'p'); the key is p, a, at [errors#group-by]
 SELECT * FROM t GROUP BY p, v;
--- error INVALID: Group by is currently only supported on the columns of the PRIMARY KEY (line 1:28 'v'); the key is p, a, at [errors#group-by]
+-- error INVALID: Group by is currently only supported on the columns of the PRIMARY KEY (line 1:28 'v'); create a materialized view whose key begins with that column; the key is p, a, at [errors#group-by]
 SELECT * FROM t GROUP BY p, abs(a);
 -- error INVALID: Only monotonic functions of one column, such as floor, are supported in the GROUP BY clause (line 1:28 'abs(a)'); the key is p, a, at [errors#group-by]
 SELECT DISTINCT p FROM t GROUP BY p, a;

@@ -31,7 +31,7 @@ SELECT c FROM t WHERE x LIKE '%wo';
 SELECT c FROM t WHERE g > 1;
 -- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'g > 1') [errors#filtering]
 SELECT c FROM t WHERE g = 1 AND a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'g = 1'); or store the rows in a table with PRIMARY KEY ((g, a), p, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'g = 1'); or create a materialized view or another table with PRIMARY KEY ((g, a), p, c) [errors#filtering]
 SELECT * FROM "t.t_g_idx";
 -- error INVALID: unconfigured table t.t_g_idx (line 1:14 '"t.t_g_idx"') [errors#unknown-table]
 DROP TABLE "t.t_g_idx";

@@ -46,7 +46,7 @@ SELECT k, c FROM t WITH excluded_indexes = {by_a};
 -- 1     | 2
 -- 2     | 1
 SELECT k, c FROM t WHERE a = 1 WITH excluded_indexes = {by_a};
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'a = 1'); or store the rows in a table with PRIMARY KEY ((a), k, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'a = 1'); or create a materialized view or another table with PRIMARY KEY ((a), k, c) [errors#filtering]
 SELECT k, c FROM t WHERE a = 1 ALLOW FILTERING WITH excluded_indexes = {by_a};
 -- k int | c int
 -- 1     | 1
@@ -60,7 +60,7 @@ SELECT k, c FROM t WHERE a = 1 AND b = 2 WITH included_indexes = {by_b};
 -- k int | c int
 -- 1     | 2
 SELECT k, c FROM t WHERE a = 1 AND b = 2 WITH excluded_indexes = {by_b};
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'a = 1'); or store the rows in a table with PRIMARY KEY ((a, b), k, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'a = 1'); or create a materialized view or another table with PRIMARY KEY ((a, b), k, c) [errors#filtering]
 SELECT k, c FROM t WHERE a = 1 AND b = 2 ALLOW FILTERING WITH included_indexes = {by_a} AND excluded_indexes = {by_b};
 -- k int | c int
 -- 1     | 2

@@ -126,28 +126,28 @@ SELECT p, q, c, d FROM t WHERE c = 1 AND d = 1;
 
 # Several conditions.
 SELECT p, q, c, d FROM t WHERE a = 10 AND b = 'x';
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or store the rows in a table with PRIMARY KEY ((a, b), p, q, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((a, b), p, q, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE a = 10 AND b = 'x' ALLOW FILTERING;
 -- p int | q int | c int | d int
 -- 1     | 2     | 1     | 1
 -- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE a = 10 AND n = 2;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or store the rows in a table with PRIMARY KEY ((a, n), p, q, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or create an index with CREATE INDEX ON $KS.t (n) USING 'sai', or a materialized view or another table with PRIMARY KEY ((a, n), p, q, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE a = 10 AND n = 2 ALLOW FILTERING;
 -- p int | q int | c int | d int
 -- 1     | 2     | 1     | 1
 -- 1     | 1     | 1     | 2
 SELECT p, q, c, d FROM t WHERE a = 10 AND s = 7;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or store the rows in a table with PRIMARY KEY ((a, s), p, q, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((a, s), p, q, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE a = 10 AND s = 7 ALLOW FILTERING;
 -- p int | q int | c int | d int
 -- 2     | 2     | 2     | 2
 -- 1     | 1     | 1     | 2
 -- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE a = 10 AND q = 2;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or store the rows in a table with PRIMARY KEY ((q, a), p, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((q, a), p, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE a = 10 AND d = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or store the rows in a table with PRIMARY KEY ((a, d), p, q, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((a, d), p, q, c) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE s = 7 AND q = 1 ALLOW FILTERING;
 -- p int | q int | c int | d int
 -- 1     | 1     | 1     | 2
@@ -155,24 +155,24 @@ SELECT p, q, c, d FROM t WHERE s = 7 AND q = 1 ALLOW FILTERING;
 -- 1     | 1     | 2     | 1
 -- 3     | 1     | null  | null
 SELECT p, q, c, d FROM t WHERE a = 10 AND b IN ('x', 'y');
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or store the rows in a table with PRIMARY KEY ((a, b), p, q, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((a, b), p, q, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE a = 10 AND b IN ('x', 'y') ALLOW FILTERING;
 -- p int | q int | c int | d int
 -- 1     | 2     | 1     | 1
 -- 1     | 1     | 1     | 2
 -- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE a = 10 AND b > 'x';
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or store the rows in a table with PRIMARY KEY ((a), b, p, q, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((a), b, p, q, c, d) [errors#filtering]
 
 # With restrictions of the primary key.
 SELECT p, q, c, d FROM t WHERE p = 1 AND a = 10;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:41 'a = 10'); or store the rows in a table with PRIMARY KEY ((p, a), q, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:41 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((p, a), q, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND a = 10;
 -- p int | q int | c int | d int
 -- 1     | 1     | 1     | 2
 -- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND a > 10;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:51 'a > 10'); or store the rows in a table with PRIMARY KEY ((p, q), a, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:51 'a > 10'); or create a materialized view or another table with PRIMARY KEY ((p, q), a, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND s = 7;
 -- p int | q int | c int | d int
 -- 1     | 1     | 1     | 2
@@ -187,7 +187,7 @@ SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND d > 1;
 -- p int | q int | c int | d int
 -- 1     | 1     | 1     | 2
 SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND a = 10 AND b = 'x';
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:51 'a = 10'); or store the rows in a table with PRIMARY KEY ((p, q, a, b), c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:51 'a = 10'); or create a materialized view or another table with PRIMARY KEY ((p, q, a, b), c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND c = 1 AND a = 10;
 -- p int | q int | c int | d int
 -- 1     | 1     | 1     | 2
@@ -225,7 +225,7 @@ SELECT p, q, c, d FROM t WHERE p IN (1, 2) AND q = 1 AND a = 10 ALLOW FILTERING;
 -- 1     | 1     | 1     | 2
 -- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE p > 1 AND q = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'p > 1'); or store the rows in a table with PRIMARY KEY ((q), p, c, d) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:31 'p > 1'); or create an index with CREATE INDEX ON $KS.t (p) USING 'sai', or a materialized view or another table with PRIMARY KEY ((q), p, c, d) [errors#filtering]
 SELECT p, q, c, d FROM t WHERE c = 1 AND a = 10;
 -- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
 -- p int | q int | c int | d int
@@ -282,7 +282,7 @@ SELECT p, q, c, d FROM t WHERE s = 7 LIMIT 3;
 -- 1     | 1     | 1     | 2
 -- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE a = 10 ORDER BY c;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'c') [errors#order-by]
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'c'); restrict it and order by clustering columns; for another order, create a materialized view [errors#order-by]
 SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND b = 'x' ORDER BY c DESC;
 -- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
 -- p int | q int | c int | d int
@@ -294,7 +294,7 @@ SELECT p, q, c, d FROM t WHERE p = 1 AND q = 1 AND b = 'x' ORDER BY c DESC ALLOW
 -- 1     | 1     | 2     | 1
 -- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE a = 10 ORDER BY a;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'a') [errors#order-by]
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'a'); restrict it and order by clustering columns; for another order, create a materialized view [errors#order-by]
 SELECT DISTINCT p, q FROM t WHERE a = 10;
 -- error INVALID: SELECT DISTINCT with WHERE clause only supports restriction by partition key and/or static columns. (line 1:26 't') [errors#distinct]
 SELECT DISTINCT p, q, s FROM t WHERE s = 7;
@@ -344,7 +344,7 @@ SELECT p, q, count(*) FROM t WHERE a = 10 GROUP BY p, q;
 -- 1     | 1     | 1     | 1
 -- (more)
 UPDATE t SET n = 1 WHERE a = 10;
--- error INVALID: Non PRIMARY KEY columns found in where clause: a (line 1:25 'a = 10') [errors#write]
+-- error INVALID: Non PRIMARY KEY columns found in where clause: a (line 1:25 'a = 10'); SELECT the keys first, by an index or with ALLOW FILTERING, and write by those; to test a column of one row, use IF [errors#write]
 DELETE FROM t WHERE p = 1 AND q = 1 AND d = 1;
 -- error INVALID: PRIMARY KEY column "d" cannot be restricted as preceding column "c" is not restricted (line 1:40 'd = 1') [errors#where]
 

@@ -349,7 +349,7 @@ SELECT id, ts FROM span WHERE query LIKE 'http.path=/api';
 SELECT id, ts FROM span WHERE query LIKE '%rror';
 -- error INVALID: This LIKE on query needs ALLOW FILTERING: a leading % needs an index in mode CONTAINS [errors#filtering]
 SELECT id, ts FROM span WHERE query = 'error';
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:30 'query = 'error''); or store the rows in a table with PRIMARY KEY ((query), id, ts) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:30 'query = 'error''); or create a materialized view or another table with PRIMARY KEY ((query), id, ts) [errors#filtering]
 SELECT id, ts FROM span WHERE query = 'errors' ALLOW FILTERING;
 -- id int | ts int
 -- (no rows)
@@ -497,7 +497,7 @@ SELECT p FROM w WHERE plain LIKE '...';
 -- p int
 -- (no rows)
 SELECT p FROM w WHERE plain = 'fox';
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'plain = 'fox''); or store the rows in a table with PRIMARY KEY ((plain), p) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'plain = 'fox''); or create a materialized view or another table with PRIMARY KEY ((plain), p) [errors#filtering]
 SELECT p FROM w WHERE plain = 'The Quick fox' ALLOW FILTERING;
 -- p int
 -- 1
@@ -580,7 +580,7 @@ SELECT p FROM w WHERE inside LIKE '%ick ox%';
 -- 1
 -- 2
 SELECT p FROM w WHERE inside = 'fox';
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'inside = 'fox''); or store the rows in a table with PRIMARY KEY ((inside), p) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'inside = 'fox''); or create a materialized view or another table with PRIMARY KEY ((inside), p) [errors#filtering]
 SELECT p FROM w WHERE german LIKE 'Haus';
 -- p int
 -- 1

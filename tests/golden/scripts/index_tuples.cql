@@ -43,13 +43,13 @@ SELECT n FROM t WHERE (c, d) IN ((1, 1));
 -- n int
 -- 1
 SELECT n FROM t WHERE (c, d) IN ((1, 1), (1, 2));
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict p too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict p too, or create an index or a materialized view [errors#filtering]
 SELECT n FROM t WHERE (c, d) IN ((1, 1), (1, 2)) ALLOW FILTERING;
 -- n int
 -- 1
 -- 3
 SELECT n FROM t WHERE (c, d) > (1, 1);
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict p too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict p too, or create an index or a materialized view [errors#filtering]
 PREPARE both AS SELECT n FROM t WHERE (c, d) = ?;
 -- prepared ((c,d) frozen<tuple<int, int>>)
 -- returns (n int)

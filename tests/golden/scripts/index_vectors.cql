@@ -139,7 +139,7 @@ SELECT p, c FROM t WHERE b = 2 ORDER BY v ANN OF [1, 0] LIMIT 3 ALLOW FILTERING;
 -- 2     | 1
 -- 3     | 1
 SELECT p, c FROM t WHERE v = [1, 0];
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'v = [1, 0]'); or store the rows in a table with PRIMARY KEY ((v), p, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'v = [1, 0]'); or create a materialized view or another table with PRIMARY KEY ((v), p, c) [errors#filtering]
 
 # A vector that was overwritten or deleted is gone.
 UPDATE t SET v = [0, -1] WHERE p = 1 AND c = 1;

@@ -99,7 +99,7 @@ UPDATE t SET l = l - 3 WHERE id = 3;
 UPDATE t SET l = l - [null] WHERE id = 3;
 -- error INVALID: null is not supported inside collections (line 1:22 'null') [errors#value]
 UPDATE t SET l = [3] - l WHERE id = 3;
--- error SYNTAX_ERROR: line 1:23 expected a value but found 'l'; write a string as 'l' [errors#syntax]
+-- error SYNTAX_ERROR: line 1:23 write a string as 'l' (expected a value but found 'l') [errors#syntax]
 SELECT l FROM t WHERE id = 3;
 -- l list<int>
 -- [3, 4]

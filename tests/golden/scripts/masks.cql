@@ -200,7 +200,7 @@ CREATE TABLE bad (p int PRIMARY KEY, v int MASKED WITH mask_replace('x'));
 CREATE TABLE bad (p int PRIMARY KEY, v int MASKED WITH mask_replace());
 -- error INVALID: Invalid number of arguments for masking function mask_replace (the column is the first argument, and is not written) (line 1:55 'mask_replace') [errors#definition]
 CREATE TABLE bad (p int PRIMARY KEY, v int MASKED WITH mask_replace(p));
--- error SYNTAX_ERROR: line 1:68 expected ')' or a value but found 'p'; write a string as 'p' [errors#syntax]
+-- error SYNTAX_ERROR: line 1:68 write a string as 'p' (expected ')' or a value but found 'p') [errors#syntax]
 CREATE TABLE bad (p int PRIMARY KEY, v int MASKED WITH mask_null);
 -- error SYNTAX_ERROR: line 1:64 expected '(' but found ')' [errors#syntax]
 CREATE TABLE bad (p int PRIMARY KEY, v int MASKED WITH mask_default(1));

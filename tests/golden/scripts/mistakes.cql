@@ -38,7 +38,7 @@ UPDATE s SET v = 1;
 UPDATE s SET v = 1 WHERE c = 1;
 -- error INVALID: Some partition key parts are missing: p (line 1:0 'UPDATE s SET v = 1 WHERE c = 1') [errors#write]
 UPDATE s SET v = 1 WHERE p = 1 AND c = 1 AND v = 2;
--- error INVALID: Non PRIMARY KEY columns found in where clause: v (line 1:45 'v = 2') [errors#write]
+-- error INVALID: Non PRIMARY KEY columns found in where clause: v (line 1:45 'v = 2'); SELECT the keys first, by an index or with ALLOW FILTERING, and write by those; to test a column of one row, use IF [errors#write]
 UPDATE s SET v = 1 WHERE p = 1 AND c > 1;
 -- error INVALID: Slice restrictions are not supported on the clustering columns in UPDATE statements (line 1:7 's') [errors#write]
 UPDATE s SET v = 1 WHERE p = 1 AND c IN (1, 2);
@@ -91,15 +91,15 @@ UPDATE s SET x.nope = 1 WHERE p = 1 AND c = 1;
 UPDATE s SET x.a = 1 WHERE p = 1 AND c = 1;
 -- ok
 UPDATE s SET v = c WHERE p = 1 AND c = 1;
--- error SYNTAX_ERROR: line 1:17 expected a value but found 'c'; write a string as 'c' [errors#syntax]
+-- error SYNTAX_ERROR: line 1:17 write a string as 'c' (expected a value but found 'c') [errors#syntax]
 UPDATE s SET l = m + [1] WHERE p = 1 AND c = 1;
 -- error SYNTAX_ERROR: line 1:17 expected l itself but found 'm' [errors#syntax]
 UPDATE nope SET v = 1 WHERE p = 1;
 -- error INVALID: unconfigured table nope (line 1:7 'nope') [errors#unknown-table]
 DELETE FROM s;
--- error SYNTAX_ERROR: expected WHERE: a write must specify its partition key (line 1:12 's'); add WHERE p = ... [errors#write]
+-- error SYNTAX_ERROR: expected WHERE: a write must specify its partition key (line 1:12 's'); add WHERE p = ..., or delete all rows with TRUNCATE [errors#write]
 DELETE FROM s WHERE p = 1 AND v = 1;
--- error INVALID: Non PRIMARY KEY columns found in where clause: v (line 1:30 'v = 1') [errors#write]
+-- error INVALID: Non PRIMARY KEY columns found in where clause: v (line 1:30 'v = 1'); SELECT the keys first, by an index or with ALLOW FILTERING, and write by those; to test a column of one row, use IF [errors#write]
 DELETE FROM s WHERE c = 1;
 -- error INVALID: Some partition key parts are missing: p (line 1:0 'DELETE FROM s WHERE c = 1') [errors#write]
 DELETE v FROM s WHERE p = 1;

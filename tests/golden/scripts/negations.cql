@@ -69,9 +69,9 @@ SELECT name FROM t WHERE name LIKE 'abc' ALLOW FILTERING;
 -- name text
 -- (no rows)
 SELECT name FROM t WHERE name LIKE 'a%';
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name LIKE 'a%'') [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name LIKE 'a%''); or create an index with CREATE INDEX ON $KS.t (name) USING 'sai' [errors#filtering]
 SELECT name FROM t WHERE name = 'a' AND a > 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name = 'a''); or store the rows in a table with PRIMARY KEY ((name), a, p, b) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name = 'a''); or create an index with CREATE INDEX ON $KS.t (name) USING 'sai', or a materialized view or another table with PRIMARY KEY ((name), a, p, b) [errors#filtering]
 SELECT length(name), octet_length(name), 1, 'a' FROM t WHERE p = 1 AND a = 1;
 -- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and untyped literals as selectors.
 -- system.length(name) int | system.octet_length(name) int | 1 int | 'a' text

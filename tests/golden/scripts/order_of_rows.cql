@@ -156,20 +156,20 @@ SELECT p, c FROM t WHERE p = 1 ORDER BY c ASC, c DESC;
 SELECT p, c FROM t WHERE p = 1 ORDER BY c DESC, d ASC;
 -- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:48 'd') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 ORDER BY d;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'd') [errors#order-by]
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'd'); for another order, create a materialized view with those clustering columns [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 AND c = 1 ORDER BY d;
 -- p int | c int
 -- 1     | 1
 SELECT p, c FROM t WHERE p = 1 AND c IN (1,3) ORDER BY d;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:55 'd') [errors#order-by]
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:55 'd'); for another order, create a materialized view with those clustering columns [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 AND c = 1 ORDER BY c ASC, d DESC;
 -- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:57 'd') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 ORDER BY v;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'v') [errors#order-by]
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'v'); for another order, create a materialized view with those clustering columns [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 ORDER BY p;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'p') [errors#order-by]
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'p'); for another order, create a materialized view with those clustering columns [errors#order-by]
 SELECT p, c FROM t ORDER BY c;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:28 'c') [errors#order-by]
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:28 'c'); restrict it and order by clustering columns; for another order, create a materialized view [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 AND c IN (3, 1);
 -- p int | c int
 -- 1     | 1
@@ -179,9 +179,9 @@ SELECT p, c FROM t WHERE p = 1 AND c IN (3, 1) ORDER BY c DESC;
 -- 1     | 3
 -- 1     | 1
 SELECT p, c FROM t WHERE p > 0 ORDER BY c ALLOW FILTERING;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:40 'c') [errors#order-by]
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:40 'c'); restrict it and order by clustering columns; for another order, create a materialized view [errors#order-by]
 SELECT p, c FROM t WHERE token(p) > 0 ORDER BY c;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'c') [errors#order-by]
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'c'); restrict it and order by clustering columns; for another order, create a materialized view [errors#order-by]
 # tokens
 SELECT p, c FROM t WHERE token(p) > 0 AND p = 1;
 -- p int | c int
@@ -202,7 +202,7 @@ SELECT p, c FROM t WHERE p IN (1, 2, -3) AND token(p) < 0;
 -- 2     | 1
 -- 2     | 2
 SELECT a, b FROM cc WHERE token(a, b) > 0 AND a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:17 'cc'); or restrict b too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:17 'cc'); or restrict b too, or create an index or a materialized view [errors#filtering]
 SELECT a, b FROM cc WHERE token(a, b) > 0 AND a = 1 AND b = 'b';
 -- a int | b text
 -- (no rows)

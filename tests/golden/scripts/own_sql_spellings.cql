@@ -7,11 +7,11 @@ INSERT INTO t (id, age, ok) VALUES (1, 10, true), (2, 20, false);
 -- ok
 # One wrong row keeps all from being written.
 INSERT INTO t (id, age) VALUES (3, 30), (4, 7);
--- error INVALID
+-- error INVALID: The value for column 'age' does not satisfy its constraint age != 7 [errors#constraint]
 INSERT INTO t (id, age) VALUES (3, 30), (4);
--- error INVALID
+-- error INVALID: Unmatched column names/values (line 1:40 '(4)'); got 2 columns and 1 values [errors#write]
 INSERT INTO t (id, age) VALUES (3, 30), (4, 40) IF NOT EXISTS;
--- error INVALID
+-- error INVALID: An INSERT of several rows cannot have IF NOT EXISTS (line 1:48 'IF NOT EXISTS'); send one INSERT ... IF NOT EXISTS for each row; to insert all or none, put those into a batch [errors#condition]
 SELECT id, age FROM t WHERE id IN (1, 2, 3, 4) AND age <> 20 ALLOW FILTERING;
 -- id int | age int
 -- 1      | 10
@@ -25,7 +25,7 @@ SELECT id, writetime(age) AS at FROM t WHERE id IN (5, 6);
 -- 5      | 1234
 -- 6      | 1234
 BATCH LOGGED two (5, 50, 6, 60, 1234);
--- error INVALID
+-- error INVALID: Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed. An INSERT of several rows is a batch itself; add each row as a statement. [errors#invalid]
 BEGIN BATCH INSERT INTO t (id) VALUES (7), (8) DELETE FROM t WHERE id = 1 APPLY BATCH;
 -- ok
 ALTER TABLE t RENAME COLUMN id TO k;

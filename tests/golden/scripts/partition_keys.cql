@@ -24,7 +24,7 @@ SELECT * FROM t WHERE a IN (2, 1) AND b = 'x';
 -- 1     | 'x'    | 2     | 11
 -- 2     | 'x'    | 1     | 13
 SELECT * FROM t WHERE a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too, or create an index or a materialized view [errors#filtering]
 SELECT a, b, token(a, b) FROM t;
 -- a int | b text | system.token(a, b) bigint
 -- 2     | 'x'    | -4208019290763983148
@@ -58,7 +58,7 @@ SELECT * FROM t PER PARTITION LIMIT 1;
 SELECT DISTINCT a FROM t;
 -- error INVALID: SELECT DISTINCT queries must request all the partition key columns (missing b) (line 1:23 't') [errors#distinct]
 SELECT DISTINCT a, b, c FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:29 't') [errors#distinct]
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:29 't'); create a materialized view with that column as its partition key [errors#distinct]
 CREATE TABLE k (id blob PRIMARY KEY, v int);
 -- created table $KS.k
 INSERT INTO k (id, v) VALUES (0x, 1);

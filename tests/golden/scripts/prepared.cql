@@ -128,9 +128,9 @@ SELECT * FROM t WHERE a = 4 AND b = 't';
 PREPARE bad AS SELECT nope FROM t WHERE a = ?;
 -- error INVALID: Undefined column name nope in table $KS.t (line 1:7 'nope') [errors#unknown-column]
 PREPARE bad AS SELEC;
--- error SYNTAX_ERROR: line 1:0 expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 13 more but found 'SELEC'; did you mean SELECT? [errors#syntax]
+-- error SYNTAX_ERROR: line 1:0 did you mean SELECT? (expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 13 more but found 'SELEC') [errors#syntax]
 PREPARE bad AS SELECT v FROM t WHERE a = ?;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too, or create an index or a materialized view [errors#filtering]
 PREPARE bad AS INSERT INTO t (a, b, c) VALUES (?, ?, :c);
 -- prepared (a int [key 0], b text [key 1], c int)
 BATCH LOGGED insert (5, 'b', 1, 1, 'w', {}), insert (5, 'b', 2, 2, unset, {1});

@@ -37,7 +37,7 @@ SELECT [1, 2] FROM t;
 -- [1, 2] list<int>
 -- [1, 2]
 SELECT (text) 5 FROM t;
--- error INVALID: Invalid INTEGER constant (5) for "[selection]" of type text (line 1:14 '5') [errors#selection]
+-- error INVALID: Invalid INTEGER constant (5) for "[selection]" of type text (line 1:14 '5'); put it in single quotes [errors#selection]
 SELECT (int) b FROM t;
 -- error INVALID: Type error: cannot assign b (type bigint) to [selection] (type int) (line 1:13 'b') [errors#selection]
 SELECT [i, 2], {i, 2}, (i, b) FROM t;

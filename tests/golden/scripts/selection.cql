@@ -38,7 +38,7 @@ SELECT v FROM t WHERE pk = 'x';
 SELECT v FROM t WHERE pk = 1 AND pk = 2;
 -- error INVALID: pk cannot be restricted by more than one relation if it includes an Equal (line 1:33 'pk = 2') [errors#where]
 SELECT v FROM t WHERE pk > 1;
--- error INVALID: Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING) (line 1:22 'pk > 1') [errors#where]
+-- error INVALID: Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING) (line 1:22 'pk > 1'); list the keys with IN; for ranges, make the column a clustering column of a table or materialized view [errors#where]
 SELECT v FROM t WHERE pk = 1 LIMIT 0;
 -- error INVALID: LIMIT must be strictly positive [errors#invalid]
 SELECT v FROM t WHERE pk = 1 LIMIT -1;

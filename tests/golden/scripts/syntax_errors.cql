@@ -2,9 +2,9 @@
 CREATE TABLE t (id int PRIMARY KEY, v int);
 -- created table $KS.t
 SELEC * FROM t;
--- error SYNTAX_ERROR: line 1:0 expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 13 more but found 'SELEC'; did you mean SELECT? [errors#syntax]
+-- error SYNTAX_ERROR: line 1:0 did you mean SELECT? (expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 13 more but found 'SELEC') [errors#syntax]
 SELECT * FORM t;
--- error SYNTAX_ERROR: line 1:9 expected FROM but found 'FORM'; did you mean FROM? [errors#syntax]
+-- error SYNTAX_ERROR: line 1:9 did you mean FROM? (expected FROM but found 'FORM') [errors#syntax]
 SELECT FROM t;
 -- error SYNTAX_ERROR: line 1:7 expected '*' or a selector but found 'FROM' [errors#syntax]
 SELECT * FROM t WHERE;
@@ -22,7 +22,7 @@ UPDATE t SET v = 1;
 UPDATE t SET id = 1 WHERE id = 1;
 -- error INVALID: PRIMARY KEY part id found in SET part (line 1:13 'id') [errors#write]
 DELETE FROM t;
--- error SYNTAX_ERROR: expected WHERE: a write must specify its partition key (line 1:12 't'); add WHERE id = ... [errors#write]
+-- error SYNTAX_ERROR: expected WHERE: a write must specify its partition key (line 1:12 't'); add WHERE id = ..., or delete all rows with TRUNCATE [errors#write]
 SELECT * FROM t WHERE id = 1 AND;
 -- error SYNTAX_ERROR: line 1:32 expected a column but found ';' [errors#syntax]
 SELECT 'unterminated FROM t;

@@ -151,7 +151,7 @@ INSERT INTO t (id, b) VALUES (5, 9223372036854775808);
 INSERT INTO t (id, n) VALUES (5, 'text');
 -- error INVALID: Invalid STRING constant (text) for "n" of type int (line 1:33 ''text'') [errors#value]
 INSERT INTO t (id, te) VALUES (5, 5);
--- error INVALID: Invalid INTEGER constant (5) for "te" of type text (line 1:34 '5') [errors#value]
+-- error INVALID: Invalid INTEGER constant (5) for "te" of type text (line 1:34 '5'); put it in single quotes [errors#value]
 INSERT INTO t (id, a) VALUES (5, 'é');
 -- error INVALID: Unable to make ascii from 'é': non-ASCII character (line 1:33 ''é'') [errors#value]
 INSERT INTO t (id, te) VALUES (5, 'é ü ''quoted'' 漢字');
@@ -159,7 +159,7 @@ INSERT INTO t (id, te) VALUES (5, 'é ü ''quoted'' 漢字');
 INSERT INTO t (id, bo) VALUES (5, 1);
 -- error INVALID: Invalid INTEGER constant (1) for "bo" of type boolean (line 1:34 '1') [errors#value]
 INSERT INTO t (id, bl) VALUES (5, 'cafe');
--- error INVALID: Invalid STRING constant (cafe) for "bl" of type blob (line 1:34 ''cafe'') [errors#value]
+-- error INVALID: Invalid STRING constant (cafe) for "bl" of type blob (line 1:34 ''cafe''); write it without quotes [errors#value]
 INSERT INTO t (id, bl) VALUES (5, 0xabc);
 -- error INVALID: Unable to make blob from 'abc': expected an even number of hex digits (line 1:34 '0xabc') [errors#value]
 INSERT INTO t (id, i) VALUES (5, '300.0.0.1');

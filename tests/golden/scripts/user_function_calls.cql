@@ -77,7 +77,7 @@ SELECT DISTINCT k, plus(k, 1) FROM t;
 -- k int | golden_user_function_calls.plus(k, 1) int
 -- 1     | 2
 SELECT DISTINCT k, plus(k, v) FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not v) (line 1:35 't') [errors#distinct]
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not v) (line 1:35 't'); create a materialized view with that column as its partition key [errors#distinct]
 SELECT plus(c, null), "OrZero"(ttl(v)), CAST(plus(c, 1) AS text), [plus(c, 1), 2], plus(c + 1, 2 * 3) FROM t;
 -- each row:
 --   golden_user_function_calls.plus(c, NULL) int

@@ -223,16 +223,16 @@ SELECT v FROM t WHERE p = 1 AND c > 0 AND d = 1 ALLOW FILTERING;
 -- v int
 -- 1
 SELECT v FROM t WHERE c = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict p too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict p too, or create an index or a materialized view [errors#filtering]
 SELECT v FROM t WHERE v = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or store the rows in a table with PRIMARY KEY ((v), p, c, d, e) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or create an index with CREATE INDEX ON $KS.t (v) USING 'sai', or a materialized view or another table with PRIMARY KEY ((v), p, c, d, e) [errors#filtering]
 SELECT v FROM pp WHERE a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 'pp'); or restrict b too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 'pp'); or restrict b too, or create an index or a materialized view [errors#filtering]
 SELECT v FROM pp WHERE a = 1 ALLOW FILTERING;
 -- v int
 -- 1
 SELECT v FROM pp WHERE a = 1 AND c = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 'pp'); or restrict b too [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 'pp'); or restrict b too, or create an index or a materialized view [errors#filtering]
 # null
 SELECT p FROM t WHERE w IN ('a', null) ALLOW FILTERING;
 -- p int

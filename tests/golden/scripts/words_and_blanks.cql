@@ -35,7 +35,7 @@ SELECT key, type, ttl, count, static, filtering FROM key;
 -- key int | type text | ttl int | count int | static int | filtering int
 -- 1       | 'a'       | 1       | 1         | 1          | 1
 CREATE TABLE select (id int PRIMARY KEY);
--- error SYNTAX_ERROR: line 1:13 expected IF or a table but found 'select'; SELECT is a reserved word; to use it as a name, write "select" [errors#syntax]
+-- error SYNTAX_ERROR: line 1:13 SELECT is a reserved word; to use it as a name, write "select" (expected IF or a table but found 'select') [errors#syntax]
 ;
 -- error SYNTAX_ERROR: line 1:0 expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 13 more but found ';' [errors#syntax]
 SELECT * FROM t;;
