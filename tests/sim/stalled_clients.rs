@@ -154,6 +154,8 @@ async fn stall_in_oversized_rows(
     clients: usize,
 ) -> (Node, Client, Vec<Pipeline>) {
     machine.options.storage.log.segment_bytes = 16 << 20;
+    machine.options.query.frame_bytes = 4 << 20;
+    machine.options.query.request_bytes = 32 << 20;
     let (node, mut other) = boot(machine).await;
     write_value(&mut other, 0, OVERSIZED_BYTES).await;
     let mut stalled = Vec::new();

@@ -254,6 +254,7 @@ pub(crate) fn cluster_below_storage(tree: &Tree) -> Vec<String> {
         [
             "backend",
             ENCRYPTION,
+            "platform",
             "cql-",
             "node-env",
             "node-commitlog",

@@ -69,7 +69,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
         summary: "Run CQL statements in a shell, or from a script",
         examples: &[
             "",
-            "10.0.0.5 -e \"SELECT * FROM system.local\"",
+            "10.0.0.5 -e \"SELECT * FROM shop.orders\"",
             "-k shop -f seed.cql",
         ],
         command: cql_shell::command,
