@@ -89,7 +89,8 @@ impl Projection {
                 timestamp: WriteTime(0),
                 node_time: now.0.saturating_mul(1_000_000),
                 now,
-                unique: 0,
+                // It seeds the random numbers of a mask, which must not be the same for good.
+                unique: now.0.cast_unsigned(),
                 statement: 0,
                 key_limits: KeyLimits::DEFAULT,
             },
