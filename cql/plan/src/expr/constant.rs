@@ -36,6 +36,8 @@ pub(super) fn constant<C>(
         let is_text = matches!(to.ty, CqlType::Ascii | CqlType::Text);
         return Err(if is_text {
             error.help("put it in single quotes")
+        } else if is_string && matches!(to.ty, CqlType::Blob) {
+            error.help("write hexadecimal digits after 0x without quotes, or use text_as_blob()")
         } else if is_string
             && to.ty.is_scalar()
             && parse_scalar(to.ty, text).is_ok()

@@ -39,6 +39,7 @@ pub fn with_connection_arguments(command: Command) -> Command {
                 .short('h')
                 .long("host")
                 .default_value("127.0.0.1")
+                .value_parser(without_port)
                 .global(true)
                 .help("Address of the node's REST API"),
         )
@@ -53,6 +54,16 @@ pub fn with_connection_arguments(command: Command) -> Command {
         )
         .args(login::arguments())
         .args(tls::arguments())
+}
+
+/// An IPv6 address has several colons.
+fn without_port(host: &str) -> Result<String, String> {
+    match host.split_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() && !name.is_empty() => {
+            Err(format!("write --host {name} --port {port}"))
+        }
+        _ => Ok(host.to_owned()),
+    }
 }
 
 /// Why a request has failed.
@@ -236,5 +247,19 @@ impl ProgressBar {
 impl Drop for ProgressBar {
     fn drop(&mut self) {
         self.state.get_mut().0.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_port;
+
+    #[test]
+    fn a_host_with_a_port_gets_the_flags_to_use() {
+        let remedy = "write --host 127.0.0.1 --port 24043";
+        assert_eq!(without_port("127.0.0.1:24043"), Err(remedy.to_owned()));
+        for host in ["::1", "fe80::1", "1:2:3:4:5:6:7:8", "db.example.com"] {
+            assert_eq!(without_port(host).as_deref(), Ok(host));
+        }
     }
 }
