@@ -3,7 +3,7 @@
 //! The nodes inherit the lock, so it is free only once the demo and all its nodes have ended.
 
 use std::fs::{self, File, Permissions, TryLockError};
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -73,7 +73,7 @@ impl Directory {
             lock.lock()?;
             // The mark follows the lock, so no other demo takes this directory for abandoned.
             let name = path.file_name().unwrap_or_default();
-            fs::write(path.join(TEMPORARY_MARK), name.as_bytes())?;
+            File::create(path.join(TEMPORARY_MARK))?.write_all(name.as_bytes())?;
             Ok(Self {
                 path,
                 temporary: Some(temporary),
@@ -244,7 +244,7 @@ mod tests {
         let (killed, lock) = abandon(Directory::temporary(parent.path()).unwrap());
         drop(lock);
         let saved = parent.path().join("messina-demo-saved");
-        fs::rename(killed, &saved).unwrap();
+        rustix::fs::rename(killed, &saved).unwrap();
         drop(Directory::temporary(parent.path()).unwrap());
         assert!(saved.exists());
     }
