@@ -133,7 +133,11 @@ impl Zone {
 
     /// Builds of the database disagree about the time before 1970.
     fn timestamp(self, second: i64) -> Outcome<Timestamp> {
-        Timestamp::from_second(second)
+        // jiff ends before the last day of 9999, which often stands for "never". The calendar and the rules repeat after 400 years.
+        const YEAR_10000: i64 = 253_402_300_800;
+        let is_last = (YEAR_10000 - 2 * 86_400..YEAR_10000 + 86_400).contains(&second);
+        let cycle = if is_last { 146_097 * 86_400 } else { 0 };
+        Timestamp::from_second(second - cycle)
             .ok()
             .filter(|_| second >= -86_400)
             .ok_or_else(|| {
@@ -163,5 +167,21 @@ impl Zone {
             AmbiguousOffset::Fold { before, after } => [before, after],
         }
         .map(|it| it.seconds().into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_region_has_offsets_until_the_end_of_9999() {
+        let zone = Zone::of("Australia/Sydney").unwrap();
+        let last = 253_402_300_799;
+        assert_eq!(zone.offset_at(last), Ok(11 * 3_600));
+        assert_eq!(zone.offsets_of(last), Ok([11 * 3_600; 2]));
+        for second in [i64::MIN, last + 2 * 86_400, i64::MAX] {
+            assert!(zone.offset_at(second).is_err(), "{second}");
+        }
     }
 }
