@@ -357,6 +357,47 @@ mod tests {
         }
     }
 
+    /// The commands of Cassandra 5.0.
+    const OF_CASSANDRA: &str = "
+        abortbootstrap assassinate bootstrap cidrfilteringstats cleanup clearsnapshot clientstats
+        compact compactionhistory compactionstats datapaths decommission describecluster
+        describering disableauditlog disableautocompaction disablebackup disablebinary
+        disablefullquerylog disablegossip disablehandoff disablehintsfordc
+        disableoldprotocolversions drain dropcidrgroup enableauditlog enableautocompaction
+        enablebackup enablebinary enablefullquerylog enablegossip enablehandoff enablehintsfordc
+        enableoldprotocolversions failuredetector flush forcecompact garbagecollect gcstats
+        getauditlog getauthcacheconfig getbatchlogreplaythrottle getcidrgroupsofip
+        getcolumnindexsize getcompactionthreshold getcompactionthroughput getconcurrency
+        getconcurrentcompactors getconcurrentviewbuilders getdefaultrf getendpoints getfullquerylog
+        getguardrailsconfig getinterdcstreamthroughput getlogginglevels getmaxhintwindow getseeds
+        getsnapshotthrottle getsstables getstreamthroughput gettimeout gettraceprobability
+        gossipinfo import info invalidatecidrpermissionscache invalidatecountercache
+        invalidatecredentialscache invalidatejmxpermissionscache invalidatekeycache
+        invalidatenetworkpermissionscache invalidatepermissionscache invalidaterolescache
+        invalidaterowcache join listcidrgroups listpendinghints listsnapshots move netstats
+        pausehandoff profileload proxyhistograms rangekeysample rebuild rebuild_index
+        recompress_sstables refresh refreshsizeestimates reloadcidrgroupscache reloadlocalschema
+        reloadseeds reloadssl reloadtriggers relocatesstables removenode repair repair_admin
+        replaybatchlog resetfullquerylog resetlocalschema resumehandoff ring scrub
+        setauthcacheconfig setbatchlogreplaythrottle setcachecapacity setcachekeystosave
+        setcolumnindexsize setcompactionthreshold setcompactionthroughput setconcurrency
+        setconcurrentcompactors setconcurrentviewbuilders setdefaultrf setguardrailsconfig
+        sethintedhandoffthrottlekb setinterdcstreamthroughput setlogginglevel setmaxhintwindow
+        setsnapshotthrottle setstreamthroughput settimeout settraceprobability sjk snapshot status
+        statusautocompaction statusbackup statusbinary statusgossip statushandoff stop stopdaemon
+        tablehistograms tablestats toppartitions tpstats truncatehints updatecidrgroup
+        upgradesstables verify version viewbuildstatus";
+
+    #[test]
+    fn every_command_of_cassandra_exists_or_has_a_reason() {
+        for name in OF_CASSANDRA.split_whitespace() {
+            let error = parsed(linked_command(), &format!("{name} --help")).unwrap_err();
+            let has_reason = unsupported::explain(&error).contains(" is not supported: ");
+            let exists = error.kind() == ErrorKind::DisplayHelp;
+            assert!(exists || has_reason, "{name}");
+        }
+    }
+
     #[test]
     fn the_property_for_tls_is_heeded() {
         for line in ["-Dssl.enable=true status", "--ssl -Dssl.enable=true status"] {

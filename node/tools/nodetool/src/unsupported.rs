@@ -41,7 +41,7 @@ const REASONS: &[(&str, &str)] = &[
         "use `removenode`, whose --ignore-dead-nodes excludes other dead nodes",
     ),
     (
-        "move join bootstrap",
+        "move join",
         "tokens are fixed when a node first starts, and the balancer moves tablets by itself; see `tasks`",
     ),
     (
@@ -53,7 +53,7 @@ const REASONS: &[(&str, &str)] = &[
         "send SIGTERM to the node, or stop its service",
     ),
     (
-        "tpstats gcstats sjk getconcurrency setconcurrency",
+        "tpstats gcstats sjk invalidatejmxpermissionscache getconcurrency setconcurrency",
         "there is no JVM and there are no thread pools for requests; see docs/operations/monitoring.md",
     ),
     (
@@ -73,12 +73,81 @@ const REASONS: &[(&str, &str)] = &[
         "certificates are reloaded when their files change",
     ),
     (
-        "enableauditlog disableauditlog getauditlog enablefullquerylog disablefullquerylog",
+        "enableauditlog disableauditlog getauditlog enablefullquerylog disablefullquerylog getfullquerylog resetfullquerylog",
         "use the live option `audit`; see docs/operations/security.md",
     ),
     (
         "getinterdcstreamthroughput setinterdcstreamthroughput",
         "one limit covers all streams; use `setstreamthroughput`",
+    ),
+    (
+        "bootstrap abortbootstrap",
+        "a joining node gets its tablets from the balancer; `tasks` shows the progress, and `removenode` removes a dead node",
+    ),
+    (
+        "truncatehints",
+        "hints are kept until they are delivered or expire, because one may be the only copy of a write at ANY; `disablehandoff` stops new ones",
+    ),
+    (
+        "pausehandoff resumehandoff",
+        "the delivery of hints cannot be paused; `sethintedhandoffthrottlekb` slows it down",
+    ),
+    (
+        "disablehintsfordc enablehintsfordc",
+        "use `disablehandoff` and `enablehandoff`, which apply to all data centers",
+    ),
+    (
+        "listpendinghints",
+        "the metric messina_hint_queues counts the queues with pending hints, and system.messina_hints holds them",
+    ),
+    (
+        "replaybatchlog getbatchlogreplaythrottle setbatchlogreplaythrottle",
+        "the batchlog is replayed automatically, and the replay has no throttle of its own",
+    ),
+    (
+        "getconcurrentviewbuilders setconcurrentviewbuilders",
+        "the live option `background_work_limit_percent` sets the pace of view builds; see docs/operations/background-jobs.md",
+    ),
+    (
+        "getauthcacheconfig setauthcacheconfig",
+        "changes to roles and permissions reach every node without a cache that expires; `invalidatepermissionscache` waits for them",
+    ),
+    (
+        "getcolumnindexsize setcolumnindexsize",
+        "data files have no column index to tune",
+    ),
+    (
+        "getdefaultrf setdefaultrf",
+        "a keyspace without `replication` gets up to three replicas in each data center; give other factors in CREATE KEYSPACE",
+    ),
+    (
+        "getguardrailsconfig setguardrailsconfig",
+        "guardrails are options; see docs/operations/security.md",
+    ),
+    (
+        "getseeds reloadseeds",
+        "the option `seeds` is read when a node starts; `status` lists the members",
+    ),
+    (
+        "failuredetector",
+        "there are no phi values; `status` and `gossipinfo` show which nodes are up",
+    ),
+    ("profileload", "use `toppartitions`"),
+    (
+        "rangekeysample",
+        "use `describering` for the token ranges, and `tablestats` for the size of a table",
+    ),
+    (
+        "reloadtriggers",
+        "there are no triggers; see docs/guide/cdc.md for a way to react to writes",
+    ),
+    (
+        "enableoldprotocolversions disableoldprotocolversions",
+        "versions 3 to 5 of the native protocol are always accepted",
+    ),
+    (
+        "statusthrift enablethrift disablethrift",
+        "there is no Thrift interface; use `statusbinary`, `enablebinary` and `disablebinary` for CQL",
     ),
 ];
 
