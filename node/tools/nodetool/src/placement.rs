@@ -14,6 +14,7 @@ use crate::client::{Client, escaped};
 use crate::keyspace_ring;
 use crate::output::{Output, table};
 use crate::progress::size;
+use crate::table_stats;
 
 pub(crate) fn commands() -> [Command; 6] {
     let required = |name| Arg::new(name).required(true);
@@ -26,7 +27,7 @@ pub(crate) fn commands() -> [Command; 6] {
     };
     [
         Command::new("status")
-            .about("Print the status of all nodes; with a table or a vnode keyspace, also their ownership of it")
+            .about("Print the status of all nodes; with a keyspace or a table, also their ownership of it")
             .args([Arg::new("keyspace"), Arg::new("table"), resolve()]),
         Command::new("gossipinfo").about("Print this node's view of every node").arg(resolve()),
         Command::new("describecluster").about("Print the cluster name, Raft leader and schema versions"),
@@ -197,7 +198,7 @@ async fn tokens(node: &Client<'_>) -> Result<Vec<RingEntry>, String> {
     })))
 }
 
-/// Empty without a table or a vnode keyspace.
+/// Empty without a keyspace, and for one with tablets whose tables the node does not list.
 async fn shares(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<Pair<f64>>, String> {
     if keyspace.is_empty() {
         return Ok(Vec::new());
@@ -208,10 +209,30 @@ async fn shares(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<Pa
     if shares.is_err() && table.is_empty() {
         let known: Vec<String> = node.get("/storage_service/keyspaces").await?;
         if known.iter().any(|name| name == keyspace) {
-            return Ok(Vec::new());
+            // A table that is dropped meanwhile must not fail a health check.
+            return Ok(shares_of_tables(node, keyspace).await.unwrap_or_default());
         }
     }
     shares
+}
+
+/// Each table has its own tablets, so the share of a keyspace is the mean of its tables.
+async fn shares_of_tables(node: &Client<'_>, keyspace: &str) -> Result<Vec<Pair<f64>>, String> {
+    let mut tables: Vec<Vec<Pair<f64>>> = Vec::new();
+    for report in table_stats::fetch(node, keyspace).await? {
+        let table = escaped(&report.table);
+        let path = format!("/storage_service/ownership/{keyspace}?cf={table}");
+        tables.push(node.get(&path).await?);
+    }
+    Ok(mean(&tables))
+}
+
+fn mean(tables: &[Vec<Pair<f64>>]) -> Vec<Pair<f64>> {
+    let mut means: BTreeMap<String, f64> = BTreeMap::new();
+    for share in tables.iter().flatten() {
+        *means.entry(share.key.clone()).or_default() += share.value / tables.len() as f64;
+    }
+    Vec::from_iter(means.into_iter().map(|(key, value)| Pair { key, value }))
 }
 
 async fn members(
@@ -431,4 +452,22 @@ fn describe_range(range: &TokenRange, is_cassandra: bool) -> String {
         "\tTokenRange({fields}, endpoint_details:[{}])",
         Vec::from_iter(details).join(", ")
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_share_of_a_keyspace_is_the_mean_of_its_tables() {
+        let pair = |(key, value): (&str, f64)| Pair {
+            key: key.to_owned(),
+            value,
+        };
+        let tables = [[("a", 1.0), ("b", 0.0)], [("a", 0.5), ("b", 0.5)]];
+        let means = mean(&tables.map(|shares| Vec::from(shares.map(pair))));
+        let found = means.iter().map(|one| format!("{} {}", one.key, one.value));
+        assert_eq!(Vec::from_iter(found), ["a 0.75", "b 0.25"]);
+        assert!(mean(&[]).is_empty());
+    }
 }
