@@ -1,11 +1,13 @@
 // Ranks the pages for a question, and the sections of each page. It runs in the browser, as a part of search.js.
 
 const STOP_WORDS = new Set(
-  `a about after all am an and any are as at be been before being best between but by can could did do does doing for from
-  get gets getting got had happen happens has have how i if in into is it its just keep keeps let make many me messina
-  much must my need of on one or our please possible s safely say says second see should so some someone something still that the their them then there
-  these they this three to too two up us use using very want was way we were what when where which why will with without would you
-  your`.split(/\s+/),
+  `a about actually after all already also am an and any anything are as at be been before being best between but
+  by can correctly could did do does doing ever everything exactly five for four from get gets getting got had
+  handle happen happens has have here how i if implement in into is it its just keep keeps know let make many me
+  messina much must my need of on one or our please possible practice practices procedure properly really
+  recommended s safely say says second see should so some someone something still sure tell ten than that the
+  their them then there these they this three to too two up us use using versus very vs want was way we were what
+  when where which why will with without would yet you your`.split(/\s+/),
 );
 const SYNONYM_WEIGHT = 0.8;
 /** The weight of a completion or a correction of a word that the manual does not have. */
@@ -13,7 +15,7 @@ const GUESS_WEIGHT = 0.6;
 /** How much the text of the whole page counts beside that of its best section. */
 const PAGE_WEIGHT = 0.4;
 /** What a section gains if one of its lines has all the words of the question. */
-const LINE_BONUS = 0.6;
+const LINE_BONUS = 1;
 /** What it gains if its heading, with the title of the page, has them all and no others. */
 const HEADING_BONUS = 1.8;
 /** What it gains if a line or the heading has the words in the order of the question, as of a pasted error. */
@@ -22,6 +24,8 @@ const PHRASE_BONUS = 1;
 const DEFINITION = /^\s*what(?: is| are|['’]s) (?:an? )?\w+(?: \w+)?\W*$/i;
 const DEFINING_PAGE = /\/(concepts|glossary)\.html$/;
 const DEFINITION_BONUS = 2;
+/** The second section of a page is a hit of its own if it has this share of the first one's score. */
+const SECOND_HIT_MIN = 0.7;
 const QUESTION_MAX = 1000;
 const WORDS_MAX = 24;
 const CANDIDATES = 100;
@@ -113,20 +117,29 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
       const literal = keyTerms(list.slice(at, at + length));
       const others = known(length)?.map((terms) => ({ terms, weight: SYNONYM_WEIGHT }));
       const guessed = () => literal.flatMap(guesses).map((term) => ({ terms: [term], weight: GUESS_WEIGHT }));
-      // What stop words leave of a phrase, such as the "back" of "back up", means something else.
-      const own = literal.length === length ? [{ terms: literal, weight: 1 }] : [];
+      // One word that stop words leave of a phrase, such as the "back" of "back up", means something else.
+      const own = literal.length >= Math.min(length, 2) ? [{ terms: literal, weight: 1 }] : [];
       groups.push([...own, ...(others ?? guessed())]);
     }
     return groups.filter((group) => group.length);
   }
 
+  /** Gives each group its share of the question. A rare word says more than "table" or "node", which are everywhere. */
+  function weigh(groups) {
+    const rarities = groups.map((group) => {
+      const counts = group.map(({ terms }) => sectionIndex.search(terms.join(" ")).length);
+      return Math.log(1 + sections.length / (counts.find(Boolean) ?? sections.length));
+    });
+    return groups.map((alternatives, at) => ({ alternatives, share: rarities[at] / sum(rarities) }));
+  }
+
   /** The BM25 score of each document, lowered by the share of the question that the document lacks. */
   function scores(searched, groups) {
     const matches = new Map();
-    for (const group of groups) {
+    for (const { alternatives, share } of groups) {
       const best = new Map();
       let ceiling = Infinity;
-      for (const { terms, weight } of group) {
+      for (const { terms, weight } of alternatives) {
         const found = searched.search(terms.join(" "));
         if (!found.length) continue;
         // MiniSearch multiplies the sum by the number of terms, and a phrase is to count little more than a word.
@@ -136,17 +149,19 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
         const scale = (weight * Math.min(top, ceiling)) / found[0].score;
         for (const { id, score } of found) best.set(id, Math.max(best.get(id) ?? 0, scale * score));
       }
-      for (const [id, score] of best) matches.set(id, [...(matches.get(id) ?? []), score]);
+      for (const [id, score] of best) {
+        const [total, covered] = matches.get(id) ?? [0, 0];
+        matches.set(id, [total + score, covered + share]);
+      }
     }
-    return new Map([...matches].map(([id, found]) => [id, sum(found) * Math.sqrt(found.length / groups.length)]));
+    return new Map([...matches].map(([id, [total, covered]]) => [id, total * Math.sqrt(covered)]));
   }
 
   /** The share of the question that a text has. */
   function coverage(text, groups) {
     const present = new Set(terms(text));
-    const weights = (group) =>
-      group.map(({ terms, weight }) => (terms.every((term) => present.has(term)) ? weight : 0));
-    return sum(groups.map((group) => Math.max(...weights(group)))) / groups.length;
+    const fit = ({ terms, weight }) => (terms.every((term) => present.has(term)) ? weight : 0);
+    return sum(groups.map(({ alternatives, share }) => share * Math.max(...alternatives.map(fit))));
   }
 
   /** How well a heading names the question: it has the question's words, or the page's title has, and few others. */
@@ -170,10 +185,26 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     return wanted.filter((pair) => present.has(pair)).length / (wanted.length || 1);
   }
 
+  /** A page has at most two hits, so that a long one does not crowd out the others. The first lists the rest. */
+  function groupByPage(candidates) {
+    const byPage = new Map();
+    for (const { section, excerpt, score } of candidates) {
+      const { url, label } = pages[section.pageId];
+      const place = { url: `${url}#${section.anchor}`, heading: section.heading };
+      const hit = { ...place, label, excerpt, score, more: [] };
+      const [first, second] = byPage.get(url) ?? [];
+      if (!first) byPage.set(url, [hit]);
+      else if ([first, second, ...first.more].some((other) => other?.url === place.url)) continue;
+      else if (!second && score >= SECOND_HIT_MIN * first.score) byPage.get(url).push(hit);
+      else first.more.push(place);
+    }
+    return [...byPage.values()].flat();
+  }
+
   return function search(typed) {
     const question = typed.slice(0, QUESTION_MAX).replace(/\b(?:[A-Z][a-z]+){2,}\b/g, splitName);
-    const groups = parse(question);
-    const asked = new Set(groups.flat().flatMap((alternative) => alternative.terms));
+    const groups = weigh(parse(question));
+    const asked = new Set(groups.flatMap(({ alternatives }) => alternatives.flatMap(({ terms }) => terms)));
     const wanted = pairs(question).slice(0, WORDS_MAX);
     const pageScores = scores(pageIndex, groups);
     const byScore = (a, b) => b.score - a.score;
@@ -199,16 +230,7 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
       })
       .sort(byScore);
 
-    // A page is one hit, so that a long one does not crowd out the others.
-    const hits = new Map();
-    for (const { section, excerpt } of candidates) {
-      const { url, label } = pages[section.pageId];
-      const place = { url: `${url}#${section.anchor}`, heading: section.heading };
-      if (hits.has(url)) {
-        const hit = hits.get(url);
-        if (![hit, ...hit.more].some((other) => other.url === place.url)) hit.more.push(place);
-      } else hits.set(url, { ...place, label, excerpt, more: [] });
-    }
-    return { hits: [...hits.values()].slice(0, HITS), isMatch: (word) => terms(word).some((term) => asked.has(term)) };
+    const hits = groupByPage(candidates).sort(byScore).slice(0, HITS);
+    return { hits, isMatch: (word) => terms(word).some((term) => asked.has(term)) };
   };
 };

@@ -87,6 +87,27 @@ test("the search prefers the heading that names the question and little else", (
   assert.equal(loadSearch(site.output)("add a column").hits[0].url, "docs/guide/a.html#add-a-column");
 });
 
+test("the search counts a rare word of the question more than the common ones", (context) => {
+  const filler = Array.from({ length: 30 }, (_, at) => `\n## Part ${at}\n\nRows and tables.\n`).join("");
+  const site = repository(context, {
+    "docs/guide/a.md": `# A\n\n## Rows of tables\n\nText.\n\n## Long values\n\nSplit a video.\n${filler}`,
+  });
+  site.check();
+  assert.equal(loadSearch(site.output)("video rows tables").hits[0].url, "docs/guide/a.html#long-values");
+});
+
+test("a page has two hits at most, and the first lists its other sections", (context) => {
+  const site = repository(context, {
+    "docs/guide/a.md": `# A\n${["One", "Two", "Three"].map((name) => `\n## ${name}\n\nA zebra.\n`).join("")}`,
+  });
+  site.check();
+  const { hits } = loadSearch(site.output)("zebra");
+  assert.deepEqual(
+    hits.map(({ more }) => more.length),
+    [1, 0],
+  );
+});
+
 test("the search takes synonyms, endings, typing errors and odd input", (context) => {
   const site = repository(context, {});
   site.check();
