@@ -450,7 +450,8 @@ fn by_sign_or_size(scale_a: i32, a: &[u8], scale_b: i32, b: &[u8]) -> Option<Ord
     if a.negative != b.negative {
         return Some(negative_first(a.negative));
     }
-    match (a.bytes == [0], b.bytes == [0]) {
+    // Without its sign, -256 has the same byte as zero.
+    match (!a.negative && a.bytes == [0], !b.negative && b.bytes == [0]) {
         (false, false) => {}
         // None is negative, else the signs would differ.
         (a_is_zero, b_is_zero) => return Some(b_is_zero.cmp(&a_is_zero)),
@@ -685,6 +686,23 @@ mod tests {
             error.to_string().contains("at most 20,000 digits"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn short_numbers_of_different_scales_are_ordered_by_their_values() {
+        let bytes = |scale: i32, unscaled: i32| {
+            let unscaled = BigInt::from(unscaled);
+            Decimal { scale, unscaled }.to_bytes()
+        };
+        for a in -300..300 {
+            for b in [
+                -65_536, -2_561, -2_560, -2_559, -257, -256, -1, 0, 256, 2_560,
+            ] {
+                let expected = (a * 10_i32).cmp(&b);
+                assert_eq!(compare(&bytes(1, a), &bytes(2, b)), expected, "{a} {b}");
+                assert_eq!(compare(&bytes(2, b), &bytes(1, a)), expected.reverse());
+            }
+        }
     }
 
     proptest! {
