@@ -83,12 +83,14 @@ impl Specifier {
     /// Adds the sign, the commas and the zeros to digits.
     fn signed(&self, is_negative: bool, digits: &str) -> String {
         let has = |flag| self.flags.contains(flag);
-        let (before, after) = match is_negative {
-            true if has('(') => ("(", ")"),
-            true => ("-", ""),
-            false if has('+') => ("+", ""),
-            false if has(' ') => (" ", ""),
-            false => ("", ""),
+        let (before, after) = if is_negative {
+            if has('(') { ("(", ")") } else { ("-", "") }
+        } else if has('+') {
+            ("+", "")
+        } else if has(' ') {
+            (" ", "")
+        } else {
+            ("", "")
         };
         let is_finite = digits != "Infinity";
         let (whole, mut text) = (digits.find('.').unwrap_or(digits.len()), String::new());

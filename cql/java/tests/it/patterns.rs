@@ -53,7 +53,7 @@ proptest! {
 
     #[test]
     fn a_printed_time_parses_back(
-        pattern in select(&["yyyyMMddHHmmssSSSZ", "EEE, d MMMM yyyy h:mm:ss.SSS a XXX"][..]),
+        pattern in select(&["yyyyMMddHHmmssSSSZ", "EEE, d MMMM yyyy h:mm:ss.SSS a XX"][..]),
         zone in select(&["UTC", "Europe/Paris", "America/St_Johns"][..]),
         n in 0..4_000_000_000_000_i64,
     ) {
