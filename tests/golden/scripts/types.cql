@@ -159,7 +159,7 @@ INSERT INTO t (id, te) VALUES (5, 'é ü ''quoted'' 漢字');
 INSERT INTO t (id, bo) VALUES (5, 1);
 -- error INVALID: Invalid INTEGER constant (1) for "bo" of type boolean (line 1:34 '1') [errors#value]
 INSERT INTO t (id, bl) VALUES (5, 'cafe');
--- error INVALID: Invalid STRING constant (cafe) for "bl" of type blob (line 1:34 ''cafe''); write it without quotes [errors#value]
+-- error INVALID: Invalid STRING constant (cafe) for "bl" of type blob (line 1:34 ''cafe''); write hexadecimal digits after 0x without quotes, or use text_as_blob() [errors#value]
 INSERT INTO t (id, bl) VALUES (5, 0xabc);
 -- error INVALID: Unable to make blob from 'abc': expected an even number of hex digits (line 1:34 '0xabc') [errors#value]
 INSERT INTO t (id, i) VALUES (5, '300.0.0.1');
