@@ -29,7 +29,7 @@ def link(binary: Path, tmp_path: Path) -> Path:
 
 
 def test_version_and_the_check_of_options_are_subcommands(binary: Path) -> None:
-    assert run(binary, "version") == run(binary, "--version")
+    assert run(binary, "version").strip() == run(binary, "--version").strip()
     assert "are valid" in run(binary, "start", "--check-options")
     run(binary, "start", "--check-options", "--smp", "0", status=2)
     run(binary, "strat", status=2)

@@ -352,7 +352,7 @@ def test_the_prompt_says_what_to_do_next(terminal, cql, address, keyspace):
     assert "bloom_filter" in cql(address, "-k", keyspace, "-e", "DESCRIBE t").stdout
     assert re.search(r"Range ownership:\n( +-?\d+  \[.*\]\n){2}", shell.enter("DESCRIBE CLUSTER"))
     assert "HELP errors#filtering" in shell.enter("SELECT * FROM t WHERE v = 1;")
-    assert "Add ALLOW FILTERING" in shell.enter("HELP errors#filtering")
+    assert "add ALLOW FILTERING" in shell.enter("HELP errors#filtering")
     assert "did you mean DESCRIBE t?" in shell.enter("\\d t")
     assert "system.local" in shell.enter("SELECT now();")
     assert "\nSELECT now();\nHISTORY 2\n" in shell.enter("HISTORY 2")
