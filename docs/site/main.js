@@ -42,14 +42,14 @@ function checkQuestions(pages) {
   console.log(`The search answers ${answered} of ${lines.length} questions within its first ${FIRST_HITS} hits.`);
   const needed = Math.ceil(ANSWERED_MIN * lines.length);
   if (answered < needed)
-    problems.push(`the search must answer ${needed}; improve a heading, or docs/site/synonyms.txt`);
+    problems.push(`the search must answer ${needed}; improve a heading, or docs/site/phrasings.txt`);
   return problems;
 }
 
 const [command, ...questions] = process.argv.slice(2);
 const { pages, problems } = build(ROOT, OUTPUT);
 problems.push(...linkPages(ROOT, OUTPUT, pages));
-writeSearch(OUTPUT, pages);
+problems.push(...writeSearch(OUTPUT, pages, readLines("phrasings.txt")));
 
 if (command === "search") {
   const search = loadSearch(OUTPUT);

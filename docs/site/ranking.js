@@ -20,6 +20,8 @@ const LINE_BONUS = 1;
 const HEADING_BONUS = 1.8;
 /** What it gains if a line or the heading has the words in the order of the question, as of a pasted error. */
 const PHRASE_BONUS = 1;
+/** What a phrasing that equals the question adds to its section, in units of the best score without bonuses. */
+const PHRASING_WEIGHT = 2.5;
 /** A question such as "what is a tablet" asks for a definition, and these pages have them. */
 const DEFINITION = /^\s*what(?: is| are|['’]s) (?:an? )?\w+(?: \w+)?\W*$/i;
 const DEFINING_PAGE = /\/(concepts|glossary)\.html$/;
@@ -68,9 +70,18 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     return created;
   }
   const sections = pages.flatMap((page, pageId) =>
-    page.sections.map((section) => ({ ...section, pageId, title: page.label, text: section.lines.join("\n") })),
+    page.sections.map((section) => ({
+      ...section,
+      pageId,
+      title: page.label,
+      text: section.lines.join("\n"),
+      asked: section.phrasings?.join("\n") ?? "",
+    })),
   );
-  const sectionIndex = index(sections, { heading: 1.2, title: 0.8, text: 1 });
+  const sectionIndex = index(sections, { heading: 1.2, title: 0.8, text: 1, asked: 1 });
+  // Each phrasing is also a document of its own, so that those of one section do not dilute each other.
+  const phrasings = sections.flatMap((section) => (section.phrasings ?? []).map((text) => ({ section, text })));
+  const phrasingIndex = index(phrasings, { text: 1 });
   const pageIndex = index(
     pages.map((page) => ({
       title: `${page.label} ${page.sections[0]?.heading}`,
@@ -88,9 +99,11 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     }
   }
 
+  const isKnown = (term) => sectionIndex.search(term).length > 0;
+
   /** The words of the manual that an unfinished or misspelt word may mean. */
   function guesses(term) {
-    if (term.length < 3 || pageIndex.search(term).length) return [];
+    if (term.length < 3 || isKnown(term)) return [];
     const found = pageIndex.search(term, { prefix: true, fuzzy: term.length > 4 && 0.2 });
     return [...new Set(found.flatMap((hit) => hit.terms))].slice(0, 5);
   }
@@ -98,7 +111,7 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
   /** Drivers name errors such as `ReadTimeoutException`, which the manual has as separate words. */
   function splitName(name) {
     const parts = name.replace(/(?<=.)(Exception|Error)$/, "").replace(/(?<=[a-z])(?=[A-Z])/g, " ");
-    return /(Timeout|Failure)$/.test(name) || !pageIndex.search(stem(name.toLowerCase())).length ? parts : name;
+    return /(Timeout|Failure)$/.test(name) || !isKnown(stem(name.toLowerCase())) ? parts : name;
   }
 
   /** Splits a question into words and known phrases. Each is a list of alternatives, of which only the best counts. */
@@ -171,6 +184,33 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
     return precision && coverage(`${title} ${heading}`, groups) ** 2 * (0.5 + precision / 2);
   }
 
+  /** For each section, how well its best phrasing fits: it has the question's words, and few others. */
+  function phrasingFits(candidates, groups, asked) {
+    // A heading that equals the question counts as a phrasing, or its section would lose to those that have some.
+    const named = candidates.filter(({ section }) => headingFit(section, groups, asked) > 0.99);
+    const fits = new Map(named.map(({ section }) => [section, pages[section.pageId].weight]));
+    for (const id of scores(phrasingIndex, groups).keys()) {
+      const { section, text } = phrasings[id];
+      const own = terms(text);
+      const precision = own.filter((term) => asked.has(term)).length / own.length;
+      const covered = (coverage(text, groups) + coverage(`${section.title} ${section.heading} ${text}`, groups)) / 2;
+      fits.set(section, Math.max(fits.get(section) ?? 0, covered ** 2 * (0.5 + precision / 2)));
+    }
+    return fits;
+  }
+
+  /** Raises the sections whose phrasings fit, also those that were no candidates. */
+  function withPhrasings(candidates, fits) {
+    // The bonuses are left out, so that a heading which names the question stays ahead of a loose phrasing.
+    const best = Math.max(1, ...candidates.map(({ plain }) => plain));
+    const bySection = new Map(candidates.map((candidate) => [candidate.section, candidate]));
+    for (const [section, fit] of fits) {
+      const { excerpt, score } = bySection.get(section) ?? { excerpt: section.lines[0] ?? "", score: 0 };
+      bySection.set(section, { section, excerpt, score: score + PHRASING_WEIGHT * best * fit });
+    }
+    return [...bySection.values()];
+  }
+
   /** The pairs of neighbouring words of a text. Articles do not part them, and two stop words are no pair. */
   function pairs(text) {
     const list = words(text).filter((word) => !["a", "an", "the", "my", "your"].includes(word));
@@ -226,11 +266,13 @@ module.exports = function createSearch(MiniSearch, stemWord, { pages, synonyms }
           LINE_BONUS * (line?.score ?? 0) ** 2 +
           HEADING_BONUS * headingFit(section, groups, asked) +
           PHRASE_BONUS * phrase ** 2;
-        return { section, excerpt: line?.text ?? "", score: score * (1 + bonus) };
-      })
-      .sort(byScore);
+        return { section, excerpt: line?.text ?? "", plain: score, score: score * (1 + bonus) };
+      });
 
-    const hits = groupByPage(candidates).sort(byScore).slice(0, HITS);
+    const ranked = withPhrasings(candidates, phrasingFits(candidates, groups, asked))
+      .sort(byScore)
+      .slice(0, CANDIDATES);
+    const hits = groupByPage(ranked).sort(byScore).slice(0, HITS);
     return { hits, isMatch: (word) => terms(word).some((term) => asked.has(term)) };
   };
 };

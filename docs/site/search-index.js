@@ -56,7 +56,24 @@ function glossaryTerms(main) {
   );
 }
 
-function writeSearch(output, pages) {
+/** Gives the sections their phrasings from the lines of phrasings.txt, and returns what is wrong with those. */
+function addPhrasings(pages, lines) {
+  const sections = new Map(
+    pages.flatMap(({ url, sections }) => sections.map((section) => [`${url}#${section.anchor}`, section])),
+  );
+  const problems = [];
+  for (const line of lines) {
+    const [, name, list] = line.match(/^(\S+#\S+): (.+)$/) ?? [];
+    const section = name && sections.get(`docs/${name.replace("#", ".html#")}`);
+    if (!name) problems.push(`write "${line}" as "PAGE#ANCHOR: PHRASING | PHRASING"`);
+    else if (!section) problems.push(`there is no section ${name}; correct or remove its line`);
+    else section.phrasings = [...(section.phrasings ?? []), ...list.split("|").map((text) => text.trim())];
+  }
+  return problems.map((problem) => `docs/site/phrasings.txt: ${problem}`);
+}
+
+/** Returns what is wrong with the phrasings. */
+function writeSearch(output, pages, phrasings) {
   // Stubs have no label, and the other two only name pages.
   const searched = [...pages].filter(([file, { label }]) => label && file !== HOME && file !== NAVIGATION);
   const data = {
@@ -68,6 +85,7 @@ function writeSearch(output, pages) {
       sections: file === GLOSSARY ? glossaryTerms(main) : sections(main),
     })),
   };
+  const problems = addPhrasings(data.pages, phrasings);
   // A page in a local folder can load a plain script, but neither a module nor JSON.
   const inline = (name) => {
     const source = fs.readFileSync(require.resolve(name), "utf8");
@@ -78,6 +96,7 @@ function writeSearch(output, pages) {
   const licenses = ["minisearch/LICENSE.txt", "porter2/LICENSE"];
   const texts = licenses.map((file) => `${file}\n\n${fs.readFileSync(path.join(process.env.NODE_PATH, file))}`);
   write(path.join(output, "search.LICENSE.txt"), texts.join("\n"));
+  return problems;
 }
 
 /** The search of a built site, from the very script that browsers load. */

@@ -19,7 +19,7 @@ const MANUAL = {
 };
 
 /** A repository with the files of MANUAL and these. */
-function repository(context, files) {
+function repository(context, files, phrasings = []) {
   const root = fs.mkdtempSync(`${os.tmpdir()}/messina-site-test-`);
   context.after(() => fs.rmSync(root, { recursive: true }));
   const identity = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"];
@@ -30,7 +30,7 @@ function repository(context, files) {
   const output = `${root}/target`;
   function check() {
     const { pages, problems } = build(root, output);
-    writeSearch(output, pages);
+    problems.push(...writeSearch(output, pages, phrasings));
     return [...problems, ...linkPages(root, output, pages), ...lostAddresses(root, pages)].join("\n");
   }
   return { git, change, check, output, read: (file) => fs.readFileSync(`${output}/${file}`, "utf8") };
@@ -94,6 +94,24 @@ test("the search counts a rare word of the question more than the common ones", 
   });
   site.check();
   assert.equal(loadSearch(site.output)("video rows tables").hits[0].url, "docs/guide/a.html#long-values");
+});
+
+test("the check reports a phrasing of a section that is gone, and a malformed line", (context) => {
+  const lines = ["guide/a#gone: x", "guide/b#a: x", "guide/a#a x", "guide/a#a: x"];
+  assert.match(
+    repository(context, {}, lines).check(),
+    /^.*no section guide\/a#gone;.*\n.*no section guide\/b#a;.*\n.*write "guide\/a#a x" as.*$/,
+  );
+});
+
+test("each phrasing is matched on its own, and a section needs none", (context) => {
+  const page = `# A\n${["One", "Two", "Horses"].map((name) => `\n## ${name}\n\nText.\n`).join("")}`;
+  const lines = ["guide/a#one: striped | zebra", "guide/a#two: okapi | striped zebra | tall giraffe | gnu | lion"];
+  const site = repository(context, { "docs/guide/a.md": page }, lines);
+  assert.equal(site.check(), "");
+  const search = loadSearch(site.output);
+  assert.equal(search("striped zebras").hits[0].url, "docs/guide/a.html#two");
+  assert.equal(search("horse").hits[0].url, "docs/guide/a.html#horses");
 });
 
 test("a page has two hits at most, and the first lists its other sections", (context) => {
