@@ -1,5 +1,6 @@
 """`messina demo`: its shell, its directories, and that no node outlives it. `test_guide.py` runs its pages."""
 
+import fcntl
 import json
 import os
 import re
@@ -31,6 +32,15 @@ def until(condition: Callable[[], object]) -> None:
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.02)
+
+
+def is_unlocked(path: Path) -> bool:
+    with path.open("rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+    return True
 
 
 @dataclass
@@ -158,7 +168,8 @@ def test_the_nodes_of_a_killed_demo_end_and_the_next_demo_removes_its_directory(
         demo = ready(process)
         assert sorted(demos.nodes()) == sorted(node["pid"] for node in demo["nodes"])
     until(lambda: not demos.nodes())
-    assert Path(demo["directory"]).exists()
+    # A process loses its command line before its last thread has ended and closed the lock.
+    until(lambda: is_unlocked(Path(demo["directory"]) / "demo.lock"))
     demos.run("", "--nodes=1", "--empty")
     demos.assert_clean()
 
