@@ -421,6 +421,8 @@ impl Inbound {
         self.counters.dropped.add(1);
         let error = ProtocolError::Overloaded(why.to_string().into());
         self.decoder.discard(frame, &mut self.buffer, error);
+        // Its permit must not count as that of a request which has arrived.
+        self.large = None;
         self.end_large();
         self.may_have_frames = true;
     }
@@ -486,6 +488,38 @@ mod tests {
             let (other, ()) = tokio::join!(memory.acquire(100_000, true, 2 * STALL_MAX), busy);
             assert!(other.is_ok());
             assert_eq!(inbound.counters.dropped.get(), 1);
+        });
+    }
+
+    #[test]
+    fn a_large_request_waits_for_one_stalled_sender_and_not_for_each() {
+        run(async {
+            let (memory, mut request) = (RequestMemory::new(2 << 20), BytesMut::new());
+            let encoder = RequestEncoder {
+                version: Version::V4,
+                compression: None,
+            };
+            encoder.frame(&mut request, 0, Opcode::Options, |out| {
+                out.put_bytes(0, 2 << 20);
+            });
+            let stall = async |_| {
+                let budget = InputBudget::new(0);
+                let mut inbound =
+                    Inbound::new(Limits::default(), memory.clone(), budget, Arc::default());
+                inbound.lift_size_limit();
+                let (mut ours, mut theirs) = tokio::io::duplex(1 << 20);
+                theirs.write_all(&request[..100_000]).await.unwrap();
+                while inbound.counters.dropped.get() == 0 {
+                    assert!(inbound.read(&mut ours).await.unwrap());
+                    assert!(inbound.next().unwrap().is_none());
+                }
+            };
+            let later = async {
+                tokio::time::sleep(STALL_MAX / 2).await;
+                memory.acquire(1 << 20, false, STALL_MAX).await.is_ok()
+            };
+            let stalled = futures_util::future::join_all((0..8).map(stall));
+            assert!(tokio::join!(later, stalled).0);
         });
     }
 

@@ -15,6 +15,7 @@
 //! one read and one write of the socket.
 
 mod arrivals;
+mod arriving_queue;
 mod audit;
 mod authorization;
 pub mod bugs;

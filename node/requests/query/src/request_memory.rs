@@ -15,6 +15,8 @@ use std::time::Duration;
 use node_env::{Deadline, DeadlinePassed, MemoryBudget, MemoryReservation};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::arriving_queue::{ArrivingPermit, ArrivingQueue};
+
 /// One permit.
 const UNIT: usize = 1 << 10;
 
@@ -32,7 +34,7 @@ const COPIES: u64 = 3;
 pub(crate) struct RequestMemory {
     semaphore: Arc<Semaphore>,
     /// What short and long requests take in addition until they have arrived whole.
-    arriving: [Arc<Semaphore>; 2],
+    arriving: [Arc<ArrivingQueue>; 2],
     units: u32,
     waiters: Arc<AtomicUsize>,
     node: MemoryBudget,
@@ -43,13 +45,15 @@ pub(crate) struct RequestMemory {
 pub(crate) struct MemoryPermit {
     _permit: OwnedSemaphorePermit,
     _copies: MemoryReservation,
-    arriving: Option<OwnedSemaphorePermit>,
+    arriving: Option<ArrivingPermit>,
 }
 
 impl MemoryPermit {
     /// The permit of a request that has arrived whole.
     pub(crate) fn arrived(mut self) -> Self {
-        self.arriving = None;
+        if let Some(arriving) = self.arriving.take() {
+            arriving.arrived();
+        }
         self
     }
 }
@@ -78,8 +82,7 @@ impl RequestMemory {
         let units = units.max(1);
         Self {
             semaphore: Arc::new(Semaphore::new(units as usize)),
-            arriving: ARRIVING_DIVISORS
-                .map(|divisor| Arc::new(Semaphore::new(units.div_ceil(divisor) as usize))),
+            arriving: ARRIVING_DIVISORS.map(|divisor| ArrivingQueue::new(units.div_ceil(divisor))),
             units,
             waiters: Arc::default(),
             node: MemoryBudget::default(),
@@ -116,17 +119,11 @@ impl RequestMemory {
             let arriving = if is_whole {
                 None
             } else {
-                let ([short, long], [short_divisor, long_divisor]) =
-                    (&memory.arriving, ARRIVING_DIVISORS);
-                let (queue, divisor) = if bytes <= SHORT_BYTES_MAX {
-                    (short, short_divisor)
-                } else {
-                    (long, long_divisor)
-                };
-                let units = units.min(memory.units.div_ceil(divisor));
-                Some(memory.take(queue, units, deadline).await?)
+                let queue = &memory.arriving[usize::from(bytes > SHORT_BYTES_MAX)];
+                let acquiring = queue.acquire(units, || Waiter::new(&memory.waiters));
+                Some(deadline.run(acquiring).await?)
             };
-            let permit = memory.take(&memory.semaphore, units, deadline).await?;
+            let permit = memory.take(units, deadline).await?;
             // The request needs the other half of its time to run.
             let wait_max = deadline.remaining() / 2;
             let copies = (bytes as u64).saturating_mul(COPIES);
@@ -140,15 +137,14 @@ impl RequestMemory {
 
     async fn take(
         &self,
-        semaphore: &Arc<Semaphore>,
         units: u32,
         deadline: Deadline,
     ) -> Result<OwnedSemaphorePermit, DeadlinePassed> {
-        if let Ok(permit) = Arc::clone(semaphore).try_acquire_many_owned(units) {
+        if let Ok(permit) = Arc::clone(&self.semaphore).try_acquire_many_owned(units) {
             return Ok(permit);
         }
         let _waiter = Waiter::new(&self.waiters);
-        let acquiring = Arc::clone(semaphore).acquire_many_owned(units);
+        let acquiring = Arc::clone(&self.semaphore).acquire_many_owned(units);
         match deadline.run(acquiring).await? {
             Ok(permit) => Ok(permit),
             Err(closed) => unreachable!("the request memory semaphore is never closed: {closed}"),
