@@ -14,10 +14,12 @@ use futures_util::future::LocalBoxFuture;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all, remove_optional, replace_file};
 use node_env::{ColdSort as _, Env, FileError, FileErrorKind, Published, SyncPoint, offload};
-use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_known_engine_name};
+use node_storage::{
+    LostRange, SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_known_engine_name,
+};
 use parking_lot::Mutex;
 
-use crate::catalog::{Names, SavedTable};
+use crate::catalog::{Names, SavedRange, SavedTable};
 use crate::error::StepError;
 use crate::format::{decode_document, encode_document};
 use crate::journal::JournalFile;
@@ -215,6 +217,18 @@ impl Snapshots {
         let manifests = self.manifests.lock();
         let tags = manifests.keys().filter(|tag| tag.starts_with(prefix));
         tags.cloned().collect()
+    }
+
+    /// The tags of the automatic snapshots whose keys in the engine are among some losses, ascending.
+    pub fn damaged_tags(&self, losses: &[LostRange]) -> Vec<String> {
+        let is_lost = |range| losses.iter().any(|lost| lost.within(range).is_some());
+        let is_damaged = |one: &Arc<Manifest>| {
+            let mut ranges = one.catalog.ranges().map(SavedRange::stored);
+            one.content == Content::Kept
+                && ranges.any(|range| is_lost(range) || is_lost(range.companion()))
+        };
+        let damaged = self.all().into_iter().filter(is_damaged);
+        damaged.map(|one| one.tag.clone()).collect()
     }
 
     pub(crate) fn all(&self) -> Vec<Arc<Manifest>> {

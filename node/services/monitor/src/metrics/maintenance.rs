@@ -24,6 +24,7 @@ pub(super) fn notices(node: &MonitorContext) -> impl Iterator<Item = String> {
         .filter(|(applies, _)| *applies)
         .map(|(_, text)| text.to_owned())
         .chain(damage_notice(&node.published, &node.storage))
+        .chain(damaged_snapshots_notice(node))
         .chain(medusa_notice(node))
         .chain(node.encryption.clear_data_notice())
 }
@@ -39,6 +40,22 @@ fn medusa_notice(node: &MonitorContext) -> Option<String> {
     Some(format!(
         "Medusa cannot read Messina's files, so its backups hold no data although it reports success: use `messina backup` instead, \
          and remove its snapshot {first}{more} with `messina nodetool clearsnapshot -t TAG`"
+    ))
+}
+
+/// No repair restores an automatic snapshot, and only the operator knows whether its other rows are still needed.
+fn damaged_snapshots_notice(node: &MonitorContext) -> Option<String> {
+    let losses = node.storage.for_repair().lost_ranges();
+    losses.first()?;
+    let tags = node.snapshots.damaged_tags(&losses);
+    let (first, more) = tags.split_first()?;
+    let more = match more.len() {
+        0 => String::new(),
+        count => format!(", as have {count} more"),
+    };
+    Some(format!(
+        "The automatic snapshot {first} has lost rows with a damaged block{more}, so a restore from it needs the snapshots of other \
+         replicas; once you do not need it, run `messina nodetool clearsnapshot -t {first}` on this node"
     ))
 }
 

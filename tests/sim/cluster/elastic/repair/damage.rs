@@ -2,13 +2,19 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::Space;
+use messina::health::HealthMonitor;
+use node_api::Mode;
 use node_env::injection::Action;
 use node_env::{InjectedBugs, Stopwatch};
 use node_group0::NodeOperation;
+use node_monitor::MonitorContext;
+use node_monitor::metrics::{LocalStatus, node_status};
+use node_snapshot::Names;
 use tokio::time::sleep;
 
 use super::super::super::Member;
@@ -59,6 +65,49 @@ fn lost_rows_are_restored_and_later_tables_are_not_lost() {
         cluster.repair_automatically(PERIOD_S);
         until("the rows are restored", || !has_losses(node)).await;
         assert_eq!(node.fragments().await, before);
+    });
+}
+
+/// What the health of a node says.
+async fn problems(member: &Member) -> String {
+    let context = Arc::<MonitorContext>::from(member.node.shared.clone());
+    let monitor = HealthMonitor::new(Arc::clone(&context));
+    let (local, health) = (
+        LocalStatus::from(&member.node.local),
+        (monitor.now(), monitor.data()),
+    );
+    let status = node_status(
+        &context,
+        &local,
+        &health,
+        0,
+        Mode::Normal,
+        SECOND,
+        "/node".into(),
+    );
+    Box::pin(status).await.problems.join("\n")
+}
+
+#[test]
+fn health_names_the_snapshot_that_has_a_loss_and_clearing_it_ends_the_loss() {
+    run(1, async {
+        let cluster = Cluster::for_repair_on(EngineKind::Memory, TABLE).await;
+        let node = cluster.node(2);
+        let mut config = node_config::Config::clone(&node.node.shared.config.load());
+        config.options.auto_snapshot = true;
+        node.node.shared.config.publish(config);
+        cluster.fill(All).await;
+        node.run(All, "TRUNCATE k.t").await;
+        lose(node, keys(Space::FIRST_DYNAMIC, Space::DYNAMIC_END)).await;
+        cluster.repair_automatically(PERIOD_S);
+        sleep(100 * SECOND).await;
+
+        let snapshots = &node.node.shared.snapshots;
+        let tag = snapshots.tags_with_prefix("truncated-").pop().unwrap();
+        let (said, remedy) = (problems(node).await, format!("clearsnapshot -t {tag}`"));
+        assert!(said.contains(&remedy), "{said}");
+        snapshots.clear(Some(tag), Names::default()).await.unwrap();
+        until("the loss ends", || !has_losses(node)).await;
     });
 }
 

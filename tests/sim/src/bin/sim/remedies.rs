@@ -1,7 +1,7 @@
 //! An operator who reads the health of damaged nodes and the errors of their starts, and does what those name.
 //!
 //! ```text
-//!  damage ─► names a remedy? ─ yes ─► replace, restart, repair, or switch automatic repair on
+//!  damage ─► names a remedy? ─ yes ─► replace, restart, repair, clear a snapshot, or switch automatic repair on
 //!               └─ no ─► health is clean for a while ─► verify finds nothing ─► the node starts again ─► healed
 //! ```
 //!
@@ -14,8 +14,9 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use node_env::{Rng as _, SeededRng};
+use node_snapshot::Names;
 use node_storage::Storage;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::churn::Operator;
 use crate::damage::{self, VERIFY_INTERVAL_S};
@@ -54,6 +55,9 @@ const REWRITING: &str = "Do not stop this node";
 
 /// With a working disk that takes seconds, so the replacement that health names as a last resort is a failure.
 const REWRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A tag follows.
+const CLEAR_SNAPSHOT: &str = "nodetool clearsnapshot -t ";
 
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -129,6 +133,7 @@ pub(crate) enum Remedy {
     Restart,
     Repair { is_full: bool },
     EnableAutoRepair,
+    ClearSnapshot,
 }
 
 /// What a message tells the operator to do with the node that gives it.
@@ -148,6 +153,8 @@ pub(crate) fn remedy_in(message: &str) -> Option<Remedy> {
     } else if has("nodetool repair") {
         let is_full = has("-full");
         Some(Remedy::Repair { is_full })
+    } else if has("damaged block") && has(CLEAR_SNAPSHOT) {
+        Some(Remedy::ClearSnapshot)
     } else {
         None
     }
@@ -265,7 +272,9 @@ impl<'a> Case<'a> {
             let problems = problems.clone();
             self.host.set_damage(Some(HostDamage { problems, ..known }));
         }
-        let remedy = problems.iter().find_map(|it| Some((remedy_in(it)?, it)));
+        // A snapshot may still be needed, so it goes last.
+        let remedies = problems.iter().filter_map(|it| Some((remedy_in(it)?, it)));
+        let remedy = remedies.min_by_key(|(remedy, _)| *remedy == Remedy::ClearSnapshot);
         // What tablets lack may be due to the damage of other nodes.
         let names_damage = |text: &String| text.contains("damage") && !text.starts_with("Data is ");
         let is_damaged = remedy.is_some()
@@ -303,10 +312,20 @@ impl<'a> Case<'a> {
                     damage::repair_all(self.world, &self.host, is_full, REPAIR_TIMEOUT).await;
             }
             Some((Remedy::EnableAutoRepair, _)) => self.host.enable_auto_repair(),
+            Some((Remedy::ClearSnapshot, why)) => self.clear_snapshot(why).await,
             None => return false,
         }
         (self.remedy_since, self.is_remedied) = (None, true);
         false
+    }
+
+    async fn clear_snapshot(&self, why: &str) {
+        let (_, rest) = why.split_once(CLEAR_SNAPSHOT).unwrap();
+        let tag = rest.split('`').next().map(str::to_owned);
+        tracing::info!(node = %self.host.address, tag, "operator: clearing a damaged snapshot");
+        if let Some(snapshots) = self.host.shared().map(|node| node.snapshots) {
+            let _may_fail = timeout(PATIENCE, snapshots.clear(tag, Names::default())).await;
+        }
     }
 
     /// Returns whether a node that names no damage has shown that it has none.
