@@ -104,7 +104,7 @@ fn on_table(
         return Ok(transaction.nothing());
     }
     after.version = transaction.proposer.version();
-    // The comment marks a restore, whose end begins a new generation of the CDC log.
+    // A new comment abandons a restore, whose end begins a new generation of the CDC log.
     follow_option(Some(before), &mut after, transaction);
     Ok(transaction.change_tables(keyspace, after.version, vec![after.into()]))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_micros};
 use futures_util::future::LocalBoxFuture;
-use node_cluster::{ClusterState, RestoreMarker};
+use node_cluster::ClusterState;
 use node_env::{Reader, offload};
 use node_group0::Retention;
 use node_local::LocalFrame;
@@ -81,7 +81,7 @@ impl AutoSnapshots {
             if is_dropped {
                 verb = "dropped";
             }
-            let marker = RestoreMarker::split(&table.options.comment).1;
+            let marker = before.restore_of(table);
             if ttl.is_some() && table.options.allow_auto_snapshot
                 || marker.is_some_and(|marker| marker.is_replacing())
             {
@@ -201,12 +201,7 @@ impl Retention for AutoSnapshots {
 
     fn before_publish(&self, state: &ClusterState, tables: &BTreeSet<TableId>) {
         let (mut pins, watermarks) = (self.pins.borrow_mut(), self.snapshots.storage.watermarks());
-        let is_restoring = |id: &TableId| {
-            state
-                .schema
-                .table_by_id(*id)
-                .is_some_and(|table| RestoreMarker::is_on(table))
-        };
+        let is_restoring = |id: &TableId| state.restore_by_id(*id).is_some();
         pins.retain(|id, _| is_restoring(id));
         for id in tables.iter().copied().filter(is_restoring) {
             let spaces = state

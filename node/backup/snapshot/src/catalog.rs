@@ -443,8 +443,15 @@ impl SavedTable {
             .columns()
             .iter()
             .filter_map(|column| column.mask.as_ref()?.user_function(keyspace));
-        let (create, annotations) = split_annotations(describe_table(table, Internals::Hide));
-        let (comment, restore) = RestoreMarker::split(&table.options.comment);
+        let (comment, restore) = (state.comment_of(table), state.restore_of(table));
+        // The command finds the comment in the statement by its text, which ends with the marker.
+        let marked = restore.map(|marker| {
+            let mut marked = table.clone();
+            marked.options.comment = format!("{comment}{marker}");
+            marked
+        });
+        let described = describe_table(marked.as_ref().unwrap_or(table), Internals::Hide);
+        let (create, annotations) = split_annotations(described);
         Self {
             keyspace: table.keyspace.to_string(),
             name: table.name.to_string(),

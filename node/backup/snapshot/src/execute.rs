@@ -4,7 +4,7 @@ use cql_plan::{PreparedKind, UserCode, prepare};
 use cql_schema::{Change, Schema};
 use cql_syntax::{Statement, parse_statement};
 use node_auth::{AccessStatement, CidrGroup, CidrGroupChange, operator_login};
-use node_cluster::{ClusterFeature, ClusterState, RestoreMarker};
+use node_cluster::{ClusterFeature, ClusterState};
 use node_env::ColdSort as _;
 use node_group0::{Author, Group0Error, Group0Handle, recovery};
 use system_tables::types::UpgradeState;
@@ -76,8 +76,7 @@ pub(crate) async fn truncate(
     state: &ClusterState,
     target: Target,
 ) -> Result<(), StepError> {
-    let table = state.schema.table_by_id(target.table);
-    let marker = table.and_then(|table| RestoreMarker::split(&table.options.comment).1);
+    let marker = state.restore_by_id(target.table);
     if !marker.is_some_and(|marker| marker.id == target.restore && marker.is_replacing()) {
         return Err(StepError::Permanent(
             "the table was dropped, or its comment was changed, which ends its restore".to_owned(),

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, TableId, Token, WriteTime};
-use node_cluster::{ClusterState, RestoreMarker, Tablet};
+use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, NodeClock, Published, offload};
 use node_group0::Group0Handle;
 use node_storage::{ExportChunk, ImportBatch, SpaceRange};
@@ -94,8 +94,7 @@ impl Target {
     }
 
     pub(crate) fn is_open(self, state: &ClusterState) -> bool {
-        let table = state.schema.table_by_id(self.table);
-        let marker = table.and_then(|table| RestoreMarker::split(&table.options.comment).1);
+        let marker = state.restore_by_id(self.table);
         marker.is_some_and(|marker| marker.id == self.restore)
             && state.truncation(self.table).0 == self.truncation
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_types::TableId;
-use node_cluster::{ClusterState, RestoreMarker};
+use node_cluster::ClusterState;
 use parking_lot::Mutex;
 
 use crate::catalog::Names;
@@ -68,9 +68,6 @@ impl RestoreActivity {
         for table in tables {
             heard.entry(table).or_default().at = now;
         }
-        heard.retain(|id, _| {
-            let table = state.schema.table_by_id(*id);
-            table.is_some_and(|table| RestoreMarker::is_on(table))
-        });
+        heard.retain(|id, _| state.restore_by_id(*id).is_some());
     }
 }

@@ -334,6 +334,7 @@ impl BackupService {
     ) -> Result<Vec<String>, StepError> {
         let author = node_group0::Author {
             supports_table_options: self.snapshots.supports_table_options(),
+            is_restore: true,
             ..Default::default()
         };
         let warnings = execute(

@@ -28,7 +28,10 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub use change::{BackupChange, BackupError, JobResult, Step, recovery_rows, table_rows};
+pub use change::{
+    BackupChange, BackupError, JobResult, Step, dropped_table_rows, recovery_rows,
+    restored_table_rows,
+};
 pub use due::Due;
 pub use marker::Marker;
 pub use schedule::{InvalidSchedule, Location, Schedule};

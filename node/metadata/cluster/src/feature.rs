@@ -160,6 +160,8 @@ cluster_features! {
     DataFormat6 = "data_format_6",
     /// Group 0 has `system.messina_incomplete_ranges`.
     IncompleteRanges = "incomplete_ranges",
+    /// Group 0 has `system.messina_restores`, and the comment of a table begins no restore.
+    RestoreRecords = "restore_records",
 }
 
 /// The release that a node can go back to until the upgrade is finalized.

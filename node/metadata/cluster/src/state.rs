@@ -14,6 +14,7 @@ use system_tables::system::{group0_history, raft_snapshot_config, tablets};
 use system_tables::types::Disposition;
 
 use crate::feature::ClusterFeature;
+use crate::restore_marker::RestoreMarker;
 use crate::system_cache::SystemTableCache;
 use crate::tablet::TabletMap;
 use crate::tablets::Tablets;
@@ -196,6 +197,24 @@ impl ClusterState {
             unreachable!("the state was loaded from the tablets of {table}")
         };
         statics?.truncated_by
+    }
+
+    /// The restore that a table is in.
+    #[must_use]
+    pub fn restore_of(&self, table: &Table) -> Option<RestoreMarker> {
+        RestoreMarker::of(&self.system_cache, table).1
+    }
+
+    /// The same by the table's ID; `None` also if it is gone.
+    #[must_use]
+    pub fn restore_by_id(&self, table: TableId) -> Option<RestoreMarker> {
+        self.restore_of(self.schema.table_by_id(table)?)
+    }
+
+    /// The comment of a table without the suffix that shows its restore.
+    #[must_use]
+    pub fn comment_of<'t>(&self, table: &'t Table) -> &'t str {
+        RestoreMarker::of(&self.system_cache, table).0
     }
 
     /// The id of the newest group 0 change, of whatever kind; nil before the first.

@@ -14,6 +14,7 @@ mod capture;
 mod migration;
 mod prepare;
 mod propose;
+mod restores;
 mod topology;
 mod truncate;
 

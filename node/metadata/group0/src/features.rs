@@ -57,6 +57,10 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             ClusterFeature::IncompleteRanges,
         ),
         (
+            system::messina_restores::TABLE.id(),
+            ClusterFeature::RestoreRecords,
+        ),
+        (
             system::messina_aggregates::TABLE.id(),
             ClusterFeature::UserFunctions,
         ),

@@ -129,6 +129,8 @@ pub struct Author {
     pub downtimes: BTreeMap<HostId, Duration>,
     /// Whether this node's engine follows `compaction`, `compression` and `bloom_filter_fp_chance`.
     pub supports_table_options: bool,
+    /// Whether it is a step of a restore, whose comments can end with a marker.
+    pub is_restore: bool,
 }
 
 /// The outcome of a change, with its warnings.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::Table;
-use node_cluster::{ClusterState, RestoreMarker};
+use node_cluster::ClusterState;
 use node_config::Config;
 use node_env::{Env, Published};
 use node_group0::Group0Handle;
@@ -41,7 +41,7 @@ impl ExpiryContext {
             return Err(ExpiryError::Disabled);
         }
         // A restore may bring a row before its renewal.
-        if RestoreMarker::is_on(table) {
+        if self.published.load().restore_of(table).is_some() {
             return Err(ExpiryError::Restoring);
         }
         Cutoff::now(&self.env)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cql_mutation::{CounterFold, Mutation, PurgePolicy};
 use cql_types::{HostId, Seconds, TableId, Token, WriteTime, length_usize};
 use futures_util::future::{join_all, try_join_all};
-use node_cluster::{ClusterState, RestoreMarker, SpaceAssignment, Tablet};
+use node_cluster::{ClusterState, SpaceAssignment, Tablet};
 use node_env::spawn::OffloadError;
 use node_env::{Deadline, Stopwatch, Throttle, injected_bug};
 use node_paxos::{ProposerId, state_row};
@@ -173,11 +173,7 @@ impl LocalSession {
     fn check(&self, tokens: Tokens) -> Result<Arc<ClusterState>, NodeError> {
         let state = self.node.states.load();
         // A fold of half the saved totals would delete the newer ones that are still to come.
-        if state
-            .schema
-            .table_by_id(self.table)
-            .is_some_and(|table| RestoreMarker::is_on(table))
-        {
+        if state.restore_by_id(self.table).is_some() {
             return Err(NodeError::Restoring);
         }
         let is_in_place = |tablet: &Tablet| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cql_schema::Table;
 use cql_types::{Seconds, TableId, Token};
-use node_cluster::{ClusterState, RestoreMarker, Tablet, TokenRanges, empty_at};
+use node_cluster::{ClusterState, Tablet, TokenRanges, empty_at};
 use node_env::{Backoff, Deadline, SeededRng, Stopwatch};
 
 use crate::context::RepairContext;
@@ -83,7 +83,7 @@ impl Schedule {
             .tablets
             .get(table.id)
             .filter(|_| schedule.not_before.is_none_or(Deadline::has_passed))
-            .filter(|_| !RestoreMarker::is_on(table))
+            .filter(|_| state.restore_of(table).is_none())
         else {
             return Vec::new();
         };

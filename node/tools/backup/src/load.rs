@@ -17,7 +17,7 @@ use crate::source::Source;
 
 const IMPORTS_AT_ONCE: usize = 3;
 
-/// Each record of progress is a schema change.
+/// Each record of progress is a command of group 0.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Sets the marker of a table, or removes it.

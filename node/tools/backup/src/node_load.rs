@@ -18,7 +18,7 @@ use crate::node_source::Scheduled;
 use crate::session::{marker_id, targets};
 use crate::source::Source;
 
-/// Each record of progress is a schema change.
+/// Each record of progress is a command of group 0.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -15,7 +15,6 @@ use super::state::{
     BackupState, GoodBackup, Outcome, Run, clearing_rows, has_timeline, imports_key,
     node_addresses, own_entry,
 };
-use crate::restore_marker::RestoreMarker;
 use crate::state::ClusterState;
 
 /// The state keeps so many bytes of an error or warning.
@@ -382,32 +381,27 @@ pub fn recovery_rows(state: &ClusterState, state_id: Uuid) -> Change<Group0> {
     after.rows_after(Some(&before), time_of(state_id))
 }
 
-/// The rows for a command that alters a table, or drops it if `after` is `None`.
+/// The rows for a command that ends the restore of a table, or abandons it.
 ///
 /// Only a restore gives a table rows that no node has logged, and only while the table has a
 /// restore marker. Streams, repairs and the delivery of retained rows copy rows of another replica,
 /// and views and indexes are built again by a restore.
-pub fn table_rows(
-    state: &ClusterState,
-    before: &Table,
-    after: Option<&Table>,
-    at: WriteTime,
-) -> Change<Group0> {
-    let (tables, table_id) = (&*state.system_cache, before.id.0);
+pub fn restored_table_rows(state: &ClusterState, table: &Table, at: WriteTime) -> Change<Group0> {
+    if !has_timeline(&state.system_cache) {
+        return Change::new();
+    }
+    let (table_id, since) = (table.id.0, at.0);
+    imports::upsert(&imports_key(), &imports::Row { table_id, since }, at)
+}
+
+/// The rows for a command that drops a table.
+pub fn dropped_table_rows(state: &ClusterState, table: &Table, at: WriteTime) -> Change<Group0> {
+    let (tables, table_id) = (&*state.system_cache, table.id.0);
     let (key, place) = (imports_key(), imports::Clustering { table_id });
-    match after {
-        Some(after)
-            if RestoreMarker::is_on(before)
-                && !RestoreMarker::is_on(after)
-                && has_timeline(tables) =>
-        {
-            let since = at.0;
-            imports::upsert(&key, &imports::Row { table_id, since }, at)
-        }
-        None if matches!(imports::read_row(tables, &key, &place), Ok(Some(_))) => {
-            imports::delete_row(&key, &place, at)
-        }
-        Some(_) | None => Change::new(),
+    if matches!(imports::read_row(tables, &key, &place), Ok(Some(_))) {
+        imports::delete_row(&key, &place, at)
+    } else {
+        Change::new()
     }
 }
 

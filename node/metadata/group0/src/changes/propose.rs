@@ -12,10 +12,10 @@ use node_auth::{
     AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
     permission_rows_for_schema_change,
 };
-use node_cluster::backups::{BackupChange, table_rows};
+use node_cluster::backups::{BackupChange, dropped_table_rows, restored_table_rows};
 use node_cluster::{
-    BuiltTokens, ClusterFeature, ClusterState, IncompleteChange, RestoreMarker, ViewBuild,
-    rows_of_delta, truncation_id,
+    BuiltTokens, ClusterFeature, ClusterState, IncompleteChange, ViewBuild, rows_of_delta,
+    truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -28,6 +28,7 @@ use super::backups::backup_rows;
 use super::budget::{Budget, left_for_tablets};
 use super::capture::captured_table;
 use super::migration::{self, check_not_copying};
+use super::restores::Marking;
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
 use crate::command::{COMMAND_MAX, SpaceChange};
@@ -82,6 +83,7 @@ struct Ids<'a> {
     state_id: Uuid,
     rng: &'a mut SeededRng,
     supports_table_options: bool,
+    marking: Marking<'a>,
 }
 
 impl Proposer for Ids<'_> {
@@ -105,7 +107,8 @@ impl Proposer for Ids<'_> {
     }
 
     fn ends_restore(&self, before: &Table, after: &Table) -> bool {
-        RestoreMarker::is_on(before) && !RestoreMarker::is_on(after)
+        self.state.restore_of(before).is_some()
+            && self.marking.restore_after(Some(before), after).is_none()
     }
 
     fn adds_missing_replicas(&self) -> bool {
@@ -159,18 +162,20 @@ pub(super) fn propose(
         ChangeKind::Migration(step) => migration_draft(step, state, state_id, frame_max)?,
         ChangeKind::FoundAtVersion1(versions) => founding_draft(versions, state, state_id)?,
         ChangeKind::Schema(change, author) => {
+            let (marking, change) = Marking::of(change, author, state);
             let mut ids = Ids {
                 state,
                 requested_at: request.at,
                 state_id,
                 rng,
                 supports_table_options: false,
+                marking,
             };
             let limits = PlacementLimits {
                 downtimes: &author.downtimes,
                 bytes_max: left_for_tablets(state, schema_max).min(COMMAND_MAX.min(frame_max / 2)),
             };
-            return statement_proposal(change, author, &mut ids, spaces, &limits);
+            return statement_proposal(&change, author, &mut ids, spaces, &limits);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
@@ -265,16 +270,44 @@ fn statement_proposal(
     let mut delta = checked_delta(change, author, ids)?;
     let replication = defer_replication(change, &mut delta, state, state_id)?;
     let captured = captured_table(change, &state.schema, &delta.schema);
+    let restores = restore_rows(change, &delta, ids);
     let mut proposal = schema_change(delta, user.as_ref(), state, state_id, spaces, limits)?;
     if let Proposal::Change(draft) = &mut proposal {
         draft
             .rows
             .add(build_failure_rows(change, state, write_time(state_id)));
+        if !draft.outcome.is_partial {
+            draft.rows.add(restores);
+        }
+    } else if matches!(proposal, Proposal::Nothing(_)) && !restores.is_empty() {
+        proposal = Proposal::Change(Draft {
+            rows: restores,
+            ..Draft::default()
+        });
     }
     if let Some(table) = captured {
         proposal = fence_capture(proposal, table, state, state_id)?;
     }
     truncate_given_id(replication.add_to(proposal), change, state, state_id)
+}
+
+/// The rows for the restores that a statement begins, advances or ends.
+fn restore_rows(change: &cql_schema::Change, delta: &Delta, ids: &Ids<'_>) -> Change<Group0> {
+    let (state, marking, at) = (ids.state, ids.marking, write_time(ids.state_id));
+    if delta.is_empty() {
+        return marking.progress_rows(change, at);
+    }
+    let mut rows = Change::new();
+    for diff in &delta.tables {
+        let [before, after] = [diff.before(), diff.after()].map(|table| table.map(Arc::as_ref));
+        rows.add(marking.rows(before, after, at));
+        if let Some((before, after)) = before.zip(after)
+            && ids.ends_restore(before, after)
+        {
+            rows.add(restored_table_rows(state, after, at));
+        }
+    }
+    rows
 }
 
 /// Lets a command fence off the writes to a table that were planned without it.
@@ -433,6 +466,7 @@ pub fn preview_schema_change(
         state_id: state.schema.version(),
         rng: &mut SeededRng::new(0),
         supports_table_options: false,
+        marking: Marking::none(state),
     };
     Ok(apply(change, &state.schema, &mut ids)?)
 }
@@ -603,7 +637,7 @@ fn schema_change(
                 });
             }
             Diff::Dropped(table) => {
-                draft.rows.add(table_rows(state, table, None, at));
+                draft.rows.add(dropped_table_rows(state, table, at));
                 draft.spaces.push(discard_spaces(state, table.id));
             }
             Diff::Updated { before, after } => {
@@ -613,9 +647,6 @@ fn schema_change(
                     return Ok(Proposal::Change(partial_draft(rows)));
                 }
                 draft.rows.add(rows);
-                draft
-                    .rows
-                    .add(table_rows(state, before, Some(&**after), at));
                 if before.options.tablets != after.options.tablets {
                     let warning = tablet_count_warning(&state.topology, after);
                     draft.outcome.warnings.extend(warning);

@@ -138,6 +138,7 @@ impl DdlExecutor {
                         .replica()
                         .store()
                         .supports_table_options(),
+                    is_restore: false,
                 };
                 log.follow(self.change_schema(change, author, description))
                     .await

@@ -25,6 +25,7 @@ const RESUME: &str = "repeat the `messina restore` command to resume it";
 #[derive(Clone)]
 pub(super) struct Restore {
     table: Arc<Table>,
+    marker: RestoreMarker,
     /// When this node first saw the marker, in milliseconds since the epoch.
     started: i64,
     /// When it last saw the marker change, on its monotonic clock.
@@ -75,19 +76,25 @@ impl Restores {
     pub(super) fn observe(&mut self, state: &ClusterState, now: Duration, wall_millis: i64) {
         let version = state.schema.version();
         if self.schema.replace(version) == Some(version) {
+            // Progress is no change of the schema, but a sign of life.
+            for restore in self.unfinished.values_mut() {
+                let marker = state.restore_of(&restore.table);
+                if let Some(marker) = marker.filter(|marker| *marker != restore.marker) {
+                    (restore.marker, restore.changed) = (marker, now);
+                }
+            }
             return;
         }
         let mut before = std::mem::take(&mut self.unfinished);
         for table in state.schema.tables() {
-            if !RestoreMarker::is_on(table) {
+            let Some(marker) = state.restore_of(table) else {
                 continue;
-            }
+            };
             let old = before.remove(&table.id);
-            let same = old
-                .as_ref()
-                .filter(|old| old.table.options.comment == table.options.comment);
+            let same = old.as_ref().filter(|old| old.marker == marker);
             let restore = Restore {
                 table: Arc::clone(table),
+                marker,
                 started: old.as_ref().map_or(wall_millis, |old| old.started),
                 changed: same.map_or(now, |same| same.changed),
                 silence: None,

@@ -13,7 +13,6 @@ use cql_syntax::normalized;
 use cql_types::{HostId, TableId, timeuuid_micros};
 use node_cluster::{ClusterFeature, ClusterState, PREVIOUS_RELEASE, TopologyRequest, history_key};
 use node_env::ColdFromIter as _;
-use node_snapshot::RestoreMarker;
 use system_tables::system::group0_history;
 
 use super::events::{Event, Events, Kind};
@@ -262,9 +261,12 @@ fn feature_changes(old: &BTreeSet<String>, new: &BTreeSet<String>, now: i64) -> 
 /// Follows every change of the schema, because a small table is restored within milliseconds. Never ends.
 async fn watch_restores(node: &MonitorContext, add: impl Fn(Vec<Event>)) {
     let (mut states, clock) = (node.published.subscribe(), &node.env.clock);
-    let mut schema = states.load().schema.clone();
-    let mut restoring =
-        BTreeMap::cold_from_iter(schema.tables().filter_map(|table| restore_of(table)));
+    let (mut schema, mut restoring) = {
+        let state = states.load();
+        let tables = state.schema.tables();
+        let restoring = tables.filter_map(|table| restore_of(state, table));
+        (state.schema.clone(), BTreeMap::cold_from_iter(restoring))
+    };
     loop {
         let state = Arc::clone(states.changed().await);
         let earlier = std::mem::replace(&mut schema, state.schema.clone());
@@ -278,7 +280,7 @@ async fn watch_restores(node: &MonitorContext, add: impl Fn(Vec<Event>)) {
         let before = restoring.clone();
         for (id, _, table) in schema.tables_changed_since(&earlier) {
             restoring.remove(&id);
-            restoring.extend(table.and_then(|table| restore_of(table)));
+            restoring.extend(table.and_then(|table| restore_of(&state, table)));
         }
         let event = |id: &TableId, name: &str, what: &str| {
             Event::new(
@@ -307,8 +309,9 @@ async fn watch_restores(node: &MonitorContext, add: impl Fn(Vec<Event>)) {
 }
 
 /// The ID and the name of a table, if it is being restored.
-fn restore_of(table: &Table) -> Option<(TableId, String)> {
-    RestoreMarker::is_on(table).then(|| (table.id, format!("{}.{}", table.keyspace, table.name)))
+fn restore_of(state: &ClusterState, table: &Table) -> Option<(TableId, String)> {
+    state.restore_of(table)?;
+    Some((table.id, format!("{}.{}", table.keyspace, table.name)))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cql_mutation::{Mutation, PurgePolicy};
 use cql_schema::Table;
 use cql_types::{HostId, Seconds, WriteTime, length_usize};
-use node_cluster::{ClusterState, PurgeHold, RestoreMarker};
+use node_cluster::{ClusterState, PurgeHold};
 use node_env::{Deadline, InjectedBugs, injected_bug};
 use node_replica::{Fence, LossCause, WriteBatch, WriteError};
 use node_rpc::body;
@@ -84,7 +84,7 @@ fn check(node: &DeliveryContext, from: HostId, target: &Target) -> Result<Checke
     else {
         return Err(NodeError::TabletChanged);
     };
-    if RestoreMarker::is_on(&table) {
+    if state.restore_of(&table).is_some() {
         return Err(NodeError::Restoring);
     }
     let ranges = stored_ranges(spaces, target.tokens).collect();
