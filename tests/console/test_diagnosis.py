@@ -58,17 +58,20 @@ def test_a_lost_rack_does_not_bury_other_problems(cluster, console):
     expect(links).to_have_count(60)
 
 
-def test_unfinished_restore(cluster, session, console):
+def test_unfinished_restore(console):
+    # Without the feature, a comment is enough for a restore that never ends.
     marker = "[restoring c0ffee, 0 ranges done]"
-    session.execute(f"CREATE TABLE shop.archive (id int PRIMARY KEY) WITH comment = '{marker}'")
-    try:
+    with start(1, error_injections_at_startup="[{name: suppress_features, value: restore_records}]") as cluster:
+        with connect(cluster.nodes[0]) as session:
+            create_keyspace(session)
+            session.execute(f"CREATE TABLE shop.archive (id int PRIMARY KEY) WITH comment = '{marker}'")
         console.open(cluster.nodes[0])
         console.panel("Health").get_by_role("link", name="Show the tasks").click()
         expect(console.rows("tasks", "shop.archive")).to_contain_text("Restore")
         console.follow("shop.archive")
         expect(console.panel("Availability")).to_contain_text("reads may miss rows")
-    finally:
-        session.execute("DROP TABLE shop.archive")
+        # The page must not poll a node that has stopped.
+        console.page.close()
 
 
 def test_unavailable_table(mortal_cluster, console):

@@ -218,3 +218,21 @@ async fn a_later_backup_stores_only_the_changed_tablet() {
         .unwrap();
     assert_eq!(count(&node, "later.t").await, 41);
 }
+
+#[tokio::test]
+async fn a_comment_that_looks_like_a_restore_marker_comes_back_as_text() {
+    let node = with_rows(&[]).await;
+    let (directory, text) = (location(&node), "[restoring c0ffee, 0 ranges done]");
+    cql(&node, &format!("ALTER TABLE k.t WITH comment = '{text}'")).await;
+    for line in [
+        format!("backup {directory}"),
+        format!("restore {directory} --as copy"),
+    ] {
+        messina(&node, &line).await.expect(&line);
+    }
+    assert_eq!(count(&node, "copy.t").await, 40);
+    let commented = format!("system_schema.tables WHERE comment = '{text}' ALLOW FILTERING");
+    assert_eq!(count(&node, &commented).await, 2);
+    let health = node.api("GET", "/health").await.unwrap().1;
+    assert!(!health.contains("restore"), "{health}");
+}

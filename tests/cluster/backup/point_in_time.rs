@@ -101,7 +101,10 @@ async fn a_node_with_a_key_reads_a_location_in_the_clear_only_on_request() {
 #[tokio::test]
 async fn a_backup_of_a_table_that_was_being_restored_must_be_named() {
     let (_folder, location) = folder();
-    let node = with_rows(&[ALLOWED, &location]).await;
+    // Without the feature, a comment is enough for a restore that never ends.
+    let suppress =
+        "--error-injections-at-startup=[{name: suppress_features, value: restore_records}]";
+    let node = with_rows(&[ALLOWED, &location, suppress]).await;
     let marker = format!("[restoring {:032x}, 0 ranges done]", 7);
     cql(&node, &format!("ALTER TABLE k.t WITH comment = '{marker}'")).await;
     back_up(&node, &location, false).await;

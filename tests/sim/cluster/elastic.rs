@@ -18,6 +18,7 @@ mod recovery_leaders;
 mod relays;
 mod repair;
 mod replication_changes;
+mod restore_records;
 mod row_digests;
 mod row_ttl;
 mod streams;

@@ -54,7 +54,6 @@ impl RestoreMarker {
     }
 
     /// Records that a table has this marker, or none.
-    #[must_use]
     pub fn rows(
         tables: &SystemTableCache,
         table: &Table,
@@ -74,13 +73,12 @@ impl RestoreMarker {
     }
 
     /// Deletes the row of a table, if it has one.
-    #[must_use]
     pub fn removal_rows(tables: &SystemTableCache, table: &Table, at: WriteTime) -> Change<Group0> {
         let removal = |_| restores::delete_partition(&key_of(table), at);
         row_of(tables, table).map_or_else(Change::new, removal)
     }
 
-    /// A text without the marker at its end, and that marker. Only [`crate::ClusterState::restore_of`] knows whether a table has one.
+    /// A text without the marker at its end, and that marker. Only the cluster state knows whether a table has one.
     #[must_use]
     pub fn split(comment: &str) -> (&str, Option<Self>) {
         let parse = || {

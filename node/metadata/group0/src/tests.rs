@@ -6,6 +6,7 @@ mod cost;
 mod incomplete_ranges;
 mod messages;
 mod random_faults;
+mod restores;
 mod scenarios;
 mod schema_details;
 mod scripts;

@@ -12,9 +12,10 @@ use node_api::{Lack, StopRequest, StopVerdict, TaskState};
 use node_env::InjectedBugs;
 use node_env::injection::Action;
 use node_rpc::simulation::SimLink;
-use node_snapshot::{Id, Message, Names, Request, RestoreMarker, Step};
+use node_snapshot::{Id, Message, Names, Request, Step};
 use tokio::time::sleep;
 
+use super::restore_records::mark_restoring;
 use super::strong::strong_with;
 use super::strong_loss::restart_without_logs;
 use super::{Cluster, SECOND, TABLE, replication, until};
@@ -256,9 +257,7 @@ fn a_restore_has_stopped_when_its_command_is_silent() {
         let (node, id) = (cluster.node(1), Id(1));
         let health = monitor(node);
         let state = || health.restore_tasks().remove(0).state;
-        let comment = |text: &str| format!("ALTER TABLE k.t WITH comment = '{text}'");
-        let marker = RestoreMarker { id, done: 0 }.to_string();
-        node.run(One, &comment(&marker)).await;
+        mark_restoring(node, id).await;
         let request = Request {
             hosts: Vec::new(),
             step: Step::Restoring(Names(vec!["k.t".to_owned()]), Vec::new()),
@@ -273,7 +272,7 @@ fn a_restore_has_stopped_when_its_command_is_silent() {
         sleep(10 * SECOND).await;
         assert!(matches!(state(), TaskState::Failed(why) if why.contains("silent for 30 s")));
         assert_says(&health.data().problems().concat(), &["k.t has stopped"]);
-        node.run(One, &comment("")).await;
+        node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
         assert_eq!(state(), TaskState::Done);
         assert_eq!(health.data().problems(), [""; 0]);
     });

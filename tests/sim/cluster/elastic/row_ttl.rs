@@ -3,7 +3,6 @@
 mod model;
 
 use cql_types::Consistency::{All, LocalQuorum, One, Quorum};
-use node_cluster::RestoreMarker;
 use node_config::{Config, TtlPeriod};
 use node_env::injection::Action;
 use node_env::{Clock as _, Deadline, InjectedBugs};
@@ -13,6 +12,7 @@ use tokio::time::sleep;
 
 use super::super::{Member, isolate};
 use super::injected_bugs::assert_needed;
+use super::restore_records::mark_restoring;
 use super::{Cluster, HOLD, KEYS, SECOND, TIMEOUT, all_keys, until};
 use crate::machine::run;
 
@@ -198,22 +198,21 @@ fn a_start_with_a_clock_that_is_ahead_deletes_nothing(#[values(1, 3)] nodes: u8)
 
 #[test]
 fn a_change_of_the_table_stops_a_deletion() {
-    let marker = RestoreMarker {
-        id: node_snapshot::Id::checksum(b""),
-        done: 0,
-    };
-    let restore = format!("WITH comment = '{marker}'");
     run(1, async {
         let cluster = replicated(InjectedBugs::NONE, 1, EVENTUAL).await;
         let node = cluster.node(1);
-        for (stop, resume) in [("TTL NULL", "TTL e"), (&restore, "WITH comment = ''")] {
+        for (is_restore, resume) in [(false, "TTL e"), (true, "WITH comment = ''")] {
             set_expiry(node, false);
             insert_expiring(node, 1, -5).await;
             sleep(3 * SECOND).await;
             hold_deletion(&cluster).await;
-            node.run(One, &format!("ALTER TABLE k.t {stop}")).await;
+            if is_restore {
+                mark_restoring(node, node_snapshot::Id(1)).await;
+            } else {
+                node.run(One, "ALTER TABLE k.t TTL NULL").await;
+            }
             release(node).await;
-            assert_eq!(node.run(One, SELECT).await, [1], "{stop}");
+            assert_eq!(node.run(One, SELECT).await, [1], "{resume}");
             node.run(One, &format!("ALTER TABLE k.t {resume}")).await;
             await_cells(node, SELECT, &[]).await;
         }

@@ -8,12 +8,13 @@ use node_env::{Clock as _, InjectedBugs};
 use node_rpc::Peers;
 use node_snapshot::{
     Chunk, ColumnMap, Exported, FullReplicas, Id, LimitedRequest, Limits, Manifest, Message, Names,
-    RestoreMarker, Step, StepError, Take, route,
+    Step, StepError, Take, route,
 };
 use tokio::time::sleep;
 
 use super::super::Member;
 use super::injected_bugs::assert_needed;
+use super::restore_records::mark_restoring;
 use super::strong::{strong_with, too_many_deletes};
 use super::{Cluster, HOLD, SECOND, all_keys, move_tablet, replication};
 use crate::machine::run;
@@ -67,14 +68,13 @@ macro_rules! decode {
 /// Opens `k.t` for a restore of all keys with the value 0, at a time that is so many microseconds ahead. Returns the imports.
 async fn begin_restore(cluster: &Cluster, ahead: i64) -> Vec<(Step, Vec<Chunk>)> {
     let (node, id) = (cluster.node(1), Id::checksum(b""));
-    let marker = RestoreMarker { id, done: 0 };
     for statement in [
         format!("CREATE KEYSPACE e WITH {}", replication(3)),
         "CREATE TABLE e.t (p int PRIMARY KEY, v int)".to_owned(),
-        format!("ALTER TABLE k.t WITH comment = '{marker}'"),
     ] {
         node.run(One, &statement).await;
     }
+    mark_restoring(node, id).await;
     let time = node.machine.sim.clock.wall_micros() + ahead;
     for key in all_keys() {
         let insert = format!("INSERT INTO e.t (p, v) VALUES ({key}, 0) USING TIMESTAMP {time}");

@@ -2,9 +2,9 @@
 
 use cql_types::WriteTime;
 use node_cluster::backups::{
-    BackupChange, BackupState, Location, Schedule, recovery_rows, table_rows,
+    BackupChange, BackupState, Location, Schedule, recovery_rows, restored_table_rows,
 };
-use node_cluster::{ClusterFeature, ClusterState, HexId, RestoreMarker};
+use node_cluster::{ClusterFeature, ClusterState};
 use system_tables::{Change, Group0};
 
 use super::scripts::{create_keyspace, create_table};
@@ -96,15 +96,9 @@ fn the_end_of_a_restore_and_a_recovery_need_a_base_backup() {
         BackupState::from_tables(&tables).unwrap().unwrap()
     };
     let (table, _) = state.user_tablets().next().unwrap();
-    let plain: &cql_schema::Table = state.schema.table_by_id(table).unwrap();
-    let mut marked = plain.clone();
-    let marker = RestoreMarker {
-        id: HexId(1),
-        done: 0,
-    };
-    marked.options.comment = marker.to_string();
-    assert_eq!(with(table_rows(state, plain, Some(&marked), later)), before);
-    let restored = with(table_rows(state, &marked, Some(plain), later));
+    let plain = state.schema.table_by_id(table).unwrap();
+    assert!(before.imports.is_empty());
+    let restored = with(restored_table_rows(state, plain, later));
     assert_eq!(restored.imports.get(&table), Some(&later));
     let recovered = with(recovery_rows(state, id));
     assert_eq!(recovered.timeline, Some(id));

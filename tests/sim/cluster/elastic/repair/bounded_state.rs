@@ -8,6 +8,7 @@ use node_env::injection::Action;
 use tokio::time::sleep;
 
 use super::super::injected_bugs::assert_needed;
+use super::super::restore_records::mark_restoring;
 use super::super::{Cluster, SECOND, TABLE};
 use super::whole;
 use crate::machine::run;
@@ -226,15 +227,10 @@ fn a_fold_revives_no_total_under_a_deletion_of_an_earlier_chunk() {
 #[test]
 fn counters_are_not_folded_while_they_are_restored() {
     run(1, async {
-        let marker = node_snapshot::RestoreMarker {
-            id: node_snapshot::Id::checksum(b""),
-            done: 0,
-        };
-        let table = format!(
-            "CREATE TABLE k.t (p int PRIMARY KEY, n counter) {OPTIONS} AND comment = '{marker}'"
-        );
+        let table = format!("CREATE TABLE k.t (p int PRIMARY KEY, n counter) {OPTIONS}");
         let cluster = Cluster::for_repair(InjectedBugs::NONE, 3, &table).await;
         let node = cluster.node(1);
+        mark_restoring(node, node_snapshot::Id(1)).await;
         let why = node.try_repair(whole()).await.unwrap_err();
         assert!(why.contains("is restoring the table"), "{why}");
         node.run(One, "ALTER TABLE k.t WITH comment = ''").await;

@@ -7,7 +7,6 @@ use cql_types::Consistency::{All, One, Quorum};
 use cql_types::{Space, Token, WriteTime};
 use messina_sim::tablets::tablets;
 use node_api::RepairRequest;
-use node_cluster::RestoreMarker;
 use node_env::InjectedBugs;
 use node_group0::NodeOperation;
 use node_storage::{ExportCursor, SmallRows, SpaceRange};
@@ -17,6 +16,7 @@ use tokio::time::sleep;
 
 use super::super::super::Member;
 use super::super::injected_bugs::assert_needed;
+use super::super::restore_records::mark_restoring;
 use super::super::streams::streamed;
 use super::super::strong::{leader_and_followers, strong_with};
 use super::super::strong_loss::restart_without_logs;
@@ -394,15 +394,7 @@ fn the_end_of_a_restore_and_a_loss_of_writes_begin_a_generation() {
     run(1, async {
         let mut cluster = one_tablet(InjectedBugs::NONE, (3, 3), true).await;
         cluster.fill(Quorum).await;
-        let marker = RestoreMarker {
-            id: node_snapshot::Id::checksum(b""),
-            done: 0,
-        };
-        run_all(
-            cluster.node(1),
-            &[&format!("ALTER TABLE k.t WITH comment = '{marker}'")],
-        )
-        .await;
+        mark_restoring(cluster.node(1), node_snapshot::Id(1)).await;
         let during = generation(cluster.node(1));
         run_all(cluster.node(1), &["ALTER TABLE k.t WITH comment = ''"]).await;
         let restored = generation(cluster.node(1));

@@ -7,9 +7,7 @@ use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::{Space, Token};
 use messina_sim::tablets::tablet;
 use node_api::{Lack, RepairRequest};
-use node_cluster::{
-    ClusterFeature, IncompleteRange, RepairRecord, RepairTimes, RestoreMarker, TokenRanges,
-};
+use node_cluster::{ClusterFeature, IncompleteRange, RepairRecord, RepairTimes, TokenRanges};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Deadline, InjectedBugs};
 use node_repair::{Recovery, bugs};
@@ -21,6 +19,7 @@ use super::super::super::{Member, address, isolate};
 use super::super::availability::{monitor, ok_to_stop, serve};
 use super::super::healing::{SELECT, UPDATE, await_delivered, nodes, victim};
 use super::super::injected_bugs::assert_needed;
+use super::super::restore_records::mark_restoring;
 use super::super::{Cluster, SECOND, TABLE, all_keys, replication, until};
 use super::damage::{cas, has_losses, keys, lose};
 use super::retained_rows::expire_holds;
@@ -227,12 +226,8 @@ fn health_names_a_source_that_fails_also_while_automatic_repair_is_off() {
 #[test]
 fn health_names_the_restore_of_a_backup_that_lost_rows_wait_for() {
     run(1, async {
-        let marker = RestoreMarker {
-            id: node_snapshot::Id::checksum(b""),
-            done: 0,
-        };
-        let table = format!("{TABLE} WITH comment = '{marker}'");
-        let cluster = three(InjectedBugs::NONE, &table).await;
+        let cluster = three(InjectedBugs::NONE, TABLE).await;
+        mark_restoring(cluster.node(1), node_snapshot::Id(1)).await;
         cluster.fill(All).await;
         let node = cluster.node(2);
         lose(node, rows()).await;

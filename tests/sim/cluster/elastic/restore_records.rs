@@ -1,0 +1,59 @@
+//! Only the steps of a restore give a table a marker, and a user's comment is text.
+
+use cql_types::Consistency::One;
+use cql_types::ShardId;
+use node_rpc::Peers;
+use node_snapshot::{Id, Message, Request, RestoreMarker, Step, StepError, route};
+
+use super::super::Member;
+use super::availability::{monitor, serve};
+use super::{Cluster, TABLE};
+use crate::machine::run;
+
+/// Gives `k.t` a marker, as `messina restore` does.
+pub(super) async fn mark_restoring(member: &Member, id: Id) {
+    let marker = RestoreMarker { id, done: 0 };
+    let request = Request {
+        hosts: Vec::new(),
+        step: Step::Execute {
+            statement: format!("ALTER TABLE k.t WITH comment = '{marker}'"),
+            column_order: Vec::new(),
+        },
+    };
+    let shared = &member.node.shared;
+    let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
+    let response = route(shared.backups(), &peers, request.encode()).await;
+    let response = Message::<Result<Vec<String>, StepError>>::decode(response).unwrap();
+    response.value.unwrap();
+}
+
+#[test]
+fn no_statement_of_a_user_begins_a_restore() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        serve(&cluster).await;
+        let (node, id) = (cluster.node(1), Id(1));
+        let marker = RestoreMarker { id, done: 0 };
+        for statement in [
+            format!("CREATE TABLE k.a (p int PRIMARY KEY) WITH comment = '{marker}'"),
+            "CREATE TABLE k.b LIKE k.a".to_owned(),
+            format!("ALTER TABLE k.t WITH comment = '{marker}'"),
+            format!("COMMENT ON TABLE k.t IS 'and {marker}'"),
+            "ALTER TABLE k.t WITH gc_grace_seconds = 7".to_owned(),
+            format!(
+                "CREATE MATERIALIZED VIEW k.m AS SELECT * FROM k.t WHERE p IS NOT NULL AND v IS NOT NULL
+                 PRIMARY KEY (v, p) WITH comment = '{marker}'"
+            ),
+        ] {
+            node.run(One, &statement).await;
+            assert!(monitor(node).restore_tasks().is_empty(), "{statement}");
+        }
+
+        mark_restoring(node, id).await;
+        node.run(One, "CREATE TABLE k.c LIKE k.t").await;
+        let state = node.state();
+        let [model, copy] = ["t", "c"].map(|name| state.schema.table("k", name).unwrap());
+        assert_eq!(state.restore_of(model), Some(marker));
+        assert_eq!((state.restore_of(copy), &*copy.options.comment), (None, ""));
+    });
+}
