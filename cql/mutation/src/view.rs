@@ -29,5 +29,5 @@ mod updater;
 pub use check::{DerivedRows, Difference, Mismatch, ViewComparer, flat_row};
 pub use key::PrimaryKey;
 pub use row::retraction_of;
-pub use strong::{StrongView, ViewRow, rewrite_cells};
+pub use strong::{StrongView, ViewRow, ViewRowError, rewrite_cells};
 pub use updater::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates};

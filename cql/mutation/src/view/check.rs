@@ -15,7 +15,7 @@ use super::change::{find, under};
 use super::key::PrimaryKey;
 use super::liveness::{LIVENESS, generation, marker};
 use super::row::{expiry_bytes, is_void, retraction_of};
-use super::strong::StrongView;
+use super::strong::{StrongView, ViewRowError};
 use super::updater::{ViewUpdater, ViewUpdates};
 use crate::clustering::ClusteringKey;
 use crate::codec::{DecodeError, put_bytes};
@@ -139,9 +139,17 @@ impl ViewComparer {
     }
 
     fn derive_strong(&self, strong: &StrongView, key: &PrimaryKey, row: RowRef<'_>) -> DerivedRows {
-        let (derived, mut out) = (strong.row_of(key, row, self.now), DerivedRows::default());
-        out.is_skipped = derived.is_err();
-        if let Ok(Some(derived)) = derived {
+        let (derived, is_skipped) = match strong.row_of(key, row, self.now) {
+            Ok(derived) => (derived, false),
+            Err(ViewRowError::Key(_)) => (None, true),
+            // The entry counts as missing, and no repair can write it.
+            Err(ViewRowError::Expiring(entry)) => (entry.map(|entry| *entry), false),
+        };
+        let mut out = DerivedRows {
+            rows: BTreeMap::new(),
+            is_skipped,
+        };
+        if let Some(derived) = derived {
             // The time tells a difference that lasts from one that another write in flight has caused again.
             let update = PartitionUpdate::of_row(ClusteringKey::default(), derived.row);
             let mut dated = update.delayed(row.max_timestamp().map_or(0, |time| time.0));

@@ -22,9 +22,6 @@ use crate::read::{ColumnSet, RowSelection};
 use crate::row::{CellRef, ColumnRef, Liveness, RowBuf, RowBuilder, RowRef};
 use crate::update::{PartitionUpdate, UNASSIGNED};
 
-/// Only what never expires is live in this second.
-const END_OF_TIME: Seconds = Seconds(i64::MAX);
-
 /// No two base cells compete for a row, so its liveness column needs only one element.
 const LIVENESS_PATH: [u8; 8] = [0; 8];
 
@@ -35,6 +32,17 @@ pub struct ViewRow {
     pub key: PrimaryKey,
     /// The content of the row.
     pub row: RowBuf,
+}
+
+/// Why a view cannot take a base row.
+#[derive(Debug, thiserror::Error)]
+pub enum ViewRowError {
+    /// The values of the row make no key of the view.
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    /// A value of a unique index is going to expire. It has the entry that the index lacks for that, unless another value is null.
+    #[error("a value of a unique index has a TTL")]
+    Expiring(Option<Box<ViewRow>>),
 }
 
 /// A materialized view or unique index of a strongly consistent table.
@@ -177,30 +185,28 @@ impl StrongView {
             || update.rows.iter().any(|(_, row)| affects(row.as_ref()))
     }
 
-    /// Whether it is a unique index, and a base row has a value for it that is going to expire.
-    #[must_use]
-    pub fn has_expiring_value(&self, row: RowRef<'_>, now: Seconds) -> bool {
+    /// Whether a base row has a value for the view's key that is going to expire.
+    fn has_expiring_value(&self, row: RowRef<'_>, now: Seconds) -> bool {
         let expires = |number: &ColumnNumber| {
             self.live_cell(row, *number, now)
                 .is_some_and(|cell| cell.ttl > 0)
         };
-        self.is_unique()
-            && match &self.key_cells[..] {
-                [] => self.marker(row, now).is_some_and(|marker| marker.ttl > 0),
-                numbers => numbers.iter().any(expires),
-            }
+        match &self.key_cells[..] {
+            [] => self.marker(row, now).is_some_and(|marker| marker.ttl > 0),
+            numbers => numbers.iter().any(expires),
+        }
     }
 
     /// The view row of a base row, which has the deletions around it as its own; `None` if it has none at `now`.
     ///
     /// # Errors
-    /// The values of the row make no key of the view.
+    /// [`ViewRowError`]. Writes, builds and checks all go by it.
     pub fn row_of(
         &self,
         key: &PrimaryKey,
         row: RowRef<'_>,
         now: Seconds,
-    ) -> Result<Option<ViewRow>, KeyError> {
+    ) -> Result<Option<ViewRow>, ViewRowError> {
         let is_selected = |selection: &RowSelection| {
             selection.contains(&self.base, &key.partition, &key.clustering)
         };
@@ -208,9 +214,15 @@ impl StrongView {
             ViewKind::Materialized(definition)
                 if self.selection.as_ref().is_none_or(is_selected) =>
             {
-                self.materialized_row(definition, &unchanged(key, row), now)
+                Ok(self.materialized_row(definition, &unchanged(key, row), now)?)
             }
-            ViewKind::Unique { columns, .. } => self.entry(columns, &unchanged(key, row)),
+            ViewKind::Unique { columns, .. } => {
+                let entry = self.entry(columns, &unchanged(key, row), now);
+                if self.has_expiring_value(row, now) {
+                    return Err(ViewRowError::Expiring(entry.ok().flatten().map(Box::new)));
+                }
+                Ok(entry?)
+            }
             ViewKind::Materialized(_) | ViewKind::Index { .. } => Ok(None),
         }
     }
@@ -270,8 +282,9 @@ impl StrongView {
         &self,
         columns: &[ColumnId],
         base: &RowChange<'_>,
+        now: Seconds,
     ) -> Result<Option<ViewRow>, KeyError> {
-        if self.key_cells.is_empty() && self.marker(base.new, END_OF_TIME).is_none() {
+        if self.key_cells.is_empty() && self.marker(base.new, now).is_none() {
             return Ok(None);
         }
         let mut decoded = Vec::new();
@@ -283,9 +296,7 @@ impl StrongView {
             let value = match *id {
                 ColumnId::PartitionKey(at) => *of_partition.get(usize::from(at))?,
                 ColumnId::Clustering(at) => *of_clustering.get(usize::from(at))?,
-                ColumnId::Cell(number) => self
-                    .live_cell(base.new, number, END_OF_TIME)?
-                    .live_value(END_OF_TIME)?,
+                ColumnId::Cell(number) => self.live_cell(base.new, number, now)?.live_value(now)?,
             };
             Some((&self.base.column_by_id(*id)?.ty, value))
         });

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cql_mutation::{
     ClusteringKey, ConditionalUpdate, Deletion, Mutation, PartitionUpdate, PartitionUpdateBuilder,
     Partitions, PrimaryKey, ReadCommand, ReadResult, RowBuf, RowBuilder, RowRef, Slice, Slices,
-    Statics, StrongView, ViewRow, flat_row,
+    Statics, StrongView, ViewRow, ViewRowError, flat_row,
 };
 use cql_types::{KeyError, PartitionKey, Seconds, TableId, Token, WriteTime, length_u32};
 use node_replica::{WriteCause, WriteError};
@@ -173,9 +173,8 @@ impl<'v> ViewChanges<'v> {
                 None => written,
             };
             for view in &views {
-                // A row whose values make no key has never been in the view.
-                let before =
-                    old.and_then(|old| view.row_of(&key, old, with_skew(self.now)).ok()?);
+                // A row that the view cannot take has never been in it.
+                let before = old.and_then(|old| self.row_of(view, &key, old).ok()?);
                 let after = self.row_of(view, &key, new.as_ref())?;
                 if before != after {
                     before.map_or(Ok(()), |before| self.delete(view, before.key))?;
@@ -193,11 +192,16 @@ impl<'v> ViewChanges<'v> {
         key: &PrimaryKey,
         row: RowRef<'_>,
     ) -> Result<Option<ViewRow>, Violation> {
-        if view.has_expiring_value(row, self.now) {
-            return Err(Violation::Expiring(view.name().into()));
-        }
-        view.row_of(key, row, with_skew(self.now))
-            .map_err(|error| Violation::Key(view.name().into(), error))
+        // A unique index copies nothing that expires, so it need not allow for other clocks.
+        let now = if view.is_unique() {
+            self.now
+        } else {
+            with_skew(self.now)
+        };
+        view.row_of(key, row, now).map_err(|error| match error {
+            ViewRowError::Key(error) => Violation::Key(view.name().into(), error),
+            ViewRowError::Expiring(_) => Violation::Expiring(view.name().into()),
+        })
     }
 
     pub(super) fn delete(
