@@ -27,6 +27,7 @@ mod snapshots;
 mod tasks;
 mod transfers;
 mod undo;
+mod views;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

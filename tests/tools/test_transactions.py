@@ -113,7 +113,7 @@ def test_a_restore_and_an_undo_keep_the_mode(run: Run, node: Node, session: Sess
     host = "--host", node.address, "--port", str(node.api_port)
     rest = "--only", users, *host
     run("backup", "saved", *rest)
-    assert run("restore", "saved", "--merge", *rest, status=1).count("CREATE UNIQUE INDEX") == 2
+    assert "refuse writes to their columns" in run("restore", "saved", "--merge", "--dry-run", *rest)
     run("restore", "saved", "--as", f"{keyspace}.twin", *rest)
     check_users(session, f"{keyspace}.twin")
     session.execute(f"CREATE TABLE {keyspace}.plain ({COLUMNS})")

@@ -195,17 +195,8 @@ async fn a_restore_keeps_unique_indexes_and_strongly_consistent_views_exact() {
     messina(&node, &format!("backup {directory}"))
         .await
         .unwrap();
-    // The repair of a view waits for two write timeouts.
-    let path = "/v2/config/write_request_timeout_in_ms?value=2000";
-    node.api("POST", path).await.unwrap();
     let restore = format!("restore {directory} --only k.users");
-    refused(
-        &node,
-        &format!("{restore} --merge"),
-        "the unique index one_v",
-    )
-    .await;
-
+    messina(&node, &format!("{restore} --merge")).await.unwrap();
     messina(&node, &format!("{restore} --as k.copy"))
         .await
         .unwrap();
@@ -225,11 +216,6 @@ async fn a_restore_keeps_unique_indexes_and_strongly_consistent_views_exact() {
         "TRUNCATE k.users\nINSERT INTO k.users (p, v) VALUES (2, 2)",
     )
     .await;
-    let error = messina(&node, "restore --undo k.users").await.unwrap_err();
-    let advice = error
-        .split('`')
-        .find_map(|part| part.strip_prefix("messina "));
-    cql(&node, "DROP INDEX k.one_v").await;
-    messina(&node, advice.expect(&error)).await.unwrap();
+    messina(&node, "restore --undo k.users").await.unwrap();
     assert_eq!(count(&node, "k.by_v").await, 2);
 }

@@ -163,7 +163,7 @@ async fn a_replacement_and_a_unique_index_need_every_replica() {
     let (copy, build) = (format!("{unique} --as k.copy"), "view_build_step");
     // The other nodes could end the build before the command looks at it.
     inject(&nodes[0], build).await;
-    refused(&nodes[0], &copy, "copy_one_v: it admits duplicates").await;
+    refused(&nodes[0], &copy, "copy_one_v: it refuses writes").await;
     let path = format!("{POINTS}/{build}");
     nodes[0].api("DELETE", &path).await.unwrap();
 

@@ -75,9 +75,6 @@ async fn a_resumed_restore_names_duplicates_and_a_row_that_is_too_large_for_a_vi
         CREATE UNIQUE INDEX one_v ON k.copy (v)"
     );
     cql(&node, &script).await;
-    // The repair of a view waits for two write timeouts.
-    let path = "/v2/config/write_request_timeout_in_ms?value=2000";
-    node.api("POST", path).await.unwrap();
     cql(&node, "CREATE MATERIALIZED VIEW k.m AS SELECT * FROM k.u WHERE p IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p)").await;
     messina(&node, &format!("backup {directory}"))
         .await
@@ -90,9 +87,8 @@ async fn a_resumed_restore_names_duplicates_and_a_row_that_is_too_large_for_a_vi
         &format!("{POINT}?action=await_message&one_shot=true&skip=3"),
     )
     .await;
-    let mut command = node.spawn_tool("restore", &Vec::from_iter(line.split(' ')));
+    let command = node.spawn_tool("restore", &Vec::from_iter(line.split(' ')));
     until_hit(&node, POINT, 4).await;
-    command.until_it_says("too large").await;
     drop(command);
     node.api("DELETE", &format!("{POINTS}/{POINT}"))
         .await
@@ -102,7 +98,7 @@ async fn a_resumed_restore_names_duplicates_and_a_row_that_is_too_large_for_a_vi
         .unwrap_err();
     for part in [
         "only its end is left",
-        "k.one_v: 1 row cannot be repaired",
+        "k.one_v: restored rows violate it",
         "k.copy_m: its build keeps failing",
         "shorten or delete it",
     ] {

@@ -68,7 +68,7 @@ async fn one_command_undoes_a_truncate_or_a_drop() {
     // The old rows are only in the commit log.
     node.kill();
     node.start_again(1).await;
-    // The repair of a view waits for two write timeouts.
+    // The check of a view waits for two write timeouts.
     post(&node, "/v2/config/write_request_timeout_in_ms?value=2000").await;
     for (statement, name) in [("", "k.t"), ("DROP KEYSPACE k", "k")] {
         cql(&node, statement).await;

@@ -9,7 +9,7 @@ use cql_schema::{
 };
 use cql_types::{ComponentOrder, CqlType, Space, Token};
 use node_auth::describe_grants;
-use node_cluster::{ClusterState, Completeness, RestoreMarker, Tablet, TabletMap};
+use node_cluster::{ClusterState, Completeness, RestoreMarker, Tablet, TabletMap, ViewRebuild};
 use node_env::{ColdCollect as _, ColdSort as _};
 use node_storage::SpaceRange;
 use serde::{Deserialize, Serialize};
@@ -142,6 +142,9 @@ pub struct Dependent {
     pub view: Option<String>,
     /// Whether that table is still being built.
     pub is_building: bool,
+    /// Whether it is a unique index that restored rows violate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_violated: bool,
 }
 
 /// A tablet replica, or the part of it that lies in one space.
@@ -417,6 +420,8 @@ impl SavedTable {
             create,
             view: view.map(|view| view.name.to_string()),
             is_building: view.is_some_and(|view| !state.is_view_built(view.id)),
+            is_violated: view.and_then(|view| state.view_rebuild(view.id))
+                == Some(ViewRebuild::Violated),
         };
         let indexes = table.indexes().iter().map(|index| {
             dependent(

@@ -166,6 +166,7 @@ impl Target {
         placement: Id,
         columns: ColumnMap,
         chunks: &[Chunk],
+        check_views: &(dyn Fn(TableId) + Send + Sync),
     ) -> Result<(), StepError> {
         let agrees = |state: &ClusterState| {
             self.is_open(state) && self.placement(state, chunks) == placement
@@ -204,11 +205,18 @@ impl Target {
             return Err(moved());
         }
         snapshots.storage.install(batch).await?;
-        if agrees(states.load()) {
-            Ok(())
-        } else {
-            Err(moved())
+        let state = states.load();
+        if agrees(state) {
+            return Ok(());
         }
+        // The restore was abandoned meanwhile, so the builds of the views may have passed these rows.
+        if let Some(table) = state.schema.table_by_id(self.table)
+            && state.restore_of(table).is_none()
+            && !table.views().is_empty()
+        {
+            check_views(self.table);
+        }
+        Err(moved())
     }
 
     /// Puts the times that the table's leaders or proposers assign from now on above `newest`.

@@ -195,7 +195,10 @@ fn add_dropped(
         }
         // A failed build drops its unique index, which must not hide an earlier statement from an undo.
         let was_complete = |index: &&Index| {
-            !index.is_unique() || index.table.is_some_and(|id| before.is_view_built(id))
+            !index.is_unique()
+                || index
+                    .table
+                    .is_some_and(|id| before.is_view_built(id) || before.view_rebuild(id).is_some())
         };
         for index in table.indexes().iter().filter(was_complete) {
             if now

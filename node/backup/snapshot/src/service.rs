@@ -97,6 +97,8 @@ pub struct BackupService {
     pub cuts: Arc<Cuts>,
     /// Lists the views that this node fails to build.
     pub failing_builds: Box<dyn Fn() -> Vec<FailingBuild> + Send + Sync>,
+    /// Has the views of a table checked and repaired once they are built.
+    pub check_views: Box<dyn Fn(TableId) + Send + Sync>,
     /// Which restores still run.
     pub restores: RestoreActivity,
     /// The backup commands that use this node.
@@ -266,7 +268,8 @@ impl BackupService {
             Step::Execute {
                 statement,
                 column_order,
-            } => respond(self.execute(&statement, &column_order).await?),
+                awaits_rebuilds: awaits,
+            } => respond(self.execute(&statement, &column_order, awaits).await?),
             Step::Import {
                 table,
                 truncation,
@@ -331,10 +334,12 @@ impl BackupService {
         &self,
         statement: &str,
         column_order: &[String],
+        awaits_rebuilds: bool,
     ) -> Result<Vec<String>, StepError> {
         let author = node_group0::Author {
             supports_table_options: self.snapshots.supports_table_options(),
             is_restore: true,
+            repairs_views: !awaits_rebuilds,
             ..Default::default()
         };
         let warnings = execute(
@@ -384,6 +389,7 @@ impl BackupService {
             placement,
             columns,
             chunks,
+            &*self.check_views,
         );
         let is_compacting = || {
             snapshots
@@ -684,6 +690,7 @@ fn describe(
         needs_encryption,
         needs_cut: state.feature_enabled(ClusterFeature::Transactions)
             && state.tablets.strongly_consistent().next().is_some(),
+        rebuilds_views: state.feature_enabled(ClusterFeature::RestoreRecords),
         can_replace: state.feature_enabled(ClusterFeature::BackupSchedule),
     }
 }

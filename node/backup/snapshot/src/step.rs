@@ -205,6 +205,9 @@ pub enum Step {
         statement: String,
         /// For CREATE TABLE: the order in which its columns are numbered.
         column_order: Vec<String>,
+        /// Whether the command leaves views to a cluster that [rebuilds them](Description::rebuilds_views).
+        #[serde(default)]
+        awaits_rebuilds: bool,
     },
     /// Imports the chunks on all their replicas. Returns [`FullReplicas`], or between nodes only the reason.
     Import {
@@ -323,6 +326,9 @@ pub struct Description {
     /// Whether the node that is asked takes [`Step::Cut`], and the cluster has tables that need it.
     #[serde(default)]
     pub needs_cut: bool,
+    /// Whether the nodes rebuild the views and global and unique indexes of a table when its restore ends.
+    #[serde(default)]
+    pub rebuilds_views: bool,
 }
 
 /// A node of a cluster.

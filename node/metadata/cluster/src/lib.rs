@@ -89,4 +89,4 @@ pub use tablets::{TableDiff, Tablets};
 pub use token_ranges::TokenRanges;
 pub use topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
 pub use transition::{Completeness, ReplicaSets, StreamPlan, Transition};
-pub use view_builds::{BuiltTokens, NodeViewBuild, ViewBuild};
+pub use view_builds::{BuiltTokens, NodeViewBuild, ViewBuild, ViewRebuild};

@@ -3,6 +3,8 @@
 //! Each node reports the base tokens that it has built. A token is built once a node has built it for all replicas, or once
 //! every replica that is read has reported it, in the state to which that command is applied. The replicas of a tablet take
 //! turns, so as a rule only the first one has work. A strongly consistent tablet is built by only one of its replicas.
+//!
+//! A restore sets `is_built` to false, and it stays so until the view is [rebuilt](ViewRebuild).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use cql_schema::Table;
 use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
 use node_env::injected_bug;
 use system_tables::system::messina_indexes;
-use system_tables::system::messina_view_builds::{self, Key, Row};
+use system_tables::system::messina_view_builds::{self, Clustering, Key, Row, extended};
 use system_tables::{Change, Group0};
 
 use crate::feature::ClusterFeature;
@@ -23,12 +25,25 @@ use crate::token_ranges::TokenRanges;
 /// The base tokens from which one node has built a view.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BuiltTokens {
-    /// Tells the view from a dropped one with the same id; see [`ClusterState::created_with_id`].
+    /// Tells the build from earlier ones; see [`ClusterState::view_build_start`].
     pub created: Option<WriteTime>,
     /// The view has the rows of this node's replicas of them.
     pub own: TokenRanges,
     /// The view has the rows of all their replicas. That stays true wherever their tablets move.
     pub for_all: TokenRanges,
+    /// The rows that keep this node from rebuilding a unique index. It quotes their keys.
+    pub violation: Option<String>,
+}
+
+/// How far a view is that a restore of its base table has made incomplete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ViewRebuild {
+    /// Rows may still be imported, so no node builds it yet.
+    AwaitsRestore,
+    /// It was emptied when the restore ended, and is being built.
+    Running,
+    /// It is a unique index, and its build goes on once the rows that violate it are gone.
+    Violated,
 }
 
 /// The build of a view that is not complete.
@@ -36,6 +51,7 @@ pub struct BuiltTokens {
 pub struct ViewBuild {
     view: TableId,
     created: Option<WriteTime>,
+    awaits_restore: bool,
     /// The base tokens of which each node is a complete replica.
     stored: BTreeMap<HostId, TokenRanges>,
     reported: BTreeMap<HostId, BuiltTokens>,
@@ -62,9 +78,9 @@ fn for_all_row(host: HostId) -> Uuid {
     Uuid::from_u128(!host.0.as_u128())
 }
 
-fn reported_ranges(row: Row) -> TokenRanges {
-    let ranges = row.ranges.into_iter();
-    TokenRanges::from_iter(ranges.map(|(first, last)| (Token(first), Token(last))))
+fn reported_ranges(row: &extended::Row) -> TokenRanges {
+    let ranges = row.ranges.iter();
+    TokenRanges::from_iter(ranges.map(|(first, last)| (Token(*first), Token(*last))))
 }
 
 /// Rendezvous hashing spreads the tablets evenly, and mostly keeps the builder when another replica moves.
@@ -77,9 +93,52 @@ impl ClusterState {
     /// Whether a view or the table of a global index is complete in the whole cluster.
     #[must_use]
     pub fn is_view_built(&self, view: TableId) -> bool {
-        let statics =
-            messina_view_builds::read_static(&*self.system_cache, &Key { view_id: view.0 });
-        statics.is_ok_and(|statics| statics.is_some_and(|statics| statics.is_built == Some(true)))
+        self.stored_is_built(view) == Some(true)
+    }
+
+    fn stored_is_built(&self, view: TableId) -> Option<bool> {
+        let key = Key { view_id: view.0 };
+        messina_view_builds::read_static(&*self.system_cache, &key)
+            .ok()??
+            .is_built
+    }
+
+    /// A report that cannot be read is made again.
+    fn view_build_rows(&self, view: TableId) -> impl Iterator<Item = extended::Row> + use<> {
+        let rows = extended::read(&*self.system_cache, &Key { view_id: view.0 });
+        let rows = rows.unwrap_or_default().map(|(_, rows)| rows);
+        rows.unwrap_or_default().into_iter()
+    }
+
+    /// `None` if the view is built, or in its first build.
+    #[must_use]
+    pub fn view_rebuild(&self, view: TableId) -> Option<ViewRebuild> {
+        if self.stored_is_built(view) != Some(false) {
+            return None;
+        }
+        let base = self.schema.table_by_id(view)?.view.as_ref()?.base;
+        if self.restore_by_id(base).is_some() {
+            return Some(ViewRebuild::AwaitsRestore);
+        }
+        // A node that has gone cannot take its report back.
+        let counts = |host: HostId| {
+            !self.topology.is_excluded(host) && self.topology.present().any(|(one, _)| one == host)
+        };
+        let mut rows = self.view_build_rows(view);
+        if rows.any(|row| row.violation.is_some() && counts(HostId(row.host_id))) {
+            Some(ViewRebuild::Violated)
+        } else {
+            Some(ViewRebuild::Running)
+        }
+    }
+
+    /// Tells a build from those before the view was last emptied, and from that of a dropped view with the same id.
+    #[must_use]
+    pub fn view_build_start(&self, view: TableId) -> Option<WriteTime> {
+        if self.stored_is_built(view) == Some(false) {
+            return Some(self.truncation(view));
+        }
+        self.created_with_id(view)
     }
 
     /// The materialized views and the tables of global indexes.
@@ -131,19 +190,17 @@ impl ClusterState {
         if self.is_view_built(view) {
             return None;
         }
-        // A report that cannot be read is made again.
-        let rows = messina_view_builds::read(&*self.system_cache, &Key { view_id: view.0 })
-            .unwrap_or_default();
-        let rows = rows.into_iter().flat_map(|(_, rows)| rows);
-        let mut rows = BTreeMap::from_iter(rows.map(|row| (row.host_id, reported_ranges(row))));
-        let (created, mut reported) = (self.created_with_id(view), BTreeMap::new());
+        let mut rows =
+            BTreeMap::from_iter(self.view_build_rows(view).map(|row| (row.host_id, row)));
+        let (created, mut reported) = (self.view_build_start(view), BTreeMap::new());
         for host in self.topology.nodes.keys() {
             if let Some(own) = rows.remove(&host.0) {
-                let for_all = rows.remove(&for_all_row(*host)).unwrap_or_default();
+                let for_all = rows.get(&for_all_row(*host)).map(reported_ranges);
                 let built = BuiltTokens {
                     created,
-                    own,
-                    for_all,
+                    own: reported_ranges(&own),
+                    for_all: for_all.unwrap_or_default(),
+                    violation: own.violation,
                 };
                 reported.insert(*host, built);
             }
@@ -152,6 +209,7 @@ impl ClusterState {
         let build = ViewBuild {
             view,
             created,
+            awaits_restore: self.view_rebuild(view) == Some(ViewRebuild::AwaitsRestore),
             stored: BTreeMap::new(),
             for_all: for_all.collect(),
             reported,
@@ -227,6 +285,15 @@ impl ClusterState {
     }
 }
 
+impl ViewRebuild {
+    /// The rows that mark a view as not built, and forget all reports on it.
+    pub fn rows(view: TableId, at: WriteTime) -> Change<Group0> {
+        let key = Key { view_id: view.0 };
+        messina_view_builds::delete_partition(&key, at.previous())
+            .and(messina_view_builds::set_is_built(&key, false, at))
+    }
+}
+
 impl ViewBuild {
     /// The base tokens whose rows the view needs from a node, or has.
     #[must_use]
@@ -258,9 +325,9 @@ impl ViewBuild {
             .all(|host| self.next_token(*host).is_none())
     }
 
-    /// The rows for a node's report of all that it has built. A report on a dropped view with the same id has none.
+    /// The rows for a node's report of all that it has built. A report on an earlier build has none.
     pub fn report(mut self, host: HostId, built: &BuiltTokens, at: WriteTime) -> Change<Group0> {
-        if built.created != self.created {
+        if built.created != self.created || self.awaits_restore {
             return Change::new();
         }
         let key = Key {
@@ -287,7 +354,14 @@ impl ViewBuild {
                 .collect();
             messina_view_builds::upsert(&key, &Row { host_id, ranges }, at)
         };
-        let own = upsert(host.0, &built.own);
+        let (mut own, row) = (upsert(host.0, &built.own), Clustering { host_id: host.0 });
+        // Only a rebuild has violations, so no node of release 0.5 gets this column.
+        if before.violation != built.violation {
+            own.add(match &built.violation {
+                Some(rows) => messina_view_builds::set_violation(&key, &row, rows, at),
+                None => messina_view_builds::clear_violation(&key, &row, at),
+            });
+        }
         if before.for_all == built.for_all {
             return own;
         }

@@ -17,6 +17,7 @@ mod propose;
 mod restores;
 mod topology;
 mod truncate;
+mod view_rebuilds;
 
 use std::collections::VecDeque;
 

@@ -131,6 +131,8 @@ pub struct Author {
     pub supports_table_options: bool,
     /// Whether it is a step of a restore, whose comments can end with a marker.
     pub is_restore: bool,
+    /// Whether that restore repairs the views of its tables itself, as the command of release 0.5 does.
+    pub repairs_views: bool,
 }
 
 /// The outcome of a change, with its warnings.

@@ -56,8 +56,8 @@ pub struct TabletsLacking {
 /// A problem of the cluster's data. `/health` joins its text and its remedy with a semicolon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataProblem {
-    /// A [`Lack`], `frozen`, `replication_factor`, `replication_change`, `restore_running` or
-    /// `restore_stopped`.
+    /// A [`Lack`], `frozen`, `replication_factor`, `replication_change`, `restore_running`,
+    /// `restore_stopped`, `view_rebuild` or `unique_index_violated`.
     pub kind: String,
     /// What tells it from others of its kind, such as a data center.
     pub subject: String,

@@ -76,6 +76,8 @@ const DATA_PROBLEMS = {
   replication_change: { tone: "busy", label: "Replication changing" },
   restore_stopped: { tone: "bad", label: "Restore stopped" },
   restore_running: { tone: "busy", label: "Restoring" },
+  view_rebuild: { tone: "busy", label: "Rebuilding views" },
+  unique_index_violated: { tone: "bad", label: "Unique index violated" },
 };
 
 /** Nodes tell of the same problem with different ages. @param {string} text */

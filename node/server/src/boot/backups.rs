@@ -94,6 +94,7 @@ pub(super) fn start_service(
     let (settlers, queues): (_, Vec<_>) = node.requests.iter().map(|_| mpsc::channel(1)).unzip();
     let (streams, options) = (node.streams.clone(), node.balancing.clone());
     let (builds, states) = (Arc::clone(&node.view_builds), Arc::clone(&node.published));
+    let checks = Arc::clone(&node.view_checks);
     let request_bytes = node.config.load().memory_split().large_requests;
     let service = Arc::new(BackupService {
         snapshots: Arc::clone(&node.snapshots),
@@ -114,6 +115,9 @@ pub(super) fn start_service(
         permits: Semaphore::new(chunks_at_once),
         cuts: Arc::default(),
         failing_builds: Box::new(move || failing_builds(&builds, &states.load())),
+        check_views: Box::new(move |table| {
+            let _recorded = checks.require(Some(table), "rows were imported as a restore ended");
+        }),
         restores: Default::default(),
         tasks: BackupTasks::new(&node.env),
         job_steps,

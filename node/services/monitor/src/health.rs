@@ -5,6 +5,7 @@ mod availability;
 mod cluster;
 mod freezes;
 mod outages;
+mod rebuilds;
 mod restores;
 mod shedding;
 mod stalls;
@@ -92,6 +93,7 @@ impl HealthMonitor {
         DataHealth {
             assessment: Arc::clone(&assessment),
             restores: restores.unfinished(&node.backups.restores, now),
+            rebuilds: rebuilds::rebuild_problems(&state),
             frozen: self.freezes.lock().observe(&state, now),
             now,
             wall_millis,

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cql_types::{TableId, WriteTime};
 use futures_util::future::LocalBoxFuture;
-use node_cluster::{BuiltTokens, ClusterState, NodeViewBuild};
+use node_cluster::{BuiltTokens, ClusterState, NodeViewBuild, ViewRebuild};
 use node_coordinator::Coordinator;
 use node_env::task_manager::Progress;
 use node_env::{BackgroundBudget, ColdFromIter as _, Deadline, Published, Reader, Stopwatch};
@@ -53,7 +53,7 @@ pub struct ViewBuildContext {
 /// This node's part in the build of one view.
 struct LocalBuild {
     view: TableId,
-    /// Tells the view from a later one with the same id.
+    /// Tells the build from a later one of a view with the same id.
     created: Option<WriteTime>,
     /// What is to be reported now.
     report: Option<BuiltTokens>,
@@ -127,16 +127,25 @@ fn plan(
     builds: &mut BTreeMap<TableId, LocalBuild>,
 ) {
     let views = state.views().map(|view| view.id);
-    let unbuilt = BTreeSet::cold_from_iter(views.filter(|view| !state.is_view_built(*view)));
+    let is_due = |view: &TableId| {
+        !state.is_view_built(*view) && state.view_rebuild(*view) != Some(ViewRebuild::AwaitsRestore)
+    };
+    let unbuilt = BTreeSet::cold_from_iter(views.filter(is_due));
     // A node that lags may see no state between the drop of a view and the creation of another with its id.
-    let is_replaced = |local: &LocalBuild| state.created_with_id(local.view) != local.created;
+    let is_replaced = |local: &LocalBuild| state.view_build_start(local.view) != local.created;
     let ended = builds.extract_if(.., |view, local| {
         !unbuilt.contains(view) || is_replaced(local)
     });
     for (view, mut local) in ended {
         node.view_builds.queue.remove(view);
-        let is_built = state.schema.table_by_id(view).is_some() && !is_replaced(&local);
-        local.end_task(node, is_built);
+        let outcome = if state.is_view_built(view) {
+            Ok(())
+        } else if state.view_rebuild(view).is_some() {
+            Err("the build starts over after a restore or a truncation")
+        } else {
+            Err("the view was dropped")
+        };
+        local.end_task(node, outcome);
     }
     for view in unbuilt {
         let is_up = |host| coordinator.view_builder().is_up(state, host);
@@ -187,7 +196,7 @@ impl LocalBuild {
         let view = self.view;
         let is_reported = reported.own.intersection(needed) == *needed;
         if is_reported {
-            self.end_task(node, true);
+            self.end_task(node, Ok(()));
         } else if self.task.is_none() {
             let table = state.schema.table_by_id(view);
             self.task = table.map(|table| node.view_builds.start(table));
@@ -202,7 +211,11 @@ impl LocalBuild {
                 parts.retry();
             }
             let error = parts.error().map(str::to_owned);
-            (parts.built().clone(), parts.is_done(), error)
+            let built = BuiltTokens {
+                violation: parts.violation(),
+                ..parts.built().clone()
+            };
+            (built, parts.is_done(), error)
         });
         // The last node that the build waited for may have left, and then any report completes it.
         let is_complete = || state.view_build(view).is_some_and(|all| all.is_complete());
@@ -218,23 +231,24 @@ impl LocalBuild {
             task.set_progress(tasks::progress(&done, stored));
             task.set_waiting(error);
         }
-        if has_news && (is_done || self.next_report.has_passed()) {
+        // A restore and the operator wait for news of violations.
+        let is_urgent = is_done || built.violation != reported.violation;
+        if has_news && (is_urgent || self.next_report.has_passed()) {
             self.next_report = Deadline::after(report_interval(state));
             self.report = Some(built);
         }
     }
 
-    /// The task succeeds if this node's part is built, and fails if the view is gone.
-    fn end_task(&mut self, node: &ViewBuildContext, is_built: bool) {
+    /// The task succeeds if this node's part is built, and fails if the view is gone or is built anew.
+    fn end_task(&mut self, node: &ViewBuildContext, outcome: Result<(), &str>) {
         let Some(task) = self.task.take() else {
             return;
         };
-        let outcome = if is_built {
+        if outcome.is_ok() {
             task.set_progress(Progress::percent(100));
-            Ok(())
-        } else {
-            Err("the view was dropped".to_owned())
-        };
-        node.view_builds.tasks.end(&task, outcome);
+        }
+        node.view_builds
+            .tasks
+            .end(&task, outcome.map_err(str::to_owned));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use node_env::Deadline;
-use node_snapshot::{Catalog, Description, FailingBuild, Names, Step, StepError};
+use node_snapshot::{Dependent, Description, FailingBuild, Names, SavedTable, Step, StepError};
 
 use crate::cluster::{Cluster, down};
 use crate::schema::{has_raft_groups, is_unique_index};
@@ -17,6 +17,28 @@ const LONG_BUILD_POLLS: u64 = 240;
 /// All nodes are asked for their errors at one in so many looks.
 const ERROR_POLLS: u64 = 4;
 
+/// The tables whose views the nodes build now.
+fn due_tables(live: &Description) -> impl Iterator<Item = &SavedTable> {
+    let tables = live.catalog.tables.iter();
+    tables.filter(|table| !live.rebuilds_views || table.restore.is_none())
+}
+
+/// Whether a build goes on that can end without the operator.
+const fn can_end(dependent: &Dependent) -> bool {
+    dependent.is_building && !dependent.is_violated
+}
+
+/// What clients notice of a strongly consistent view or unique index that is not built.
+pub(crate) fn effect(live: &Description, dependent: &Dependent) -> &'static str {
+    if !is_unique_index(dependent) {
+        "cannot be read"
+    } else if live.rebuilds_views {
+        "refuses writes to its columns"
+    } else {
+        "admits duplicates"
+    }
+}
+
 /// The errors that nodes have had at each look since their first, by address, and when they will have lasted for too long.
 #[derive(Default)]
 struct BuildErrors(BTreeMap<(String, FailingBuild), Deadline>);
@@ -28,11 +50,10 @@ impl BuildErrors {
         cluster: &Cluster<'_>,
         live: &Description,
     ) -> Result<Vec<(String, String)>, StepError> {
-        let tables = live.catalog.tables.iter();
-        let building = tables
+        let building = due_tables(live)
             .filter(|table| has_raft_groups(live.catalog.keyspaces.get(&table.keyspace), table))
             .flat_map(|table| table.dependents.iter().map(|one| (&table.keyspace, one)));
-        let building = Vec::from_iter(building.filter(|(_, one)| one.is_building));
+        let building = Vec::from_iter(building.filter(|(_, one)| can_end(one)));
         // Only such a view proves that all nodes know the step.
         if building.is_empty() {
             return Ok(Vec::new());
@@ -54,37 +75,38 @@ impl BuildErrors {
                     && one.view.as_ref() == Some(&build.view)
                     && deadline.has_passed()
             })?;
-            let effect = if is_unique_index(one) {
-                "admits duplicates"
-            } else {
-                "cannot be read"
-            };
-            let why = format!(
-                "its build keeps failing on node {node}: {}. It {effect} until it is built, \
-                 which goes on by itself once the cause is gone; see `nodetool viewbuildstatus`. If it existed before the restore, \
-                 it lacks restored rows until you then run `nodetool viewcheck --repair {keyspace} {}`",
-                build.why, one.name
+            let mut why = format!(
+                "its build keeps failing on node {node}: {}. It {} until it is built, \
+                 which goes on by itself once the cause is gone; see `nodetool viewbuildstatus`",
+                build.why,
+                effect(live, one)
             );
+            if !live.rebuilds_views {
+                why += &format!(
+                    ". If it existed before the restore, it lacks restored rows until you then run `nodetool viewcheck --repair {keyspace} {}`",
+                    one.name
+                );
+            }
             Some((format!("{keyspace}.{}", one.name), why))
         });
         Ok(stalled.collect())
     }
 }
 
-/// Builds go on without the command, so it does not wait for a node that stays down, or for builds that keep failing.
-/// Returns the tables, and the names of those builds with the reasons.
+/// Builds go on without the command, so it does not wait for a node that stays down, for builds that keep failing, or
+/// for those that wait for the end of a restore. Returns the tables, and the names of the failing builds with the reasons.
 pub(crate) async fn await_builds(
     cluster: &Cluster<'_>,
     names: &Names,
-) -> Result<(Catalog, Vec<(String, String)>), StepError> {
-    let building = |catalog: &Catalog| {
-        let dependents = catalog.tables.iter().flat_map(|table| &table.dependents);
-        dependents.filter(|one| one.is_building).count()
+) -> Result<(Description, Vec<(String, String)>), StepError> {
+    let building = |live: &Description| {
+        let dependents = due_tables(live).flat_map(|table| &table.dependents);
+        dependents.filter(|one| can_end(one)).count()
     };
     let look = async || {
         let live = cluster.describe(names).await?;
         match down(&cluster.present(&live.members)).first() {
-            Some(node) if building(&live.catalog) > 0 => Err(StepError::Transient(format!(
+            Some(node) if building(&live) > 0 => Err(StepError::Transient(format!(
                 "node {node} is down, and views are not built yet"
             ))),
             Some(_) | None => Ok(live),
@@ -100,24 +122,24 @@ pub(crate) async fn await_builds(
             Ok(live) => live,
             Err(_) => cluster.describe(names).await?,
         };
-        match (building(&live.catalog), down(&live.members).first()) {
-            (0, _) => return Ok((live.catalog, Vec::new())),
+        match (building(&live), down(&live.members).first()) {
+            (0, _) => return Ok((live, Vec::new())),
             (_, Some(node)) => {
                 cluster.warn(&format!(
                     "node {node} is down, so views and global indexes are still being built; see `nodetool viewbuildstatus`"
                 ));
-                return Ok((live.catalog, Vec::new()));
+                return Ok((live, Vec::new()));
             }
             (_, None) if cluster.has_full_nodes() => {
                 cluster.warn("views and global indexes are built when all nodes have disk space; see `nodetool viewbuildstatus`");
-                return Ok((live.catalog, Vec::new()));
+                return Ok((live, Vec::new()));
             }
             (count, None) => cluster.progress.begin("views to build", count),
         }
         if polls % ERROR_POLLS == 0 {
             let stalled = errors.stalled(cluster, &live).await?;
-            if stalled.len() == building(&live.catalog) {
-                return Ok((live.catalog, stalled));
+            if stalled.len() == building(&live) {
+                return Ok((live, stalled));
             }
         }
         tokio::time::sleep(BUILD_INTERVAL).await;

@@ -438,6 +438,7 @@ impl<'c> Cluster<'c> {
         self.step(Step::Execute {
             statement,
             column_order: Vec::new(),
+            awaits_rebuilds: true,
         })
         .await
     }

@@ -1,17 +1,26 @@
-//! Creates or repairs the views and indexes of restored tables. One that fails does not stop the others.
+//! Creates the views and indexes of restored tables, and waits until all are right. One that fails does not stop the others.
 //!
-//! Imports keep attached indexes right, but derive no view updates. So new views are built afterwards, and others are repaired.
+//! Imports keep attached indexes right, but derive no view updates. So the nodes rebuild all other views when the restore of their
+//! table ends. Until an upgrade from release 0.5 is finalized they do not, and the command repairs those that existed before.
 
 use std::collections::BTreeMap;
 
-use node_snapshot::{Catalog, Dependent, Names, SavedTable, StepError};
+use node_snapshot::{Catalog, Dependent, Description, Names, SavedTable, Step, StepError};
 
-use crate::builds::await_builds;
-use crate::cluster::Cluster;
+use crate::builds::{await_builds, effect};
+use crate::cluster::{Cluster, down};
 use crate::schema::{dependent_statements, has_raft_groups, is_unique_index};
 
 /// Why views and indexes are missing or wrong, by `KEYSPACE.NAME`.
 pub(crate) type Failures = BTreeMap<String, String>;
+
+const VIOLATED: &str = "restored rows violate it: they have the same value, or one with a TTL. It refuses writes to its columns until you \
+    delete those rows or set their values to null, and is then built by itself. To find them, run: \
+    SELECT violation FROM system.messina_view_builds";
+
+fn names(saved: &Catalog) -> Names {
+    Names(saved.tables.iter().map(SavedTable::full_name).collect())
+}
 
 /// The saved tables that are restored as copies. The original table has the views and indexes that its owner wants now, unless
 /// the restore `replaces` it.
@@ -34,11 +43,10 @@ pub(crate) async fn restore(
     replaces: bool,
     failures: &mut Failures,
 ) -> Result<(), String> {
-    let names = Names(saved.tables.iter().map(SavedTable::full_name).collect());
-    if names.0.is_empty() {
+    if saved.tables.is_empty() {
         return Ok(());
     }
-    let loaded = cluster.describe(&names).await?.catalog;
+    let loaded = cluster.describe(&names(saved)).await?.catalog;
     for statement in
         copies(saved, &loaded, replaces).flat_map(|(table, _)| dependent_statements(table))
     {
@@ -51,7 +59,12 @@ pub(crate) async fn restore(
             Err(StepError::Transient(why)) => return Err(statement.failure(&why)),
         }
     }
-    let (_, stalled) = finish_builds(cluster, saved, replaces, failures).await?;
+    let (live, stalled) = await_builds(cluster, &names(saved)).await?;
+    if live.rebuilds_views {
+        return Ok(());
+    }
+    let stalled = Failures::from_iter(stalled);
+    report(cluster, (saved, &live), replaces, &stalled, failures);
     // Nodes refuse to check a view that is being built.
     let can_repair = |table: &SavedTable, dependent: &Dependent| {
         !stalled.contains_key(&format!("{}.{}", table.keyspace, dependent.name))
@@ -66,33 +79,77 @@ pub(crate) async fn resume(
     replaces: bool,
     failures: &mut Failures,
 ) -> Result<(), String> {
-    if saved.tables.is_empty() {
+    if saved.tables.is_empty() || cluster.describe(&names(saved)).await?.rebuilds_views {
         return Ok(());
     }
-    let (live, _) = finish_builds(cluster, saved, replaces, failures).await?;
+    let (live, stalled) = await_builds(cluster, &names(saved)).await?;
+    if live.rebuilds_views {
+        return Ok(());
+    }
+    let stalled = Failures::from_iter(stalled);
+    report(cluster, (saved, &live), replaces, &stalled, failures);
     let must_be_exact = |table: &SavedTable, dependent: &Dependent| {
-        has_raft_groups(live.keyspaces.get(&table.keyspace), table) && !dependent.is_building
+        has_raft_groups(live.catalog.keyspaces.get(&table.keyspace), table)
+            && !dependent.is_building
     };
-    repair(cluster, &live, must_be_exact, failures).await
+    repair(cluster, &live.catalog, must_be_exact, failures).await
 }
 
-/// Waits for the builds, and reports what is missing after them. Returns the restored tables, and the builds that keep failing.
-async fn finish_builds(
+/// Waits for the builds that the end of the restore has started, if the cluster rebuilds views.
+pub(crate) async fn await_rebuilds(
     cluster: &Cluster<'_>,
     saved: &Catalog,
     replaces: bool,
     failures: &mut Failures,
-) -> Result<(Catalog, Failures), String> {
-    let names = Names(saved.tables.iter().map(SavedTable::full_name).collect());
-    let (built, stalled) = await_builds(cluster, &names).await?;
-    for (name, why) in &stalled {
+) -> Result<(), String> {
+    if saved.tables.is_empty() || !cluster.describe(&names(saved)).await?.rebuilds_views {
+        return Ok(());
+    }
+    let (live, stalled) = await_builds(cluster, &names(saved)).await?;
+    let (mut unbuilt, mut has_views) = (Failures::from_iter(stalled), false);
+    for table in &live.catalog.tables {
+        has_views |= table.dependents.iter().any(|one| one.view.is_some());
+        // Clients rely on a strongly consistent one to be exact. Of the others, they are warned.
+        if !has_raft_groups(live.catalog.keyspaces.get(&table.keyspace), table) {
+            continue;
+        }
+        for one in table.dependents.iter().filter(|one| one.is_building) {
+            let why = if one.is_violated {
+                VIOLATED.to_owned()
+            } else {
+                let effect = effect(&live, one);
+                format!("it {effect} until it is built; see `nodetool viewbuildstatus`")
+            };
+            let name = format!("{}.{}", table.keyspace, one.name);
+            unbuilt.entry(name).or_insert(why);
+        }
+    }
+    report(cluster, (saved, &live), replaces, &unbuilt, failures);
+    if has_views && down(&live.members).is_empty() {
+        // The next request of a client may go to any node. One that is late refuses it for a moment.
+        let present = cluster.present(&live.members);
+        let _unconfirmed = cluster.on_each::<()>(&present, Step::Barrier).await;
+    }
+    Ok(())
+}
+
+/// Adds the builds that have not ended, and what is missing.
+fn report(
+    cluster: &Cluster<'_>,
+    (saved, live): (&Catalog, &Description),
+    replaces: bool,
+    unbuilt: &Failures,
+    failures: &mut Failures,
+) {
+    for (name, why) in unbuilt {
         // The repairs before the summary can take hours.
-        cluster.warn(&format!("{name}: {why}"));
+        if !live.rebuilds_views {
+            cluster.warn(&format!("{name}: {why}"));
+        }
         failures.insert(name.clone(), why.clone());
     }
-    add_missing_unique_indexes(saved, &built, replaces, failures);
-    warn_of_missing(cluster, saved, &built, failures);
-    Ok((built, Failures::from_iter(stalled)))
+    add_missing_unique_indexes(saved, live, replaces, failures);
+    warn_of_missing(cluster, saved, &live.catalog, failures);
 }
 
 async fn repair(
@@ -137,7 +194,7 @@ async fn repair(
 /// A table that lacks its unique index takes duplicates, so a warning would not do.
 fn add_missing_unique_indexes(
     saved: &Catalog,
-    live: &Catalog,
+    live: &Description,
     replaces: bool,
     failures: &mut Failures,
 ) {
@@ -146,14 +203,14 @@ fn add_missing_unique_indexes(
         let (_, columns) = index.create.split_once('(')?;
         is_unique_index(index).then_some(columns)
     }
-    for (table, target) in copies(saved, live, replaces) {
+    for (table, target) in copies(saved, &live.catalog, replaces) {
         for index in table.dependents.iter().filter(|one| is_unique_index(one)) {
             let why = match target
                 .dependents
                 .iter()
                 .find(|one| columns(one) == columns(index))
             {
-                Some(live) if live.is_building => {
+                Some(own) if own.is_building && !live.rebuilds_views => {
                     "it admits duplicates until it is built; see `nodetool viewbuildstatus`"
                 }
                 Some(_) => continue,

@@ -170,7 +170,14 @@ impl Plan {
         }
         if has_raft_groups(live.keyspaces.get(&saved.keyspace), target) {
             self.warnings.extend(absent_replicas(cluster, target)?);
-            self.warnings.extend(strong_views(cluster, target)?);
+            let rebuilds = self.live.rebuilds_views;
+            self.warnings
+                .extend(strong_views(cluster, target, rebuilds)?);
+        } else if self.live.rebuilds_views && target.dependents.iter().any(|one| one.view.is_some())
+        {
+            self.warnings.push(format!(
+                "the views and global indexes of {name} are emptied and built again after the load; until then, views lack rows, and queries by those indexes scan the table"
+            ));
         }
         // Once totals are folded, a saved one would count twice, or one sum would replace the other.
         let may_merge =
@@ -203,7 +210,9 @@ impl Plan {
             self.replaced.push(name.clone());
             "replace all its rows; a snapshot keeps the present ones, and clients see only a part of the rows until the end"
         } else if may_merge {
-            check_unique_indexes(source, target, consent)?;
+            if !self.live.rebuilds_views {
+                check_unique_indexes(source, target, consent)?;
+            }
             self.merged.push(name.clone());
             "merge into a table that has data; newer writes and deletions win, but rows that were truncated, or whose tombstones are purged, return"
         } else {
@@ -309,7 +318,11 @@ fn check_columns(saved: &SavedTable, target: &SavedTable) -> Result<(), String> 
 }
 
 /// What becomes of the views and unique indexes that a strongly consistent table has.
-fn strong_views(cluster: &Cluster<'_>, target: &SavedTable) -> Result<Option<String>, String> {
+fn strong_views(
+    cluster: &Cluster<'_>,
+    target: &SavedTable,
+    rebuilds: bool,
+) -> Result<Option<String>, String> {
     if target.dependents.iter().all(|one| one.view.is_none()) {
         return Ok(None);
     }
@@ -319,13 +332,16 @@ fn strong_views(cluster: &Cluster<'_>, target: &SavedTable) -> Result<Option<Str
             "the views and unique indexes of {name} cannot get the restored rows without node {}; start, replace or remove that node, or use another name with --as",
             cluster.address(*host)
         )),
+        None if rebuilds => Ok(Some(format!(
+            "the views and unique indexes of {name} are built again after the load; until then, the views cannot be read, and the indexes refuse writes to their columns"
+        ))),
         None => Ok(Some(format!(
             "the views and unique indexes of {name} lack the restored rows until the command ends; keep clients away until then"
         ))),
     }
 }
 
-/// Imported rows pass no unique index, and present rows may have taken their values.
+/// Imported rows pass no unique index, and present rows may have taken their values. Only a rebuild would notice that.
 fn check_unique_indexes(
     source: &Source,
     target: &SavedTable,

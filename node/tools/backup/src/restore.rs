@@ -167,6 +167,7 @@ async fn restore(
     let mut summary = format!("Restored {}: {}.", source.name, source.describe_contents());
     let (mut failures, mut ways_back) = (Failures::new(), String::new());
     let restored = async {
+        let replaces = options.replaces.is_some();
         if let Some(plan) = plan {
             if let Some(latest) = &options.latest {
                 let targets = names(&source);
@@ -175,7 +176,6 @@ async fn restore(
             summary += &take_snapshot(cluster, &plan, options).await?;
             failures.clone_from(&plan.unfit);
             create(cluster, &source, &plan.live, &mut session, options).await?;
-            let replaces = options.replaces.is_some();
             if replaces {
                 replace::empty_tables(cluster, &source, &plan).await?;
                 ways_back = replace::ways_back(cluster, &plan, &options.address_flags).await?;
@@ -183,10 +183,10 @@ async fn restore(
             load(cluster, &source, options.import_bytes).await?;
             dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
         } else {
-            let replaces = options.replaces.is_some();
             dependents::resume(cluster, &source.catalog, replaces, &mut failures).await?;
         }
         remove_markers(cluster, &source, &mut session).await?;
+        dependents::await_rebuilds(cluster, &source.catalog, replaces, &mut failures).await?;
         if let Some(latest) = &options.latest {
             latest.record_end(cluster, &live).await?;
         }

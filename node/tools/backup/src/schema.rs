@@ -246,6 +246,7 @@ impl Statement {
         let step = Step::Execute {
             statement: self.text.clone(),
             column_order: self.column_order.clone(),
+            awaits_rebuilds: true,
         };
         let warnings: Vec<String> = cluster.step(step).await?;
         // A node's warning speaks of "the table", because its client knows the statement.

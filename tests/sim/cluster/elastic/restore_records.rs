@@ -12,19 +12,30 @@ use crate::machine::run;
 
 /// Gives `k.t` a marker, as `messina restore` does.
 pub(super) async fn mark_restoring(member: &Member, id: Id) {
-    let marker = RestoreMarker { id, done: 0 };
+    set_comment(member, &RestoreMarker { id, done: 0 }.to_string(), true)
+        .await
+        .unwrap();
+}
+
+/// The command of release 0.5 awaits no rebuilds.
+pub(super) async fn set_comment(
+    member: &Member,
+    comment: &str,
+    awaits_rebuilds: bool,
+) -> Result<Vec<String>, StepError> {
     let request = Request {
         hosts: Vec::new(),
         step: Step::Execute {
-            statement: format!("ALTER TABLE k.t WITH comment = '{marker}'"),
+            statement: format!("ALTER TABLE k.t WITH comment = '{comment}'"),
             column_order: Vec::new(),
+            awaits_rebuilds,
         },
     };
     let shared = &member.node.shared;
     let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
     let response = route(shared.backups(), &peers, request.encode()).await;
     let response = Message::<Result<Vec<String>, StepError>>::decode(response).unwrap();
-    response.value.unwrap();
+    response.value
 }
 
 #[test]

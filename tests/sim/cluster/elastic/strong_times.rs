@@ -113,12 +113,17 @@ async fn begin_restore(cluster: &Cluster, ahead: i64) -> Vec<(Step, Vec<Chunk>)>
     imports
 }
 
+/// Imports the rows of [`begin_restore`], and leaves the restore open.
+pub(super) async fn import_rows(cluster: &Cluster, ahead: i64) {
+    for (import, chunks) in begin_restore(cluster, ahead).await {
+        decode!((), backup_step(cluster.node(1), import, &chunks).await);
+    }
+}
+
 /// Restores all keys with the value 0 into `k.t`, at a time that is so many microseconds ahead.
 pub(super) async fn restore_rows(cluster: &Cluster, ahead: i64) {
     let node = cluster.node(1);
-    for (import, chunks) in begin_restore(cluster, ahead).await {
-        decode!((), backup_step(node, import, &chunks).await);
-    }
+    import_rows(cluster, ahead).await;
     node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
     assert_eq!(node.run(Quorum, "SELECT p FROM k.t").await, all_keys());
 }

@@ -3,6 +3,7 @@
 mod builds;
 mod faults;
 mod random;
+mod restores;
 mod statements;
 
 use cql_types::Consistency::{One, Quorum};

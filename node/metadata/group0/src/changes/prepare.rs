@@ -10,6 +10,7 @@ use system_tables::Group0Rows;
 
 use super::budget::check_growth;
 use super::propose::{Draft, Proposal, propose};
+use super::view_rebuilds::may_empty_views;
 use crate::command::{COMMAND_MAX, Command, Format};
 use crate::error::{ApplyError, Group0Error};
 use crate::features::require_tables;
@@ -102,7 +103,7 @@ impl CommandBuilder {
         now: Now,
     ) -> (Uuid, WriteTime) {
         let truncates = matches!(kind, ChangeKind::Truncate(_))
-            || matches!(kind, ChangeKind::Schema(change, _) if change.names_table_id());
+            || matches!(kind, ChangeKind::Schema(change, _) if change.names_table_id() || may_empty_views(change, machine.state()));
         let has_peers = machine.has_peers();
         let times = (now.local, now.for_states().filter(|_| has_peers));
         // A node that installs a snapshot tells by the millisecond whether it has missed this truncation.

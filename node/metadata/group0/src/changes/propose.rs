@@ -31,6 +31,7 @@ use super::migration::{self, check_not_copying};
 use super::restores::Marking;
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
+use super::view_rebuilds::Rebuilds;
 use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
@@ -270,14 +271,17 @@ fn statement_proposal(
     let mut delta = checked_delta(change, author, ids)?;
     let replication = defer_replication(change, &mut delta, state, state_id)?;
     let captured = captured_table(change, &state.schema, &delta.schema);
-    let restores = restore_rows(change, &delta, ids);
+    let (restores, at) = (restore_rows(change, &delta, ids), write_time(state_id));
+    let rebuilds = Rebuilds::of((change, author), &delta, (state, ids.marking), at)?;
     let mut proposal = schema_change(delta, user.as_ref(), state, state_id, spaces, limits)?;
     if let Proposal::Change(draft) = &mut proposal {
-        draft
-            .rows
-            .add(build_failure_rows(change, state, write_time(state_id)));
+        draft.rows.add(build_failure_rows(change, state, at));
         if !draft.outcome.is_partial {
-            draft.rows.add(restores);
+            draft.rows.add(restores.and(rebuilds.rows));
+            // The statement that ends a restore creates no table, so it has taken none of the spaces.
+            if !replace_spaces(draft, rebuilds.emptied, state, state_id, spaces) {
+                return Ok(Proposal::NeedsSpace);
+            }
         }
     } else if matches!(proposal, Proposal::Nothing(_)) && !restores.is_empty() {
         proposal = Proposal::Change(Draft {
@@ -430,13 +434,29 @@ fn truncation(
     {
         return Err(SchemaError::invalid("A CDC log is only truncated with its base table").into());
     }
-    let (mut draft, mut spaces) = (Draft::default(), spaces.iter());
-    for table in with_views(state, base) {
+    let mut draft = Draft::default();
+    if !replace_spaces(&mut draft, with_views(state, base), state, state_id, spaces) {
+        return Ok(Proposal::NeedsSpace);
+    }
+    draft.rows.add(requests::truncation(state, base, state_id)?);
+    Ok(Proposal::Change(draft))
+}
+
+/// Lets a command truncate tables. Returns false if the spaces are too few.
+fn replace_spaces(
+    draft: &mut Draft,
+    tables: impl IntoIterator<Item = TableId>,
+    state: &ClusterState,
+    state_id: Uuid,
+    spaces: &[Space],
+) -> bool {
+    let mut spaces = spaces.iter();
+    for table in tables {
         let truncated = discard_spaces(state, table);
         // Otherwise other nodes keep all of it.
         let live = (!truncated.dead.is_empty()).then(|| spaces.next().copied());
         if live == Some(None) {
-            return Ok(Proposal::NeedsSpace);
+            return false;
         }
         draft.rows.add(truncation_rows(
             table,
@@ -448,8 +468,7 @@ fn truncation(
             ..truncated
         });
     }
-    draft.rows.add(requests::truncation(state, base, state_id)?);
-    Ok(Proposal::Change(draft))
+    true
 }
 
 /// What a change would do to the schema. New objects get arbitrary ids.

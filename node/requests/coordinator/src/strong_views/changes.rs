@@ -8,7 +8,9 @@ use cql_mutation::{
     Partitions, PrimaryKey, ReadCommand, ReadResult, RowBuf, RowBuilder, RowRef, Slice, Slices,
     Statics, StrongView, ViewRow, ViewRowError, flat_row,
 };
+use cql_schema::ColumnNumber;
 use cql_types::{KeyError, PartitionKey, Seconds, TableId, Token, WriteTime, length_u32};
+use node_cluster::{ClusterState, ViewRebuild};
 use node_replica::{WriteCause, WriteError};
 use node_strong::{LockSet, TRANSACTION_WRITE_BYTES_MAX};
 
@@ -40,6 +42,19 @@ impl From<Violation> for WriteError {
             ),
         })
     }
+}
+
+/// Refuses a write that gives a row a value of a unique index which is not rebuilt yet. Deletions and nulls claim no value,
+/// so they can put an end to a violation.
+pub(super) fn check_rebuilt(state: &ClusterState, index: &StrongView) -> Result<(), WriteError> {
+    let cause = match state.view_rebuild(index.view().id) {
+        None => return Ok(()),
+        Some(ViewRebuild::AwaitsRestore | ViewRebuild::Running) => {
+            WriteCause::UniqueIndexNotRebuilt(index.name().into())
+        }
+        Some(ViewRebuild::Violated) => WriteCause::UniqueIndexViolated(index.name().into()),
+    };
+    Err(WriteError::Rejected(cause))
 }
 
 /// The second at which base rows are read and view rows are derived.
@@ -126,6 +141,8 @@ impl PartitionChanges<'_> {
 /// The view rows that a transaction deletes and writes.
 pub(super) struct ViewChanges<'v> {
     partitions: BTreeMap<(TableId, PartitionKey), PartitionChanges<'v>>,
+    /// The unique indexes whose values it writes, even if a row has its value already.
+    written_indexes: BTreeMap<TableId, &'v StrongView>,
     bytes: usize,
     now: Seconds,
 }
@@ -134,6 +151,7 @@ impl<'v> ViewChanges<'v> {
     pub(super) const fn new(now: Seconds) -> Self {
         Self {
             partitions: BTreeMap::new(),
+            written_indexes: BTreeMap::new(),
             bytes: 0,
             now,
         }
@@ -168,14 +186,19 @@ impl<'v> ViewChanges<'v> {
                 clustering: clustering.into(),
             };
             let written = flat_row(&update, clustering);
-            let new = match old {
-                Some(old) => old.to_buf().merged(&written),
-                None => written,
-            };
+            let merged = old.map(|old| old.to_buf().merged(&written));
+            let new = merged.as_ref().unwrap_or(&written);
             for view in &views {
                 // A row that the view cannot take has never been in it.
                 let before = old.and_then(|old| self.row_of(view, &key, old).ok()?);
                 let after = self.row_of(view, &key, new.as_ref())?;
+                let is_named = |number: &ColumnNumber| written.as_ref().cell(*number).is_some();
+                if view.is_unique()
+                    && after.is_some()
+                    && (before != after || view.key_cells().iter().any(is_named))
+                {
+                    self.written_indexes.insert(view.view().id, *view);
+                }
                 if before != after {
                     before.map_or(Ok(()), |before| self.delete(view, before.key))?;
                     after.map_or(Ok(()), |after| self.write(view, after))?;
@@ -183,6 +206,11 @@ impl<'v> ViewChanges<'v> {
             }
         }
         Ok(())
+    }
+
+    /// The unique indexes to which [`Self::derive`] has found values written.
+    pub(super) fn written_indexes(&self) -> impl Iterator<Item = &'v StrongView> {
+        self.written_indexes.values().copied()
     }
 
     /// The view row that a base row must have.

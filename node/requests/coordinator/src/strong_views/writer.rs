@@ -11,7 +11,7 @@ use node_env::NodeClock;
 use node_replica::{LocalShards, RequestContext, Route, WriteCause, WriteError};
 use node_strong::{Interrupted, LockSet, Operation, Outcome, StrongClient, Transaction};
 
-use super::changes::{ViewChanges, Violation, read_of_old_rows};
+use super::changes::{ViewChanges, Violation, check_rebuilt, read_of_old_rows};
 use super::replay::{missed_part, read_stored};
 use crate::cdc::capture_transaction;
 use crate::remote_replicas::RemoteReplicas;
@@ -172,8 +172,13 @@ impl StrongViewWriter {
         match self.run(context, true, body).await {
             // No later attempt would succeed either, and the entry would hold up repairs.
             Err(WriteError::Rejected(error))
-                if !matches!(error, WriteCause::NoTable(_) | WriteCause::CdcTooLarge(..))
-                    && self.has_views(std::slice::from_ref(part)) =>
+                if !matches!(
+                    error,
+                    WriteCause::NoTable(_)
+                        | WriteCause::CdcTooLarge(..)
+                        | WriteCause::UniqueIndexNotRebuilt(_)
+                        | WriteCause::UniqueIndexViolated(_)
+                ) && self.has_views(std::slice::from_ref(part)) =>
             {
                 tracing::warn!(keyspace = %table.keyspace, table = %table.name, %error, "not replaying a part of a logged batch, because a view or unique index that was created since refuses it");
                 Ok(Outcome::Done)
@@ -260,6 +265,9 @@ impl StrongViewWriter {
             if let Err(violation) = changes.derive(route.strong_views(), write, old) {
                 return Ok(Err(violation));
             }
+        }
+        for index in changes.written_indexes() {
+            check_rebuilt(&self.local.state(), index).map_err(Interrupted::Failed)?;
         }
         let locks = changes.locks();
         locked.extend(locks.writes.iter().map(|(view, _)| view.id));

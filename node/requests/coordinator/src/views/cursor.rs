@@ -34,9 +34,9 @@ pub enum BuildError {
     /// A base row with this token does not fit a transaction.
     #[error("a row of the partition with token {} is too large for a transaction; shorten or delete it, or drop the view", .0.0)]
     RowTooLarge(Token),
-    /// The build has failed for good. The reason quotes keys, so it is not a part of the message.
+    /// How rows of the page violate the index. The reasons quote keys, so they are not a part of the message.
     #[error("rows violate the unique index; see build_failure in system.messina_indexes")]
-    Violated(String),
+    Violated(Vec<String>),
     /// An injection point failed it.
     #[error(transparent)]
     Injected(#[from] Injected),

@@ -92,8 +92,8 @@ pub(super) async fn build_strong_page(
     }));
     let mut refused = rewriter.rewrite(&rows).await?;
     check_clock()?;
-    if let Some(reason) = refused.violations.pop() {
-        return Err(BuildError::Violated(reason));
+    if !refused.violations.is_empty() {
+        return Err(BuildError::Violated(refused.violations));
     }
     if let Some(token) = refused.too_large.pop() {
         return Err(BuildError::RowTooLarge(token));

@@ -139,6 +139,7 @@ impl DdlExecutor {
                         .store()
                         .supports_table_options(),
                     is_restore: false,
+                    repairs_views: false,
                 };
                 log.follow(self.change_schema(change, author, description))
                     .await

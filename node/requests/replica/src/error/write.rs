@@ -204,6 +204,16 @@ pub enum WriteCause {
     /// A value of this unique index would expire.
     #[error("the values of the unique index {0} cannot expire; write them without a TTL")]
     ExpiringUniqueValue(Box<str>),
+    /// This unique index lacks restored rows, so it cannot tell whether a value is taken.
+    #[error(
+        "the unique index {0} takes no values until a restore of its table has ended and the index is rebuilt; try again later, and see `messina nodetool health`"
+    )]
+    UniqueIndexNotRebuilt(Box<str>),
+    /// The same, while restored rows violate it.
+    #[error(
+        "the unique index {0} takes no values, because restored rows violate it; delete the rows that the column violation of system.messina_view_builds names, or set their values to null"
+    )]
+    UniqueIndexViolated(Box<str>),
     /// A write that changes a strongly consistent view was not sent, because it needs a transaction.
     #[error("the table has a new view or unique index; try again")]
     AffectsViews,

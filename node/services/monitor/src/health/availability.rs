@@ -176,6 +176,8 @@ impl Group {
 pub struct DataHealth {
     pub(super) assessment: Arc<Assessment>,
     pub(super) restores: Vec<Restore>,
+    /// The views and indexes that are not rebuilt yet.
+    pub(super) rebuilds: Vec<DataProblem>,
     /// The tablets whose merge does not end.
     pub(super) frozen: Option<DataProblem>,
     /// On the monotonic clock.
@@ -227,6 +229,7 @@ impl DataHealth {
             .chain(factors)
             .chain(changing)
             .chain(restore_problems(&self.restores))
+            .chain(self.rebuilds.iter().cloned())
             .collect()
     }
 

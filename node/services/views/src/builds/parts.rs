@@ -26,15 +26,19 @@ struct Part {
     state: State,
     /// Why its last page has failed.
     error: Option<String>,
+    /// The rows of that page that violate a unique index.
+    violation: Option<String>,
 }
 
 /// The right to build the next page of a part.
 pub(super) struct Claim {
     pub(super) cursor: BuildCursor,
+    /// Set if rows of the page violate a unique index that is being rebuilt.
+    pub(super) violation: Option<String>,
     first: Token,
     last: Token,
     number: u64,
-    /// The parts of a later view with the same id number their claims anew.
+    /// The parts of a later build number their claims anew.
     created: Option<WriteTime>,
 }
 
@@ -74,6 +78,11 @@ impl Parts {
         self.left.values().find_map(|part| part.error.as_deref())
     }
 
+    /// The rows of the lowest part that violate a unique index.
+    pub(super) fn violation(&self) -> Option<String> {
+        self.left.values().find_map(|part| part.violation.clone())
+    }
+
     /// Follows the tokens of which this node is a complete replica, and those of them that it is to build now.
     pub(super) fn set_tokens(&mut self, stored: &TokenRanges, due: &TokenRanges) {
         // A range that has left and comes back has another replica's rows.
@@ -109,6 +118,7 @@ impl Parts {
         part.state = State::Claimed(self.claims);
         Some(Claim {
             cursor: part.cursor.clone(),
+            violation: None,
             first,
             last,
             number: self.claims,
@@ -128,6 +138,8 @@ impl Parts {
         };
         if let Err(error) = outcome {
             (part.state, part.error) = (State::Failed, Some(error));
+            // Another error says nothing about the rows.
+            part.violation = claim.violation.or_else(|| part.violation.take());
             return false;
         }
         self.left.remove(&claim.last);
@@ -169,6 +181,7 @@ impl Parts {
             cursor,
             state: State::Ready,
             error: None,
+            violation: None,
         };
         let replaced = self.left.insert(last, part);
         assert!(replaced.is_none(), "two parts of a view build overlap");

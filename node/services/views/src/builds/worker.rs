@@ -7,6 +7,7 @@ use cql_schema::{Change, DropIndex, FailedBuild};
 use cql_types::TableId;
 use futures_util::future::{LocalBoxFuture, join_all};
 use node_coordinator::{BuildError, Coordinator, TablePause};
+use node_env::ColdSort as _;
 use node_group0::Author;
 
 use super::ViewBuildContext;
@@ -15,6 +16,10 @@ use crate::checks::tasks::operator_name;
 
 /// A page spends most of its time waiting for replicas and their commit logs, so one alone would leave its shard idle.
 pub(super) const PAGES_PER_SHARD: usize = 3;
+
+/// A node reports so many of the violations in a page.
+const VIOLATIONS_MAX: usize = 10;
+const VIOLATED: &str = "rows violate the unique index; see violation in system.messina_view_builds";
 
 /// Builds pages of whichever parts are next. It runs on every shard, and never ends.
 pub fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
@@ -30,12 +35,21 @@ async fn build_pages(node: &ViewBuildContext, coordinator: &Coordinator) {
         // All views and shards are one job, which has a part of the budget only while it has work.
         let _job = node.background.parallel_throttle("view builds");
         while let Some((view, mut claim)) = next {
-            let outcome = builder.build_page(view, &mut claim.cursor).await;
-            if let Err(BuildError::Violated(reason)) = &outcome {
-                Box::pin(drop_index(node, coordinator, view, reason)).await;
+            let built = builder.build_page(view, &mut claim.cursor).await;
+            let mut outcome = built.as_ref().copied().map_err(ToString::to_string);
+            if let Err(BuildError::Violated(mut reasons)) = built {
+                if node.published.load().view_rebuild(view).is_some() {
+                    // Clients rely on this index, so it stays. The same rows make the same report at each retry.
+                    reasons.cold_sort();
+                    reasons.truncate(VIOLATIONS_MAX);
+                    claim.violation = Some(reasons.join("; "));
+                    outcome = Err(VIOLATED.to_owned());
+                } else if let Some(reason) = reasons.pop() {
+                    Box::pin(drop_index(node, coordinator, view, &reason)).await;
+                }
             }
             let is_built = outcome.is_ok();
-            queue.release(view, claim, outcome.map_err(|error| error.to_string()));
+            queue.release(view, claim, outcome);
             if is_built {
                 builder.pause().await;
             }
@@ -44,7 +58,7 @@ async fn build_pages(node: &ViewBuildContext, coordinator: &Coordinator) {
     }
 }
 
-/// Drops a unique index that rows violate, so that none stays which is enforced only for new rows. If that fails, the retry
+/// Drops a new unique index that rows violate, so that none stays which is enforced only for new rows. If that fails, the retry
 /// of the page comes here again.
 async fn drop_index(node: &ViewBuildContext, coordinator: &Coordinator, id: TableId, reason: &str) {
     let Some(table) = node.published.load().schema.table_by_id(id).cloned() else {

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuilder};
+use cql_mutation::{CellRef, ClusteringKey, Mutation, PartitionUpdate, RowBuilder};
 use cql_types::Consistency::{One, Quorum};
-use cql_types::{PartitionKey, WriteTime};
+use cql_types::{PartitionKey, Seconds, WriteTime};
 use futures_util::future::join_all;
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
@@ -171,6 +171,26 @@ fn views_are_repaired_after_tablets_have_lost_writes_with_their_majority() {
         assert!(checks().any(|one| one.counters.repaired.get() > 0));
         assert_exact(node, &["one_v", "by_v"]).await;
         assert_eq!(node.run(Quorum, "SELECT p FROM k.t WHERE v = 0").await, [0]);
+    });
+}
+
+#[test]
+fn a_check_misses_the_entry_of_a_value_with_a_ttl() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &[UNIQUE, &set(1, 7)]).await;
+        let (shared, state) = (&cluster.node(1).node.shared, cluster.node(1).state());
+        let (table, value) = (state.schema.table("k", "t").unwrap(), 8_i32.to_be_bytes());
+        let expires_at = Seconds(shared.env.clock.expiry_seconds().0 + 3_600);
+        let cell = CellRef::expiring(WriteTime(1), 3_600, expires_at, &value);
+        let number = table.column("v").unwrap().number;
+        let row = RowBuilder::new().cell(number, cell).take();
+        let key = PartitionKey::from_components(&[&2_i32.to_be_bytes()]).unwrap();
+        let update = PartitionUpdate::of_row(ClusteringKey::default(), row);
+        store(&cluster.members, &Mutation::new(table, key, update), 1).await;
+        let found = messina::check_view(shared, "k", "one_v", true)
+            .await
+            .unwrap();
+        assert_eq!((found.missing, found.repaired), (1, 0));
     });
 }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 use cql_protocol::ErrorBody;
 use cql_schema::{Change, Column, Index, IndexedColumn, SchemaChange, Table};
 use cql_syntax::Permission;
+use cql_types::TableId;
 use node_auth::{Login, User};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, ViewRebuild};
 use node_coordinator::Coordinator;
 use node_env::Deadline;
 
@@ -18,6 +19,8 @@ const SHORT_BUILD: Duration = Duration::from_secs(1);
 
 /// It waits longer on a strongly consistent table, whose view cannot be read before, and whose unique index may fail.
 const SHORT_STRONG_BUILD: Duration = Duration::from_secs(5);
+
+const AWAITS_RESTORE: &str = "The table is being restored, and its views and global and unique indexes are built when that ends; see `messina nodetool health`";
 
 /// The build that a statement begins.
 pub(super) struct NewBuild {
@@ -73,6 +76,17 @@ impl NewBuild {
         let has_ended = |state: &ClusterState| {
             table_in(state).is_none_or(|table| self.has_ended(state, &table))
         };
+        let awaits_restore = |state: &ClusterState| {
+            let table = table_in(state)?;
+            let base = table.view.as_ref().map_or(table.id, |view| view.base);
+            let views = state.schema.table_by_id(base)?.views();
+            let is_waiting =
+                |view: &TableId| state.view_rebuild(*view) == Some(ViewRebuild::AwaitsRestore);
+            Some(views.iter().any(is_waiting))
+        };
+        if awaits_restore(&coordinator.local_shards().state()) == Some(true) {
+            return Ok(Some(AWAITS_RESTORE.to_owned()));
+        }
         let is_strong = table_in(&coordinator.local_shards().state()).is_some_and(|table| {
             table.is_strongly_consistent && (table.view.is_some() || !self.unique.is_empty())
         });

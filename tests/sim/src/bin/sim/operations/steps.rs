@@ -106,6 +106,7 @@ async fn execute(cluster: &Cluster<'_>, statement: &str, column_order: &[String]
         let step = Step::Execute {
             statement: statement.to_owned(),
             column_order: column_order.to_vec(),
+            awaits_rebuilds: false,
         };
         post::<Vec<String>>(cluster, Vec::new(), step, &[]).await
     };

@@ -1,0 +1,103 @@
+//! What a restore means for the views, global indexes and unique indexes of its table.
+//!
+//! Imports derive no view updates. So the change that begins a restore marks the views as not built, and no node builds them
+//! while it lasts. The change that ends it, in whatever way, empties them, because an import may have replaced any row that
+//! they show. Their one build follows.
+//!
+//! The command of release 0.5 repairs views itself, and waits for their builds before it ends its restore. So its own changes
+//! leave them alone. If its restore is abandoned, they are rebuilt as after any other.
+
+use cql_schema::{Change as Statement, Delta, Diff, SchemaError, Table};
+use cql_types::{TableId, WriteTime};
+use node_cluster::{ClusterFeature, ClusterState, ViewRebuild};
+use system_tables::{Change, Group0};
+
+use super::restores::Marking;
+use crate::request::Author;
+
+/// What a statement does to the views of tables that are restored.
+#[derive(Default)]
+pub(super) struct Rebuilds {
+    /// They mark views as not built.
+    pub(super) rows: Change<Group0>,
+    /// The views to truncate.
+    pub(super) emptied: Vec<TableId>,
+}
+
+impl Rebuilds {
+    /// # Errors
+    /// The statement must not touch a view that is being rebuilt.
+    pub(super) fn of(
+        (statement, author): (&Statement, &Author),
+        delta: &Delta,
+        (state, marking): (&ClusterState, Marking<'_>),
+        at: WriteTime,
+    ) -> Result<Self, SchemaError> {
+        check_statement(statement, author, state)?;
+        let mut rebuilds = Self::default();
+        if author.repairs_views || !state.feature_enabled(ClusterFeature::RestoreRecords) {
+            return Ok(rebuilds);
+        }
+        for diff in &delta.tables {
+            match diff {
+                Diff::Created(table) => {
+                    let base = table.view.as_ref().map(|view| view.base);
+                    if base.and_then(|base| state.restore_by_id(base)).is_some() {
+                        rebuilds.rows.add(ViewRebuild::rows(table.id, at));
+                    }
+                }
+                Diff::Updated { before, after } => {
+                    let was_open = state.restore_of(before).is_some();
+                    if was_open == marking.restore_after(Some(&**before), after).is_some() {
+                        continue;
+                    }
+                    for view in after.views() {
+                        rebuilds.rows.add(ViewRebuild::rows(*view, at));
+                        rebuilds.emptied.extend(was_open.then_some(*view));
+                    }
+                }
+                Diff::Dropped(_) => {}
+            }
+        }
+        Ok(rebuilds)
+    }
+}
+
+/// Whether a statement truncates views if it ends a restore.
+pub(super) fn may_empty_views(statement: &Statement, state: &ClusterState) -> bool {
+    subject(statement, state)
+        .is_some_and(|table| !table.views().is_empty() && state.restore_of(table).is_some())
+}
+
+fn subject<'s>(statement: &Statement, state: &'s ClusterState) -> Option<&'s Table> {
+    let (keyspace, name) = statement.subject();
+    Some(&**state.schema.table(keyspace, name?)?)
+}
+
+fn check_statement(
+    statement: &Statement,
+    author: &Author,
+    state: &ClusterState,
+) -> Result<(), SchemaError> {
+    let is_in_rebuild = |view: &TableId| state.view_rebuild(*view).is_some();
+    // Its first build may have found the rows just before the restore began.
+    if let Statement::DropIndex(drop) = statement
+        && let Some(build) = &drop.failed_build
+        && is_in_rebuild(&build.table)
+    {
+        return Err(SchemaError::invalid(
+            "a unique index that a restore rebuilds is not dropped",
+        ));
+    }
+    // That command would wait for ever for builds that wait for it.
+    if author.repairs_views
+        && let Some(table) = subject(statement, state)
+        && table.views().iter().any(is_in_rebuild)
+    {
+        return Err(SchemaError::invalid(format!(
+            "the views of {}.{} are not rebuilt yet after another restore; use the `messina` program of the cluster's release",
+            table.keyspace, table.name
+        )));
+    }
+    Ok(())
+}

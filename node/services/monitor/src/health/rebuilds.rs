@@ -1,0 +1,48 @@
+//! The views and indexes that are not rebuilt yet after a restore.
+
+use cql_schema::{Table, ViewKind};
+use node_api::DataProblem;
+use node_cluster::{ClusterState, ViewRebuild};
+use node_env::ColdSort as _;
+
+use super::words;
+
+fn name(view: &Table) -> String {
+    match view.view.as_ref().map(|view| &view.kind) {
+        Some(ViewKind::Index { name, .. } | ViewKind::Unique { name, .. }) => {
+            format!("{}.{name}", view.keyspace)
+        }
+        Some(ViewKind::Materialized(_)) | None => words::full_name(view),
+    }
+}
+
+/// Those whose restore has not ended are a part of its problem.
+pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
+    let (mut violated, mut running) = (Vec::new(), Vec::new());
+    for view in state.views() {
+        match state.view_rebuild(view.id) {
+            Some(ViewRebuild::Violated) => violated.push(name(view)),
+            Some(ViewRebuild::Running) => running.push(name(view)),
+            Some(ViewRebuild::AwaitsRestore) | None => {}
+        }
+    }
+    let list = |mut names: Vec<String>| {
+        names.cold_sort();
+        (!names.is_empty()).then(|| words::tables(names.into_iter()))
+    };
+    let violated = list(violated).map(|names| DataProblem {
+        kind: "unique_index_violated".to_owned(),
+        subject: String::new(),
+        text: format!("Restored rows violate the unique index {names}: it refuses writes to its columns"),
+        remedy: "delete the rows that the column violation of system.messina_view_builds names, or set their values to null".to_owned(),
+    });
+    let running = list(running).map(|names| DataProblem {
+        kind: "view_rebuild".to_owned(),
+        subject: String::new(),
+        text: format!(
+            "The rebuild of {names} after a restore is not finished: views lack rows, and unique indexes refuse writes to their columns"
+        ),
+        remedy: "follow it with `messina nodetool tasks list view_build`".to_owned(),
+    });
+    violated.into_iter().chain(running).collect()
+}
