@@ -32,7 +32,7 @@ pub use extents::{ExtentReader, ExtentWriter};
 pub use fuzz::fuzz_manifests;
 pub use listing::Pace;
 pub use manifest::{
-    Blob, Extent, LeftOut, NodeManifest, Part, PartRef, Position, Range, Root, SavedNode,
+    Blob, Extent, LeftOut, Missing, NodeManifest, Part, PartRef, Position, Range, Root, SavedNode,
     SavedSchema, Unread, Uploaded,
 };
 pub use names::draft_folder;

@@ -31,6 +31,10 @@ pub struct Root {
     pub nodes: Vec<SavedNode>,
     /// The nodes that have saved nothing.
     pub left_out: Vec<LeftOut>,
+    /// The tables of which some tokens have no saved replica, ascending by ID. Release 0.5 ignores this, so such a backup also
+    /// has a warning, and a node that is left out or partial.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<Missing>,
     /// Whether a saved node has failed to archive its hints and batchlog entries again.
     #[serde(default)]
     pub lacks_undelivered: bool,
@@ -57,6 +61,19 @@ impl Root {
     #[must_use]
     pub fn has_all_replicas(&self) -> bool {
         self.left_out.is_empty() && self.nodes.iter().all(|node| !node.is_partial)
+    }
+
+    /// Whether it has a replica of each token of a table. It lacks nothing of a table that did not exist.
+    #[must_use]
+    pub fn has_whole(&self, table_id: Id) -> bool {
+        self.missing_of(table_id).is_none()
+    }
+
+    /// The tokens of a table that it lacks, if there are any.
+    #[must_use]
+    pub fn missing_of(&self, table_id: Id) -> Option<&Missing> {
+        let found = (self.missing).binary_search_by_key(&table_id, |one| one.table);
+        self.missing.get(found.ok()?)
     }
 
     /// Whether a restore to a time finds all earlier writes in it, or in the archive since its beginning.
@@ -111,6 +128,17 @@ pub struct LeftOut {
     pub address: String,
     /// The reason.
     pub why: String,
+}
+
+/// The tokens of a table of which a backup has no replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missing {
+    /// The ID of the table.
+    pub table: Id,
+    /// `KEYSPACE.TABLE`, for messages.
+    pub name: String,
+    /// The first and last token of each gap, ascending.
+    pub tokens: Vec<(i64, i64)>,
 }
 
 /// The schema, roles and permissions of a backup. It is apart from the root, which every list and prune reads.

@@ -108,6 +108,7 @@ impl Fixture {
             tables: 1,
             nodes: vec![node.clone()],
             left_out: Vec::new(),
+            missing: Vec::new(),
             lacks_undelivered: false,
             lacks_cut: false,
             warnings: Vec::new(),

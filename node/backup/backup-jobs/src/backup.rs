@@ -250,6 +250,7 @@ async fn take_snapshots(
             tables: live.catalog.tables.len(),
             nodes: Vec::new(),
             left_out: failures.into_values().collect(),
+            missing: Vec::new(),
             lacks_undelivered: !unarchived.is_empty(),
             lacks_cut,
             warnings,
