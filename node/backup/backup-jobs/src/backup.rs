@@ -10,11 +10,11 @@ use node_backup_format::{
     BackupId, LeftOut, Root, SavedSchema, draft_folder, follow, pin, unpin_all,
 };
 use node_cluster::backups::{BackupPhase, BackupState, GoodBackup, Run, Step as StateStep};
-use node_env::ColdFromIter as _;
 use node_repository::{Fault, OBJECT_BYTES_MAX};
 use node_snapshot::{
-    CUT_ATTEMPTS, Catalog, CutScope, CutStep, Description, Id, Manifest, Member, Names, Step,
-    decode_document, has_replicas,
+    Catalog, CutMode, CutScope, CutStep, Description, Id, Manifest, Member, Names, NodeSnapshot,
+    NodeSnapshots, SnapshotSender, Step, StepError, changed_table, decode_document,
+    take_cluster_snapshot,
 };
 use serde::de::DeserializeOwned;
 use system_tables::Timestamp;
@@ -131,11 +131,6 @@ async fn describe(leader: &Leader<'_>) -> Result<Description, Stop> {
     leader.call_step(host, &step).await.map_err(Stop::Failed)
 }
 
-async fn cut<T: DeserializeOwned>(leader: &Leader<'_>, step: CutStep) -> Result<T, Stop> {
-    let (host, step) = (leader.node.own_host(), Step::Cut(step));
-    leader.call_step(host, &step).await.map_err(Stop::Failed)
-}
-
 fn leave_out(failures: &mut Failures, member: &Member, why: String) {
     let (host, address) = (member.host, member.address.clone());
     failures.insert(host, LeftOut { host, address, why });
@@ -191,152 +186,187 @@ async fn take_snapshots(
         Some(timeline) => archive_undelivered(leader, timeline, archived_at).await?,
         None => Failures::new(),
     };
-    let (mut failures, mut changed) = (Failures::new(), String::new());
-    let mut failed_cuts = 0;
-    for attempt in 0..ATTEMPTS {
-        let now = leader.node.env.clock.request_time().0;
-        let began_at = timeline.map_or(now, |_| archived_at.min(now));
+    let mut sender = JobSender {
+        leader,
+        id,
+        attempts: 0,
+        changes: 0,
+        planned: None,
+        addresses: BTreeMap::new(),
+        down: Failures::new(),
+    };
+    let taken = take_cluster_snapshot(&mut sender).await?;
+    let Some(Planned { live, tag, time }) = sender.planned else {
+        unreachable!("each attempt is planned")
+    };
+    let mut failures = sender.down;
+    for (host, why) in taken.failed {
+        let address = sender.addresses.remove(&host).unwrap_or_default();
+        let why = why.to_string();
+        failures.insert(host, LeftOut { host, address, why });
+    }
+    let lacks_cut = taken.cut_warning.is_some();
+    warnings.extend(taken.cut_warning);
+    // A node that is left out has a warning of its own.
+    unarchived.retain(|host, _| !failures.contains_key(host));
+    if !unarchived.is_empty() {
+        let nodes = unarchived.values();
+        let nodes = nodes.map(|node| format!("{} ({})", node.address, node.why));
+        warnings.push(format!(
+            "a restore to a time may lack writes at ANY and parts of failed batches that were waiting on node {}",
+            first_few(nodes, ", ")
+        ));
+    }
+    let root = Root {
+        id,
+        cluster: live.cluster,
+        began_at: timeline.map_or(time, |_| archived_at.min(time)),
+        ended_at: leader.node.env.clock.request_time().0,
+        group0_time: time_of(leader.claim.run),
+        timeline,
+        keyspaces: live.catalog.keyspaces.keys().cloned().collect(),
+        tables: live.catalog.tables.len(),
+        nodes: Vec::new(),
+        left_out: failures.into_values().collect(),
+        missing: Vec::new(),
+        lacks_undelivered: !unarchived.is_empty(),
+        lacks_cut,
+        warnings,
+    };
+    let schema = SavedSchema {
+        roles: live.roles,
+        catalog: live.catalog,
+    };
+    let draft = Draft {
+        tag,
+        newest: None,
+        root,
+        schema,
+        taken: taken.nodes.into_iter().map(|(_, node)| node).collect(),
+    };
+    draft.check_snapshots().map_err(Stop::Failed)?;
+    Ok(draft)
+}
+
+/// An attempt, with the tables and replicas that its snapshots must have.
+struct Planned {
+    live: Description,
+    tag: String,
+    /// When it began, in microseconds.
+    time: i64,
+}
+
+/// Sends the steps of the snapshots as the leader's orders.
+struct JobSender<'s> {
+    leader: &'s Leader<'s>,
+    id: BackupId,
+    attempts: u32,
+    /// The attempts during which a table has changed.
+    changes: u32,
+    planned: Option<Planned>,
+    /// Of the members of all attempts.
+    addresses: BTreeMap<Id, String>,
+    /// The nodes that were down at the beginning of any attempt.
+    down: Failures,
+}
+
+impl JobSender<'_> {
+    async fn check_snapshot(
+        &self,
+        host: Id,
+        report: Result<Report, String>,
+        (tag, catalog): (&str, &Catalog),
+    ) -> Result<NodeSnapshot<Taken>, String> {
+        let Report::Snapshot(began_at, ended_at) = report? else {
+            return Err(unexpected_report());
+        };
+        let address = self.addresses.get(&host).cloned().unwrap_or_default();
+        let step = Step::Find(tag.to_owned());
+        let manifest: Option<Manifest> = self.leader.call_step(host, &step).await?;
+        let manifest =
+            manifest.ok_or_else(|| format!("node {address}: its snapshot was cleared"))?;
+        Ok(NodeSnapshot {
+            kept: Taken {
+                host,
+                address,
+                began_at,
+                ended_at,
+                base: None,
+            },
+            changed: changed_table(&manifest.catalog, host, catalog),
+        })
+    }
+}
+
+impl SnapshotSender for JobSender<'_> {
+    type Kept = Taken;
+    type Error = Stop;
+
+    async fn plan_attempt(&mut self) -> Result<(CutScope, CutMode), Stop> {
+        let leader = self.leader;
+        let time = leader.node.env.clock.request_time().0;
         let live = describe(leader).await?;
-        let tag = tag_of(id, time_of(leader.claim.owner), attempt);
-        let scope = |hosts| CutScope {
+        let tag = tag_of(self.id, time_of(leader.claim.owner), self.attempts);
+        self.attempts += 1;
+        let mut hosts = Vec::new();
+        if !live.catalog.tables.is_empty() {
+            for member in &live.members {
+                self.addresses.insert(member.host, member.address.clone());
+                if member.is_down {
+                    let why = format!("node {} is down", member.address);
+                    leave_out(&mut self.down, member, why);
+                } else if !self.down.contains_key(&member.host) {
+                    hosts.push(member.host);
+                }
+            }
+        }
+        let scope = CutScope {
             tag: tag.clone(),
             names: Names::default(),
             hosts,
         };
-        let up = live
-            .members
-            .iter()
-            .filter(|one| !one.is_down)
-            .map(|one| one.host);
-        let hosts = up.filter(|host| !failures.contains_key(host)).collect();
-        let is_cut: bool = cut(leader, CutStep::Begin(scope(hosts))).await?;
-        let taken = match take_all(leader, &live, &tag, &mut failures).await {
-            Ok(taken) => taken,
-            Err(table) => {
-                changed = table;
-                sleep(ATTEMPT_PAUSE).await;
-                continue;
-            }
-        };
-        let hosts = taken.iter().map(|node| node.host).collect();
-        let cut_warning: Option<String> = cut(leader, CutStep::Verify(scope(hosts))).await?;
-        let lacks_cut = cut_warning.is_some();
-        if let Some(warning) = cut_warning {
-            failed_cuts += 1;
-            if is_cut && failed_cuts < CUT_ATTEMPTS && attempt + 1 < ATTEMPTS {
-                sleep(ATTEMPT_PAUSE).await;
-                continue;
-            }
-            warnings.push(warning);
-        }
-        // A node that is left out has a warning of its own.
-        unarchived.retain(|host, _| !failures.contains_key(host));
-        if !unarchived.is_empty() {
-            let nodes = unarchived.values();
-            let nodes = nodes.map(|node| format!("{} ({})", node.address, node.why));
-            warnings.push(format!(
-                "a restore to a time may lack writes at ANY and parts of failed batches that were waiting on node {}",
-                first_few(nodes, ", ")
-            ));
-        }
-        let root = Root {
-            id,
-            cluster: live.cluster,
-            began_at,
-            ended_at: leader.node.env.clock.request_time().0,
-            group0_time: time_of(leader.claim.run),
-            timeline,
-            keyspaces: live.catalog.keyspaces.keys().cloned().collect(),
-            tables: live.catalog.tables.len(),
-            nodes: Vec::new(),
-            left_out: failures.into_values().collect(),
-            missing: Vec::new(),
-            lacks_undelivered: !unarchived.is_empty(),
-            lacks_cut,
-            warnings,
-        };
-        let schema = SavedSchema {
-            roles: live.roles,
-            catalog: live.catalog,
-        };
-        let draft = Draft {
-            tag,
-            newest: None,
-            root,
-            schema,
-            taken,
-        };
-        draft.check_snapshots().map_err(Stop::Failed)?;
-        return Ok(draft);
+        self.planned = Some(Planned { live, tag, time });
+        Ok((scope, CutMode::Drain))
     }
-    Err(Stop::Failed(format!(
-        "the schema or the tablets of {changed} changed during each of {ATTEMPTS} snapshots"
-    )))
-}
 
-/// Takes a snapshot on each node that has not failed. The error is a table that a snapshot has in another state than `live`.
-async fn take_all(
-    leader: &Leader<'_>,
-    live: &Description,
-    tag: &str,
-    failures: &mut Failures,
-) -> Result<Vec<Taken>, String> {
-    if live.catalog.tables.is_empty() {
-        return Ok(Vec::new());
+    async fn send_cut<T: DeserializeOwned>(&self, step: CutStep) -> Result<T, Stop> {
+        let (host, step) = (self.leader.node.own_host(), Step::Cut(step));
+        let response = self.leader.call_step(host, &step).await;
+        response.map_err(Stop::Failed)
     }
-    for member in live.members.iter().filter(|member| member.is_down) {
-        leave_out(failures, member, format!("node {} is down", member.address));
-    }
-    let members = live.members.iter();
-    let members = Vec::from_iter(members.filter(|member| !failures.contains_key(&member.host)));
-    let orders = members
-        .iter()
-        .map(|member| leader.order(member.host, Work::Snapshot(tag.to_owned())));
-    let reports = join_all(orders).await;
-    let mut checked = stream::iter(members.into_iter().zip(reports))
-        .map(|(member, report)| async move {
-            let found = check_snapshot(leader, member, report, tag, &live.catalog);
-            (member, found.await)
-        })
-        .buffered(MANIFESTS_AT_ONCE);
-    let mut taken = Vec::new();
-    while let Some((member, found)) = checked.next().await {
-        match found {
-            Ok((_, Some(table))) => return Err(table),
-            Ok((node, None)) => taken.push(node),
-            Err(why) => leave_out(failures, member, why),
-        }
-    }
-    Ok(taken)
-}
 
-/// Also returns a table of which the snapshot has another version, or lacks a replica.
-async fn check_snapshot(
-    leader: &Leader<'_>,
-    member: &Member,
-    report: Result<Report, String>,
-    tag: &str,
-    catalog: &Catalog,
-) -> Result<(Taken, Option<String>), String> {
-    let Report::Snapshot(began_at, ended_at) = report? else {
-        return Err(unexpected_report());
-    };
-    let (host, address) = (member.host, member.address.clone());
-    let manifest: Option<Manifest> = leader.call_step(host, &Step::Find(tag.to_owned())).await?;
-    let manifest = manifest.ok_or_else(|| format!("node {address}: its snapshot was cleared"))?;
-    let own = BTreeMap::cold_from_iter(manifest.catalog.tables.iter().map(|own| (own.id, own)));
-    let changed = catalog.tables.iter().find(|table| {
-        let own = own.get(&table.id);
-        !own.is_some_and(|own| has_replicas(own, host, table, &table.ranges))
-    });
-    let taken = Taken {
-        host,
-        address,
-        began_at,
-        ended_at,
-        base: None,
-    };
-    Ok((taken, changed.map(|table| table.full_name())))
+    async fn take_snapshots(&self, scope: CutScope) -> Result<NodeSnapshots<Taken>, Stop> {
+        let Some(planned) = &self.planned else {
+            unreachable!("each attempt is planned")
+        };
+        let expected = (scope.tag.as_str(), &planned.live.catalog);
+        let hosts = scope.hosts.iter().copied();
+        let orders =
+            (hosts.clone()).map(|host| self.leader.order(host, Work::Snapshot(scope.tag.clone())));
+        let reports = join_all(orders).await;
+        let checked = stream::iter(hosts.zip(reports))
+            .map(|(host, report)| async move {
+                let found = self.check_snapshot(host, report, expected).await;
+                (host, found.map_err(StepError::Permanent))
+            })
+            .buffered(MANIFESTS_AT_ONCE);
+        let snapshots: NodeSnapshots<Taken> = checked.collect().await;
+        Ok(snapshots)
+    }
+
+    /// Each node clears its snapshot when it takes the next.
+    async fn discard_attempt(&mut self, _: Vec<Id>, changed: Option<String>) -> Result<(), Stop> {
+        if let Some(table) = changed {
+            self.changes += 1;
+            if self.changes == ATTEMPTS {
+                return Err(Stop::Failed(format!(
+                    "the schema or the tablets of {table} changed during each of {ATTEMPTS} snapshots"
+                )));
+            }
+        }
+        sleep(ATTEMPT_PAUSE).await;
+        Ok(())
+    }
 }
 
 /// Gives each node the newest backup that has it. No prune deletes the newest of all, and the others are pinned.

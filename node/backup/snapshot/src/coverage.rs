@@ -1,6 +1,10 @@
 //! The rules by which snapshots of several nodes make a backup. Commands and nodes share them.
 
-use crate::catalog::{SavedRange, SavedTable, covers};
+use std::collections::BTreeMap;
+
+use node_env::ColdFromIter as _;
+
+use crate::catalog::{Catalog, SavedRange, SavedTable, covers};
 use crate::format::Id;
 
 /// Whether a QUORUM write can have reached only replicas that are left out.
@@ -9,16 +13,20 @@ pub const fn may_lose_quorum_writes(left_out: usize, replicas: usize) -> bool {
     2 * left_out > replicas
 }
 
-/// Whether the table `own` in the snapshot of a node is in the same state as `table`, and has those of `replicas` that are on
-/// that node. Tablets keep moving, so snapshots count only if they have all replicas of one moment.
+/// A table of `planned` that the snapshot of a node has in another state, or of which it lacks a replica. Tablets keep moving, so
+/// snapshots count only if they have all replicas of one moment.
 #[must_use]
-pub fn has_replicas(
-    own: &SavedTable,
-    host: Id,
-    table: &SavedTable,
-    replicas: &[SavedRange],
-) -> bool {
-    let mut expected = replicas.iter().filter(|replica| replica.host == host);
+pub fn changed_table(snapshot: &Catalog, host: Id, planned: &Catalog) -> Option<String> {
+    let own = BTreeMap::cold_from_iter(snapshot.tables.iter().map(|own| (own.id, own)));
+    let changed = planned.tables.iter().find(|table| {
+        let own = own.get(&table.id);
+        !own.is_some_and(|own| has_replicas(own, host, table))
+    });
+    changed.map(SavedTable::full_name)
+}
+
+fn has_replicas(own: &SavedTable, host: Id, table: &SavedTable) -> bool {
+    let mut expected = table.ranges.iter().filter(|replica| replica.host == host);
     (own.id, own.version, own.truncation) == (table.id, table.version, table.truncation)
         && expected.all(|replica| has_replica(&own.ranges, replica))
 }

@@ -5,9 +5,6 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::Names;
 use crate::format::Id;
 
-/// How often a backup takes its snapshots if they fail [`CutStep::Verify`] although [`CutStep::Begin`] has succeeded.
-pub const CUT_ATTEMPTS: u32 = 3;
-
 /// The snapshots that share a cut.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CutScope {

@@ -16,6 +16,7 @@ pub mod bugs;
 mod catalog;
 mod checkpoint;
 mod chunk;
+mod cluster_snapshot;
 mod columns;
 mod counters;
 mod coverage;
@@ -64,11 +65,14 @@ pub use catalog::{
 };
 pub use checkpoint::Checkpoint;
 pub use chunk::{Chunk, ChunkInfo};
+pub use cluster_snapshot::{
+    CutMode, NodeSnapshot, NodeSnapshots, SnapshotSender, TakenSnapshots, take_cluster_snapshot,
+};
 pub use columns::ColumnMap;
 pub use counters::BackupCounters;
-pub use coverage::{has_replicas, may_lose_quorum_writes};
+pub use coverage::{changed_table, may_lose_quorum_writes};
 pub use cut_state::Cuts;
-pub use cut_step::{CUT_ATTEMPTS, CutRound, CutScope, CutStep};
+pub use cut_step::{CutRound, CutScope, CutStep};
 pub use deleted_replicas::{describe_missing_tokens, is_of_deleted_replicas};
 pub use error::StepError;
 pub use format::{FormatError, Id, decode_document, encode_document};

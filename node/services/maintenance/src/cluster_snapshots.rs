@@ -15,8 +15,9 @@ use node_api::{
 use node_cluster::ClusterFeature;
 use node_env::{ColdCollect as _, ColdFromIter as _};
 use node_snapshot::{
-    CUT_ATTEMPTS, CutScope, CutStep, Message, Names, QueuedStep, Request, SnapshotStep, Step,
-    StepError, TableUsage, Take, watch_moves,
+    CutMode, CutScope, CutStep, Id, Message, Names, NodeSnapshot, NodeSnapshots, QueuedStep,
+    Request, SnapshotSender, SnapshotStep, Step, StepError, TableUsage, Take,
+    take_cluster_snapshot, watch_moves,
 };
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
@@ -25,6 +26,8 @@ use crate::local_snapshots::{SnapshotContext, admin_error, listed, step, to_take
 
 /// The number of nodes whose listings are in memory at a time.
 const LISTINGS_AT_ONCE: usize = 16;
+
+type Responses<T> = Vec<(Id, Result<T, StepError>)>;
 
 /// One command for all nodes.
 struct AllNodes {
@@ -65,41 +68,57 @@ impl AllNodes {
         response.map_err(admin_error)?.value.map_err(admin_error)
     }
 
-    /// The responses of those among `hosts` that take a step, all at once. The others are out of this command.
-    async fn ask<T: DeserializeOwned>(
-        &mut self,
-        hosts: &[HostId],
+    /// The response of each of `hosts` to a step, which they take all at once.
+    async fn ask_each<T: DeserializeOwned>(
+        &self,
+        hosts: Vec<Id>,
         asked: SnapshotStep,
-    ) -> Result<Vec<(HostId, T)>, AdminError> {
+    ) -> Result<Responses<T>, AdminError> {
         // The router would take that for a step of its own node.
         if hosts.is_empty() {
             return Ok(Vec::new());
         }
         let request = Request {
-            hosts: hosts.iter().map(|host| host.0.into()).collect(),
+            hosts: hosts.clone(),
             step: Step::Snapshots(asked),
         };
         let results: Vec<Result<T, StepError>> = self.route(request).await?;
         assert_eq!(results.len(), hosts.len(), "each node has a result");
+        Ok(hosts.into_iter().zip(results).collect())
+    }
+
+    fn leave_out(&mut self, host: Id, why: StepError) {
+        self.hosts.remove(&HostId(host.uuid()));
+        self.failed.insert(HostId(host.uuid()), why);
+    }
+
+    /// The responses of those among `hosts` that take a step. The others are out of this command.
+    async fn ask<T: DeserializeOwned>(
+        &mut self,
+        hosts: Vec<Id>,
+        asked: SnapshotStep,
+    ) -> Result<Vec<(HostId, T)>, AdminError> {
+        let results = self.ask_each::<T>(hosts, asked).await?;
         let mut responses = Vec::new();
-        for (&host, result) in hosts.iter().zip(results) {
+        for (host, result) in results {
             match result {
-                Ok(response) => responses.push((host, response)),
-                Err(error) => {
-                    self.hosts.remove(&host);
-                    self.failed.insert(host, error);
-                }
+                Ok(response) => responses.push((HostId(host.uuid()), response)),
+                Err(error) => self.leave_out(host, error),
             }
         }
         Ok(responses)
+    }
+
+    fn host_ids(&self) -> Vec<Id> {
+        self.hosts.iter().map(|host| Id::from(host.0)).collect()
     }
 
     async fn ask_all<T: DeserializeOwned>(
         &mut self,
         asked: SnapshotStep,
     ) -> Result<Vec<(HostId, T)>, AdminError> {
-        let hosts = Vec::from_iter(self.hosts.iter().copied());
-        self.ask(&hosts, asked).await
+        let hosts = self.host_ids();
+        self.ask(hosts, asked).await
     }
 
     fn addresses(&self, hosts: impl IntoIterator<Item = HostId>) -> Option<String> {
@@ -138,49 +157,6 @@ impl AllNodes {
         })
     }
 
-    fn cut(&self, step: fn(CutScope) -> CutStep, take: &Take) -> Request {
-        let scope = CutScope {
-            tag: take.tag.clone(),
-            names: take.names.clone(),
-            hosts: self.hosts.iter().map(|host| host.0.into()).collect(),
-        };
-        Request {
-            hosts: Vec::new(),
-            step: Step::Cut(step(scope)),
-        }
-    }
-
-    /// Takes the snapshots, and returns a warning if they may have part of a transaction.
-    async fn take_at_cut(&mut self, take: &Take) -> Result<Option<String>, AdminError> {
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
-            let is_cut = !take.skip_flush
-                && !self.hosts.is_empty()
-                && self.route(self.cut(CutStep::Begin, take)).await?;
-            if self
-                .ask_all::<()>(SnapshotStep::Take(take.clone()))
-                .await?
-                .is_empty()
-            {
-                return Ok(None);
-            }
-            let warning: Option<String> = self.route(self.cut(CutStep::Verify, take)).await?;
-            if take.skip_flush {
-                return Ok(warning
-                    .map(|_| "without a flush, transactions may be saved in part".to_owned()));
-            }
-            if warning.is_none() || !is_cut || attempts == CUT_ATTEMPTS {
-                return Ok(warning);
-            }
-            self.ask_all::<Vec<String>>(SnapshotStep::Clear(
-                Some(take.tag.clone()),
-                Names::default(),
-            ))
-            .await?;
-        }
-    }
-
     async fn take(mut self, take: Take) -> Result<ClusterSnapshotChange, AdminError> {
         let tag = take.tag.clone();
         let found = self.ask_all::<bool>(SnapshotStep::Prepare(tag.clone()));
@@ -194,16 +170,23 @@ impl AllNodes {
             });
         }
         let published = Arc::clone(&self.node.published);
-        let taking = self.take_at_cut(&take);
-        let (taken, has_moved) = watch_moves(&published, taking).await;
-        let warning = taken?;
-        self.check_complete(
+        let mut sender = RoutedSender { all: self, take };
+        let (taken, has_moved) = watch_moves(&published, take_cluster_snapshot(&mut sender)).await;
+        let (taken, RoutedSender { mut all, take }) = (taken?, sender);
+        for (host, why) in taken.failed {
+            all.leave_out(host, why);
+        }
+        let mut warning = taken.cut_warning;
+        if take.skip_flush && warning.is_some() {
+            warning = Some("without a flush, transactions may be saved in part".to_owned());
+        }
+        all.check_complete(
             &format!("snapshot `{tag}` was taken"),
             &format!("The others keep it. Run `nodetool snapshot -t {tag}` on those nodes later, or clear it and take another."),
         )?;
         Ok(ClusterSnapshotChange {
             tags: vec![tag],
-            nodes: self.hosts.len(),
+            nodes: all.hosts.len(),
             warning: has_moved.then(|| {
                 "the topology changed meanwhile, so the snapshot may lack replicas of tablets that moved; take another when \
                  `nodetool tasks` lists no move, or use `messina backup`"
@@ -231,14 +214,70 @@ impl AllNodes {
     }
 }
 
+/// Sends the steps of one snapshot through the router.
+struct RoutedSender {
+    all: AllNodes,
+    take: Take,
+}
+
+impl SnapshotSender for RoutedSender {
+    type Kept = ();
+    type Error = AdminError;
+
+    async fn plan_attempt(&mut self) -> Result<(CutScope, CutMode), AdminError> {
+        let scope = CutScope {
+            tag: self.take.tag.clone(),
+            names: self.take.names.clone(),
+            hosts: self.all.host_ids(),
+        };
+        let mode = if self.take.skip_flush {
+            CutMode::Verify
+        } else {
+            CutMode::Drain
+        };
+        Ok((scope, mode))
+    }
+
+    async fn send_cut<T: DeserializeOwned>(&self, step: CutStep) -> Result<T, AdminError> {
+        let request = Request {
+            hosts: Vec::new(),
+            step: Step::Cut(step),
+        };
+        self.all.route(request).await
+    }
+
+    async fn take_snapshots(&self, scope: CutScope) -> Result<NodeSnapshots<()>, AdminError> {
+        let asked = SnapshotStep::Take(self.take.clone());
+        let results = self.all.ask_each::<()>(scope.hosts, asked).await?;
+        // The nodes send no manifests, so a move only causes a warning.
+        let snapshot = |kept: ()| NodeSnapshot {
+            kept,
+            changed: None,
+        };
+        let results = results.into_iter();
+        Ok(results
+            .map(|(host, one)| (host, one.map(snapshot)))
+            .collect())
+    }
+
+    async fn discard_attempt(
+        &mut self,
+        hosts: Vec<Id>,
+        _: Option<String>,
+    ) -> Result<(), AdminError> {
+        let asked = SnapshotStep::Clear(Some(self.take.tag.clone()), Names::default());
+        self.all.ask::<Vec<String>>(hosts, asked).await.map(drop)
+    }
+}
+
 pub(crate) async fn list(
     node: SnapshotContext,
     steps: mpsc::Sender<QueuedStep>,
 ) -> Result<ClusterSnapshots, AdminError> {
     let (mut all, mut tables) = (AllNodes::new(node, steps)?, BTreeMap::new());
-    for hosts in Vec::from_iter(all.hosts.iter().copied()).chunks(LISTINGS_AT_ONCE) {
+    for hosts in all.host_ids().chunks(LISTINGS_AT_ONCE) {
         let listings = all
-            .ask::<Vec<TableUsage>>(hosts, SnapshotStep::List)
+            .ask::<Vec<TableUsage>>(hosts.to_vec(), SnapshotStep::List)
             .await?;
         for (tag, one) in listings.into_iter().flat_map(|(_, all)| all).map(listed) {
             let key = (tag.clone(), one.keyspace.clone(), one.table.clone());

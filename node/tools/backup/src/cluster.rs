@@ -175,7 +175,7 @@ impl<'c> Cluster<'c> {
     }
 
     /// Pauses if an attempt that has failed is worth repeating. The first failure sets the deadline.
-    async fn pause(
+    pub(crate) async fn pause(
         &self,
         error: &StepError,
         deadline: &mut Option<Deadline>,

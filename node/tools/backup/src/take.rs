@@ -1,14 +1,16 @@
 //! Takes a snapshot on all nodes, for a backup or before a merge.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use node_env::Deadline;
 use node_snapshot::{
-    CUT_ATTEMPTS, Catalog, CutScope, CutStep, Id, Manifest, Member, Names, SavedRange, SavedTable,
-    Step, StepError, Take, covers, has_replicas, may_lose_quorum_writes,
+    Catalog, CutMode, CutScope, CutStep, Id, Manifest, Member, Names, NodeSnapshot, NodeSnapshots,
+    SavedRange, SavedTable, SnapshotSender, Step, StepError, Take, TakenSnapshots, changed_table,
+    covers, may_lose_quorum_writes, take_cluster_snapshot,
 };
+use serde::de::DeserializeOwned;
 
-use crate::cluster::{Cluster, is_passing};
+use crate::cluster::{Cluster, Response, is_passing};
 use crate::coverage::warn_of_quorum_writes;
 use crate::selection::Selection;
 
@@ -47,9 +49,6 @@ pub(crate) struct ClusterSnapshot<'s> {
     pub(crate) skips_down_nodes: bool,
 }
 
-/// Why nodes have no snapshot.
-type Failures = BTreeMap<Id, String>;
-
 /// For a step that has had its retries.
 fn give_up(error: StepError) -> StepError {
     StepError::Permanent(error.into())
@@ -58,93 +57,52 @@ fn give_up(error: StepError) -> StepError {
 impl ClusterSnapshot<'_> {
     /// Returns the ranges that the nodes have, and the addresses of those that have none. After an error, nothing is left of it.
     pub(crate) async fn take(&self) -> Result<(Catalog, Vec<String>), StepError> {
-        let (cluster, failures) = (self.cluster, RefCell::default());
-        let mut attempts = 0;
-        let taken = loop {
-            attempts += 1;
-            let attempt = async || self.attempt(&failures, attempts < CUT_ATTEMPTS).await;
-            if let Some(taken) = cluster.retry(attempt).await.transpose() {
-                break taken;
-            }
+        let cluster = self.cluster;
+        let mut sender = CommandSender {
+            snapshot: self,
+            catalog: Catalog::default(),
+            members: Vec::new(),
+            give_up_at: None,
         };
-        if taken.is_err() {
+        let taken = take_cluster_snapshot(&mut sender).await;
+        let saved = taken.and_then(|taken| self.saved_catalog(sender.catalog, taken));
+        if saved.is_err() {
             clear(cluster, &self.tag).await;
         }
-        let (catalog, mut hosts) = (taken?, cluster.absent());
-        for (host, why) in failures.into_inner() {
+        let ((catalog, failed), mut hosts) = (saved?, cluster.absent());
+        for (host, why) in failed {
             cluster.warn(&format!(
                 "{why}; going on with the other replicas, without the writes and deletions that only that node has"
             ));
             hosts.insert(host);
         }
-        Ok((
-            catalog,
-            hosts
-                .into_iter()
-                .map(|host| cluster.address(host))
-                .collect(),
-        ))
+        let addresses = hosts.into_iter().map(|host| cluster.address(host));
+        Ok((catalog, addresses.collect()))
     }
 
-    /// Tablets keep moving meanwhile, so the result counts only if each replica of one moment is in its node's snapshot.
-    /// Returns `None` if it `may_repeat`, and another attempt is likely to keep transactions whole where this one has not.
-    async fn attempt(
+    /// Puts the ranges of the snapshots in place of the planned replicas, and fails unless they have all tokens. Also returns the
+    /// nodes that have failed.
+    fn saved_catalog(
         &self,
-        failures: &RefCell<Failures>,
-        may_repeat: bool,
-    ) -> Result<Option<Catalog>, StepError> {
-        let cluster = self.cluster;
-        let description = cluster
-            .describe(&self.selection.only)
-            .await
-            .map_err(give_up)?;
-        let (mut catalog, mut members) = (description.catalog, description.members);
-        self.selection
-            .apply(&mut catalog)
-            .map_err(StepError::Permanent)?;
-        members.retain(|member| {
-            !failures.borrow().contains_key(&member.host) && !catalog.tables.is_empty()
-        });
-        let names = if self.selection.except.is_empty() {
-            self.selection.only.clone()
-        } else {
-            Names(catalog.tables.iter().map(SavedTable::full_name).collect())
-        };
-        let scope = |hosts| CutScope {
-            tag: self.tag.clone(),
-            names: names.clone(),
-            hosts,
-        };
-        let hosts = cluster
-            .present(&members)
-            .iter()
-            .map(|one| one.host)
-            .collect();
-        let begin = cluster.step::<bool>(Step::Cut(CutStep::Begin(scope(hosts))));
-        let is_cut = description.needs_cut && begin.await.map_err(give_up)?;
-        let taken = self.take_each(&members, names.clone(), failures).await?;
-        let mut warning = None::<String>;
-        if description.needs_cut {
-            let hosts = taken.iter().map(|(member, _)| member.host).collect();
-            warning = cluster
-                .step(Step::Cut(CutStep::Verify(scope(hosts))))
-                .await
-                .map_err(give_up)?;
+        mut catalog: Catalog,
+        taken: TakenSnapshots<Catalog>,
+    ) -> Result<(Catalog, BTreeMap<Id, StepError>), StepError> {
+        let (cluster, mut thin) = (self.cluster, Vec::new());
+        let (mut hosts, mut saved) = (Vec::new(), BTreeMap::<Id, Vec<SavedRange>>::new());
+        for (host, own) in taken.nodes {
+            hosts.push(host);
+            for table in own.tables {
+                let ranges = table.ranges.into_iter().map(|range| SavedRange {
+                    chunks: None,
+                    ..range
+                });
+                saved.entry(table.id).or_default().extend(ranges);
+            }
         }
-        if warning.is_some() && is_cut && may_repeat {
-            return self.discard(taken).await.map(|()| None);
-        }
-        let mut thin = Vec::new();
         for table in &mut catalog.tables {
-            let replicas = std::mem::take(&mut table.ranges);
-            let Some(ranges) = saved_ranges(table, &replicas, &taken) else {
-                self.discard(taken).await?;
-                return Err(StepError::Transient(format!(
-                    "the schema or the tablets of {} changed during the snapshot",
-                    table.full_name()
-                )));
-            };
-            table.ranges = ranges;
+            let ranges = saved.remove(&table.id).unwrap_or_default();
+            let replicas = std::mem::replace(&mut table.ranges, ranges);
+            table.ranges.sort_by_key(|range| range.first);
             if table.ranges.is_empty() && replicas.is_empty() {
                 cluster.warn(&format!(
                     "{} has no replicas; only its schema is saved",
@@ -152,15 +110,13 @@ impl ClusterSnapshot<'_> {
                 ));
             }
             if !replicas.is_empty() && !covers(&table.ranges, i64::MIN, i64::MAX) {
-                let causes =
-                    String::from_iter(failures.borrow().values().map(|why| format!("{why}\n")));
+                let causes = String::from_iter(taken.failed.values().map(|why| format!("{why}\n")));
                 return Err(StepError::Permanent(format!(
                     "{causes}all replicas of a tablet of {} are down or have no snapshot; bring one back, or leave the table out with --except",
                     table.full_name()
                 )));
             }
-            let is_left_out =
-                |replica: &&SavedRange| taken.iter().all(|(member, _)| member.host != replica.host);
+            let is_left_out = |replica: &&SavedRange| !hosts.contains(&replica.host);
             let mut tablets = replicas.chunk_by(|one, next| one.first == next.first);
             if tablets.any(|all| {
                 may_lose_quorum_writes(all.iter().filter(is_left_out).count(), all.len())
@@ -170,73 +126,125 @@ impl ClusterSnapshot<'_> {
         }
         thin.into_iter()
             .for_each(|table| warn_of_quorum_writes(cluster, table));
-        if let Some(warning) = warning {
-            cluster.warn(&warning);
+        if let Some(warning) = &taken.cut_warning {
+            cluster.warn(warning);
         }
-        Ok(Some(catalog))
-    }
-
-    async fn take_each(
-        &self,
-        members: &[Member],
-        names: Names,
-        failures: &RefCell<Failures>,
-    ) -> Result<Vec<(Member, Manifest)>, StepError> {
-        let take = Take {
-            tag: self.tag.clone(),
-            names,
-            ttl: self.ttl,
-            skip_flush: false,
-        };
-        let mut taken = Vec::new();
-        for (member, response) in self
-            .cluster
-            .on_each::<Manifest>(members, Step::Take(take))
-            .await
-            .map_err(give_up)?
-        {
-            match response {
-                Ok(manifest) => taken.push((member, manifest)),
-                Err(error) if is_passing(&error) && !self.skips_down_nodes => {
-                    return Err(StepError::Permanent(format!(
-                        "{error}; try again, or save the other replicas with --skip-down-nodes"
-                    )));
-                }
-                Err(error) => drop(failures.borrow_mut().insert(member.host, error.into())),
-            }
-        }
-        Ok(taken)
-    }
-
-    async fn discard(&self, taken: Vec<(Member, Manifest)>) -> Result<(), StepError> {
-        let members = Vec::from_iter(taken.into_iter().map(|(member, _)| member));
-        let cleared = self
-            .cluster
-            .on_each::<Vec<String>>(&members, Step::Clear(self.tag.clone()));
-        for (_, cleared) in cleared.await.map_err(give_up)? {
-            cleared.map_err(give_up)?;
-        }
-        Ok(())
+        Ok((catalog, taken.failed))
     }
 }
 
-/// The ranges of a table in the snapshots, ascending; `None` if one has another state of the table, or lacks a replica.
-fn saved_ranges(
-    table: &SavedTable,
-    replicas: &[SavedRange],
-    taken: &[(Member, Manifest)],
-) -> Option<Vec<SavedRange>> {
-    let mut ranges = Vec::new();
-    for (member, manifest) in taken {
-        let own = manifest
-            .catalog
-            .table(&table.keyspace, &table.name)
-            .filter(|own| has_replicas(own, member.host, table, replicas))?;
-        ranges.extend(own.ranges.iter().map(|range| SavedRange {
-            chunks: None,
-            ..*range
-        }));
+/// Sends the steps of one snapshot through the node that the command asks.
+struct CommandSender<'s> {
+    snapshot: &'s ClusterSnapshot<'s>,
+    /// The selected tables with their replicas, as the last attempt has planned them.
+    catalog: Catalog,
+    members: Vec<Member>,
+    /// Tables may keep changing until then.
+    give_up_at: Option<Deadline>,
+}
+
+impl CommandSender<'_> {
+    async fn on_hosts<T: DeserializeOwned>(
+        &self,
+        hosts: &[Id],
+        step: Step,
+    ) -> Result<Vec<(Member, Response<T>)>, StepError> {
+        let mut members = self.members.clone();
+        members.retain(|member| hosts.contains(&member.host));
+        let responses = self.snapshot.cluster.on_each(&members, step).await;
+        responses.map_err(give_up)
     }
-    ranges.sort_by_key(|range| range.first);
-    Some(ranges)
+}
+
+impl SnapshotSender for CommandSender<'_> {
+    type Kept = Catalog;
+    type Error = StepError;
+
+    async fn plan_attempt(&mut self) -> Result<(CutScope, CutMode), StepError> {
+        let (cluster, selection) = (self.snapshot.cluster, self.snapshot.selection);
+        let live = cluster.describe(&selection.only).await.map_err(give_up)?;
+        (self.catalog, self.members) = (live.catalog, cluster.present(&live.members));
+        selection
+            .apply(&mut self.catalog)
+            .map_err(StepError::Permanent)?;
+        if self.catalog.tables.is_empty() {
+            self.members.clear();
+        }
+        let names = if selection.except.is_empty() {
+            selection.only.clone()
+        } else {
+            Names(
+                self.catalog
+                    .tables
+                    .iter()
+                    .map(SavedTable::full_name)
+                    .collect(),
+            )
+        };
+        let scope = CutScope {
+            tag: self.snapshot.tag.clone(),
+            names,
+            hosts: self.members.iter().map(|member| member.host).collect(),
+        };
+        let mode = if live.needs_cut {
+            CutMode::Drain
+        } else {
+            CutMode::Skip
+        };
+        Ok((scope, mode))
+    }
+
+    async fn send_cut<T: DeserializeOwned>(&self, step: CutStep) -> Result<T, StepError> {
+        let response = self.snapshot.cluster.step(Step::Cut(step)).await;
+        response.map_err(give_up)
+    }
+
+    async fn take_snapshots(&self, scope: CutScope) -> Result<NodeSnapshots<Catalog>, StepError> {
+        let step = Step::Take(Take {
+            tag: scope.tag,
+            names: scope.names,
+            ttl: self.snapshot.ttl,
+            skip_flush: false,
+        });
+        let responses = self.on_hosts::<Manifest>(&scope.hosts, step).await?;
+        let snapshots = responses.into_iter().map(|(member, response)| {
+            let snapshot = response.map(|manifest| NodeSnapshot {
+                changed: changed_table(&manifest.catalog, member.host, &self.catalog),
+                kept: manifest.catalog,
+            });
+            (member.host, snapshot)
+        });
+        Ok(snapshots.collect())
+    }
+
+    fn allow_missing_node(&self, why: &StepError) -> Result<(), StepError> {
+        if is_passing(why) && !self.snapshot.skips_down_nodes {
+            return Err(StepError::Permanent(format!(
+                "{why}; try again, or save the other replicas with --skip-down-nodes"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn discard_attempt(
+        &mut self,
+        hosts: Vec<Id>,
+        changed: Option<String>,
+    ) -> Result<(), StepError> {
+        let (cluster, step) = (
+            self.snapshot.cluster,
+            Step::Clear(self.snapshot.tag.clone()),
+        );
+        for (_, cleared) in self.on_hosts::<Vec<String>>(&hosts, step).await? {
+            cleared.map_err(give_up)?;
+        }
+        let Some(table) = changed else {
+            return Ok(());
+        };
+        let error = StepError::Transient(format!(
+            "the schema or the tablets of {table} changed during the snapshot"
+        ));
+        let pausing = cluster.pause(&error, &mut self.give_up_at, cluster.retry_timeout());
+        if pausing.await { Ok(()) } else { Err(error) }
+    }
 }
