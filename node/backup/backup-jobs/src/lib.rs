@@ -34,6 +34,7 @@ mod restore_read;
 mod scheduler;
 mod schema_check;
 mod snapshots;
+mod task_table;
 mod thread;
 mod upload;
 mod worker;

@@ -2,9 +2,7 @@
 //!
 //! The node keeps nothing but its running tasks, and stops those that no command has asked for lately.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,29 +11,20 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
 use node_backup_format::restore::{Action, Done, Failure, Order, Request, Status, Task, encode};
 use node_backup_format::{Backups, unpin};
-use node_env::Deadline;
 use node_repository::{Access, Fault, Location};
 use node_snapshot::{Id, Limits, RestoreStep, StepError};
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
-use tokio::time::sleep;
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::context::{JobContext, Node, step_error};
 use crate::restore_import::Importer;
 use crate::restore_plan::plan;
 use crate::restore_read::TaskReader;
+use crate::task_table::{QUEUED_MAX, Running, TaskTable};
 
 const STEPS_AT_ONCE: usize = 8;
 
-/// So many tasks of all commands may wait for their turn, and as many may be in the queue.
-const TASKS_MAX: usize = 128;
-
-/// This includes the tasks that have ended, whose results stay until their leases end.
-const KEPT_MAX: usize = 1_024;
-
 /// A task stops so long after the last order that has named it.
 const LEASE: Duration = Duration::from_secs(30);
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// What the tasks of an order share.
 struct Terms {
@@ -45,20 +34,14 @@ struct Terms {
     limits: Limits,
 }
 
-struct Running {
-    task: Task,
-    terms: Rc<Terms>,
-    lease: Cell<Deadline>,
-    bytes: Cell<u64>,
-    result: RefCell<Option<Result<Done, Failure>>>,
-}
+type Ordered = Running<(Task, Rc<Terms>), Result<Done, Failure>>;
+
+/// By run and number.
+type Tasks = TaskTable<(Id, u64), (Task, Rc<Terms>), Result<Done, Failure>>;
 
 struct Restores {
     node: Node,
-    /// By run and number.
-    tasks: RefCell<BTreeMap<(Id, u64), Rc<Running>>>,
-    queue: mpsc::Sender<Rc<Running>>,
-    ended: Notify,
+    tasks: Tasks,
     tasks_at_once: usize,
     permits: Semaphore,
 }
@@ -92,12 +75,10 @@ async fn serve(
     (first, mut steps): (Option<RestoreStep>, mpsc::Receiver<RestoreStep>),
     stopped: oneshot::Receiver<()>,
 ) {
-    let (queue, mut queued) = mpsc::channel(TASKS_MAX);
+    let (tasks, queued) = Tasks::new(LEASE);
     let restores = &Restores {
         node: Node::new(context),
-        tasks: RefCell::default(),
-        queue,
-        ended: Notify::new(),
+        tasks,
         tasks_at_once,
         permits: Semaphore::new(tasks_at_once),
     };
@@ -107,8 +88,9 @@ async fn serve(
     let serving = stream::iter(first)
         .chain(stream::poll_fn(|context| steps.poll_recv(context)))
         .for_each_concurrent(STEPS_AT_ONCE, respond);
-    let working = stream::poll_fn(|context| queued.poll_recv(context))
-        .for_each_concurrent(TASKS_MAX, move |running| restores.run_leased(running));
+    // Most of these wait for a permit, which a plan does not need.
+    let run_one = move |running: Rc<Ordered>| async move { restores.run_one(&running).await };
+    let working = restores.tasks.run_queued(queued, QUEUED_MAX, run_one);
     tokio::select! {
         biased;
         _ = stopped => {}
@@ -178,78 +160,32 @@ impl Restores {
         }
     }
 
-    /// Returns the tasks of an order, of which it begins the new ones.
-    fn accept_order(&self, terms: &Rc<Terms>) -> Result<Vec<Rc<Running>>, StepError> {
-        let (order, mut tasks) = (&terms.order, self.tasks.borrow_mut());
-        tasks.retain(|(run, number), running| {
-            if *run == order.run && order.tasks.iter().all(|(other, _)| other != number) {
-                running.lease.set(Deadline::after(Duration::ZERO));
-                return false;
-            }
-            !running.lease.get().has_passed()
+    /// Begins the new tasks of an order, stops the others of its run, and returns how far they are.
+    async fn follow_order(&self, terms: Rc<Terms>) -> Result<String, StepError> {
+        let (order, mut tasks) = (&terms.order, Vec::new());
+        self.tasks.stop_unless(|(run, number), _| {
+            *run != order.run || order.tasks.iter().any(|(other, _)| other == number)
         });
-        let mut all = Vec::new();
         for (number, task) in &order.tasks {
-            let key = (order.run, *number);
-            if let Some(known) = tasks.get(&key) {
-                known.lease.set(Deadline::after(LEASE));
-                all.push(Rc::clone(known));
-                continue;
-            }
-            let new = Rc::new(Running {
-                task: task.clone(),
-                terms: Rc::clone(terms),
-                lease: Cell::new(Deadline::after(LEASE)),
-                bytes: Cell::new(0),
-                result: RefCell::new(None),
-            });
-            if tasks.len() >= KEPT_MAX || self.queue.try_send(Rc::clone(&new)).is_err() {
+            let work = || (task.clone(), Rc::clone(&terms));
+            let Some(running) = self.tasks.renew_or_begin((order.run, *number), work) else {
                 let why = "the node is busy with other restores";
                 return Err(StepError::Transient(why.to_owned()));
-            }
-            tasks.insert(key, Rc::clone(&new));
-            all.push(new);
+            };
+            tasks.push(running);
         }
-        Ok(all)
-    }
-
-    async fn follow_order(&self, terms: Rc<Terms>) -> Result<String, StepError> {
-        let tasks = self.accept_order(&terms)?;
-        let wait = Duration::from_millis(terms.order.wait_millis.into());
-        let until_one_ends = async {
-            while tasks.iter().all(|one| one.result.borrow().is_none()) {
-                self.ended.notified().await;
-            }
-        };
-        let _has_ended = Deadline::after(wait.min(WAIT_MAX))
-            .run(until_one_ends)
-            .await;
+        let wait = Duration::from_millis(order.wait_millis.into());
+        self.tasks.wait_for_any(&tasks, wait).await;
         let statuses = tasks.iter().map(|one| Status {
             bytes: one.bytes.get(),
-            result: one.result.borrow().clone(),
+            result: one.result_so_far(),
         });
         Ok(encode(&Vec::from_iter(statuses)))
     }
 
-    async fn run_leased(&self, running: Rc<Running>) {
-        let expiry = pin!(async {
-            while !running.lease.get().has_passed() {
-                sleep(CHECK_INTERVAL).await;
-            }
-        });
-        tokio::select! {
-            biased;
-            () = expiry => {}
-            result = Box::pin(self.run_one(&running)) => {
-                *running.result.borrow_mut() = Some(result);
-                self.ended.notify_waiters();
-            }
-        }
-    }
-
-    async fn run_one(&self, running: &Running) -> Result<Done, Failure> {
-        let (node, terms) = (&self.node, &*running.terms);
-        let _permit = if matches!(running.task, Task::Plan(_)) {
+    async fn run_one(&self, running: &Ordered) -> Result<Done, Failure> {
+        let (node, task, terms) = (&self.node, &running.work.0, &*running.work.1);
+        let _permit = if matches!(task, Task::Plan(_)) {
             None
         } else {
             Some(self.permits.acquire().await)
@@ -264,7 +200,7 @@ impl Restores {
         };
         let import_bytes = terms.order.import_bytes;
         let importer = import_bytes.map(|bytes| Importer::new(node, &terms.limits, bytes));
-        match (&running.task, importer) {
+        match (task, importer) {
             (Task::Plan(wanted), _) => {
                 let planned = Box::pin(plan(node, &backups, wanted)).await?;
                 return Ok(Done::Planned(Box::new(planned)));

@@ -1,6 +1,6 @@
 //! Carries out the leader's orders on one node, one at a time.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,23 +8,20 @@ use futures_util::{StreamExt as _, stream};
 use node_archive::{archive_undelivered, verify_writes};
 use node_backup_format::{BackupId, Backups, Kept, Swept, Verified, sweep, verify, verify_earlier};
 use node_cluster::backups::{BackupState, JobResult, Step as StateStep};
-use node_env::Deadline;
 use node_env::task_manager::ABORTED;
 use node_repository::{Access, Error};
 use node_snapshot::{Id, JobStep, StepError};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use crate::context::{Node, step_error};
 use crate::leader::record;
 use crate::order::{Claim, Order, Report, Status, Work, from_text, to_text};
 use crate::progress::Progress;
+use crate::task_table::{Running, TaskTable, WAIT_MAX};
 use crate::{snapshots, upload};
 
 const STEPS_AT_ONCE: usize = 8;
-
-/// The response to an order waits so long for its result.
-const POLL_TIME: Duration = Duration::from_secs(5);
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,25 +30,28 @@ struct Assignment {
     claim: Claim,
     work: Work,
     state: BackupState,
-    bytes: Cell<u64>,
-    result: watch::Sender<Option<Result<Report, StepError>>>,
 }
 
-type Current = watch::Sender<Option<Rc<Assignment>>>;
+type Outcome = Result<Report, StepError>;
+type Assigned = Running<Assignment, Outcome>;
+
+/// By the ID of the job.
+type Assignments = TaskTable<Id, Assignment, Outcome>;
 
 /// Ends when the queue is closed.
 pub(crate) async fn run(node: &Node, mut steps: mpsc::Receiver<JobStep>) {
-    let (current, assignments) = watch::channel::<Option<Rc<Assignment>>>(None);
-    let current = &current;
+    // The work outlasts any election, and ends with its job.
+    let (tasks, queued) = Assignments::new(Duration::MAX);
+    let tasks = &tasks;
     let serve = move |(order, response): JobStep| async move {
-        drop(response.send(respond(node, current, &order).await));
+        drop(response.send(respond(node, tasks, &order).await));
     };
     let serving = stream::poll_fn(|context| steps.poll_recv(context))
         .for_each_concurrent(STEPS_AT_ONCE, serve);
     tokio::select! {
         biased;
         () = serving => {}
-        () = work_on(node, assignments) => {}
+        () = tasks.run_queued(queued, 1, move |assigned| work_on(node, assigned)) => {}
     }
 }
 
@@ -72,54 +72,33 @@ async fn check_claim(node: &Node, claim: Claim) -> Result<BackupState, StepError
     valid().ok_or_else(fenced)
 }
 
-async fn respond(node: &Node, current: &Current, order: &str) -> Result<String, StepError> {
+async fn respond(node: &Node, tasks: &Assignments, order: &str) -> Result<String, StepError> {
     let Order { claim, work } = from_text(order)?;
     let state = check_claim(node, claim).await?;
     // A new leader sends the same work, which then goes on.
-    let known = current.borrow().clone();
-    let known = known.filter(|one| one.claim.run == claim.run && one.work == work);
-    let assignment = known.unwrap_or_else(|| {
-        let new = Rc::new(Assignment {
-            claim,
-            work,
-            state,
-            bytes: Cell::new(0),
-            result: watch::channel(None).0,
-        });
-        current.send_replace(Some(Rc::clone(&new)));
-        new
-    });
-    let mut results = assignment.result.subscribe();
-    let ending = async { results.wait_for(Option::is_some).await.is_ok() };
-    let _has_ended = Deadline::after(POLL_TIME).run(ending).await;
-    let result = assignment.result.borrow().clone();
-    match result {
-        None => Ok(to_text(&Status::Running(assignment.bytes.get()))),
+    tasks.stop_unless(|run, known| *run == claim.run && known.work.work == work);
+    let assigned = tasks.renew_or_begin(claim.run, || Assignment { claim, work, state });
+    let assigned = assigned
+        .ok_or_else(|| StepError::Transient("the node is busy with earlier orders".to_owned()))?;
+    tasks
+        .wait_for_any(std::slice::from_ref(&assigned), WAIT_MAX)
+        .await;
+    match assigned.result_so_far() {
+        None => Ok(to_text(&Status::Running(assigned.bytes.get()))),
         Some(Ok(report)) => Ok(to_text(&Status::Done(report))),
         Some(Err(error)) => {
             // The next order begins it again.
-            current
-                .send_if_modified(|one| one.take_if(|one| Rc::ptr_eq(one, &assignment)).is_some());
+            tasks.stop_unless(|_, known| !Rc::ptr_eq(known, &assigned));
             Err(error)
         }
     }
 }
 
-async fn work_on(node: &Node, mut assignments: watch::Receiver<Option<Rc<Assignment>>>) {
-    loop {
-        let newest = assignments.borrow_and_update().clone();
-        if let Some(assignment) = newest {
-            let result = tokio::select! {
-                biased;
-                _ = assignments.changed() => continue,
-                () = until_run_ends(node, assignment.claim) => Err(fenced()),
-                result = Box::pin(run_task(node, &assignment)) => result,
-            };
-            assignment.result.send_replace(Some(result));
-        }
-        if assignments.changed().await.is_err() {
-            return;
-        }
+async fn work_on(node: &Node, assigned: Rc<Assigned>) -> Outcome {
+    tokio::select! {
+        biased;
+        () = until_run_ends(node, assigned.work.claim) => Err(fenced()),
+        result = Box::pin(run_task(node, &assigned)) => result,
     }
 }
 
@@ -129,7 +108,8 @@ async fn until_run_ends(node: &Node, claim: Claim) {
     }
 }
 
-async fn run_task(node: &Node, assignment: &Assignment) -> Result<Report, StepError> {
+async fn run_task(node: &Node, assigned: &Assigned) -> Outcome {
+    let assignment = &assigned.work;
     let description = match assignment.work {
         Work::Undelivered(..) => "the hints and batchlog entries of a scheduled backup",
         Work::Snapshot(_) => "the snapshot of a scheduled backup",
@@ -139,7 +119,7 @@ async fn run_task(node: &Node, assignment: &Assignment) -> Result<Report, StepEr
         }
         Work::Sweep(..) => "a part of the prune of scheduled backups",
     };
-    let progress = Progress::begin(node, description, &assignment.bytes);
+    let progress = Progress::begin(node, description, &assigned.bytes);
     let working = Box::pin(carry_out(node, assignment, &progress));
     let Some(result) = progress.unless_aborted(working).await else {
         return Err(fail_job(node, assignment.claim).await);
