@@ -299,6 +299,39 @@ fn a_backup_goes_on_without_a_dead_node_and_says_so() {
 }
 
 #[test]
+fn a_table_without_a_live_replica_stops_the_backup_of_no_other() {
+    run(1, async {
+        let mut cluster = Cluster::start(1).await;
+        for statement in [
+            "CREATE KEYSPACE scratch WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 8}",
+            "CREATE TABLE scratch.t (p int PRIMARY KEY)",
+        ] {
+            cluster.members[0].request(All, statement).await.unwrap();
+        }
+        let first = cluster.first_backup(schedule()).await;
+        assert!(first.missing.is_empty());
+        let mut dead = cluster.members.remove(1);
+        dead.machine.crash(Some(dead.node), Crash::Process, 1).await;
+        sleep(Duration::from_secs(30)).await;
+        let second = cluster.next_backup(&first).await;
+        let names = second.missing.iter().map(|one| one.name.as_str());
+        assert_eq!(Vec::from_iter(names), ["scratch.t"]);
+        let state = cluster.until(|_| true).await;
+        let good = state.last_good.as_ref().unwrap();
+        assert_eq!(good.incomplete_tables(), Some("scratch.t"));
+        // The next backup does not wait for a day.
+        let mut later = good.snapshot_time;
+        later.0 += 3_700_000;
+        assert_eq!(state.due(later), backups::Due::Begin(BackupJob::Backup));
+
+        let backups = cluster.open().await;
+        let kept = expire(&backups, &|_| true).await.unwrap();
+        assert_eq!(kept.ids(), [first.id, second.id]);
+        cluster.expect_rows(&second, ROWS).await;
+    });
+}
+
+#[test]
 fn an_outage_fails_only_the_job() {
     run(1, async {
         let cluster = Cluster::start(1).await;

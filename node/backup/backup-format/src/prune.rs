@@ -45,8 +45,8 @@ pub struct Swept {
     pub bytes: u64,
 }
 
-/// Deletes the backups for which `is_expired` holds, but not the newest, the newest that has all replicas, one that may be
-/// that but whose root cannot be read, or a pinned one. Their data needs a [`sweep`] of each of [`Backups::hosts`].
+/// Deletes the backups for which `is_expired` holds, but not the newest, the newest that has all replicas, the newest that has a table whole, one that may be
+/// such but whose root cannot be read, or a pinned one. Their data needs a [`sweep`] of each of [`Backups::hosts`].
 /// Several processes may do this at once.
 ///
 /// # Errors
@@ -76,12 +76,13 @@ pub async fn expire(
 }
 
 /// That backup, and the later ones that may be it because their roots cannot be read. The other later backups lack the writes that
-/// only their missing replicas had.
+/// only their missing replicas had, but one of them may be the last that has a table whole.
 async fn newest_with_all_replicas(
     backups: &Backups,
     ids: &[BackupId],
 ) -> Result<Vec<BackupId>, Error> {
-    let mut candidates = Vec::new();
+    // These are the tables that lack tokens in all backups so far.
+    let (mut candidates, mut lacking) = (Vec::new(), None::<Vec<Id>>);
     for &id in ids.iter().rev() {
         match backups.root(id).await {
             Ok(root) if root.has_all_replicas() => {
@@ -90,7 +91,15 @@ async fn newest_with_all_replicas(
             }
             Err(error) if !error.fault.is_of_object() => return Err(error),
             Err(error) if error.fault != Fault::Missing => candidates.push(id),
-            Ok(_) | Err(_) => {}
+            Ok(root) => {
+                let tables = lacking
+                    .get_or_insert_with(|| root.missing.iter().map(|one| one.table).collect());
+                if tables.iter().any(|table| root.has_whole(*table)) {
+                    candidates.push(id);
+                }
+                tables.retain(|table| !root.has_whole(*table));
+            }
+            Err(_) => {}
         }
     }
     Ok(candidates)

@@ -11,9 +11,9 @@ use node_repository::{Access, Location, Repository, SimStores, Stores as _};
 use node_snapshot::{Catalog, Id};
 
 use crate::{
-    BackupId, Backups, Blob, Distrusted, Extent, ExtentWriter, NodeManifest, Part, PartRef, Range,
-    Root, SavedNode, SavedSchema, Uploaded, audit, expire, follow, fuzz_manifests, names, pin,
-    sweep, unpin, verify, verify_earlier, verify_earlier_documents,
+    BackupId, Backups, Blob, Distrusted, Extent, ExtentWriter, Missing, NodeManifest, Part,
+    PartRef, Range, Root, SavedNode, SavedSchema, Uploaded, audit, expire, follow, fuzz_manifests,
+    names, pin, sweep, unpin, verify, verify_earlier, verify_earlier_documents,
 };
 
 const HOST: Id = Id(7);
@@ -175,6 +175,28 @@ fn a_prune_keeps_the_newest_backup_that_has_all_replicas() {
         }
         let kept = expire(backups, &|_| true).await.unwrap();
         assert_eq!(kept.ids(), [whole, newest]);
+    });
+}
+
+#[test]
+fn a_prune_keeps_for_each_table_the_last_backup_that_has_it_whole() {
+    runtime(1).block_on(async {
+        let fixture = Fixture::new().await;
+        let (backups, ids) = (&fixture.backups, [1, 2, 3, 4, 5].map(BackupId::at));
+        let lacking: [&[u128]; 5] = [&[], &[], &[1], &[1, 2], &[1, 2]];
+        for (id, tables) in ids.into_iter().zip(lacking) {
+            fixture.commit(id, Vec::new()).await;
+            let mut root = backups.root(id).await.unwrap();
+            root.nodes.first_mut().unwrap().is_partial = true;
+            root.missing.extend(tables.iter().map(|table| Missing {
+                table: Id(*table),
+                name: String::new(),
+                tokens: vec![(0, 0)],
+            }));
+            backups.write(&names::root(id), &root).await.unwrap();
+        }
+        let kept = expire(backups, &|_| true).await.unwrap();
+        assert_eq!(kept.ids(), [2, 3, 5].map(BackupId::at));
     });
 }
 

@@ -1,10 +1,15 @@
-//! What the leader knows of a backup once the snapshots are taken, and whether the nodes' uploads make it whole. Pure.
+//! What the leader knows of a backup once the snapshots are taken, and what it lacks after the nodes' uploads. Pure.
 
 use std::collections::BTreeMap;
 
-use node_backup_format::{BackupId, LeftOut, Root, SavedNode, SavedSchema, Unread, Uploaded};
+use cql_types::Token;
+use node_backup_format::{
+    BackupId, LeftOut, Missing, Root, SavedNode, SavedSchema, Unread, Uploaded,
+};
+use node_cluster::TokenRanges;
+use node_cluster::backups::missing_rows_warning;
 use node_env::ColdSort as _;
-use node_snapshot::{Id, SavedRange, SavedTable, covers, may_lose_quorum_writes};
+use node_snapshot::{Id, SavedRange, SavedTable, may_lose_quorum_writes};
 use serde::{Deserialize, Serialize};
 
 /// A message names at most so many tables or causes.
@@ -49,49 +54,76 @@ pub(crate) fn first_few(texts: impl IntoIterator<Item = String>, separator: &str
     }
 }
 
+/// The first and last token of each gap between ranges.
+fn gaps(saved: &TokenRanges) -> Vec<(i64, i64)> {
+    let gap_from = |first: Token| saved.first_gap(first, Token::MAX);
+    let next = |(_, last): &(Token, Token)| gap_from(last.next()?);
+    let gaps = std::iter::successors(gap_from(Token::MIN), next);
+    gaps.map(|(first, last)| (first.0, last.0)).collect()
+}
+
 impl Draft {
-    /// Fails if the nodes that are left out already have the only replicas of some tokens.
+    /// Fails if no node has a snapshot.
     pub(crate) fn check_snapshots(&self) -> Result<(), String> {
-        self.thin_tables(&UnreadRanges::new()).map(drop)
+        self.check_any_node(self.taken.len())
     }
 
-    /// The tables of which most replicas of a tablet are left out. It fails if all are.
-    fn thin_tables(&self, unread: &UnreadRanges) -> Result<Vec<String>, String> {
-        let mut thin = Vec::new();
-        for table in &self.schema.catalog.tables {
-            let is_saved = |replica: &&SavedRange| {
-                let mut lost = unread.get(&(replica.host, table.id)).into_iter().flatten();
+    /// A backup without any node has saved nothing, so it fails, and is soon tried again.
+    fn check_any_node(&self, nodes: usize) -> Result<(), String> {
+        if nodes > 0 || self.schema.catalog.ranges().next().is_none() {
+            return Ok(());
+        }
+        let causes = self.root.left_out.iter().map(|node| node.why.clone());
+        Err(format!(
+            "no replica could be saved: {}",
+            first_few(causes, "; ")
+        ))
+    }
+
+    /// The tables that lack tokens, and the names of the others of which most replicas of a tablet are left out.
+    fn find_losses(&self, unread: &UnreadRanges) -> (Vec<Missing>, Vec<String>) {
+        let (mut missing, mut thin) = (Vec::new(), Vec::new());
+        let tables = self.schema.catalog.tables.iter();
+        for table in tables.filter(|table| !table.ranges.is_empty()) {
+            let is_present = |replica: &SavedRange| {
                 (self.root.left_out.iter()).all(|node| node.host != replica.host)
-                    && lost.all(|one| one.last < replica.first || replica.last < one.first)
             };
-            let replicas = &table.ranges;
-            if !replicas.is_empty() && !covers(replicas.iter().filter(is_saved), i64::MIN, i64::MAX)
-            {
-                let of_nodes = self.root.left_out.iter().map(|node| node.why.clone());
-                let of_ranges = unread
-                    .values()
-                    .flatten()
-                    .filter(|one| one.table == table.id);
-                let causes = of_nodes.chain(of_ranges.map(|one| one.why.clone()));
-                return Err(format!(
-                    "no replica of a tablet of {} could be saved: {}",
-                    table.full_name(),
-                    first_few(causes, "; ")
-                ));
+            let unread_of = |replica: &SavedRange| {
+                let all = unread.get(&(replica.host, table.id)).into_iter().flatten();
+                let own = all.filter(|one| one.first <= replica.last && replica.first <= one.last);
+                TokenRanges::from_iter(own.map(|one| (Token(one.first), Token(one.last))))
+            };
+            let mut saved = TokenRanges::default();
+            for replica in table.ranges.iter().filter(|one| is_present(one)) {
+                // A replica that lies in several spaces may be unreadable in only one.
+                for (first, last) in gaps(&unread_of(replica)) {
+                    let (first, last) = (first.max(replica.first), last.min(replica.last));
+                    saved.add(Token(first), Token(last));
+                }
             }
-            let mut tablets = replicas.chunk_by(|one, next| one.first == next.first);
-            if tablets.any(|all| {
-                may_lose_quorum_writes(all.len() - all.iter().filter(is_saved).count(), all.len())
-            }) {
+            let is_lost = |replica: &&SavedRange| {
+                !is_present(replica) || unread_of(replica).iter().next().is_some()
+            };
+            let mut tablets = table.ranges.chunk_by(|one, next| one.first == next.first);
+            let tokens = gaps(&saved);
+            if !tokens.is_empty() {
+                missing.push(Missing {
+                    table: table.id,
+                    name: table.full_name(),
+                    tokens,
+                });
+            } else if tablets
+                .any(|all| may_lose_quorum_writes(all.iter().filter(is_lost).count(), all.len()))
+            {
                 thin.push(table.full_name());
             }
         }
-        Ok(thin)
+        (missing, thin)
     }
 
     /// The documents of the backup, given a result for each of [`Self::taken`].
     ///
-    /// **A replica is left out only with a warning, and only while others have all its tokens.**
+    /// **A replica is left out only with a warning, and the root names each token that no saved replica has.**
     pub(crate) fn into_backup(
         mut self,
         results: Vec<UploadResult>,
@@ -122,7 +154,8 @@ impl Draft {
                 unread.entry((host, range.table)).or_default().push(range);
             }
         }
-        let thin = self.thin_tables(&unread)?;
+        self.check_any_node(self.root.nodes.len())?;
+        let (mut missing, thin) = self.find_losses(&unread);
         let (mut root, mut schema) = (self.root, self.schema);
         let names = |is_it: fn(&SavedTable) -> bool| {
             let tables = schema.catalog.tables.iter().filter(|table| is_it(table));
@@ -148,11 +181,98 @@ impl Draft {
         ];
         let found = findings.into_iter().filter(|(_, all)| !all.is_empty());
         let found = found.map(|(text, all)| format!("{text} {}", first_few(all, ", ")));
-        root.warnings.splice(..0, found);
+        let lacks_rows =
+            missing_rows_warning(&Vec::from_iter(missing.iter().map(|one| one.name.as_str())));
+        root.warnings
+            .splice(..0, lacks_rows.into_iter().chain(found));
+        // Excluded nodes are no members. Release 0.5 knows that a backup lacks something only by its nodes.
+        if !missing.is_empty() && root.has_all_replicas() {
+            root.left_out.push(LeftOut {
+                host: Id(0),
+                address: String::new(),
+                why: "some tablets have replicas only on excluded nodes".to_owned(),
+            });
+        }
+        missing.cold_sort_by_key(|one| one.table);
+        root.missing = missing;
         root.nodes.cold_sort_by_key(|node| node.host);
         for table in &mut schema.catalog.tables {
             table.ranges = Vec::new();
         }
         Ok((root, schema))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const UPLOADED: Uploaded = Uploaded {
+        manifest: 0,
+        manifest_bytes: 0,
+        bytes: 0,
+        new_bytes: 0,
+    };
+
+    /// Nodes 1 and 2 have all of table 1. Table 2 has these replicas, each with its node and its first and last token.
+    fn draft(replicas: &[(u128, i64, i64)]) -> Draft {
+        let table = |id: u128, replicas: &[(u128, i64, i64)]| {
+            let range = |&(host, first, last): &(u128, i64, i64)| json!({"host": Id(host), "first": first, "last": last, "space": 0});
+            let ranges = Vec::from_iter(replicas.iter().map(range));
+            json!({
+                "keyspace": "k", "name": format!("t{id}"), "id": Id(id), "version": Id(0), "truncation": 0, "create": "",
+                "comment": "", "columns": [], "dropped": [], "types": [], "dependents": [], "grants": [], "disk_bytes": 0,
+                "ranges": ranges,
+            })
+        };
+        let tables = [
+            table(1, &[(1, i64::MIN, i64::MAX), (2, i64::MIN, i64::MAX)]),
+            table(2, replicas),
+        ];
+        let taken = [Id(1), Id(2)]
+            .map(|host| json!({"host": host, "address": "", "began_at": 0, "ended_at": 0}));
+        let root = json!({
+            "id": BackupId::at(1), "cluster": "", "began_at": 0, "ended_at": 0, "group0_time": 0, "keyspaces": ["k"],
+            "tables": 2, "nodes": [], "left_out": [], "warnings": [],
+        });
+        let schema = json!({"roles": [], "catalog": {"keyspaces": {}, "tables": tables}});
+        serde_json::from_value(json!({"tag": "", "root": root, "schema": schema, "taken": taken}))
+            .unwrap()
+    }
+
+    #[test]
+    fn a_backup_names_the_tokens_of_a_failed_upload_an_unread_range_and_an_excluded_node() {
+        let halves = [(1, i64::MIN, -1), (2, 0, i64::MAX)];
+        let saved = || -> UploadResult { Ok((UPLOADED, Vec::new())) };
+        let unread = Unread {
+            table: Id(2),
+            first: 5,
+            last: 9,
+            why: "damaged".to_owned(),
+        };
+        for (replicas, second, tokens) in [
+            (&halves[..], Err("refused".to_owned()), (0, i64::MAX)),
+            (&halves[..], Ok((UPLOADED, vec![unread])), (5, 9)),
+            (&halves[..1], saved(), (0, i64::MAX)),
+        ] {
+            let (root, _) = draft(replicas).into_backup(vec![saved(), second]).unwrap();
+            assert_eq!(root.missing_of(Id(2)).unwrap().tokens, [tokens]);
+            assert!(root.has_whole(Id(1)) && !root.has_all_replicas());
+            assert_eq!(
+                root.warnings.first(),
+                missing_rows_warning(&["k.t2"]).as_ref()
+            );
+        }
+        let (root, _) = draft(&halves).into_backup(vec![saved(), saved()]).unwrap();
+        assert!(root.missing.is_empty() && root.is_whole() && root.warnings.is_empty());
+    }
+
+    #[test]
+    fn a_backup_without_any_node_fails() {
+        let failed = draft(&[]).into_backup(vec![Err("refused".to_owned()); 2]);
+        let why = "no replica could be saved: refused; refused";
+        assert_eq!(failed.err().as_deref(), Some(why));
     }
 }

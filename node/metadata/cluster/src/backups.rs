@@ -23,6 +23,7 @@
 mod change;
 mod due;
 mod marker;
+mod missing;
 mod schedule;
 mod state;
 #[cfg(test)]
@@ -34,6 +35,7 @@ pub use change::{
 };
 pub use due::Due;
 pub use marker::Marker;
+pub use missing::missing_rows_warning;
 pub use schedule::{InvalidSchedule, Location, Schedule};
 pub use state::{BackupState, GoodBackup, Outcome, Run};
 pub use system_tables::types::{BackupJob, BackupPhase};

@@ -86,7 +86,7 @@ impl BackupState {
                 Some(last) => may_retry(last, interval.min(BACKUP_RETRY_SECONDS_MAX), now),
                 None => last.is_none_or(|last| {
                     let needs_base = self.base_needed_since.is_some() || !self.imports.is_empty();
-                    seconds_since(last.started_at, now) >= u64::from(interval)
+                    seconds_since(last.started_at, now) >= u64::from(self.backup_interval())
                         || (needs_base && seconds_since(last.ended_at, now) >= BASE_PAUSE_SECONDS)
                 }),
             },
@@ -107,6 +107,16 @@ impl BackupState {
                     && self.failures_of(BackupJob::Verification) == 0
                     && failed.is_none_or(|last| may_retry(last, interval, now))
             }
+        }
+    }
+
+    /// A backup that lacks rows has failed for their tables, so it is repeated as often as one that keeps failing.
+    fn backup_interval(&self) -> u32 {
+        let (interval, good) = (self.schedule.interval_seconds, self.last_good.as_ref());
+        if good.is_some_and(|good| good.incomplete_tables().is_some()) {
+            interval.min(BACKUP_RETRY_SECONDS_MAX)
+        } else {
+            interval
         }
     }
 

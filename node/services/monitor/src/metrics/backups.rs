@@ -41,6 +41,13 @@ fn problems(backups: &BackupState, now: Timestamp) -> Vec<String> {
             "Scheduled backups have saved nothing for {age}; {remedy}"
         ));
     }
+    if let Some(good) = &backups.last_good
+        && let Some(tables) = good.incomplete_tables()
+    {
+        problems.push(format!(
+            "Scheduled backups: the last backup lacks rows of {tables}; {DETAILS}"
+        ));
+    }
     for job in [BackupJob::Backup, BackupJob::Verification, BackupJob::Prune] {
         if backups.failures_of(job) > 0 {
             problems.push(format!(
@@ -95,7 +102,9 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use node_cluster::HexId;
-    use node_cluster::backups::{Location, Marker, Outcome, Schedule};
+    use node_cluster::backups::{
+        GoodBackup, Location, Marker, Outcome, Schedule, missing_rows_warning,
+    };
 
     use super::*;
 
@@ -132,6 +141,20 @@ mod tests {
             imports: BTreeMap::new(),
         };
         assert!(problems(&backups, Timestamp(7_200_000)).is_empty());
+        let lacks = missing_rows_warning(&["k.a", "k.b"]).unwrap();
+        backups.last_good = Some(GoodBackup {
+            id: String::new(),
+            snapshot_time: Timestamp(0),
+            bytes: 0,
+            warning: Some(format!("{lacks}; without node 10.0.0.1 (s3://private)")),
+        });
+        assert_eq!(
+            problems(&backups, Timestamp(0)),
+            [
+                "Scheduled backups: the last backup lacks rows of k.a, k.b; `messina backup schedule show` has the details"
+            ]
+        );
+        backups.last_good = None;
         let failed = Outcome {
             backup_id: None,
             started_at: Timestamp(0),
