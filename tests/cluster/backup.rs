@@ -12,6 +12,7 @@ mod latest;
 mod locations;
 mod markers;
 mod mock_s3;
+mod newest;
 mod plans;
 pub(crate) mod point_in_time;
 mod random_times;

@@ -199,6 +199,7 @@ async fn begin(
         cluster: first.cluster.clone(),
         skipped: Vec::new(),
         partial: BTreeSet::new(),
+        selection: Some(options.selection.clone()),
         roles: first.roles.clone(),
         catalog: Catalog::default(),
     };

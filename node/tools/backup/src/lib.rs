@@ -27,6 +27,7 @@ mod load;
 mod location;
 mod maintenance;
 mod network_access;
+mod newest_backup;
 mod node_load;
 mod node_source;
 mod preflight;

@@ -11,6 +11,8 @@ use node_repository::{Error, Fault, OBJECT_BYTES_MAX, Object, StorageClass};
 use node_snapshot::{Catalog, Chunk, ChunkInfo, FormatError, Id, decode_document, encode_document};
 use serde::{Deserialize, Serialize};
 
+use crate::selection::Selection;
+
 pub(crate) const READS_AT_ONCE: usize = 8;
 
 const PENDING: &str = "pending/manifest";
@@ -26,6 +28,9 @@ pub(crate) struct Backup {
     /// Those of the nodes of which some replicas could not be read.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) partial: BTreeSet<String>,
+    /// What the command has asked for. Release 0.5 neither writes nor reads it.
+    #[serde(default)]
+    pub(crate) selection: Option<Selection>,
     pub(crate) roles: Vec<String>,
     pub(crate) catalog: Catalog,
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{ArgGroup, ArgMatches, Command};
 use node_archive::LATEST;
+use node_backup_format::BackupId;
 use node_backup_format::restore::{Wanted, parse_time};
-use node_backup_format::{BackupId, Backups};
 use node_repository::Access;
 
 use crate::arguments::{flag, id, location, number, option, text};
@@ -15,7 +15,7 @@ use crate::cluster::Cluster;
 use crate::dispatch::NodeLocation;
 use crate::latest::Latest;
 use crate::location::Target;
-use crate::repository::Repository;
+use crate::newest_backup::{Chosen, choose_backup};
 use crate::restore::{self, Confirm, RestoreOptions};
 use crate::selection::Selection;
 use crate::source::Source;
@@ -152,23 +152,6 @@ fn address_flags(given: &ArgMatches) -> String {
     format!("--host {host} --port {port}")
 }
 
-/// The backup that is meant, if it is of format 2.
-async fn scheduled_id(
-    repository: &Repository,
-    id: Option<&str>,
-) -> Result<Option<BackupId>, String> {
-    let ids = Backups::new(repository.objects.clone()).ids().await?;
-    if let Some(id) = id {
-        return Ok(BackupId::parse(id).filter(|id| ids.contains(id)));
-    }
-    let Some(newest) = ids.last().copied() else {
-        return Ok(None);
-    };
-    let of_command = repository.ids().await?;
-    let is_newest = of_command.last().is_none_or(|id| *id < newest.to_string());
-    Ok(is_newest.then_some(newest))
-}
-
 /// The command reads a backup of format 1 itself. For format 2 it needs no access, and `is_local` says whether it tries.
 async fn open_backup(
     cluster: &Cluster<'_>,
@@ -196,9 +179,14 @@ async fn open_backup(
         match location::try_open(target, Access::Read).await {
             Ok(repository) => {
                 if wanted.at.is_none() {
-                    wanted.backup = scheduled_id(&repository, id).await?;
-                    if wanted.backup.is_none() {
-                        return Ok((Source::backup(repository, id, selection).await?, None));
+                    let asked = (selection, text(given, "as").is_some());
+                    let chosen = Box::pin(choose_backup(cluster, &repository, id, asked)).await?;
+                    match chosen {
+                        Chosen::Scheduled(id) => wanted.backup = Some(id),
+                        Chosen::OfCommand(id) => {
+                            let source = Source::backup(repository, id.as_deref(), selection);
+                            return Ok((source.await?, None));
+                        }
                     }
                 }
                 if let Some(path) = &repository.resolved {
