@@ -1,8 +1,9 @@
 //! Which backup a restore takes if it names none.
 
-use super::point_in_time::{ALLOWED, folder};
+use super::point_in_time::{ALLOWED, ONE_REPLICA, back_up, folder};
 use super::schedule::says;
-use super::{count, cql, location, single, with_rows};
+use super::{count, cql, location, refused, single, with_rows};
+use crate::cluster::cluster;
 
 #[tokio::test]
 async fn a_backup_of_one_table_does_not_hide_that_of_the_cluster() {
@@ -48,4 +49,36 @@ async fn a_backup_whose_selection_has_all_tables_is_not_passed_over() {
     cql(&node, "DROP KEYSPACE k").await;
     says(&node, &format!("restore {directory}"), "Restored backup").await;
     assert_eq!(count(&node, "k.t").await, 41);
+}
+
+#[tokio::test]
+async fn a_table_that_a_backup_has_in_part_is_restored_only_on_request() {
+    let (_folder, location) = folder();
+    let options = [ALLOWED, location.as_str()];
+    let mut nodes = cluster(&[1; 3], &options).await;
+    let script = "
+        CREATE KEYSPACE scratch WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 8}
+        CREATE TABLE scratch.t (p int PRIMARY KEY)
+        INSERT INTO k.t (p) VALUES (1)";
+    cql(&nodes[0], script).await;
+    nodes.truncate(2);
+    nodes[0]
+        .until_api_says("/failure_detector/count/endpoint/down", "1")
+        .await;
+    nodes[1]
+        .until_api_says("/failure_detector/count/endpoint/down", "1")
+        .await;
+    back_up(&nodes[0], &location, false).await;
+    drop(nodes);
+
+    let target = single(&options).await;
+    let line = format!("restore {location} {ONE_REPLICA}");
+    refused(&target, &line, "lacks rows of scratch.t").await;
+    says(
+        &target,
+        &format!("{line} --except scratch"),
+        "Restored backup",
+    )
+    .await;
+    assert_eq!(count(&target, "k.t").await, 1);
 }
