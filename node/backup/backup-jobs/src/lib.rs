@@ -26,6 +26,7 @@ mod order;
 mod plan;
 mod progress;
 mod range_reader;
+mod restorable;
 mod restore;
 mod restore_error;
 mod restore_import;
