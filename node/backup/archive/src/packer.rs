@@ -119,12 +119,12 @@ impl<'s> Packer<'s> {
             return;
         };
         for mutation in batch {
-            // The writes of a strongly consistent table count only once they are committed.
-            if let Some(table) = self.spaces.tables.get(&mutation.table).copied().flatten()
-                && !table.is_strongly_consistent
-                && table.truncation <= last_truncation.0
-            {
-                self.push_decoded(time, table.truncation, mutation);
+            // The newest state may already have a TRUNCATE or DROP that came after this entry.
+            let truncation = self
+                .spaces
+                .truncation_in_batch(mutation.table, last_truncation.0);
+            if let Some(truncation) = truncation {
+                self.push_decoded(time, truncation, mutation);
             }
         }
     }

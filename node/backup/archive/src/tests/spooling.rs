@@ -82,8 +82,8 @@ fn a_hint_is_archived_only_if_it_is_the_only_copy() {
     assert_eq!(records(&packer.finish()), [(4, encoded(&mutation(2)))]);
 }
 
-#[test]
-fn a_logged_batch_is_archived_whole_with_its_entry() {
+/// The truncations of the records for a batch of two mutations, whose tables were last truncated at 4.
+fn truncations_of_batch(spaces: &Spaces) -> Vec<i64> {
     let batch = [mutation(1), mutation(2)];
     let key = batchlog_entry::keys(BatchStage::Initial).next().unwrap();
     let row = batchlog_v2::Row {
@@ -92,20 +92,45 @@ fn a_logged_batch_is_archived_whole_with_its_entry() {
         data: batchlog_entry::encode(WriteTime(4), &batch),
     };
     let entry = batchlog_v2::insert(&key, &row, WriteTime(1)).into_mutations();
-    let entry = encoded(&entry.unwrap()[0]);
+    let mut packer = Packer::new(spaces);
+    packer.add(1, Space(7), &encoded(&entry.unwrap()[0]));
+    let (truncations, mutations): (Vec<_>, Vec<_>) = records(&packer.finish()).into_iter().unzip();
+    assert!(mutations.is_empty() || mutations == [encoded(&batch[0]), encoded(&batch[1])]);
+    truncations
+}
+
+fn follow_table(spaces: &mut Spaces, truncation: i64, is_strongly_consistent: bool) {
+    let table = UserTable {
+        truncation,
+        is_strongly_consistent,
+    };
+    spaces.follow_tables([(TABLE, Some(table))].into(), 0, 0);
+}
+
+#[test]
+fn a_logged_batch_is_archived_whole_with_its_entry() {
     for (truncation, is_strongly_consistent, count) in [(3, false, 2), (5, false, 0), (3, true, 0)]
     {
-        let table = UserTable {
-            truncation,
-            is_strongly_consistent,
-        };
         let mut spaces = Spaces::default();
-        spaces.tables.insert(TABLE, Some(table));
-        let mut packer = Packer::new(&spaces);
-        packer.add(1, Space(7), &entry);
-        let expected = batch.iter().take(count).map(|one| (3, encoded(one)));
-        assert_eq!(records(&packer.finish()), Vec::from_iter(expected));
+        follow_table(&mut spaces, truncation, is_strongly_consistent);
+        assert_eq!(truncations_of_batch(&spaces), vec![3; count]);
     }
+}
+
+#[test]
+fn a_logged_batch_stays_whole_if_a_truncate_or_drop_is_seen_before_its_frame() {
+    let mut spaces = Spaces::default();
+    for truncation in [1, 3, 5] {
+        follow_table(&mut spaces, truncation, false);
+    }
+    assert_eq!(truncations_of_batch(&spaces), [3, 3]);
+    spaces.follow_tables(BTreeMap::new(), 0, 0);
+    // A restart reads the frames of the last run under the newest state.
+    let json = serde_json::to_vec(&spaces).unwrap();
+    let mut restarted: Spaces = serde_json::from_slice(&json).unwrap();
+    assert_eq!(truncations_of_batch(&restarted), [3, 3]);
+    restarted.follow_tables(BTreeMap::new(), 0, 3_600 * SECOND);
+    assert!(truncations_of_batch(&restarted).is_empty());
 }
 
 fn archive(env: &Env) -> Archive {
