@@ -4,6 +4,7 @@ use bytes::Bytes;
 use cql_types::Token;
 use node_cluster::RestoreMarker;
 
+use crate::archived_schema::decode_archived_schema;
 use crate::chunk::Chunk;
 use crate::columns::ColumnMap;
 use crate::error::StepError;
@@ -28,6 +29,7 @@ pub fn backup(bytes: &[u8]) {
     drop(serde_json::from_str::<LimitedRequest>(&text));
     drop(serde_json::from_str::<Journal>(&text));
     drop(decode_document::<Journal>(bytes));
+    drop(decode_archived_schema(bytes));
     drop(serde_json::from_str::<Listings>(&text));
     let _ = RestoreMarker::split(&text);
     let columns = ColumnMap {

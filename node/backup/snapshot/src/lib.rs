@@ -10,6 +10,7 @@
 //! # Cost
 //! A node works on two to eight exports or imports at a time, on offload threads and the flush worker.
 
+mod archived_schema;
 mod automatic;
 mod backup_tasks;
 pub mod bugs;
@@ -57,6 +58,7 @@ mod store;
 mod take;
 mod usage;
 
+pub use archived_schema::{decode_archived_schema, encode_archived_schema};
 pub use automatic::AutoSnapshots;
 pub use backup_tasks::{BackupRun, BackupTasks};
 pub use catalog::{

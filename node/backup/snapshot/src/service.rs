@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_schema::KeyspaceKind;
 use cql_types::{HostId, TableId};
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use node_auth::{describe_grants, describe_roles};
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{InjectionPoint, Published, Stopwatch, offload};
 use node_group0::Group0Handle;
@@ -17,6 +15,7 @@ use node_storage::{ExportCursor, SmallRows, SpaceRange};
 use serde::Serialize;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+use crate::archived_schema::saved_roles;
 use crate::backup_tasks::BackupTasks;
 use crate::catalog::{Catalog, Names, SavedRange, local_ranges, replica_ranges};
 use crate::chunk::{Chunk, RAW_BYTES_MAX};
@@ -668,23 +667,12 @@ fn describe(
                 .unwrap_or_else(|| host.to_string()),
             is_down: down.contains(&host),
         });
-    let is_of_user = |name: &str| {
-        state
-            .schema
-            .keyspace(name)
-            .is_some_and(|one| one.kind == KeyspaceKind::User)
-    };
-    let grants = describe_grants(&state.access)
-        .filter(|grant| !grant.keyspace.as_deref().is_some_and(is_of_user));
     Description {
         cluster: state.local.cluster_name.clone(),
         now,
         members: members.collect(),
         catalog: Catalog::of(state, names, replica_ranges),
-        roles: describe_roles(&state.access)
-            .into_iter()
-            .chain(grants.map(|grant| grant.statement))
-            .collect(),
+        roles: saved_roles(state),
         can_plan: true,
         has_journals: state.feature_enabled(ClusterFeature::RestoreJournal),
         needs_encryption,

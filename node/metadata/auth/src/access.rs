@@ -86,6 +86,14 @@ impl Access {
         AccessVersion::at(self.upgrade_state)
     }
 
+    /// Whether both share their memory, so that nothing has changed between them.
+    #[must_use]
+    pub fn is(&self, other: &Self) -> bool {
+        self.roles.ptr_eq(&other.roles)
+            && self.levels.ptr_eq(&other.levels)
+            && self.network.is(&other.network)
+    }
+
     /// Reads all of it.
     ///
     /// # Errors

@@ -69,6 +69,12 @@ impl Restrictions {
         Ok(all)
     }
 
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        self.data_centers.ptr_eq(&other.data_centers)
+            && self.cidrs.ptr_eq(&other.cidrs)
+            && Arc::ptr_eq(&self.groups, &other.groups)
+    }
+
     /// Reads again what these mutations, of any tables, have changed.
     pub(crate) fn reload(
         &mut self,

@@ -4,21 +4,16 @@ use std::sync::Arc;
 
 use node_archive::{Archive, ArchiveContext, Archiver};
 use node_backup_jobs::read_marker;
-use node_cluster::ClusterState;
 use node_config::Config;
 use node_env::{Env, Published, TaskGroup};
 use node_repository::Repositories;
-use node_snapshot::{Catalog, encode_document};
+use node_snapshot::encode_archived_schema;
 use node_storage::Storage;
 use node_strong::StrongHandle;
 
 use super::group0::StartedGroup0;
 use crate::error::BootError;
 use crate::tasks::spawn_until_stopped;
-
-fn describe_schema(state: &ClusterState) -> Vec<u8> {
-    encode_document(&Catalog::of_schema(state))
-}
 
 /// It comes before the replay, which deletes the logs whose end the last run had not archived.
 pub(super) async fn start(
@@ -42,7 +37,7 @@ pub(super) async fn start(
         is_joining: group0.is_joining,
         repositories: repositories.clone(),
         spool_limit: Box::new(move || config.load().options.backup_archive_spool_size.0),
-        describe_schema,
+        describe_schema: encode_archived_schema,
         read_marker,
         unresolved_since,
     };
