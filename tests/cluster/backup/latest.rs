@@ -108,6 +108,33 @@ async fn a_replacement_brings_no_dropped_role_back_unless_it_is_asked_to() {
 }
 
 #[tokio::test]
+async fn the_latest_time_has_its_own_service_levels_and_not_those_of_the_backup() {
+    let (_folder, location) = folder();
+    let source = with_rows(&[ALLOWED, &location]).await;
+    cql(&source, "CREATE SERVICE LEVEL former").await;
+    back_up_and_write(&source, &location).await;
+    cql(
+        &source,
+        "DROP SERVICE LEVEL former\nCREATE SERVICE LEVEL later",
+    )
+    .await;
+    archived_time(&source, &location).await;
+    drop(source);
+
+    let node = single(&[ALLOWED, &location]).await;
+    says(
+        &node,
+        &format!("restore {location} --at latest"),
+        "Restored",
+    )
+    .await;
+    for (name, rows) in [("former", 0), ("later", 1)] {
+        let from = format!("system.service_levels_v2 WHERE service_level = '{name}'");
+        assert_eq!(count(&node, &from).await, rows, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn a_damaged_schema_of_an_ended_timeline_does_not_stop_the_latest_time() {
     let (_folder, location) = folder();
     let node = with_rows(&[ALLOWED, &location]).await;

@@ -1,5 +1,6 @@
 //! The archive of writes has what was acknowledged before a time and nothing begun after it, across crashes and outages.
 
+mod restores;
 mod transactions;
 
 use std::collections::BTreeSet;
@@ -103,6 +104,7 @@ async fn archiving_with(
         timeline: timeline.unwrap().into(),
         begin: now(&members[0]),
         end: now(&members[0]),
+        group0_time: 0,
         is_whole: true,
         lacks_cut: false,
     };
@@ -133,6 +135,7 @@ async fn base_backups(member: &Member) -> Vec<Base> {
             timeline: root.timeline.unwrap(),
             begin: root.began_at,
             end: root.ended_at,
+            group0_time: root.group0_time,
             is_whole: root.is_whole(),
             lacks_cut: root.lacks_cut,
         });

@@ -17,6 +17,7 @@ use crate::blocking::blocking;
 use crate::handle::{Archive, Shared, UnresolvedSince};
 use crate::names::SKEW_MICROS;
 use crate::packer::{Packed, Packer};
+use crate::placement::PlacementCache;
 use crate::recorder::{Recorder, SpoolLimit, Turn, timeline_of};
 use crate::spaces::Spaces;
 use crate::spool::Spool;
@@ -54,7 +55,7 @@ pub struct ArchiveContext {
     pub repositories: Repositories,
     /// The most bytes that may wait on the disk.
     pub spool_limit: SpoolLimit,
-    /// Encodes the catalog of a state. Equal schemas must give equal bytes.
+    /// Encodes the schema and the roles of a state. Equal ones must give equal bytes.
     pub describe_schema: fn(&ClusterState) -> Vec<u8>,
     /// Reads the marker of a location.
     pub read_marker: ReadMarker,
@@ -107,6 +108,8 @@ impl Archiver {
             is_joining: context.is_joining,
             chain: None,
             described: None,
+            placements: PlacementCache::default(),
+            backup: None,
         }));
         let has_timeline = timeline_of(&published.load()).is_some();
         if has_timeline || shared.spool.may_exist() {

@@ -165,7 +165,7 @@ impl ChainWriter {
     /// Gives up all writes from the end of the chain until [`Self::advance`] finds that it can go on.
     pub(crate) fn lose(&mut self, cause: Cause) {
         (self.open, self.open_bytes, self.open_newest) = (Vec::new(), 0, 0);
-        (self.stored.schema, self.stored.members) = (None, None);
+        self.forget_documents();
         if self.stored.lost.is_none() {
             tracing::error!(%cause, "writes are not being archived; a restore may need a later base backup");
             (self.stored.lost, self.is_dirty) = (Some(cause), true);
@@ -250,6 +250,11 @@ impl ChainWriter {
         self.stored.held_at = Some(entry.until).filter(|end| *end < until);
         (self.stored.until, self.stored.newest, self.is_dirty) = (until, newest, true);
         true
+    }
+
+    /// Lets the next documents be added even if they have not changed.
+    pub(crate) fn forget_documents(&mut self) {
+        (self.stored.schema, self.stored.members) = (None, None);
     }
 
     /// Adds a document unless it is the same as the last one. It describes the state after `change`, which was seen at `seen`.

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use node_cluster::HexId;
 
+use crate::base::{Base, Scope};
 use crate::format::{Blocks, Record, compress, encode, table_of};
 use crate::index::Index;
 use crate::members::Members;
 use crate::names::{self, Entry, Item};
 use crate::reader::{Selection, Unit, select};
-use crate::span::{Base, Scope, Span};
+use crate::span::Span;
 
 /// Reads the bytes as an object, as its blocks, as one block, and as a listing.
 pub fn archive(bytes: &[u8]) {
@@ -53,6 +54,7 @@ pub fn archive(bytes: &[u8]) {
         timeline: id,
         begin: 0,
         end: 0,
+        group0_time: 0,
         is_whole: true,
         lacks_cut: false,
     };

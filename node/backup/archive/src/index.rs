@@ -1,7 +1,6 @@
 //! What a location has of one timeline.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
@@ -9,6 +8,7 @@ use node_cluster::HexId;
 use node_env::ColdSort as _;
 use node_repository::{Error, Fault, Location, Repository};
 
+use crate::base::Base;
 use crate::chain::{Chain, Gap};
 use crate::format::Blocks;
 use crate::members::Members;
@@ -73,14 +73,15 @@ pub(crate) async fn hosts(repository: &Repository, timeline: HexId) -> Result<Ve
     Ok(Vec::from_iter(found))
 }
 
-/// What one folder of a timeline has, and its runs with the writes of `times`.
+/// What one folder of a timeline has, and its runs for a restore from a base to a time.
 async fn list_folder(
     repository: &Repository,
     timeline: HexId,
     folder: String,
-    times: Option<RangeInclusive<i64>>,
+    restore: Option<(Base, i64)>,
 ) -> Result<(Index, Vec<Run>), Error> {
-    let (mut index, mut runs) = (Index::new(timeline), times.map(Runs::new));
+    let mut index = Index::new(timeline);
+    let mut runs = restore.map(|(base, time)| Runs::after(base, time));
     let mut objects = repository.list(&format!("{FOLDER}/{timeline}/{folder}"), None);
     while let Some(object) = objects.try_next().await? {
         if let Some((_, item)) = names::parse(&object.name) {
@@ -112,7 +113,7 @@ impl Index {
         Ok(Self::load_with_runs(repository, timeline, None).await?.0)
     }
 
-    /// Also returns the objects that have the writes of `times`, as at most a few hundred runs for each node. Both come from one
+    /// Also returns the objects of a restore from a base to a time, as at most a few hundred runs for each node. Both come from one
     /// listing, so the runs lack no object unless the index shows a gap for it.
     ///
     /// # Errors
@@ -120,7 +121,7 @@ impl Index {
     pub async fn load_with_runs(
         repository: &Repository,
         timeline: HexId,
-        times: Option<RangeInclusive<i64>>,
+        restore: Option<(Base, i64)>,
     ) -> Result<(Self, Vec<Run>), Error> {
         let (mut index, _) = list_folder(repository, timeline, "members".to_owned(), None).await?;
         let (all, mut runs) = (hosts(repository, timeline).await?, Vec::new());
@@ -133,7 +134,7 @@ impl Index {
             let mut listings = Vec::new();
             for host in some {
                 let folder = format!("nodes/{host}");
-                listings.push(list_folder(repository, timeline, folder, times.clone()));
+                listings.push(list_folder(repository, timeline, folder, restore));
             }
             for (chain, own) in try_join_all(listings).await? {
                 index.absorb(chain);
@@ -193,18 +194,42 @@ impl Index {
         }
     }
 
-    /// The catalog that was in effect at a time, as `node_snapshot::decode_document` reads it. It has no ranges.
+    /// The change of group 0 that names the schema of a time.
+    #[must_use]
+    pub fn schema_change_at(&self, time: i64) -> Option<i64> {
+        let mut documents = self.documents.iter();
+        let found = documents.rfind(|(key, value)| key.0 == Document::Schema && value.0 <= time);
+        found.map(|(key, _)| key.1)
+    }
+
+    /// The schema that was in effect at a time, as `node_snapshot::decode_archived_schema` reads it.
     ///
     /// # Errors
-    /// The location fails, or the catalog is missing or damaged.
+    /// The location fails, or the schema is missing or damaged.
     pub async fn schema_at(&self, repository: &Repository, time: i64) -> Result<Vec<u8>, Error> {
-        let mut documents = self.documents.iter().rev();
-        let found = documents.find(|(key, value)| key.0 == Document::Schema && value.0 <= time);
-        let Some((&(document, change), &(_, bytes))) = found else {
+        let Some(change) = self.schema_change_at(time) else {
             let folder = format!("{FOLDER}/{}", self.timeline);
             return Err(repository.error(Fault::Missing, &folder, "it has no schema of that time"));
         };
-        read_document(repository, &document.name(self.timeline, change), bytes).await
+        let listed = self.documents.get(&(Document::Schema, change));
+        let name = Document::Schema.name(self.timeline, change);
+        read_document(repository, &name, listed.and_then(|one| one.1)).await
+    }
+
+    /// Whether any document of the members can be read. Otherwise it restores no time.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    /// Whether the span of a table can differ from that of the others in its keyspace.
+    #[must_use]
+    pub fn names_table(&self, table: HexId) -> bool {
+        self.members.iter().any(|(_, members)| {
+            let mut placement = members.placement.iter();
+            members.imports.contains_key(&table)
+                || placement.any(|one| one.tables.contains_key(&table))
+        })
     }
 
     /// The errors of the documents of the members that cannot be read.
@@ -252,8 +277,8 @@ impl Index {
         ends.max().unwrap_or(i64::MIN)
     }
 
-    /// The gaps of all nodes, for as long as each was a member, by their first times.
-    pub(crate) fn gaps(&self) -> Vec<Gap> {
+    /// The gaps that a restore from `base` meets, of all nodes for as long as each was a member, by their first times.
+    pub(crate) fn gaps_after(&self, base: &Base) -> Vec<Gap> {
         let mut terms = BTreeMap::<HexId, Vec<(i64, i64, &str)>>::new();
         for (position, (at, members)) in self.members.iter().enumerate() {
             let from = if position == 0 { i64::MIN } else { *at };
@@ -269,7 +294,7 @@ impl Index {
         }
         let (mut gaps, empty) = (Vec::new(), Chain::default());
         for (host, terms) in terms {
-            for (from, until, cause) in self.chains.get(&host).unwrap_or(&empty).gaps() {
+            for (from, until, cause) in self.chains.get(&host).unwrap_or(&empty).gaps(base) {
                 let within = terms.iter().filter(|term| from < term.1 && term.0 <= until);
                 gaps.extend(within.map(|term| Gap {
                     host,
@@ -280,6 +305,7 @@ impl Index {
                 }));
             }
         }
+        gaps.retain(|gap| gap.until >= base.replays_from());
         gaps.cold_sort_by_key(|gap| gap.from);
         gaps
     }

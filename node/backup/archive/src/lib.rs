@@ -9,6 +9,7 @@
 //! by the clock of a node. `docs/internals/point-in-time.md` has the formats, and the argument for each write path.
 
 mod archiver;
+mod base;
 mod blocking;
 pub mod bugs;
 mod chain;
@@ -18,9 +19,11 @@ mod format;
 pub mod fuzz;
 mod handle;
 mod index;
+mod losses;
 mod members;
 mod names;
 mod packer;
+mod placement;
 mod prune;
 mod reader;
 mod recorder;
@@ -36,16 +39,18 @@ mod uploader;
 mod verify;
 
 pub use archiver::{ArchiveContext, Archiver};
+pub use base::{Base, Scope};
 pub use chain::Gap;
 pub use handle::{Archive, UnresolvedSince};
 pub use index::Index;
+pub use losses::Losses;
 pub use names::{Cause, SKEW_MICROS};
 pub use node_replica::UndeliveredScan;
 pub use prune::{Pruned, prune, timelines};
 pub use reader::{Selection, Unit, UnitReader, units};
 pub use recorder::SpoolLimit;
 pub use runs::{RUN_OBJECTS, Run};
-pub use span::{Base, Coverage, Interval, LATEST, Scope, Span};
+pub use span::{Coverage, Interval, LATEST, Span, import_end};
 pub use span_text::{span_line, span_period, span_time};
 pub use undelivered::archive_undelivered;
 pub use uploader::ReadMarker;

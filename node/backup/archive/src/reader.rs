@@ -8,11 +8,11 @@ use futures_util::TryStreamExt as _;
 use node_repository::{Error, Fault, Repository};
 use serde::{Deserialize, Serialize};
 
+use crate::base::Base;
 use crate::format::{Blocks, Record, table_of};
 use crate::index::hosts;
 use crate::names::{self, FOLDER, Item};
 use crate::runs::Runs;
-use crate::span::Base;
 
 /// A batch takes blocks until its mutations have this length, which is that of a backup's chunk.
 const BATCH_BYTES: usize = 2 << 20;
@@ -45,7 +45,7 @@ pub async fn units(repository: &Repository, base: &Base, time: i64) -> Result<Ve
     for host in hosts(repository, base.timeline).await? {
         let folder = format!("{FOLDER}/{}/nodes/{host}", base.timeline);
         let mut objects = repository.list(&folder, None);
-        let mut runs = Runs::of_one_object(base.replays_from()..=time);
+        let mut runs = Runs::of_one_object(*base, time);
         while let Some(object) = objects.try_next().await? {
             if let Some((_, Item::Entry(_, entry))) = names::parse(&object.name) {
                 runs.add(entry, object.name, object.bytes);

@@ -3,20 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::Schema;
-use cql_types::{ShardId, WriteTime, timeuuid_micros};
+use cql_types::{ShardId, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::backups::{BackupJob, BackupState};
-use node_cluster::{ClusterState, HexId, SystemTableCache};
+use node_cluster::{ClusterFeature, ClusterState, HexId};
 use node_env::{ClockStatus, ColdFromIter as _, Env, Published, injected_bug};
 use node_storage::{LogId, Positions, ShardLogs, Storage};
 use system_tables::Timestamp;
-use system_tables::system::role_permissions;
 
 use crate::chain_writer::{ChainWriter, Stored};
 use crate::handle::Shared;
 use crate::members::Members;
 use crate::names::{Cause, Document};
 use crate::packer::{Packed, Packer};
+use crate::placement::PlacementCache;
 use crate::spaces::Spaces;
 
 /// The spool takes at most this part of what would be free without it.
@@ -52,8 +51,24 @@ pub(crate) struct Recorder {
     pub(crate) describe_schema: fn(&ClusterState) -> Vec<u8>,
     pub(crate) is_joining: bool,
     pub(crate) chain: Option<ChainWriter>,
-    /// The sources of the last catalog.
-    pub(crate) described: Option<(Schema, Arc<SystemTableCache>)>,
+    /// The state of the last schema.
+    pub(crate) described: Option<Arc<ClusterState>>,
+    pub(crate) placements: PlacementCache,
+    /// The ID of the last run of a backup that it has seen.
+    pub(crate) backup: Option<Uuid>,
+}
+
+fn running_backup(state: &ClusterState) -> Option<Uuid> {
+    let run = BackupState::from_tables(&state.system_cache).ok()??.run?;
+    (run.job == BackupJob::Backup).then_some(run.id)
+}
+
+/// Whether two states are sure to have the same archived schema, if they have the same tables and truncations.
+fn is_described_alike(one: &ClusterState, other: &ClusterState) -> bool {
+    let is_finalized = |state: &ClusterState| state.feature_enabled(ClusterFeature::FINALIZED);
+    one.schema.is(&other.schema)
+        && one.access.is(&other.access)
+        && is_finalized(one) == is_finalized(other)
 }
 
 pub(crate) fn timeline_of(state: &ClusterState) -> Option<HexId> {
@@ -152,7 +167,7 @@ impl Recorder {
     }
 
     /// Follows a state that the node had at the time `seen`.
-    pub(crate) fn observe(&mut self, state: &ClusterState, seen: i64) {
+    pub(crate) fn observe(&mut self, state: &Arc<ClusterState>, seen: i64) {
         let timeline = timeline_of(state);
         if timeline != self.chain.as_ref().map(|chain| chain.stored.timeline) {
             self.switch(timeline);
@@ -162,24 +177,29 @@ impl Recorder {
         };
         let (change, until) = (state.newest_change_time().0, chain.stored.until);
         let has_other_tables = chain.stored.spaces.observe(state, seen, until);
-        let members = Members::of(state);
+        let members = Members::of(state, &mut self.placements);
         chain.follow_members(members.nodes.keys().copied().collect());
         if chain.stored.lost.is_some() {
             self.described = None;
             return;
         }
+        // Each backup gets documents of its own, so that a restore from it needs no older object.
+        if let Some(backup) = running_backup(state)
+            && self.backup.replace(backup) != Some(backup)
+        {
+            chain.forget_documents();
+            self.described = None;
+        }
         // The earliest time that any node gives a document counts, so one clock that is behind would date it for all.
         let is_sure = self.env.clock.status() >= ClockStatus::Confirmed || members.nodes.len() == 1;
         let seen = if is_sure { seen } else { change };
         chain.describe(Document::Members, change, seen, &members.encode());
-        let grants = state.access.version().table(role_permissions::TABLE.id());
-        let is_described = self.described.as_ref().is_some_and(|(schema, cache)| {
-            schema.is(&state.schema) && cache.has_same_table(&state.system_cache, grants)
-        });
+        let is_described =
+            (self.described.as_ref()).is_some_and(|last| is_described_alike(last, state));
         if has_other_tables || !is_described {
             let catalog = (self.describe_schema)(state);
             chain.describe(Document::Schema, change, seen, &catalog);
-            self.described = Some((state.schema.clone(), Arc::clone(&state.system_cache)));
+            self.described = Some(Arc::clone(state));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use crate::base::Base;
 use crate::names::{Entry, Kind};
 
 /// A run has at most so many objects, unless its chain has too many runs then.
@@ -32,6 +33,7 @@ pub struct Run {
 #[derive(Debug)]
 pub(crate) struct Runs {
     times: RangeInclusive<i64>,
+    base: Option<Base>,
     last: Option<Entry>,
     /// Each follows so many objects that are not needed.
     runs: Vec<(usize, Run)>,
@@ -45,6 +47,7 @@ impl Runs {
     pub(crate) const fn new(times: RangeInclusive<i64>) -> Self {
         Self {
             times,
+            base: None,
             last: None,
             runs: Vec::new(),
             skipped: 0,
@@ -54,12 +57,20 @@ impl Runs {
         }
     }
 
+    /// For a restore of `time` from `base`.
+    pub(crate) fn after(base: Base, time: i64) -> Self {
+        Self {
+            base: Some(base),
+            ..Self::new(base.replays_from()..=time)
+        }
+    }
+
     /// Makes a run of each object, however many they are.
-    pub(crate) fn of_one_object(times: RangeInclusive<i64>) -> Self {
+    pub(crate) fn of_one_object(base: Base, time: i64) -> Self {
         Self {
             runs_max: usize::MAX,
             objects_max: 1,
-            ..Self::new(times)
+            ..Self::after(base, time)
         }
     }
 
@@ -71,6 +82,14 @@ impl Runs {
             for (_, run) in &mut self.runs {
                 run.until = run.until.min(entry.from.saturating_sub(1));
             }
+        }
+        // A restore must not depend on objects that are older than its base, which may be damaged.
+        if let Kind::Refers { change, .. } = entry.kind
+            && self
+                .base
+                .is_some_and(|base| base.replaces(change, entry.newest))
+        {
+            self.runs.clear();
         }
         let (from, until) = (*self.times.start(), *self.times.end());
         if entry.kind != Kind::Writes || entry.newest < from || until < entry.from {

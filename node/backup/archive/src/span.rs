@@ -5,56 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use node_cluster::HexId;
 use node_env::{ColdFromIter as _, ColdSort as _};
 
+use crate::base::{Base, Scope};
 use crate::chain::Gap;
 use crate::index::Index;
-use crate::members::Members;
+use crate::losses::Losses;
 use crate::names::SKEW_MICROS;
 
 /// In the request of a restore, it stands for the last restorable time. No span contains it.
 pub const LATEST: i64 = i64::MAX;
-
-/// A backup whose snapshots can be the start of a restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Base {
-    /// The timeline in which it began.
-    pub timeline: HexId,
-    /// No snapshot was begun earlier.
-    pub begin: i64,
-    /// All snapshots were taken by then.
-    pub end: i64,
-    /// Whether it has all replicas, and the undelivered writes of all nodes.
-    pub is_whole: bool,
-    /// Whether its transactions did not drain.
-    pub lacks_cut: bool,
-}
-
-impl Base {
-    /// The time from which on archived writes are needed. The clock of a node may be behind the one that dated the backup.
-    #[must_use]
-    pub const fn replays_from(&self) -> i64 {
-        self.begin.saturating_sub(SKEW_MICROS)
-    }
-
-    /// The first time that counts in the objects that are replayed. A transaction that was blocked during the backup is in
-    /// a later object, but has the time of its locks.
-    #[must_use]
-    pub const fn loads_from(&self) -> i64 {
-        if self.lacks_cut {
-            i64::MIN
-        } else {
-            self.replays_from()
-        }
-    }
-}
-
-/// What is to be restored. An empty set stands for all.
-#[derive(Clone, Debug, Default)]
-pub struct Scope {
-    /// Their replication decides how many nodes may be missing.
-    pub keyspaces: BTreeSet<String>,
-    /// The IDs of the tables. An import into one of them needs a new base backup.
-    pub tables: BTreeSet<HexId>,
-}
 
 /// Times that can be restored from one base backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +23,7 @@ pub struct Interval {
     pub from: i64,
     /// The time after the last one.
     pub until: i64,
-    /// If false, writes of some nodes are missing, and only those at QUORUM or above are certain to be restored.
+    /// If false, writes of some nodes are missing, and [`Losses`] says which.
     pub is_complete: bool,
 }
 
@@ -95,48 +53,9 @@ pub struct Span {
     pub gaps: Vec<(HexId, Gap)>,
 }
 
-impl Scope {
-    /// The scope without any table, whose span no import ends.
-    #[must_use]
-    pub fn of_no_table() -> Self {
-        // An empty set would stand for all tables, and no table has this ID.
-        Self {
-            keyspaces: BTreeSet::new(),
-            tables: BTreeSet::cold_from_iter([HexId(0)]),
-        }
-    }
-}
-
-fn spare_nodes(members: &Members, scope: &Scope) -> usize {
-    let keyspaces = members.spare.iter();
-    let wanted =
-        keyspaces.filter(|(name, _)| scope.keyspaces.is_empty() || scope.keyspaces.contains(*name));
-    // Changes of the schema must be known too, and a majority has those.
-    wanted.fold(members.nodes.len() / 2, |least, (_, spare)| {
-        least.min(*spare)
-    })
-}
-
-/// The first time at which a QUORUM write since `start` may be on no node that has archived it.
-fn quorum_end(index: &Index, gaps: &[&Gap], start: i64, scope: &Scope) -> i64 {
-    let changes = index.members.iter().map(|(at, _)| *at);
-    let times = gaps.iter().map(|gap| gap.from).chain(changes);
-    let lacks_quorum = |time: &i64| {
-        // The replicas of one write date it a little apart.
-        let open = gaps
-            .iter()
-            .filter(|gap| gap.from <= *time && *time <= gap.until.saturating_add(SKEW_MICROS));
-        let missing = BTreeSet::cold_from_iter(open.map(|gap| gap.host)).len();
-        let position = index.members.partition_point(|(at, _)| at <= time);
-        let members = index.members.get(position.saturating_sub(1));
-        members.is_none_or(|(_, members)| missing > spare_nodes(members, scope))
-    };
-    let times = BTreeSet::cold_from_iter(times.map(|time| time.max(start)));
-    times.into_iter().find(lacks_quorum).unwrap_or(i64::MAX)
-}
-
-/// The end of the first import that the backup may lack.
-fn import_end(index: &Index, base: &Base, scope: &Scope) -> i64 {
+/// The end of the first import that the backup may lack, or `i64::MAX`.
+#[must_use]
+pub fn import_end(index: &Index, base: &Base, scope: &Scope) -> i64 {
     let mut first_seen = BTreeMap::new();
     for (at, members) in &index.members {
         for (table, since) in &members.imports {
@@ -160,15 +79,21 @@ impl Span {
     pub fn of(indexes: &[Index], bases: &[Base], scope: &Scope) -> Self {
         let mut span = Self::default();
         for index in indexes.iter().filter(|index| !index.members.is_empty()) {
-            let (gaps, mut earliest) = (index.gaps(), None::<i64>);
+            let mut oldest = None::<&Base>;
             let numbered = bases.iter().enumerate();
             for (position, base) in numbered.filter(|(_, base)| base.timeline == index.timeline) {
-                let start = base.replays_from();
-                earliest = Some(earliest.map_or(start, |earliest| earliest.min(start)));
-                let met = Vec::from_iter(gaps.iter().filter(|gap| gap.until >= start));
-                let end = quorum_end(index, &met, start, scope)
+                oldest = oldest.filter(|one| one.begin <= base.begin).or(Some(base));
+                if scope.unusable_bases.contains(&position) {
+                    continue;
+                }
+                let met = index.gaps_after(base);
+                let lost = Losses::of_gaps(index, &met, base, i64::MAX, scope).quorum;
+                let lost = lost.filter(|_| !scope.allows_missing_writes);
+                let unknown = index.members_end(base.members_from());
+                let end = lost
+                    .map_or(i64::MAX, |lost| lost.0)
                     .min(import_end(index, base, scope))
-                    .min(index.members_end(start).map_or(i64::MAX, |bad| bad.0))
+                    .min(unknown.map_or(i64::MAX, |bad| bad.0))
                     .min(index.end());
                 let complete_end = met.first().map_or(end, |gap| gap.from.min(end));
                 let parts = [
@@ -184,9 +109,7 @@ impl Span {
                         is_complete,
                     }));
             }
-            let met = gaps
-                .into_iter()
-                .filter(|gap| earliest.is_some_and(|earliest| gap.until >= earliest));
+            let met = oldest.into_iter().flat_map(|base| index.gaps_after(base));
             span.gaps.extend(met.map(|gap| (index.timeline, gap)));
         }
         span.intervals.cold_sort_by_key(|interval| interval.from);
@@ -234,14 +157,5 @@ impl Span {
             }
         }
         merged
-    }
-
-    /// The gaps that a restore of `time` from `base` meets, for its warning.
-    #[must_use]
-    pub fn gaps_of(&self, base: &Base, time: i64) -> Vec<&Gap> {
-        let own = self.gaps.iter().filter(|one| one.0 == base.timeline);
-        own.map(|one| &one.1)
-            .filter(|gap| gap.from <= time && gap.until >= base.replays_from())
-            .collect()
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the format, the spool, the span, the reader and the prune.
 
 mod location;
+mod replicas;
 mod runs;
 mod spans;
 mod spooling;
@@ -13,9 +14,9 @@ use node_cluster::HexId;
 use node_env::SimClock;
 use node_repository::{Access, Location, Repository, SimStores, Stores as _};
 
+use crate::base::Base;
 use crate::members::Members;
 use crate::names::{Entry, Kind};
-use crate::span::Base;
 
 const SECOND: i64 = 1_000_000;
 const TIMELINE: HexId = HexId(7);
@@ -37,6 +38,7 @@ fn base(begin: i64, end: i64) -> Base {
         timeline: TIMELINE,
         begin: begin * SECOND,
         end: end * SECOND,
+        group0_time: begin * SECOND,
         is_whole: true,
         lacks_cut: false,
     }

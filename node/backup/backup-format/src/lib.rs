@@ -19,6 +19,7 @@ mod listing;
 mod manifest;
 mod names;
 mod pins;
+mod presence;
 mod prune;
 pub mod restore;
 #[cfg(test)]
@@ -37,5 +38,6 @@ pub use manifest::{
 };
 pub use names::draft_folder;
 pub use pins::{PIN_SECONDS, follow, pin, unpin, unpin_all};
+pub use presence::lost_tables;
 pub use prune::{Kept, Swept, expire, sweep};
 pub use verify::{Verified, verify, verify_earlier, verify_earlier_documents};

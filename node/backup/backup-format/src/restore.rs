@@ -126,6 +126,9 @@ pub struct Wanted {
     pub only: Names,
     /// The tables that are left out.
     pub except: Vec<String>,
+    /// Whether the operator accepts that even writes at QUORUM may be missing.
+    #[serde(default)]
+    pub allows_missing_writes: bool,
 }
 
 /// What a restore reads. Its tasks are up to about a thousand for each saved node, and a few hundred for its archived writes.
@@ -135,7 +138,7 @@ pub struct Plan {
     pub backup: BackupId,
     /// The whole schema of the restored time, without ranges.
     pub catalog: Catalog,
-    /// The roles in the backup.
+    /// The roles of the restored time, or else those in the backup.
     pub roles: Vec<String>,
     /// The chosen tables whose rows in the backup count, each with the version of its definition there.
     pub bases: BTreeMap<Id, Id>,

@@ -122,6 +122,7 @@ mod tests {
             timeline: Id(1),
             begin: 0,
             end: 0,
+            group0_time: 0,
             is_whole,
             lacks_cut: false,
         };

@@ -79,6 +79,11 @@ pub(crate) fn command() -> Command {
                 "Do not wait for nodes that are down, but go on without them at once",
             ),
             flag(
+                "allow-missing-writes",
+                "Go on although the location may lack even QUORUM writes of the tables that a refusal has named",
+            )
+            .conflicts_with_all(["snapshot", "undo"]),
+            flag(
                 "unencrypted",
                 "Let nodes that have a key read a location that is not encrypted",
             )
@@ -166,6 +171,7 @@ async fn open_backup(
         at: text(given, "at").map(parse_at).transpose()?,
         only: selection.only.clone(),
         except: selection.except.clone(),
+        allows_missing_writes: given.get_flag("allow-missing-writes"),
     };
     let is_unencrypted = given.get_flag("unencrypted");
     if is_unencrypted && target.keys.is_some() {

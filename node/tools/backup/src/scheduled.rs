@@ -18,6 +18,7 @@ pub(crate) fn base(root: &Root) -> Option<Base> {
         timeline: root.timeline?,
         begin: root.began_at,
         end: root.ended_at,
+        group0_time: root.group0_time,
         is_whole: root.is_whole(),
         lacks_cut: root.lacks_cut,
     })

@@ -10,7 +10,7 @@ use super::{SECOND, TABLE, TIMELINE, base, encoded, entry, members, mutation, re
 use crate::format::{Blocks, Record, compress, encode};
 use crate::index::{CHAINS_AT_ONCE, hosts};
 use crate::names::{Document, Kind};
-use crate::{Base, Coverage, Index, Scope, Selection, Span, UnitReader, prune, units};
+use crate::{Base, Coverage, Index, Losses, Scope, Selection, Span, UnitReader, prune, units};
 
 async fn put(repository: &Repository, name: &str, raw: &[u8]) {
     let object = Bytes::from(encode(name, &[compress(raw)]));
@@ -131,6 +131,54 @@ fn a_bad_document_of_the_members_ends_only_the_span_that_meets_it() {
 }
 
 #[test]
+fn a_backup_needs_no_object_from_before_its_own_documents() {
+    run(async {
+        let (repository, host, change) = (filled().await, HexId(1), 401 * SECOND);
+        let old = Document::Members.name(TIMELINE, 0);
+        repository.put(&old, "bad".into()).await.unwrap();
+        let json = serde_json::to_vec(&members(&[1], 0)).unwrap();
+        put(
+            &repository,
+            &Document::Members.name(TIMELINE, change),
+            &json,
+        )
+        .await;
+        let refers = Kind::Refers {
+            document: Document::Members,
+            change,
+            at: change,
+        };
+        let after = entry(22, 400, 420, Kind::Writes).name(TIMELINE, host);
+        put(
+            &repository,
+            &entry(21, 400, 400, refers).name(TIMELINE, host),
+            b"",
+        )
+        .await;
+        put(&repository, &after, b"").await;
+        let bases = [base(401, 402)];
+        let found = units(&repository, &bases[0], 410 * SECOND).await.unwrap();
+        assert!(found.iter().map(|unit| &unit.name).eq([&after]));
+
+        let before = entry(20, 380, 400, Kind::Writes).name(TIMELINE, host);
+        repository.delete(&before).await.unwrap();
+        let indexes = [Index::load(&repository, TIMELINE).await.unwrap()];
+        let merged = Span::of(&indexes, &bases, &Scope::default()).merged(&bases);
+        assert_eq!(merged, [(402 * SECOND, 420 * SECOND, Coverage::ALL)]);
+        // The node may have sealed the missing object after the snapshots of a backup that began earlier.
+        let earlier = Base {
+            group0_time: change - 1,
+            ..bases[0]
+        };
+        assert!(
+            Losses::of(&indexes[0], &earlier, 410 * SECOND, &Scope::default())
+                .quorum
+                .is_some()
+        );
+    });
+}
+
+#[test]
 fn a_prune_keeps_what_the_oldest_backup_needs() {
     run(async {
         let (repository, bases) = (filled().await, [base(205, 210)]);
@@ -200,8 +248,8 @@ fn each_of_many_chains_is_listed_and_pruned() {
         );
         let found = units(&repository, &bases[0], 45 * SECOND).await.unwrap();
         assert_eq!(found.len(), all.len());
-        let times = Some(bases[0].replays_from()..=55 * SECOND);
-        let listed = Index::load_with_runs(&repository, TIMELINE, times).await;
+        let restore = Some((bases[0], 55 * SECOND));
+        let listed = Index::load_with_runs(&repository, TIMELINE, restore).await;
         let objects = listed.unwrap().1.into_iter().map(|run| run.objects);
         assert_eq!(Vec::from_iter(objects), vec![2; all.len()]);
     });

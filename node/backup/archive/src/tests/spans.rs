@@ -5,17 +5,17 @@ use node_env::{Rng as _, SeededRng};
 
 use super::{SECOND, TIMELINE, base, entry, members};
 use crate::names::{self, Cause, Entry, Item, Kind};
-use crate::{Base, Coverage, Index, Scope, Span};
+use crate::{Base, Coverage, Index, Losses, Scope, Span};
 
 /// A chain from the start, with an object for each 20 s.
-fn chain(until: i64) -> Vec<Entry> {
+pub(super) fn chain(until: i64) -> Vec<Entry> {
     let writes =
         (1..=until / 20).map(|n| entry(n.unsigned_abs(), n * 20 - 20, n * 20, Kind::Writes));
     let start = [entry(0, 0, 0, Kind::Start)];
     start.into_iter().chain(writes).collect()
 }
 
-fn index(chains: &[Vec<Entry>], spare: usize) -> Index {
+pub(super) fn index(chains: &[Vec<Entry>], spare: usize) -> Index {
     let mut index = Index::new(TIMELINE);
     let hosts = Vec::from_iter(0..chains.len() as u128);
     index.members.push((0, members(&hosts, spare)));
@@ -55,10 +55,11 @@ fn a_gap_lasts_until_a_backup_that_begins_after_it() {
     let index = index(&chains, 0);
     let bases = [base(40, 50), base(125, 126), base(200, 210)];
     assert_eq!(seconds(&index, &bases), [(50, 100, true), (210, 400, true)]);
+    let losses = Losses::of(&index, &bases[0], 150 * SECOND, &Scope::default());
     let span = Span::of(&[index], &bases, &Scope::default());
     assert_eq!(span.choose(300 * SECOND, &bases).unwrap().base, 2);
     assert_eq!(span.choose(150 * SECOND, &bases), None);
-    let gaps = span.gaps_of(&bases[0], 150 * SECOND);
+    let (_, gaps) = losses.quorum.unwrap();
     assert!(gaps.iter().map(|gap| gap.cause).eq([Cause::Backlog]));
 }
 

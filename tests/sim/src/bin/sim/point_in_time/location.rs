@@ -49,6 +49,7 @@ async fn read_bases(world: &World) -> (Backups, Vec<Base>) {
             timeline,
             begin: root.began_at,
             end: root.ended_at,
+            group0_time: root.group0_time,
             is_whole: root.is_whole(),
             lacks_cut: root.lacks_cut,
         }));

@@ -1,0 +1,379 @@
+//! Chooses the base backup and the archived objects of a restore to a time, or says why there are none.
+
+use std::time::Duration;
+
+use node_archive::{Base, Index, LATEST, Losses, Run, Scope, Span, span_line, timelines};
+use node_backup_format::restore::{Failure, Wanted, time_text};
+use node_backup_format::{Backups, Root};
+use node_snapshot::{Catalog, Id, SavedTable, decode_archived_schema};
+
+use crate::context::Node;
+use crate::restore_bases::{BaseBackups, LAG_MICROS, cause_lines, scope_of};
+use crate::restore_error::failure;
+
+const LAG_PAUSE: Duration = Duration::from_secs(2);
+
+/// The chains of nodes that are well end at most so many microseconds apart.
+const SPREAD_MICROS: i64 = 20_000_000;
+
+/// A message lists so many intervals or nodes.
+const LISTED_MAX: usize = 20;
+
+const NEEDS_ARCHIVE: &str =
+    "that needs a schedule that archives writes, and a backup that it has taken since";
+
+pub(crate) const ALLOW_REMEDY: &str = "Leave these tables out with --except, or restore what there is of them with --allow-missing-writes";
+
+/// A catalog, and the roles if the archive has them.
+type Schema = (Catalog, Option<Vec<String>>);
+
+/// The first time, the one after the last, and the line for the operator.
+type Intervals = Vec<(i64, i64, String)>;
+
+/// What a restore of a time reads.
+pub(crate) struct Choice {
+    pub(crate) root: Root,
+    pub(crate) base: Base,
+    pub(crate) catalog: Catalog,
+    pub(crate) roles: Option<Vec<String>>,
+    pub(crate) runs: Vec<Run>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// A way to restore a time, as one listing shows it.
+struct Way {
+    /// The position of its base.
+    position: usize,
+    is_complete: bool,
+    /// Whether it needs the operator to allow missing writes.
+    is_lossy: bool,
+    schema: Schema,
+    /// Unless that listing has looked for the objects of another base.
+    listing: Option<(Index, Vec<Run>)>,
+}
+
+/// What a location has instead of a time.
+#[derive(Default)]
+struct Refusal {
+    intervals: Intervals,
+    /// Lines with the tables that cannot be restored, and a remedy if there is one.
+    causes: String,
+}
+
+pub(crate) fn chosen<'c>(catalog: &'c Catalog, wanted: &Wanted) -> Vec<&'c SavedTable> {
+    let is_chosen = |table: &&SavedTable| {
+        wanted.only.has(&table.keyspace, Some(&table.name))
+            && !wanted.except.contains(&table.keyspace)
+            && !wanted.except.contains(&table.full_name())
+    };
+    catalog.tables.iter().filter(is_chosen).collect()
+}
+
+/// The inner error is that of a document that is missing or damaged.
+pub(crate) async fn read_schema(
+    backups: &Backups,
+    index: &Index,
+    time: i64,
+) -> Result<Result<Schema, String>, Failure> {
+    match index.schema_at(&backups.repository, time).await {
+        Ok(bytes) => {
+            Ok(decode_archived_schema(&bytes)
+                .map_err(|error| format!("the archived schema: {error}")))
+        }
+        Err(error) if error.fault.is_of_object() => Ok(Err(error.message)),
+        Err(error) => Err(failure(error)),
+    }
+}
+
+fn intervals_of(span: &Span, all: &BaseBackups) -> Intervals {
+    let ids = Vec::from_iter(all.roots.iter().map(|root| root.id));
+    let merged = span.merged(&all.bases).into_iter();
+    Vec::from_iter(merged.map(|one| (one.0, one.1, span_line(one, &ids))))
+}
+
+fn last_time(span: &Span) -> Option<i64> {
+    span.intervals
+        .iter()
+        .map(|one| one.until.saturating_sub(1))
+        .max()
+}
+
+/// The way of the newest timeline that has the time, or else the times that there are.
+async fn find_way(
+    backups: &Backups,
+    all: &BaseBackups,
+    wanted: &Wanted,
+    time: i64,
+) -> Result<Result<Way, Refusal>, Failure> {
+    let mut refusal = Refusal::default();
+    for timeline in all.timelines_by_age() {
+        let own = all.bases.iter().filter(|base| base.timeline == timeline);
+        // Only a gap makes the span choose another base, so one listing is usually enough.
+        let earlier = own.clone().filter(|base| base.end <= time);
+        let likely = earlier.max_by_key(|base| (base.is_whole, base.end));
+        let first = own.map(|base| base.end).min().unwrap_or(time);
+        let restore = likely.map(|base| (*base, time));
+        let listed = Index::load_with_runs(&backups.repository, timeline, restore).await;
+        let (index, runs) = listed.map_err(failure)?;
+        let schema = match read_schema(backups, &index, time.max(first)).await? {
+            Ok(schema) => schema,
+            Err(why) => {
+                let span = Span::of(&[index], &all.bases, &Scope::default());
+                if span.choose(time, &all.bases).is_some() {
+                    return Err(Failure::Final(why));
+                }
+                if likely.is_some() && refusal.causes.is_empty() {
+                    refusal.causes = format!("\n{why}");
+                }
+                refusal.intervals.extend(intervals_of(&span, all));
+                continue;
+            }
+        };
+        let tables = chosen(&schema.0, wanted);
+        let span = all.span_of(&index, &tables, false);
+        let strict = span.choose(time, &all.bases);
+        let lossy = || all.least_lossy(&index, &tables, time);
+        let found = strict.or_else(|| wanted.allows_missing_writes.then(lossy).flatten());
+        if let Some(interval) = found {
+            let is_listed = likely == all.bases.get(interval.base);
+            return Ok(Ok(Way {
+                position: interval.base,
+                is_complete: interval.is_complete,
+                is_lossy: strict.is_none(),
+                schema,
+                listing: is_listed.then_some((index, runs)),
+            }));
+        }
+        let newest = all.newest_base(timeline, time);
+        if let Some(position) = newest.filter(|_| time < index.end() && refusal.causes.is_empty()) {
+            refusal.causes =
+                cause_lines(all.obstacles(&index, position, time, &tables).into_iter());
+            if lossy().is_some() {
+                refusal.causes += &format!("\n{ALLOW_REMEDY}");
+            }
+        }
+        refusal.intervals.extend(intervals_of(&span, all));
+    }
+    refusal.intervals.sort_unstable();
+    Ok(Err(refusal))
+}
+
+fn outside(backups: &Backups, all: &BaseBackups, time: i64, refusal: &Refusal) -> Failure {
+    let (name, Refusal { intervals, causes }) = (backups.repository.name(), refusal);
+    let start = format!("{name} cannot restore {}", time_text(time));
+    if all.bases.is_empty() {
+        return Failure::Final(format!("{start}, nor any other time: {NEEDS_ARCHIVE}"));
+    }
+    if intervals.is_empty() {
+        return Failure::Final(format!(
+            "{start}, nor any other time: the archive lacks the writes that follow its backups{causes}"
+        ));
+    }
+    let newest = intervals
+        .iter()
+        .skip(intervals.len().saturating_sub(LISTED_MAX));
+    let lines = String::from_iter(newest.map(|(_, _, line)| format!("\n{line}")));
+    Failure::Final(format!("{start}. The restorable span is:{lines}{causes}"))
+}
+
+fn warnings_of(losses: Losses, lossy_tables: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if !lossy_tables.is_empty() {
+        warnings.push(format!("writes are missing or may be:{lossy_tables}"));
+    }
+    if losses.nodes.is_empty() {
+        return warnings;
+    }
+    let nodes = Vec::from_iter(losses.nodes.into_iter().take(LISTED_MAX)).join(", ");
+    let data_centers = Vec::from_iter(losses.data_centers).join(", ");
+    let promise = if !lossy_tables.is_empty() {
+        "other tables have every write at QUORUM, but those at lower levels may be missing"
+            .to_owned()
+    } else if data_centers.is_empty() {
+        "every write at QUORUM or LOCAL_QUORUM is restored, but those at lower levels may be missing".to_owned()
+    } else {
+        format!(
+            "every write at QUORUM is restored, but those at lower levels may be missing, \
+             and so may those at LOCAL_QUORUM in data center {data_centers} that had not reached another one"
+        )
+    };
+    warnings.push(format!(
+        "the archive lacks writes of node {nodes} before that time; {promise}"
+    ));
+    if losses.lacks_majority {
+        warnings.push(
+            "most nodes were missing at once, so the changes of schema and roles that only they knew are missing too".to_owned(),
+        );
+    }
+    warnings
+}
+
+/// Waits for a time within the last minute, and passes over the backups whose objects are gone.
+pub(crate) async fn choose_time(
+    node: &Node,
+    backups: &Backups,
+    wanted: &Wanted,
+    time: i64,
+) -> Result<Choice, Failure> {
+    let mut all = BaseBackups::default();
+    let way = loop {
+        let age = node.env.clock.newest_time().0.saturating_sub(time);
+        let is_recent = (0..LAG_MICROS).contains(&age);
+        all.read_roots(backups, wanted.backup).await?;
+        let found = find_way(backups, &all, wanted, time).await?;
+        match found {
+            Ok(way) if way.is_complete || !is_recent => {
+                if !all.finds_loss(backups, way.position).await? {
+                    break way;
+                }
+            }
+            // Waiting cannot help a time that is before all backups.
+            Err(refusal)
+                if !is_recent
+                    || refusal
+                        .intervals
+                        .first()
+                        .is_some_and(|first| time < first.0) =>
+            {
+                return Err(outside(backups, &all, time, &refusal));
+            }
+            Ok(_) | Err(_) => tokio::time::sleep(LAG_PAUSE).await,
+        }
+    };
+    let (position, (catalog, roles)) = (way.position, way.schema);
+    let (Some(root), Some(&base)) = (all.roots.get(position), all.bases.get(position)) else {
+        unreachable!("the span was made of these bases")
+    };
+    let (index, runs) = match way.listing {
+        Some(listing) => listing,
+        None => {
+            let listed =
+                Index::load_with_runs(&backups.repository, base.timeline, Some((base, time)));
+            listed.await.map_err(failure)?
+        }
+    };
+    // A prune or a clock that went back may have taken objects away since the first listing.
+    let tables = chosen(&catalog, wanted);
+    let span = all.span_of(&index, &tables, way.is_lossy);
+    let mut own = span.intervals.iter().filter(|one| one.base == position);
+    if !own.any(|one| (one.from..one.until).contains(&time)) {
+        let refusal = Refusal {
+            intervals: intervals_of(&span, &all),
+            causes: String::new(),
+        };
+        return Err(outside(backups, &all, time, &refusal));
+    }
+    let lossy = way
+        .is_lossy
+        .then(|| all.obstacles(&index, position, time, &tables));
+    let lossy = cause_lines(lossy.into_iter().flatten());
+    let losses = Losses::of(&index, &base, time, &scope_of(&tables));
+    Ok(Choice {
+        root: root.clone(),
+        base,
+        catalog,
+        roles,
+        runs,
+        warnings: warnings_of(losses, &lossy),
+    })
+}
+
+/// Whether this cluster is still archiving into the location, so that its writes go on until now.
+async fn is_own_archive(
+    node: &Node,
+    backups: &Backups,
+    all: &BaseBackups,
+) -> Result<bool, Failure> {
+    let Some(own) = node
+        .backup_state()
+        .and_then(|state| state.timeline)
+        .map(Id::from)
+    else {
+        return Ok(false);
+    };
+    let found = timelines(&backups.repository).await.map_err(failure)?;
+    Ok(found.contains(&own) || all.bases.iter().any(|base| base.timeline == own))
+}
+
+/// The last time of the chosen tables in a timeline, and lines with those that lag.
+async fn latest_in(
+    backups: &Backups,
+    all: &BaseBackups,
+    wanted: &Wanted,
+    (timeline, index): (Id, &Index),
+) -> Result<(Option<i64>, String), Failure> {
+    let catalog = match read_schema(backups, index, LATEST).await? {
+        Ok((catalog, _)) => catalog,
+        Err(why) => {
+            let span = Span::of(std::slice::from_ref(index), &all.bases, &Scope::default());
+            return Ok((last_time(&span), format!("\n  {why}")));
+        }
+    };
+    let tables = chosen(&catalog, wanted);
+    let each = all.last_times(index, timeline, &tables);
+    let mut last = last_time(&all.span_of(index, &tables, wanted.allows_missing_writes));
+    if wanted.allows_missing_writes {
+        // The tables that keep up must not lose the writes that only the slower of their nodes have.
+        let times = each.iter().filter_map(|one| Some(one.found?.0));
+        let current = times.filter(|time| index.end().saturating_sub(*time) <= SPREAD_MICROS);
+        last = last.map(|last| current.fold(last, i64::min));
+    }
+    let reasons = tables.into_iter().zip(each);
+    let causes = reasons.filter_map(|(table, one)| Some((table, one.reason?)));
+    Ok((last, cause_lines(causes)))
+}
+
+/// The time of `--at latest`, with a warning if the operator has allowed it to be further back than the usual lag.
+pub(crate) async fn choose_latest(
+    node: &Node,
+    backups: &Backups,
+    wanted: &Wanted,
+) -> Result<(i64, Option<String>), Failure> {
+    let (name, mut all) = (backups.repository.name(), BaseBackups::default());
+    // This comes before the listings, which may take long.
+    let now = node.env.clock.newest_time().0;
+    all.read_roots(backups, wanted.backup).await?;
+    let (mut latest, mut newest) = (None::<i64>, None);
+    for timeline in all.timelines_by_age() {
+        let index = Index::load(&backups.repository, timeline)
+            .await
+            .map_err(failure)?;
+        let (last, causes) = latest_in(backups, &all, wanted, (timeline, &index)).await?;
+        latest = latest.max(last);
+        newest.get_or_insert((index.end(), causes));
+    }
+    let Some((archive_end, causes)) = newest else {
+        return Err(Failure::Final(format!(
+            "{name} can restore no time: {NEEDS_ARCHIVE}. Without --at, the command restores the newest backup"
+        )));
+    };
+    let Some(time) = latest else {
+        return Err(Failure::Final(format!(
+            "{name} can restore no time of all chosen tables.{causes}\n{ALLOW_REMEDY}. Without --at, the command restores the newest backup"
+        )));
+    };
+    let late = |end: i64| end.saturating_sub(time) > LAG_MICROS;
+    let (why, remedy) = if late(archive_end) {
+        let why = format!(
+            "writes are archived until {}:{causes}",
+            time_text(archive_end)
+        );
+        (why, ALLOW_REMEDY)
+    } else if late(now) && wanted.backup.is_none() && is_own_archive(node, backups, &all).await? {
+        let why = "this cluster has taken writes since, or could have".to_owned();
+        (
+            why,
+            "The health of the nodes says why they are not archived",
+        )
+    } else {
+        return Ok((time, None));
+    };
+    let last = time_text(time);
+    let text = format!("the chosen tables can be restored only up to {last}, but {why}");
+    if wanted.allows_missing_writes {
+        return Ok((time, Some(text)));
+    }
+    Err(Failure::Final(format!(
+        "{text}\n{remedy}. To take all of them back to that time, pass --at {last}"
+    )))
+}
