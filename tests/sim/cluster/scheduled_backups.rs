@@ -443,20 +443,22 @@ fn prunes_leave_the_kept_backups_whole_also_beside_a_backup() {
 
             let keeping_one = Schedule {
                 keep_count: Some(1),
+                interval_seconds: 60,
                 ..schedule()
             };
             cluster.change(BackupChange::Set(keeping_one)).await;
-            let state = cluster
-                .until(|state| state.outcomes.contains_key(&BackupJob::Prune))
-                .await;
+            let mut last = third;
+            for _ in 0..3 {
+                last = cluster.backup_after(Some(&last)).await;
+            }
+            let state = cluster.until(|state| !state.is_prune_pending).await;
             assert_eq!(state.outcomes[&BackupJob::Prune].error, None);
-            assert_eq!(backups.ids().await.unwrap(), [third.id]);
             let names = cluster.stores.contents(&Location::new(URL)).into_keys();
             let old = [first.id, second.id].map(|id| id.to_string());
             let left = names.filter(|name| old.iter().any(|id| name.contains(id)));
-            let follows = format!("format-2/cluster/{}/follows/{}", third.id, second.id);
-            assert_eq!(left.collect::<Vec<_>>(), [follows]);
-            cluster.expect_rows(&third, ROWS + 20).await;
+            let left = Vec::from_iter(left.filter(|name| !name.contains("/follows/")));
+            assert_eq!(left, [""; 0]);
+            cluster.expect_rows(&last, ROWS + 20).await;
         });
     }
 }

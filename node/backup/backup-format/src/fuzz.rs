@@ -4,6 +4,7 @@ use node_snapshot::Id;
 
 use crate::backup_id::BackupId;
 use crate::manifest::{NodeManifest, Part, Root};
+use crate::retention::Retention;
 use crate::{names, restore};
 
 /// Reads any bytes as each document and name.
@@ -28,6 +29,7 @@ pub fn fuzz_manifests(bytes: &[u8]) {
             Some(part)
         );
     }
+    drop(serde_json::from_str::<Retention>(&text));
     drop(restore::Request::decode(&text));
     drop(restore::Status::decode_all(&text));
     drop(restore::parse_time(&text).map(restore::time_text));

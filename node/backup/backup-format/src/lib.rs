@@ -22,6 +22,7 @@ mod pins;
 mod presence;
 mod prune;
 pub mod restore;
+mod retention;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -39,5 +40,6 @@ pub use manifest::{
 pub use names::draft_folder;
 pub use pins::{PIN_SECONDS, follow, pin, unpin, unpin_all};
 pub use presence::lost_tables;
-pub use prune::{Kept, Swept, expire, sweep};
+pub use prune::{Kept, Swept, expirable, expire, sweep};
+pub use retention::Retention;
 pub use verify::{Verified, verify, verify_earlier, verify_earlier_documents};

@@ -59,6 +59,18 @@ pub async fn unpin_all(backups: &Backups, owner: Id) -> Result<(), Error> {
     Ok(())
 }
 
+/// The backups that have a pin which has not ended at `now`.
+pub(crate) async fn pinned(backups: &Backups, now: i64) -> Result<Vec<BackupId>, Error> {
+    let (mut pins, mut ids) = (backups.repository.list(names::PINS, None), Vec::new());
+    while let Some(pin) = pins.try_next().await? {
+        if pin.modified.saturating_add(PIN_SECONDS) > now {
+            ids.extend(names::backup_in(names::PINS, &pin.name));
+            ids.dedup();
+        }
+    }
+    Ok(ids)
+}
+
 /// Whether a backup has a pin that has not ended at `now`. It deletes the others.
 pub(crate) async fn is_pinned(backups: &Backups, id: BackupId, now: i64) -> Result<bool, Error> {
     let folder = format!("{}/{id}", names::PINS);

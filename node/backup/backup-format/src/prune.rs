@@ -9,7 +9,7 @@ use crate::backup_id::BackupId;
 use crate::backups::{Backups, ROOT_BYTES_MAX};
 use crate::listing::{Pace, REQUEST_BYTES, Window, report_work};
 use crate::names;
-use crate::pins::{check_followers, check_no_lost_pin, is_pinned};
+use crate::pins::{check_followers, check_no_lost_pin, is_pinned, pinned};
 
 const DELETES_AT_ONCE: usize = 16;
 
@@ -73,6 +73,22 @@ pub async fn expire(
     check_no_lost_pin(backups, &|id| kept.keeps(id), now).await?;
     remove_folders(backups, names::CLUSTER, &kept).await?;
     Ok(kept)
+}
+
+/// The backups that [`expire`] would delete now if all had expired, ascending. It changes nothing.
+///
+/// # Errors
+/// The repository's.
+pub async fn expirable(backups: &Backups) -> Result<Vec<BackupId>, Error> {
+    let mut ids = backups.ids().await?;
+    let whole = newest_with_all_replicas(backups, &ids).await?;
+    let Some(newest) = ids.pop() else {
+        return Ok(ids);
+    };
+    let written = backups.repository.head(&names::root(newest)).await?;
+    let held = pinned(backups, written.map_or(i64::MIN, |root| root.modified)).await?;
+    ids.retain(|id| !whole.contains(id) && !held.contains(id));
+    Ok(ids)
 }
 
 /// That backup, and the later ones that may be it because their roots cannot be read. The other later backups lack the writes that

@@ -34,6 +34,7 @@ mod restore_import;
 mod restore_plan;
 mod restore_read;
 mod restore_time;
+mod retention;
 mod scheduler;
 mod schema_check;
 mod snapshots;

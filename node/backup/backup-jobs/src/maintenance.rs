@@ -7,14 +7,13 @@ use node_archive::{Index, SKEW_MICROS, archiving_hosts};
 use node_backup_format::{BackupId, Kept, Verified, expire, verify_earlier_documents};
 use node_cluster::backups::{BackupChange, BackupState, JobResult};
 use node_env::ColdFromIter as _;
-use node_repository::Fault;
 use node_snapshot::Id;
 use system_tables::Timestamp;
 
-use crate::backup::snapshot_time;
 use crate::draft::first_few;
 use crate::leader::{Leader, Stop, change, unexpected_report};
 use crate::order::{Report, Work};
+use crate::retention;
 
 /// The share of a node that fails is given to the others once.
 const ROUNDS: usize = 2;
@@ -158,18 +157,10 @@ async fn verify_archive(leader: &Leader<'_>, state: &BackupState) -> Result<Veri
 /// When the snapshots of a backup began, and in which timeline.
 type Beginnings = BTreeMap<BackupId, (Timestamp, Option<Id>)>;
 
-/// A backup whose root is lost goes by its ID.
 async fn beginnings(leader: &Leader<'_>) -> Result<Beginnings, Stop> {
     let mut all = Beginnings::new();
     for id in leader.backups.ids().await? {
-        let beginning = match leader.backups.root(id).await {
-            Ok(root) => (snapshot_time(&root), root.timeline),
-            Err(error) if matches!(error.fault, Fault::Damaged | Fault::Archived) => {
-                (Timestamp(id.millis()), None)
-            }
-            Err(error) => return Err(error.into()),
-        };
-        all.insert(id, beginning);
+        all.insert(id, retention::beginning(&leader.backups, id).await?);
     }
     Ok(all)
 }
@@ -209,10 +200,18 @@ pub(crate) async fn prune(leader: &Leader<'_>, state: &BackupState) -> Result<()
     };
     let all = Vec::from_iter(times.values().map(|(time, _)| *time));
     let oldest = state.schedule.oldest_kept(&all, good.snapshot_time);
+    let mut old = Vec::new();
+    for (&id, &(time, _)) in &times {
+        if id < good_id && oldest.is_some_and(|oldest| time <= oldest) {
+            old.push(id);
+        }
+    }
+    let bases = retention::first_bases(backups, &old).await?;
     let is_expired = |id: BackupId| {
         let time = times.get(&id).map(|(time, _)| *time);
-        id < good_id && time.zip(oldest).is_some_and(|(time, oldest)| time < oldest)
+        old.binary_search(&id).is_ok() && time < oldest && !bases.contains(&id)
     };
+    retention::record_kept(leader.node, backups, state).await;
     let kept = expire(backups, &is_expired).await?;
     // No backup has begun since the roots were listed, so none can build on one that is not among them.
     leader.confirm_claim().await?;

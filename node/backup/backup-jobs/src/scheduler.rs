@@ -13,7 +13,7 @@ use crate::context::Node;
 use crate::leader::{Leader, Stop, change, record};
 use crate::marker::open_own;
 use crate::order::Claim;
-use crate::{backup, maintenance};
+use crate::{backup, maintenance, retention};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -150,8 +150,9 @@ async fn run_job(
     let id = id.ok_or_else(|| Stop::Failed("the job names no backup".to_owned()));
     match run.job {
         BackupJob::Backup => {
-            let saving = backup::run(&leader, id?, state, run);
-            saving.await.map(JobResult::Saved)
+            let good = backup::run(&leader, id?, state, run).await?;
+            retention::record_kept(node, &leader.backups, state).await;
+            Ok(JobResult::Saved(good))
         }
         BackupJob::Verification => maintenance::verify(&leader, state, id?).await,
         BackupJob::Prune => {

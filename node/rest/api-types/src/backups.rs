@@ -33,7 +33,7 @@ pub struct BackupSettings {
     pub region: Option<String>,
     /// The time between backups; by default a day.
     pub interval: Option<String>,
-    /// How many backups are kept.
+    /// For how many intervals backups are kept.
     pub keep: Option<u32>,
     /// For how long backups are kept.
     pub keep_for: Option<String>,
@@ -60,7 +60,7 @@ pub struct BackupSchedule {
     pub region: Option<String>,
     /// The time between backups.
     pub interval_seconds: u32,
-    /// How many backups are kept.
+    /// For how many intervals backups are kept.
     pub keep: Option<u32>,
     /// For how long backups are kept.
     pub keep_for_seconds: Option<u32>,

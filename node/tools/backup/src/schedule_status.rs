@@ -31,9 +31,11 @@ fn state(schedule: &BackupSchedule) -> String {
 fn retention(schedule: &BackupSchedule) -> String {
     match (schedule.keep, schedule.keep_for_seconds.map(duration)) {
         (None, None) => "all backups".to_owned(),
-        (Some(count), None) => format!("the newest {count}"),
+        (Some(count), None) => format!("the newest {count}, and for as many intervals"),
         (None, Some(age)) => format!("for {age}"),
-        (Some(count), Some(age)) => format!("for {age}, and at least the newest {count}"),
+        (Some(count), Some(age)) => {
+            format!("for {age}, and at least the newest {count} and for as many intervals")
+        }
     }
 }
 

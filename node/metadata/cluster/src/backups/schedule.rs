@@ -31,7 +31,7 @@ pub struct Schedule {
     pub location: Location,
     /// The time from the start of one backup to that of the next.
     pub interval_seconds: u32,
-    /// How many backups are kept.
+    /// For how many intervals backups are kept.
     pub keep_count: Option<u32>,
     /// For how long backups are kept. With both limits, a backup stays while either keeps it.
     pub keep_seconds: Option<u32>,
@@ -181,23 +181,30 @@ impl Schedule {
     /// The time before which a prune deletes backups, given the snapshot times of all backups and
     /// that of the last good one; `None` if it deletes none.
     ///
-    /// No clock is asked. An age also keeps as many backups as the interval yields in it, so a
-    /// clock that has jumped ahead, or a long outage, expires them only one by one. Backups that
-    /// are dated after the last good one neither count nor go.
+    /// A count stands for so many intervals, so an extra backup pushes out none. No clock is asked:
+    /// the time between two backups counts as at most one interval, so a long outage expires them
+    /// only one by one. Backups that are dated after the last good one neither count nor go.
     #[must_use]
     pub fn oldest_kept(&self, times: &[Timestamp], last_good: Timestamp) -> Option<Timestamp> {
         let mut times = Vec::from_iter(times.iter().copied().filter(|time| *time <= last_good));
         times.cold_sort();
-        times.reverse();
-        let count = |count: u32| usize::try_from(count).unwrap_or(usize::MAX);
-        let by_age = self.keep_seconds.map(|seconds| {
-            let start = last_good.0.saturating_sub(i64::from(seconds) * 1_000);
-            let within = times.partition_point(|time| time.0 > start);
-            let expected = count(seconds.div_ceil(self.interval_seconds.max(1)));
-            // One more is the base for the start of that time.
-            within.max(expected).saturating_add(1)
-        });
-        let kept = by_age.max(self.keep_count.map(count))?;
-        times.get(kept.saturating_sub(1)).copied()
+        let interval = i64::from(self.interval_seconds) * 1_000;
+        let by_count = (self.keep_count).map(|count| i64::from(count).saturating_mul(interval));
+        let by_age = self.keep_seconds.map(|seconds| i64::from(seconds) * 1_000);
+        let (mut left, mut later, mut has_jumped) = (by_count.max(by_age)?, last_good, false);
+        for time in times.into_iter().rev() {
+            let between = later.0.saturating_sub(time.0);
+            // A clock that has jumped ahead makes a backup due although no time has passed.
+            if between > 2 * interval && !has_jumped {
+                has_jumped = true;
+            } else {
+                left -= between.min(interval);
+            }
+            if left <= 0 {
+                return Some(time);
+            }
+            later = time;
+        }
+        None
     }
 }

@@ -302,13 +302,17 @@ fn a_copy_at_the_same_address_finds_a_foreign_marker(#[values(1, 200)] minutes: 
 
 #[rstest]
 #[case::no_limit(None, None, &[1, 2, 3], 3, None)]
-#[case::count(Some(2), None, &[1, 2, 3, 4], 4, Some(3))]
+#[case::count(Some(2), None, &[1, 2, 3, 4], 4, Some(2))]
 #[case::too_few(Some(5), None, &[1, 2, 3, 4], 4, None)]
 #[case::age(None, Some(2), &[1, 2, 3, 4, 5], 5, Some(3))]
 #[case::extra_backups(None, Some(1), &[1, 2, 3, 3, 3], 3, Some(2))]
-#[case::either_keeps(Some(4), Some(2), &[1, 2, 3, 4, 5], 5, Some(2))]
-#[case::clock_ahead(None, Some(2), &[1, 2, 3, 4, 9_000], 9_000, Some(3))]
-#[case::clock_back(Some(2), None, &[9_000, 9_001, 1, 2, 3], 3, Some(2))]
+#[case::count_and_extra_backups(Some(2), None, &[1, 2, 3, 4, 4, 4], 4, Some(2))]
+#[case::either_keeps(Some(3), Some(2), &[1, 2, 3, 4, 5], 5, Some(2))]
+#[case::failed_backups(Some(2), None, &[1, 2, 4, 6], 6, Some(2))]
+#[case::clock_ahead(None, Some(2), &[1, 2, 3, 4, 9_000], 9_000, Some(2))]
+#[case::clock_ahead_after_extra_backups(None, Some(2), &[1, 2, 3, 4, 4, 4, 9_000], 9_000, Some(2))]
+#[case::slow_backups(Some(2), None, &[0, 5, 10, 15, 20], 20, Some(5))]
+#[case::clock_back(Some(2), None, &[9_000, 9_001, 0, 1, 2, 3], 3, Some(1))]
 fn a_prune_keeps_what_the_retention_says(
     #[case] keep_count: Option<u32>,
     #[case] keep_hours: Option<u32>,

@@ -30,7 +30,7 @@ const SET: &[Parameter] = &[
     ),
     Parameter::optional(
         "keep",
-        "how many backups are kept; default: all, or those of `keep_for`",
+        "for how many intervals backups are kept; default: all, or those of `keep_for`",
     ),
     Parameter::optional("keep_for", "for how long backups are kept, such as `30d`"),
     Parameter::optional(
