@@ -71,7 +71,7 @@ async fn a_scheduled_backup_restores_into_another_cluster_that_may_read_it() {
     with_kills(&mut nodes, &again, &[(1, "restore_before_import")]).await;
     assert_eq!(count(&nodes[0], "again.t").await, 40);
     let is_pin = |path: &std::path::PathBuf| path.to_str().unwrap().contains("/pins/");
-    assert!(!files(&location).iter().any(is_pin));
+    assert!(files(&location).iter().any(is_pin));
 
     for path in files(format!("{location}/format-2/nodes")) {
         if path.to_str().unwrap().contains("/data/") {

@@ -34,7 +34,7 @@ pub enum Action {
     Check(BackupId),
     /// Writes or renews the pin of an owner.
     Pin(BackupId, Id),
-    /// Removes it.
+    /// Removes it. Only the command of release 0.5 does.
     Unpin(BackupId, Id),
     /// Returns a [`Status`] for each task.
     Work(Order),

@@ -72,7 +72,7 @@ pub(crate) async fn ask_for_plan(
 pub(crate) struct BackupPin {
     location: NodeLocation,
     backup: BackupId,
-    /// It is the same for each run of a restore, so the last one removes the pin.
+    /// It is the same for each run of a restore, so a repetition renews the pin.
     owner: Id,
 }
 
@@ -99,16 +99,6 @@ impl BackupPin {
             tokio::time::sleep(PIN_INTERVAL).await;
             // A pin lasts for days, so a later attempt is soon enough.
             drop(self.write_pin(cluster).await);
-        }
-    }
-
-    pub(crate) async fn release_pin(&self, cluster: &Cluster<'_>) {
-        let step = restore_step(&self.location, Action::Unpin(self.backup, self.owner));
-        if let Err(error) = cluster.step::<String>(step).await {
-            cluster.warn(&format!(
-                "backup {} stays pinned for seven days: {error}",
-                self.backup
-            ));
         }
     }
 }

@@ -66,7 +66,7 @@ fn names(source: &Source) -> Vec<String> {
     Vec::from_iter(source.catalog.tables.iter().map(SavedTable::full_name))
 }
 
-/// Keeps a scheduled backup pinned from the first read until no table needs it to resume.
+/// Pins a scheduled backup before the first read. The pin runs out by itself, since the operator may resume or try another time.
 pub(crate) async fn run(
     cluster: &Cluster<'_>,
     source: Source,
@@ -93,17 +93,6 @@ pub(crate) async fn run(
         restored = Box::pin(restore(cluster, source, options)) => restored,
         never = pin.renew_pin(cluster), if is_pinned => match never {},
     };
-    let may_resume = match &restored {
-        Ok(_) => false,
-        Err(why) if why.ends_with(INCOMPLETE) => true,
-        Err(_) => cluster.describe(&own).await.ok().is_none_or(|live| {
-            let mut tables = live.catalog.tables.iter();
-            tables.any(|table| table.restore.is_some())
-        }),
-    };
-    if is_pinned && !may_resume {
-        pin.release_pin(cluster).await;
-    }
     restored.map_err(|why| {
         if why.ends_with(INCOMPLETE) {
             format!("{why} If the location may get a newer backup meanwhile, add --id {backup}.")
