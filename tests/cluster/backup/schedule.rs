@@ -164,7 +164,15 @@ async fn list_verify_and_prune_take_both_formats() {
         says(&node, "backup schedule run", "Saved backup").await;
     }
     let prune = format!("backup prune {location} --keep 1");
+    let before = says(&node, &list, "1 table").await;
+    let planned = says(&node, &format!("{prune} --dry-run"), "would delete:").await;
+    assert!(planned.contains("cuts its span"), "{planned}");
+    says(&node, &list, &before).await;
     let pruned = says(&node, &prune, "Deleted 1 of 2 backups").await;
+    assert!(
+        pruned.contains(before.split(' ').next().unwrap()),
+        "{pruned}"
+    );
     assert!(pruned.contains("scheduled backups"), "{pruned}");
     let listed = says(&node, &list, "1 table").await;
     let lines = Vec::from_iter(listed.lines());

@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::heartbeat::{self, IfUnwritable};
 use crate::selection::Selection;
 use crate::task::BackupTask;
-use crate::{location, maintenance, restore_command, schedule_command};
+use crate::{location, maintenance, prune, restore_command, schedule_command};
 
 fn with_common_arguments(command: Command) -> Command {
     with_connection_arguments(command)
@@ -34,25 +34,6 @@ fn with_common_arguments(command: Command) -> Command {
             option("key-command", "COMMAND", "A shell command that prints such keys").global(true),
             option("retry-timeout", "SECONDS", "How long to wait for a node that is down or makes no progress").value_parser(value_parser!(u32)).default_value("120"),
         ])
-}
-
-fn prune_command() -> Command {
-    Command::new("prune")
-        .about("Delete old backups, and the files and archived writes that only they use")
-        .arg(location().required(true))
-        .arg(
-            option(
-                "keep",
-                "COUNT",
-                "How many of the newest stay; scheduled backups are counted apart",
-            )
-            .value_parser(value_parser!(u32).range(1..))
-            .required(true),
-        )
-        .arg(flag(
-            "despite-incomplete",
-            "Also after an interrupted backup, which can still be resumed",
-        ))
 }
 
 /// `backup` and `restore`.
@@ -87,7 +68,7 @@ fn commands_without_schedule() -> [Command; 2] {
                 "Print the backups in a location, and the times that it can restore",
             ),
             on_location("verify", "Read a backup through, and check all its data").arg(id()),
-            prune_command(),
+            prune::command(),
             on_location(
                 "rekey",
                 "Let the first master key alone open an encrypted location",
@@ -230,24 +211,13 @@ async fn run_command(
             let repository = location::open(&target, Access::Write).await?;
             return maintenance::rekey(&repository, keys, text(given, "retire")).await;
         }
-        let access = if command == "prune" {
-            Access::Write
-        } else {
-            Access::Read
-        };
-        let repository = location::open(&target, access).await?;
+        if command == "prune" {
+            return prune::run(given, &target, &progress).await;
+        }
+        let repository = location::open(&target, Access::Read).await?;
         return match command {
             "list" => maintenance::list(&repository, print).await,
-            "verify" => maintenance::verify(&repository, text(given, "id"), &progress).await,
-            _ => {
-                let prune = maintenance::prune(
-                    &repository,
-                    number(given, "keep") as usize,
-                    given.get_flag("despite-incomplete"),
-                    &progress,
-                );
-                heartbeat::alone(&repository, &progress, IfUnwritable::GoOn, prune).await
-            }
+            _ => maintenance::verify(&repository, text(given, "id"), &progress).await,
         };
     }
     let (contact, seconds) = (

@@ -31,6 +31,7 @@ mod newest_backup;
 mod node_load;
 mod node_source;
 mod preflight;
+mod prune;
 mod replace;
 mod repository;
 mod restorable;

@@ -142,22 +142,38 @@ pub(crate) async fn rekey(
     ))
 }
 
-/// Keeps `keep` backups of each format, so that those of a frequent schedule do not push out those of a command.
+/// Keeps `keep` backups of each format, so that those of a frequent schedule do not push out those of a command. `ids` are
+/// the scheduled backups of which the operator was told.
 pub(crate) async fn prune(
     repository: &Repository,
+    ids: &[BackupId],
     keep: usize,
     despite_incomplete: bool,
     progress: &ProgressBar,
 ) -> Result<String, String> {
     let of_nodes = Backups::new(repository.objects.clone());
-    let (ids, mut lines) = (of_nodes.ids().await?, Vec::new());
+    let mut lines = Vec::new();
     if ids.is_empty() || !repository.ids().await?.is_empty() {
         lines.push(prune_chunks(repository, keep, despite_incomplete).await?);
     }
     if !ids.is_empty() {
-        lines.push(scheduled::prune(&of_nodes, &ids, keep, progress).await?);
+        lines.push(scheduled::prune(&of_nodes, ids, keep, progress).await?);
     }
     Ok(lines.join("\n"))
+}
+
+/// Returns the backup that a command has not finished, if a prune may go on beside it.
+pub(crate) async fn check_pending(
+    repository: &Repository,
+    despite_incomplete: bool,
+) -> Result<Option<Backup>, String> {
+    match repository.pending().await? {
+        Some(pending) if !despite_incomplete => Err(format!(
+            "backup {} is running or was interrupted; prune after the next complete one, or with --despite-incomplete if that needs the space",
+            pending.id
+        )),
+        pending => Ok(pending),
+    }
 }
 
 /// Prunes the backups that commands have taken.
@@ -168,13 +184,7 @@ async fn prune_chunks(
 ) -> Result<String, String> {
     // In this order, the files of a backup that begins or ends meanwhile are not among them.
     let mut unused = repository.stored_chunks().await?;
-    if let Some(pending) = repository.pending().await? {
-        if !despite_incomplete {
-            return Err(format!(
-                "backup {} is running or was interrupted; prune after the next complete one, or with --despite-incomplete if that needs the space",
-                pending.id
-            ));
-        }
+    if let Some(pending) = check_pending(repository, despite_incomplete).await? {
         // Resuming it writes again what it has not listed yet.
         for chunk in pending.catalog.chunks() {
             unused.remove(&repository.stored_id(chunk.id));
