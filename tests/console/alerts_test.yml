@@ -110,6 +110,24 @@ tests:
           - { labels: '{alertname="MessinaBackupOverdue", job="late"}', value: 1 }
           - { labels: '{alertname="MessinaBackupFailing", job="damaged"}', value: 1 }
 
+  - name: a restore that stays at risk alerts with its age and the tables that lag, and a brief lag does not
+    interval: 1m
+    input_series:
+      - { series: 'messina_backup_restorable_age_seconds{job="lagging", instance="a"}', values: 0+60x20 }
+      - { series: 'messina_backup_restore_at_risk{job="lagging", instance="a"}', values: 0 0 1x18 }
+      - series: 'messina_backup_lagging_age_seconds{job="lagging", instance="a", keyspace="k", table="t"}'
+        values: 0+60x20
+      - { series: 'messina_backup_restorable_age_seconds{job="brief", instance="a"}', values: 0+60x20 }
+      - { series: 'messina_backup_restore_at_risk{job="brief", instance="a"}', values: 0x15 1x4 }
+    alert_rule_test:
+      - alertname: MessinaRestoreAtRisk
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: lagging }
+            exp_annotations:
+              summary: No restore of all tables is known to work for the last 20m 0s
+              description: k.t lags. `messina backup schedule show` has the last restore check, and says why.
+
   - name: the archive alerts when it stays behind or has a gap, and not for a short outage
     interval: 1m
     input_series:

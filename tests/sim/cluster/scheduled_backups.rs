@@ -2,6 +2,7 @@
 //!
 //! Nodes 1 and 2 upload pieces. Node 3 has an engine without them, and uploads rows.
 
+mod checks;
 mod transactions;
 
 use std::cell::Cell;

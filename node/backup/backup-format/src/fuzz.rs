@@ -3,6 +3,7 @@
 use node_snapshot::Id;
 
 use crate::backup_id::BackupId;
+use crate::damage::Damage;
 use crate::manifest::{NodeManifest, Part, Root};
 use crate::retention::Retention;
 use crate::{names, restore};
@@ -30,6 +31,7 @@ pub fn fuzz_manifests(bytes: &[u8]) {
         );
     }
     drop(serde_json::from_str::<Retention>(&text));
+    drop(serde_json::from_str::<Damage>(&text));
     drop(restore::Request::decode(&text));
     drop(restore::Status::decode_all(&text));
     drop(restore::parse_time(&text).map(restore::time_text));

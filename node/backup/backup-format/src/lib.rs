@@ -13,6 +13,7 @@
 mod audit;
 mod backup_id;
 mod backups;
+mod damage;
 mod extents;
 mod fuzz;
 mod listing;
@@ -30,6 +31,7 @@ mod verify;
 pub use audit::{Distrusted, audit};
 pub use backup_id::BackupId;
 pub use backups::Backups;
+pub use damage::Damage;
 pub use extents::{ExtentReader, ExtentWriter};
 pub use fuzz::fuzz_manifests;
 pub use listing::Pace;

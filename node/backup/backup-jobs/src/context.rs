@@ -66,6 +66,14 @@ impl Node {
         self.service.group0.leader() == self.service.states.load().local.host_id
     }
 
+    pub(crate) fn live_nodes(&self) -> Vec<Id> {
+        let (state, down) = (self.service.states.load(), self.service.down.load());
+        let hosts = state.topology.nodes.keys().copied();
+        let live = hosts
+            .filter(|host| state.topology.is_normal(*host) && state.topology.is_up(*host, &down));
+        live.map(|host| Id::from(host.0)).collect()
+    }
+
     /// A number for the name of an object, which no other run of this node draws.
     pub(crate) fn draw_unique(&self) -> u64 {
         self.rng.borrow_mut().next_u64()
@@ -86,14 +94,14 @@ impl Node {
         state: &BackupState,
         access: Access,
     ) -> Result<Backups, Error> {
-        let place = &state.schedule.location;
-        let location = Location {
-            url: place.url.clone(),
-            endpoint: place.endpoint.clone(),
-            is_virtual_hosted: place.is_virtual_hosted,
-            region: place.region.clone(),
-        };
-        self.open_at(&location, access).await
+        self.open_at(&location_of(state), access).await
+    }
+
+    /// A key that only this process still has would be of no use to a restore after the next start.
+    pub(crate) async fn open_for_check(&self, state: &BackupState) -> Result<Backups, Error> {
+        let location = location_of(state);
+        let opening = Box::pin(self.repositories.open_as_after_start(&location));
+        opening.await.map(Backups::new)
     }
 
     pub(crate) async fn open_at(
@@ -103,6 +111,16 @@ impl Node {
     ) -> Result<Backups, Error> {
         let opening = Box::pin(self.repositories.open(location, access));
         opening.await.map(Backups::new)
+    }
+}
+
+fn location_of(state: &BackupState) -> Location {
+    let place = &state.schedule.location;
+    Location {
+        url: place.url.clone(),
+        endpoint: place.endpoint.clone(),
+        is_virtual_hosted: place.is_virtual_hosted,
+        region: place.region.clone(),
     }
 }
 

@@ -16,6 +16,8 @@
 
 mod backup;
 mod bases;
+mod check;
+mod checker;
 mod context;
 mod draft;
 mod leader;

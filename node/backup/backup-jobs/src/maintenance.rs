@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use node_archive::{Index, SKEW_MICROS, archiving_hosts};
-use node_backup_format::{BackupId, Kept, Verified, expire, verify_earlier_documents};
+use node_backup_format::{BackupId, Damage, Kept, Verified, expire, verify_earlier_documents};
 use node_cluster::backups::{BackupChange, BackupState, JobResult};
 use node_env::ColdFromIter as _;
 use node_snapshot::Id;
@@ -18,22 +18,13 @@ use crate::retention;
 /// The share of a node that fails is given to the others once.
 const ROUNDS: usize = 2;
 
-fn live_nodes(leader: &Leader<'_>) -> Vec<Id> {
-    let service = &leader.node.service;
-    let (state, down) = (service.states.load(), service.down.load());
-    let hosts = state.topology.nodes.keys().copied();
-    let live =
-        hosts.filter(|host| state.topology.is_normal(*host) && state.topology.is_up(*host, &down));
-    live.map(|host| Id::from(host.0)).collect()
-}
-
 /// Has the live nodes work on the objects of `hosts`. Each takes its own, so that a new leader gives the same orders.
 async fn spread(
     leader: &Leader<'_>,
     mut hosts: Vec<Id>,
     work: impl Fn(Vec<Id>) -> Work,
 ) -> Result<Vec<Report>, Stop> {
-    let (mut workers, mut reports, mut causes) = (live_nodes(leader), Vec::new(), Vec::new());
+    let (mut workers, mut reports, mut causes) = (leader.node.live_nodes(), Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         let mut shares = BTreeMap::<Id, Vec<Id>>::new();
         let mut turns = workers.iter().copied().cycle();
@@ -89,7 +80,14 @@ pub(crate) async fn verify(
     leader.backups.schema(id).await?;
     let hosts = root.nodes.iter().map(|node| node.host).collect();
     let all = findings(spread(leader, hosts, |hosts| Work::Verify(id, hosts)).await?)?;
+    let now = || leader.node.env.clock.request_time().0;
     if all.bad_objects > 0 {
+        // Without their names, even known objects count against this backup.
+        let unnamed = Verified {
+            examples: Vec::new(),
+            ..all
+        };
+        record_damage(leader, &[(now(), &unnamed)]).await;
         return Err(Stop::Failed(format!(
             "backup {id} has {} bad objects, whose content the next backup uploads again: {}",
             all.bad_objects,
@@ -97,9 +95,12 @@ pub(crate) async fn verify(
         )));
     }
     tracing::info!(%id, bytes = all.bytes, "verified a scheduled backup");
+    let earlier = verify_earlier(leader, id).await?;
+    let archive = verify_archive(leader, state).await?;
+    record_damage(leader, &[(root.began_at, &earlier), (now(), &archive)]).await;
     let findings = [
-        ("earlier backups have", verify_earlier(leader, id).await?),
-        ("the archive has", verify_archive(leader, state).await?),
+        ("earlier backups have", earlier),
+        ("the archive has", archive),
     ];
     let bad = findings.into_iter().filter(|one| one.1.bad_objects > 0);
     let damage = Vec::from_iter(bad.map(|(subject, found)| {
@@ -112,6 +113,13 @@ pub(crate) async fn verify(
     let damage = damage.join(". Also, ");
     tracing::warn!(%damage, "an earlier scheduled backup or the archive is damaged");
     Ok(JobResult::EarlierDamage(damage))
+}
+
+/// A full location must not fail the verification, which would stop the prunes. Health reports its findings anyway.
+async fn record_damage(leader: &Leader<'_>, findings: &[(i64, &Verified)]) {
+    if let Err(error) = Box::pin(Damage::record(&leader.backups, findings)).await {
+        tracing::warn!(%error, "failed to record the findings of a verification");
+    }
 }
 
 async fn verify_earlier(leader: &Leader<'_>, id: BackupId) -> Result<Verified, Stop> {

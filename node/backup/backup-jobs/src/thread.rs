@@ -10,7 +10,7 @@ use node_snapshot::JobStep;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::context::{JobContext, Node};
-use crate::{scheduler, snapshots, worker};
+use crate::{checker, scheduler, snapshots, worker};
 
 fn has_schedule(state: &ClusterState) -> bool {
     matches!(BackupState::from_tables(&state.system_cache), Ok(Some(_)))
@@ -52,6 +52,7 @@ async fn run_jobs(
         biased;
         _ = stopped => {}
         () = Box::pin(scheduler::run(&node)) => {}
+        () = Box::pin(checker::run(&node)) => {}
         () = Box::pin(worker::run(&node, steps)) => {}
         () = Box::pin(snapshots::clear_unused(&node)) => {}
     }

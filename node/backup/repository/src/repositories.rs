@@ -189,6 +189,28 @@ impl Repositories {
         self.open_once(location, access).await
     }
 
+    /// Opens a location for reads with the keys that a fresh start would have. The keys in memory stay as they are.
+    ///
+    /// # Errors
+    /// The keys cannot be loaded, or as [`Self::open`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn open_as_after_start(&self, location: &Location) -> Result<Repository, Error> {
+        location.check()?;
+        let mut fresh = None;
+        if let Some(keys) = &self.keys {
+            let fetched = keys.source.fetch(&keys.env).await;
+            let fetched = fetched.map_err(|error| Error::refused(error.to_string()))?;
+            fresh = Some(Arc::new(fetched));
+        }
+        let (queue, access) = (Queue::new(&self.workers, location), Access::Read);
+        let opening = open_here(Arc::clone(&self.stores), fresh, location.clone(), access);
+        let opened = queue.run(0, Box::pin(opening)).await;
+        let repository = opened.map_err(|error| self.with_key_remedy(error, access))?;
+        Ok(repository.with_queue(queue))
+    }
+
     async fn open_once(&self, location: &Location, access: Access) -> Result<Repository, Error> {
         let queue = Queue::new(&self.workers, location);
         let keys = self

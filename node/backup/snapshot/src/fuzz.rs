@@ -63,8 +63,9 @@ mod tests {
     use crate::step::Request;
 
     // The texts are what nodes send and store, so they pin the names.
-    const STEPS: [&str; 11] = [
+    const STEPS: [&str; 12] = [
         r#"{"Restoring":[["k.t"],[["ID",{"done":1,"total":2}]]]}"#,
+        r#"{"Checked":{"lineage":"ID","checked_at":1,"expires_at":2,"error":null,"earliest":3,"latest":4,"lagging":[{"keyspace":"k","table":"t","latest":4,"reason":"r"}],"lagging_count":1,"deleted_backups":0}}"#,
         r#"{"BackingUp":{"run":"ID","state":"Running","ranges":{"done":1,"total":2}}}"#,
         r#"{"ReadJournal":["k"]}"#,
         r#"{"Record":{"id":"ID","serial":1,"phase":{"Creating":["k"]}}}"#,

@@ -170,7 +170,7 @@ fn value_of(response: Bytes) -> Result<Box<RawValue>, StepError> {
 impl Router<'_> {
     async fn route(&self, hosts: &[Id], step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
         let state = self.service.states.load();
-        if matches!(step, Step::Job(_)) {
+        if matches!(step, Step::Job(_) | Step::Checked(_)) {
             return Err(StepError::Permanent(
                 "only the Raft leader runs the jobs of the schedule".to_owned(),
             ));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_types::{HostId, TableId};
 use futures_util::future::{LocalBoxFuture, try_join_all};
+use node_cluster::backups::RestoreCheck;
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{InjectionPoint, Published, Stopwatch, offload};
 use node_group0::Group0Handle;
@@ -106,6 +107,8 @@ pub struct BackupService {
     pub job_steps: mpsc::Sender<JobStep>,
     /// What those jobs have done here.
     pub counters: BackupCounters,
+    /// The last restore check of which this node has heard.
+    pub restore_check: Published<Option<RestoreCheck>>,
     /// Tries a location before it gets a schedule.
     pub check_location: LocationChecker,
     /// The queue of the thread that reads locations for restores.
@@ -193,7 +196,7 @@ impl BackupService {
     ) -> Result<Bytes, StepError> {
         let timeout = StallTimeout(limits.stall_seconds);
         let (snapshots, env) = (&self.snapshots, &self.snapshots.env);
-        if !matches!(step, Step::Restoring(..) | Step::BackingUp(_)) {
+        if !step.is_heartbeat() {
             self.pass(BEFORE_STEP, timeout).await?;
         }
         if step.needs_barrier() {
@@ -260,6 +263,7 @@ impl BackupService {
                 offload(&env.spawn, "copy a backup chunk", encode).await?
             }
             Step::HasData(table) => respond(self.has_data(TableId(table.uuid()), timeout).await?),
+            Step::Checked(check) => respond(self.restore_check.publish(Some(*check))),
             Step::UploadProgress => respond(self.tasks.upload_progress()),
             Step::CheckLocation(check) => respond((self.check_location)(check).await?),
             Step::FailingBuilds => respond((self.failing_builds)()),

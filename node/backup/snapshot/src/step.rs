@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use node_cluster::backups::RestoreCheck;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -157,6 +158,9 @@ pub enum Step {
     /// Begins or follows a node's part in a job of the schedule. Only nodes send it, and only once the cluster has a schedule.
     /// `node/backup/backup-jobs` defines the text and the response.
     Job(String),
+    /// Tells a node the result of the leader's last restore check. A node of release 0.5 responds with an error, which the
+    /// leader ignores.
+    Checked(Box<RestoreCheck>),
     /// Returns the uploaded and all ranges of the node's part in a scheduled backup, if that is its latest task.
     UploadProgress,
     /// Returns whether another cluster or schedule has used the location.
@@ -238,6 +242,14 @@ impl Step {
                 | Self::CheckLocation(_)
                 | Self::HasData(_)
                 | Self::Execute { .. }
+        )
+    }
+
+    /// Whether it is sent again and again, and does no work.
+    pub(crate) const fn is_heartbeat(&self) -> bool {
+        matches!(
+            self,
+            Self::Restoring(..) | Self::BackingUp(_) | Self::Checked(_)
         )
     }
 

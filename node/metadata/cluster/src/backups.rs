@@ -21,6 +21,7 @@
 //! back. Times that order an import against a backup come from group 0.
 
 mod change;
+mod check;
 mod due;
 mod marker;
 mod missing;
@@ -33,6 +34,7 @@ pub use change::{
     BackupChange, BackupError, JobResult, Step, dropped_table_rows, recovery_rows,
     restored_table_rows,
 };
+pub use check::{LaggingTable, RestoreCheck};
 pub use due::Due;
 pub use marker::Marker;
 pub use missing::missing_rows_warning;

@@ -88,6 +88,43 @@ pub struct BackupSchedule {
     pub last_verification: Option<BackupOutcome>,
     /// How the last prune has ended.
     pub last_prune: Option<BackupOutcome>,
+    /// The last restore check of which this node has heard. Release 0.5 reports none.
+    #[serde(default)]
+    pub last_check: Option<BackupCheck>,
+}
+
+/// What the Raft leader has found when it last planned a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupCheck {
+    /// When it began.
+    pub checked_at: i64,
+    /// Whether the next one is overdue, so that this one says nothing of the present.
+    pub overdue: bool,
+    /// Why it could not run. It then says nothing of any time.
+    pub error: Option<String>,
+    /// The first time that any table can be restored to.
+    pub earliest: Option<i64>,
+    /// The last time that all tables can be restored to, apart from those that are too new to have any.
+    pub latest: Option<i64>,
+    /// The age of that time now.
+    pub age_seconds: Option<u64>,
+    /// Up to 100 tables that lag, those that lag most first.
+    pub lagging: Vec<BackupLag>,
+    /// How many tables lag, with those.
+    pub lagging_count: usize,
+    /// How many backups were deleted although the schedule keeps them.
+    pub deleted_backups: usize,
+}
+
+/// A table whose last restorable time is older than the schedule explains.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupLag {
+    /// `KEYSPACE.TABLE`.
+    pub table: String,
+    /// Its last restorable time, if it has any.
+    pub latest: Option<i64>,
+    /// The cause.
+    pub reason: Option<String>,
 }
 
 /// A job of the schedule that has begun.

@@ -85,7 +85,15 @@ function totals(nodes) {
 function lastBackup(nodes) {
   if (!nodes.some(({ report }) => report?.backup_scheduled)) return {};
   const ages = nodes.flatMap(({ report }) => report?.backup_age_seconds ?? []);
-  return { "Last good backup": ages.length > 0 ? `${format.seconds(Math.min(...ages))} ago` : "None yet" };
+  const backup = { "Last good backup": ages.length > 0 ? `${format.seconds(Math.min(...ages))} ago` : "None yet" };
+  const checkedAt = Math.max(...nodes.map(({ report }) => report?.restore_checked_at ?? 0));
+  const newest = nodes.find(({ report }) => report?.restore_checked_at === checkedAt)?.report;
+  const age = newest?.restorable_age_seconds ?? null;
+  return {
+    ...backup,
+    "Last restorable time": age === null ? "None known" : `${format.seconds(age)} ago`,
+    "Last restore check": newest ? format.timeOfDay(checkedAt * 1000) : "None yet",
+  };
 }
 
 /** A hold is deliberate, so it is not among the problems. @param {Cluster<Overview>} cluster */

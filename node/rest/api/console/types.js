@@ -32,7 +32,8 @@
  *   problems: string[], findings: Finding[], disk_bytes: Figure, disk_free_bytes: Figure, resident_bytes: Figure,
  *   memtable_bytes?: Figure, sample?: Sample | null, scattered_failures?: ScatteredFailure[],
  *   connections: Figure, tablets: Figure, hint_queues: Figure, data_problems?: DataProblem[],
- *   backup_scheduled?: Figure, backup_age_seconds?: Figure, upgrade?: Upgrade}} Overview
+ *   backup_scheduled?: Figure, backup_age_seconds?: Figure, restorable_age_seconds?: Figure,
+ *   restore_checked_at?: Figure, upgrade?: Upgrade}} Overview
  * @typedef {{previous_release: string, is_held: boolean, can_go_back: boolean}} Upgrade Nodes before 0.6 report none.
  * @typedef {{time: number} & Partial<Record<string, number>>} Sample The figures that are known, by name.
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency

@@ -98,6 +98,17 @@ groups:
           summary: "The last good backup is older than the schedule allows"
           description: "`messina backup schedule show` shows the last error, and whether the schedule is paused."
 
+      - alert: MessinaRestoreAtRisk
+        expr: max by (job) (messina_backup_restorable_age_seconds and messina_backup_restore_at_risk > 0)
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "No restore of all tables is known to work for the last {{ $value | humanizeDuration }}"
+          description: >-
+            {{ range printf "max by (keyspace, table) (messina_backup_lagging_age_seconds{job=%q})" $labels.job | query
+            }}{{ .Labels.keyspace }}.{{ .Labels.table }} lags. {{ end
+            }}`messina backup schedule show` has the last restore check, and says why.
+
       - alert: MessinaBackupFailing
         expr: >-
           max by (job) (messina_backup_failures + messina_backup_verification_failures

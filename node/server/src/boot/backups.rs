@@ -123,6 +123,7 @@ pub(super) fn start_service(
         job_steps,
         restore_steps,
         counters: Default::default(),
+        restore_check: Published::new(None),
         check_location: node_backup_jobs::location_checker(
             node.repositories.clone(),
             Arc::clone(&node.published),

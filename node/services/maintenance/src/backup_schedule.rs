@@ -2,12 +2,12 @@
 
 use cql_types::WriteTime;
 use node_api::{
-    AdminError, BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest, BackupSettings,
-    SavedBackup,
+    AdminError, BackupCheck, BackupLag, BackupOutcome, BackupRun, BackupSchedule,
+    BackupScheduleRequest, BackupSettings, SavedBackup,
 };
 use node_cluster::ClusterState;
 use node_cluster::backups::{
-    BackupChange, BackupError, BackupJob, BackupState, Location, Schedule,
+    BackupChange, BackupError, BackupJob, BackupState, Location, RestoreCheck, Schedule,
 };
 use node_config::Ttl;
 use node_group0::Group0Handle;
@@ -23,17 +23,38 @@ const DEFAULT_VERIFY_SECONDS: u32 = 7 * 86_400;
 
 pub(crate) fn show(
     state: &ClusterState,
+    check: Option<&RestoreCheck>,
     now: WriteTime,
 ) -> Result<Option<BackupSchedule>, AdminError> {
     match BackupState::from_tables(&state.system_cache) {
-        Ok(backups) => Ok(backups.map(|backups| response(&backups, now))),
+        Ok(backups) => Ok(backups.map(|backups| response(&backups, check, now))),
         Err(error) => Err(AdminError::Failed {
             why: BackupError::Table(Box::new(error)).to_string(),
         }),
     }
 }
 
-fn response(backups: &BackupState, now: WriteTime) -> BackupSchedule {
+fn check_response(check: &RestoreCheck, now: i64) -> BackupCheck {
+    let lagging = check.lagging.iter().map(|one| BackupLag {
+        table: format!("{}.{}", one.keyspace, one.table),
+        latest: one.latest,
+        reason: one.reason.clone(),
+    });
+    BackupCheck {
+        checked_at: check.checked_at,
+        overdue: check.has_expired(now),
+        error: check.error.clone(),
+        earliest: check.earliest,
+        latest: check.latest,
+        age_seconds: (check.latest)
+            .map(|latest| now.saturating_sub(latest).max(0).unsigned_abs() / 1_000),
+        lagging: lagging.collect(),
+        lagging_count: check.lagging_count,
+        deleted_backups: check.deleted_backups,
+    }
+}
+
+fn response(backups: &BackupState, check: Option<&RestoreCheck>, now: WriteTime) -> BackupSchedule {
     let (schedule, location) = (&backups.schedule, &backups.schedule.location);
     let outcome = |job: BackupJob| {
         backups.outcomes.get(&job).map(|last| BackupOutcome {
@@ -44,6 +65,7 @@ fn response(backups: &BackupState, now: WriteTime) -> BackupSchedule {
             failures: last.failures,
         })
     };
+    let check = check.filter(|check| check.lineage == backups.marker.lineage);
     let needs = backups.imports.values().chain(&backups.base_needed_since);
     BackupSchedule {
         location: location.url.clone(),
@@ -75,6 +97,7 @@ fn response(backups: &BackupState, now: WriteTime) -> BackupSchedule {
         last_backup: outcome(BackupJob::Backup),
         last_verification: outcome(BackupJob::Verification),
         last_prune: outcome(BackupJob::Prune),
+        last_check: check.map(|check| check_response(check, now.millis())),
     }
 }
 

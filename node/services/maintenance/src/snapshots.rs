@@ -50,7 +50,11 @@ impl SnapshotApi for SnapshotAdmin {
 
     fn backup_schedule(&self) -> Result<Option<BackupSchedule>, AdminError> {
         let node = &self.context;
-        backup_schedule::show(&node.published.load(), node.env.clock.request_time())
+        let (check, now) = (
+            node.backups.restore_check.load(),
+            node.env.clock.request_time(),
+        );
+        backup_schedule::show(&node.published.load(), Option::as_ref(&check), now)
     }
 
     fn change_backup_schedule(

@@ -5,6 +5,7 @@ mod disk;
 mod healing;
 mod maintenance;
 mod process;
+pub(crate) mod restore_check;
 mod strong;
 mod verification;
 
@@ -235,6 +236,7 @@ fn notices(
     problems.extend(node_repair::system_losses::problems(state, &node.storage));
     problems.extend(maintenance::notices(node));
     problems.extend(backups::notices(node));
+    problems.extend(restore_check::notices(node));
     problems.extend(node.archive.problem());
     problems.extend(verification::problem(node));
     problems
@@ -269,6 +271,7 @@ fn health_metrics(node: &MonitorContext, problems: &[String]) -> Vec<Metric> {
         encryption,
         node.archive.metrics(),
         backups::metrics(node),
+        restore_check::metrics(node),
         node.backups.counters.counts(),
     ]
     .concat()

@@ -1,11 +1,17 @@
 //! The schedule of backups as a text for the operator. Pure.
 
-use node_nodetool::remote::{BackupOutcome, BackupSchedule, size};
+use node_archive::span_time;
+use node_nodetool::remote::{BackupCheck, BackupOutcome, BackupSchedule, size};
 
 /// A time in milliseconds since 1970, as in `2026-12-27T09:30:00Z`.
 fn time(millis: i64) -> String {
     jiff::Timestamp::from_millisecond(millis)
         .map_or_else(|_| millis.to_string(), |time| format!("{time:.0}"))
+}
+
+/// The same with milliseconds, for a time that `--at` must take as it is.
+fn exact_time(millis: i64) -> String {
+    span_time(millis.saturating_mul(1_000))
 }
 
 /// A duration as the flags take it.
@@ -49,6 +55,59 @@ fn outcome(last: &BackupOutcome) -> String {
         (Some(why), 1) => format!("failed at {ended}: {why}"),
         (Some(why), count) => format!("failed at {ended}, {count} times in a row: {why}"),
     }
+}
+
+fn restorable(check: &BackupCheck) -> String {
+    let age = check.age_seconds.unwrap_or(0);
+    match check.latest {
+        _ if check.error.is_some() => "unknown, because the last check has failed".to_owned(),
+        Some(latest) => format!("{}, {age} s ago", exact_time(latest)),
+        None if check.lagging_count > 0 => "no time has all tables".to_owned(),
+        None => "no time yet".to_owned(),
+    }
+}
+
+/// The rows on the last restore check.
+fn check_rows(check: Option<&BackupCheck>) -> Vec<(&'static str, Option<String>)> {
+    let Some(check) = check else {
+        return vec![(
+            "Restorable until",
+            Some("unknown, because this node has heard of no check yet".to_owned()),
+        )];
+    };
+    let mut rows = vec![
+        ("Restorable from", check.earliest.map(exact_time)),
+        ("Restorable until", Some(restorable(check))),
+    ];
+    for lag in &check.lagging {
+        let until = lag.latest.map_or_else(
+            || "has no restorable time".to_owned(),
+            |latest| format!("is restorable until {}", exact_time(latest)),
+        );
+        let reason = lag.reason.as_ref().map(|why| format!(": {why}"));
+        let line = format!("{} {until}{}", lag.table, reason.unwrap_or_default());
+        rows.push(("Lagging", Some(line)));
+    }
+    let more = check.lagging_count.saturating_sub(check.lagging.len());
+    let cut = (check.deleted_backups > 0).then(|| {
+        format!(
+            "it was cut: `messina backup prune` or something else has deleted {} of the backups that the schedule keeps",
+            check.deleted_backups
+        )
+    });
+    let mut ended = match &check.error {
+        Some(why) => format!("failed at {}: {why}", time(check.checked_at)),
+        None => time(check.checked_at),
+    };
+    if check.overdue {
+        ended += "; the next one is overdue, so the times above may no longer hold";
+    }
+    rows.extend([
+        ("Lagging", (more > 0).then(|| format!("and {more} more"))),
+        ("Span", cut),
+        ("Last check", Some(ended)),
+    ]);
+    rows
 }
 
 pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
@@ -119,13 +178,53 @@ pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
     ];
     let lines = rows
         .into_iter()
+        .chain(check_rows(schedule.last_check.as_ref()))
         .filter_map(|(name, value)| Some(format!("{name:<17}  {}", value?)));
     Vec::from_iter(lines).join("\n")
 }
 
 #[cfg(test)]
 mod tests {
+    use node_nodetool::remote::BackupLag;
+
     use super::*;
+
+    #[test]
+    fn a_check_shows_its_age_and_the_tables_that_lag_and_a_failed_one_no_time() {
+        let shown = |check| {
+            describe(Some(&BackupSchedule {
+                last_check: Some(check),
+                ..BackupSchedule::default()
+            }))
+        };
+        let text = shown(BackupCheck {
+            latest: Some(1_500),
+            age_seconds: Some(300),
+            lagging: vec![BackupLag {
+                table: "k.t".to_owned(),
+                latest: Some(1_500),
+                reason: Some("a gap".to_owned()),
+            }],
+            lagging_count: 3,
+            ..BackupCheck::default()
+        });
+        for expected in [
+            "01.500Z, 300 s ago",
+            "k.t is restorable until",
+            "a gap",
+            "and 2 more",
+        ] {
+            assert!(text.contains(expected), "{text}");
+        }
+        let text = shown(BackupCheck {
+            error: Some("no key".to_owned()),
+            ..BackupCheck::default()
+        });
+        assert!(
+            text.contains("unknown") && text.contains("no key"),
+            "{text}"
+        );
+    }
 
     #[test]
     fn a_new_schedule_says_that_its_times_begin_with_the_first_backup() {

@@ -7,7 +7,8 @@ use clap::{Arg, ArgMatches, Command, value_parser};
 use http::Method;
 use node_api_types::ViewCheckResult;
 pub use node_api_types::{
-    BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest, BackupSettings, SavedBackup,
+    BackupCheck, BackupLag, BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest,
+    BackupSettings, SavedBackup,
 };
 use node_env::Stopwatch;
 

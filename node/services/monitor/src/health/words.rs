@@ -18,8 +18,14 @@ pub(super) fn share(table: &Table, tablets: u64, of_tablets: u64) -> String {
 
 /// The first few of something that is said of each table.
 pub(super) fn tables(all: impl ExactSizeIterator<Item = String>) -> String {
-    let more = all.len().saturating_sub(NAMED_MAX);
-    let named = Vec::from_iter(all.take(NAMED_MAX)).join(", ");
+    let count = all.len();
+    some_tables(all, count)
+}
+
+/// The same if only the first of `count` tables are known.
+pub(crate) fn some_tables(first: impl Iterator<Item = String>, count: usize) -> String {
+    let named = Vec::from_iter(first.take(NAMED_MAX));
+    let (more, named) = (count.saturating_sub(named.len()), named.join(", "));
     match more {
         0 => named,
         1 => format!("{named} and 1 more table"),

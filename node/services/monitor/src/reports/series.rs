@@ -5,11 +5,13 @@ use node_api::{Lack, Series, TabletsLacking};
 use super::{repairs, requests, tables};
 use crate::context::MonitorContext;
 use crate::health::lacking_series;
+use crate::metrics::restore_check;
 
-/// The series of request classes, of tables and of overdue repairs.
+/// The series of request classes, of tables, of lagging backups and of overdue repairs.
 pub async fn series(node: &MonitorContext) -> Vec<Series> {
     let mut series = requests::series(node);
     series.extend(tables::series(node).await);
+    series.extend(restore_check::series(node));
     series.extend(repairs::series(node));
     series
 }
@@ -18,6 +20,7 @@ pub async fn series(node: &MonitorContext) -> Vec<Series> {
 pub fn example_series(node: &MonitorContext) -> Vec<Series> {
     let mut series = requests::series(node);
     series.push(tables::TableStats::default().series("", ""));
+    series.push(restore_check::lag_series("", "", 0));
     series.push(repairs::overdue_series("", "", "", 0));
     series.push(lacking_series(TabletsLacking {
         keyspace: String::new(),

@@ -311,6 +311,9 @@ impl Monitor {
         };
         let has_backup = gauge("messina_backup_last_success_timestamp_seconds") > Some(0);
         let backup_age = gauge("messina_backup_age_seconds").filter(|_| has_backup);
+        let known = |name: &str| gauge(name).filter(|seconds| *seconds > 0);
+        let restorable_age = known("messina_backup_restorable_timestamp_seconds")
+            .and(gauge("messina_backup_restorable_age_seconds"));
         json!({
             "health": status.health().as_str(),
             "mode": status.mode,
@@ -332,6 +335,8 @@ impl Monitor {
             "hint_queues": gauge("messina_hint_queues"),
             "backup_scheduled": gauge("messina_backup_scheduled"),
             "backup_age_seconds": backup_age,
+            "restorable_age_seconds": restorable_age,
+            "restore_checked_at": known("messina_backup_check_timestamp_seconds"),
             "upgrade": upgrade::overview(&self.node),
         })
     }
