@@ -14,6 +14,7 @@ use crate::context::Node;
 use crate::marker::read_marker;
 use crate::restorable::{RestorableTimes, TableTime, restorable_times};
 use crate::retention;
+use crate::whole_backups::backup_times;
 
 /// The archive of nodes that are well is less than half as far behind.
 pub(crate) const LAG_MILLIS: i64 = 120_000;
@@ -108,7 +109,11 @@ pub(crate) async fn run(
     check_marker(node, &backups).await?;
     check.deleted_backups = Box::pin(retention::update(node, &backups, state)).await?;
     let cluster = node.service.states.load();
-    let mut times = Box::pin(restorable_times(&backups, &cluster)).await?;
+    let mut times = if state.timeline.is_some() {
+        Box::pin(restorable_times(&backups, &cluster)).await?
+    } else {
+        Box::pin(backup_times(&backups, &cluster)).await?
+    };
     if let Some(damage) = Damage::load(&backups).await? {
         without_damage(&mut times, first_intact(&backups, &damage).await?);
     }
@@ -227,9 +232,11 @@ fn judge(
             waiting.insert(name, since);
         }
     }
-    // Both times are rounded into the span.
-    check.earliest = (times.earliest).map(|micros| micros.saturating_add(999).div_euclid(1_000));
     check.latest = counted.into_iter().min().flatten();
+    // The times of an archive are rounded into its span. A backup has only one.
+    let rounding = if expected.archives_writes { 999 } else { 0 };
+    check.earliest =
+        (times.earliest).map(|micros| micros.saturating_add(rounding).div_euclid(1_000));
     check.lagging_count = check.lagging.len();
     check.lagging.cold_sort_by_key(|table| table.latest);
     check.lagging.truncate(NAMED_MAX);

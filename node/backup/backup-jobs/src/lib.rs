@@ -43,6 +43,7 @@ mod snapshots;
 mod task_table;
 mod thread;
 mod upload;
+mod whole_backups;
 mod worker;
 
 pub use context::JobContext;

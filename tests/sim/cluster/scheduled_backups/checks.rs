@@ -88,6 +88,31 @@ fn checks_change_nothing_and_one_that_cannot_run_has_no_time() {
 }
 
 #[test]
+fn a_backup_that_has_lost_its_objects_gives_no_time_and_causes_another() {
+    run(1, async {
+        let (cluster, location) = (Cluster::start(1).await, Location::new(URL));
+        let first = cluster.first_backup(schedule()).await;
+        let time = Some(first.began_at / 1_000);
+        until_checked(&cluster, |check| {
+            (check.earliest, check.latest) == (time, time)
+        })
+        .await;
+        for name in cluster.data_objects().keys() {
+            cluster.stores.set(&location, name, None);
+        }
+        until_checked(&cluster, |check| {
+            check.latest.is_none() && check.lagging_count == 1
+        })
+        .await;
+        let time = Some(cluster.backup_after(Some(&first)).await.began_at / 1_000);
+        until_checked(&cluster, |check| {
+            (check.earliest, check.latest) == (time, time)
+        })
+        .await;
+    });
+}
+
+#[test]
 fn damage_that_a_verification_finds_counts_until_the_backup_that_it_causes() {
     run(1, async {
         let (cluster, location) = (Cluster::start(1).await, Location::new(URL));

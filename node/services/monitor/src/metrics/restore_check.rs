@@ -127,19 +127,25 @@ pub(crate) fn series(node: &MonitorContext) -> Vec<Series> {
         return Vec::new();
     };
     let tables = known.check.iter().flat_map(|check| &check.lagging);
-    Vec::from_iter(
-        tables.map(|one| lag_series(&one.keyspace, &one.table, known.age_of(one.latest))),
-    )
+    Vec::from_iter(tables.map(|one| {
+        lag_series(
+            &one.keyspace,
+            &one.table,
+            one.latest.is_some(),
+            known.age_of(one.latest),
+        )
+    }))
 }
 
-pub(crate) fn lag_series(keyspace: &str, table: &str, age_s: u64) -> Series {
+pub(crate) fn lag_series(keyspace: &str, table: &str, has_time: bool, age_s: u64) -> Series {
     Series {
         labels: vec![
             ("keyspace", keyspace.to_owned()),
             ("table", table.to_owned()),
+            ("has_time", has_time.to_string()),
         ],
         metrics: metrics! {
-            /// Age of the last restorable time of a table that lags; for at most 100 tables.
+            /// Age of the last restorable time of a table that lags, or the time since the location was set if it has none; for at most 100 tables.
             Gauge "messina_backup_lagging_age_seconds" = age_s,
         },
     }

@@ -20,7 +20,7 @@ pub async fn series(node: &MonitorContext) -> Vec<Series> {
 pub fn example_series(node: &MonitorContext) -> Vec<Series> {
     let mut series = requests::series(node);
     series.push(tables::TableStats::default().series("", ""));
-    series.push(restore_check::lag_series("", "", 0));
+    series.push(restore_check::lag_series("", "", false, 0));
     series.push(repairs::overdue_series("", "", "", 0));
     series.push(lacking_series(TabletsLacking {
         keyspace: String::new(),
