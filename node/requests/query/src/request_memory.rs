@@ -119,7 +119,12 @@ impl RequestMemory {
             let arriving = if is_whole {
                 None
             } else {
-                let queue = &memory.arriving[usize::from(bytes > SHORT_BYTES_MAX)];
+                let [short, long] = &memory.arriving;
+                let queue = if bytes <= SHORT_BYTES_MAX {
+                    short
+                } else {
+                    long
+                };
                 let acquiring = queue.acquire(units, || Waiter::new(&memory.waiters));
                 Some(deadline.run(acquiring).await?)
             };
