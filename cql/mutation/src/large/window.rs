@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 
 use super::PART_BYTES;
-use super::position::{CellPosition, PositionRef, cell_position, compare};
+use super::position::{CellPosition, PositionRef, between, cell_position, compare};
 use super::split::{CellWriter, cells, long_cell, merged};
 use crate::row::{Header, RowRef};
 
@@ -47,6 +47,27 @@ impl RowPart {
         }
     }
 
+    /// As [`RowPart::around`], but it copies no long path: such a cell stays in the part unless it lies before `at`.
+    #[must_use]
+    pub fn near(self, at: &[u8]) -> Self {
+        let is_reference = RowRef::trusted(&self.cells).is_reference();
+        let is_before = |(number, path): PositionRef<'_>| compare(number, path, at).is_lt();
+        match self.long_path().filter(|_| !is_reference).map(is_before) {
+            Some(true) => Self {
+                cells: Bytes::new(),
+                ..self
+            },
+            Some(false) => self,
+            None => self.around(at),
+        }
+    }
+
+    /// The position of its only cell, if the path of that is longer than a part.
+    fn long_path(&self) -> Option<PositionRef<'_>> {
+        let (number, path, _) = long_cell(&self.cells, PART_BYTES)?;
+        Some((number, path.filter(|path| path.len() > PART_BYTES)?))
+    }
+
     /// The position of its long cell if it has one, and how that compares to `at`.
     fn long_position(&self, at: &[u8]) -> Option<(PositionRef<'_>, Ordering)> {
         let (number, path, _) = long_cell(&self.cells, PART_BYTES)?;
@@ -78,12 +99,14 @@ fn behind((number, path): PositionRef<'_>) -> CellPosition {
     [&number.0.to_be_bytes(), path, &[0]].concat().into()
 }
 
-/// The first of `limit` and the ends of the parts as they are [around](RowPart::around) `at`. It copies only that one,
-/// since the path of a long element may have megabytes.
+/// The first of `limit` and the ends of the parts as they are [around](RowPart::around) `at`. Long paths do not count yet.
 fn window_end(at: &[u8], limit: Option<&CellPosition>, parts: &[RowPart]) -> Option<CellPosition> {
     let (mut end, mut here, mut ahead) = (limit, None, None);
     for part in parts {
-        match part.long_position(at) {
+        match part
+            .long_position(at)
+            .filter(|_| part.long_path().is_none())
+        {
             Some((cell, Ordering::Equal)) => here = Some(cell),
             Some((cell, Ordering::Greater)) => ahead = ahead.into_iter().chain([cell]).min(),
             Some((_, Ordering::Less)) | None => end = end.into_iter().chain(&part.end).min(),
@@ -97,6 +120,33 @@ fn window_end(at: &[u8], limit: Option<&CellPosition>, parts: &[RowPart]) -> Opt
         (None, Some((number, path))) => Some(cell_position(number, path)),
         (None, None) => end.cloned(),
     }
+}
+
+/// Where a window from `at` must end so that its first long path is alone in it, or else is left to a later one. The
+/// position is the shortest that will do, since that path may have megabytes.
+fn end_for_long_path(
+    at: &[u8],
+    end: Option<&CellPosition>,
+    parts: &[RowPart],
+) -> Option<CellPosition> {
+    let is_inside = |cell: &PositionRef<'_>| is_within(*cell, at, end);
+    let long = parts.iter().filter_map(RowPart::long_path);
+    let long = long.filter(is_inside).min()?;
+    let inside = || {
+        let all = parts
+            .iter()
+            .flat_map(|part| cells(RowRef::trusted(&part.cells)));
+        all.map(|(number, path, _)| (number, path.unwrap_or_default()))
+            .filter(is_inside)
+    };
+    match inside().filter(|cell| *cell < long).max() {
+        Some(before) => Some(between(before, long)),
+        None => Some(between(long, inside().filter(|cell| *cell > long).min()?)),
+    }
+}
+
+fn is_within((number, path): PositionRef<'_>, at: &[u8], end: Option<&CellPosition>) -> bool {
+    compare(number, path, at).is_ge() && end.is_none_or(|end| compare(number, path, end).is_lt())
 }
 
 /// The cells that several versions of a row have from `at` on, merged, up to `limit` or to where the first of their
@@ -113,13 +163,12 @@ pub fn merge_window(
 ) -> (Bytes, Option<CellPosition>) {
     let parts: Vec<RowPart> = parts.into_iter().collect();
     let end = window_end(at, limit, &parts);
+    let end = end_for_long_path(at, end.as_ref(), &parts).or(end);
     let mut all = Bytes::new();
     for part in &parts {
         let cells = match part.long_position(at) {
             None => part.between(at, end.as_ref()),
-            Some((_, Ordering::Equal)) if end.as_deref().is_none_or(|end| at < end) => {
-                part.cells.clone()
-            }
+            Some((cell, _)) if is_within(cell, at, end.as_ref()) => part.cells.clone(),
             Some(_) => continue,
         };
         if RowRef::trusted(&cells).is_empty() {
@@ -175,9 +224,46 @@ mod tests {
         )
     }
 
+    /// The windows of all parts that have cells, and the length of the longest position between two windows.
+    fn walk(parts: &[RowPart]) -> (Vec<Bytes>, usize) {
+        let (mut next, mut found, mut longest) = (Some(CellPosition::default()), Vec::new(), 0);
+        while let Some(at) = next {
+            longest = longest.max(at.len());
+            let (cells, end) = merge_window(&at, None, parts.to_vec());
+            assert!(end.as_ref().is_none_or(|end| at < *end));
+            found.extend(Some(cells).filter(|cells| !cells.is_empty()));
+            next = end;
+        }
+        (found, longest)
+    }
+
+    #[test]
+    fn a_long_path_is_a_window_of_its_own_and_is_not_copied() {
+        let long = |byte: u8| part(&vec![byte; 2 * PART_BYTES], None);
+        let parts = [
+            part(b"a", None),
+            long(b'b'),
+            part(b"c", None),
+            long(b'd'),
+            long(b'e'),
+        ];
+        let mut versions = parts.to_vec();
+        versions.push(long(b'd'));
+        versions.reverse();
+        let (found, longest) = walk(&versions);
+        assert!(found.iter().eq(parts.iter().map(|part| &part.cells)));
+        assert_eq!(found[1].as_ptr(), parts[1].cells.as_ptr());
+        assert_eq!(longest, 3);
+
+        let behind = cell_position(COLUMN, b"c");
+        assert!(parts[1].clone().near(&[]) == parts[1]);
+        assert!(parts[1].clone().near(&behind).cells.is_empty());
+    }
+
     #[test]
     fn a_window_is_that_of_the_parts_around_its_position() {
-        let (b, d) = (vec![b'b'; PART_BYTES], vec![b'd'; PART_BYTES]);
+        // The cells are long, but their paths are not.
+        let (b, d) = (vec![b'b'; PART_BYTES - 1], vec![b'd'; PART_BYTES]);
         let behind_b = [&b[..], &[0]].concat();
         let paths: [&[u8]; 6] = [b"a", &b, &behind_b, b"c", &d, b"e"];
         let mut positions = vec![CellPosition::default()];

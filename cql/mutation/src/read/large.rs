@@ -155,6 +155,15 @@ impl LargeRead {
                 continue;
             }
             let live = self.seen.count(&value, view);
+            // A read without the memory for a long path must not copy it.
+            let path_bytes = path.map_or(0, <[u8]>::len);
+            if path_bytes > LONG && live && (!self.wanted.is_empty() || self.row.len() == 0) {
+                if (self.row.len() + path_bytes) as u64 > self.most_bytes {
+                    return Ok(LargeStep::OutgrowsPage);
+                }
+                self.row
+                    .reserve_whole(length_usize(self.most_bytes).min(RESERVE_BYTES_MAX));
+            }
             match &mut self.narrowed {
                 Some(row) if self.wanted.is_empty() => row.add_other(cell, live, view.wanted),
                 Some(row) => row.add_wanted(cell),

@@ -99,7 +99,7 @@ impl StoredParts {
         let Some(part) = self.stored_part(place)? else {
             return Ok(None);
         };
-        let part = part.around(place);
+        let part = part.near(place);
         let cells = match long_value(&part.cells)? {
             Some(value) => self.value(&value)?,
             None => part.cells,
