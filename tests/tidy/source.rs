@@ -89,6 +89,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
     (
         "thread_local!",
         &[
+            "backends/api/src/long_blocks.rs",
             "backends/api/src/published.rs",
             "backends/memory/src/file_faults.rs",
             "backends/sstable/src/block/frame.rs",

@@ -21,7 +21,7 @@
 //!   `next` for each entry.
 //! - **C33 read options change no value**: a snapshot with [`ReadOptions`](crate::ReadOptions) gives what one without them
 //!   gives. A nonblocking one may fail a read as `would_block` instead, which ends a scan like any error. So may a
-//!   scan that has passed very many deletes.
+//!   scan that has passed very many deletes, and a read of a block of megabytes.
 //!
 //! # Writing
 //!

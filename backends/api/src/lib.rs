@@ -33,6 +33,8 @@ mod gc;
 #[doc(hidden)]
 pub mod ghost_cache;
 mod limits;
+#[doc(hidden)]
+pub mod long_blocks;
 mod merge;
 mod open;
 pub mod page_cache;

@@ -194,6 +194,15 @@ pub(crate) fn is_intact(frame: &[u8], seed: Seed) -> bool {
         })
 }
 
+/// The length of a frame's block according to its header, which is not checked yet.
+#[inline]
+pub(crate) fn uncompressed_bytes(frame: &[u8]) -> usize {
+    let field = frame
+        .get(HEADER_BYTES - 8..)
+        .and_then(<[u8]>::first_chunk::<4>);
+    field.map_or(0, |field| u32::from_le_bytes(*field) as usize)
+}
+
 /// Whether [`decode`] needs the dictionary of the frame's SSTable.
 pub(crate) fn needs_dictionary(frame: &[u8]) -> bool {
     let codecs = Codec::WITH_DICTIONARY.map(|codec| codec as u8);

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use backend::{Bytes, Error};
+use backend::{Bytes, Error, long_blocks};
 
 use crate::block::cipher;
 use crate::block::data::{replace_space, replace_space_in_place};
@@ -20,6 +20,15 @@ use crate::table::file::TableFile;
 
 /// The longest frame that [`Source::with_data_block`] takes. Each thread keeps a buffer for it.
 pub(super) const LENT_FRAME_BYTES_MAX: u64 = 32 << 10;
+
+/// Fails with `would_block` before a long data block is allocated, if the read has no memory for one.
+#[inline]
+fn check_may_load(part: Part, bytes: usize, nonblocking: bool) -> Result<(), Error> {
+    if part == Part::Data && long_blocks::is_refused(bytes, nonblocking) {
+        return Err(Error::would_block());
+    }
+    Ok(())
+}
 
 /// The stored bytes of an SSTable.
 pub(super) struct Source {
@@ -188,7 +197,9 @@ impl Source {
         handle: Handle,
         nonblocking: bool,
     ) -> Result<Bytes, Error> {
-        let mut frame = vec![0; self.checked_length(part, handle)?];
+        let length = self.checked_length(part, handle)?;
+        check_may_load(part, length, nonblocking)?;
+        let mut frame = vec![0; length];
         self.read_bytes(part, handle.offset, &mut frame, nonblocking)?;
         self.decode(part, handle.offset, Cow::Owned(frame), nonblocking)
     }
@@ -236,6 +247,7 @@ impl Source {
             None => (frame.len(), Some(self.seed(offset))),
         };
         let frame: &'a [u8] = frame.split_at_mut(length).0;
+        check_may_load(Part::Data, frame::uncompressed_bytes(frame), nonblocking)?;
         let dictionary = if frame::needs_dictionary(frame) {
             self.dictionary(nonblocking)?
         } else {
@@ -264,6 +276,7 @@ impl Source {
             frame.to_mut().truncate(length);
             seed = None;
         }
+        check_may_load(part, frame::uncompressed_bytes(&frame), nonblocking)?;
         let dictionary = if part == Part::Data && frame::needs_dictionary(&frame) {
             self.dictionary(nonblocking)?
         } else {

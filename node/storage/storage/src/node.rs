@@ -63,6 +63,9 @@ const THREAD_READS_MAX: usize = 512;
 /// The local store has places of its own, so that group 0 does not wait behind all reads of clients.
 const LOCAL_THREAD_READS_MAX: usize = 256;
 
+/// One read at a time may load long blocks for so much of the node's memory, and at least one.
+const BYTES_PER_LONG_READ: u64 = 256 << 20;
+
 /// The parts that the stores of a node share.
 pub(crate) struct Node {
     pub(crate) env: Env,
@@ -71,6 +74,8 @@ pub(crate) struct Node {
     /// A read holds one while it has a blocking snapshot.
     pub(crate) thread_read_permits: Arc<Semaphore>,
     pub(crate) local_thread_read_permits: Arc<Semaphore>,
+    /// A read holds one while it may load [long blocks](backend::long_blocks).
+    pub(crate) long_read_permits: Arc<Semaphore>,
     pub(crate) row_cache: Arc<RowCache>,
     pub(crate) cache_sizing: CacheSizing,
     /// How often counters were restored after damage since the start.
@@ -225,6 +230,7 @@ impl Node {
             capture: Capture::new(Arc::clone(&env.clock), options.capture_bytes()),
             table_activity: TableActivity::default(),
             request_samples: RequestSamples::default(),
+            long_read_permits: long_read_permits(&options),
             options,
             engine,
             thread_read_permits: Arc::new(Semaphore::new(THREAD_READS_MAX)),
@@ -689,4 +695,10 @@ impl ReplayGroup {
         }
         Ok(())
     }
+}
+
+fn long_read_permits(options: &StorageOptions) -> Arc<Semaphore> {
+    let permits = usize::try_from(options.resident_bytes_max / BYTES_PER_LONG_READ);
+    let permits = permits.unwrap_or(usize::MAX).clamp(1, THREAD_READS_MAX);
+    Arc::new(Semaphore::new(permits))
 }

@@ -219,8 +219,10 @@ impl Shard {
         &self,
         round: &Round<'_>,
     ) -> Result<(T, LogPosition), StorageError> {
-        let statistics = Arc::clone(&self.node.catalogs.statistics);
-        let input = (Arc::clone(round.table), round.command.clone(), statistics);
+        let input = || {
+            let statistics = Arc::clone(&self.node.catalogs.statistics);
+            (Arc::clone(round.table), round.command.clone(), statistics)
+        };
         let take = |memtables: &[&Memtable]| round.copy(memtables);
         on_thread(self, round.command.bypass_cache, input, take, merge::<T>).await
     }
