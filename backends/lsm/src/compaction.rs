@@ -12,7 +12,7 @@ use lsm_tree::compaction::CompactionStrategy;
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::discards::KeyRange;
-use crate::in_place::{Step, Unlimited, is_dead};
+use crate::in_place::{Replacement, Step, Unlimited, is_dead};
 use crate::opener::OpenTree;
 use crate::space_amplification::Levels;
 use crate::state::{EVERY_OLD_VERSION, LsmState};
@@ -131,6 +131,15 @@ impl LsmState {
         let Some(Step::Replace(replacement)) = step else {
             return Ok(step.is_some());
         };
+        self.replace(open, tree, replacement)
+    }
+
+    fn replace(
+        &self,
+        open: &OpenTree,
+        tree: &AnyTree,
+        replacement: Replacement,
+    ) -> Result<bool, Error> {
         let _installs = self.hold_installs();
         let installed = replacement.install(tree).inspect_err(|_| self.failed());
         // Also after a failure: an ingest may have published the version that was taken back.
@@ -158,7 +167,27 @@ impl LsmState {
         open: &OpenTree,
         strategy: Arc<dyn CompactionStrategy>,
     ) -> Result<bool, Error> {
-        self.run(open, |tree| tree.compact(strategy, EVERY_OLD_VERSION))
+        self.merge(
+            open,
+            |tree| self.in_place.prepare_merge(tree, &*strategy),
+            |tree| tree.compact(Arc::clone(&strategy), EVERY_OLD_VERSION),
+        )
+    }
+
+    /// Installs what `prepare` has merged, as it does if there are long values, or else runs the tree's `work`.
+    fn merge(
+        &self,
+        open: &OpenTree,
+        prepare: impl FnOnce(&AnyTree) -> Result<Option<Replacement>, Error>,
+        work: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>,
+    ) -> Result<bool, Error> {
+        let Some(tree) = open.tree() else {
+            return Ok(false);
+        };
+        match prepare(tree).inspect_err(|error| self.opener.losses.note_failure(error))? {
+            Some(replacement) => self.replace(open, tree, replacement),
+            None => self.run(open, work),
+        }
     }
 
     fn levels_if_saving_space(&self, tree: &AnyTree) -> Option<Levels> {
@@ -171,14 +200,17 @@ impl LsmState {
             return Ok(false);
         }
         self.rewriting.store(true, Ordering::Release);
-        let done = self.run(open, |tree| {
-            let table_bytes = self
-                .levels_if_saving_space(tree)
+        let table_bytes = |tree: &AnyTree| {
+            self.levels_if_saving_space(tree)
                 .map_or(self.strategy_options.grown_table_bytes(tree), |levels| {
                     levels.last_level_table_bytes()
-                });
-            tree.major_compact(table_bytes, EVERY_OLD_VERSION)
-        });
+                })
+        };
+        let done = self.merge(
+            open,
+            |tree| self.in_place.prepare_major(tree, table_bytes(tree)),
+            |tree| tree.major_compact(table_bytes(tree), EVERY_OLD_VERSION),
+        );
         self.rewriting.store(false, Ordering::Release);
         done
     }

@@ -10,10 +10,14 @@
 //!
 //! A file that a checkpoint links is left alone, since its space would not come back.
 //!
+//! The same means serve the ordinary merges of a tree with long values.
+//!
 //! The `fjall` engine has the same tree, and uses this too.
 
+mod entries;
 mod install;
 mod layout;
+mod merge;
 mod rewrite;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,18 +28,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::suggestions::Suggestions;
 use backend::{DiskBudget, Error, GcHooks};
-use lsm_tree::{AbstractTree, AnyTree, Table, TableId};
+use lsm_tree::compaction::{self, Choice, CompactionStrategy};
+use lsm_tree::{AbstractTree, AnyTree, SeqNo, Table, TableId};
 use parking_lot::Mutex;
 
 pub use install::{Replacement, SKIPPED};
 
 use crate::discards::{Discards, KeyRange};
 use crate::error::translate;
+use crate::long_values::LongValues;
 use crate::strategy::StrategyOptions;
 use crate::table::TableReader;
 use crate::view::{bytes_of, table_bytes};
 use layout::{Input, Layout};
-use rewrite::{Rewrite, Rewritten};
+use rewrite::{Rewrite, Rewritten, Tools};
 
 /// With so many runs in the first level, neighbouring ones are merged.
 const FIRST_LEVEL_RUNS_MAX: usize = 12;
@@ -79,6 +85,7 @@ pub struct InPlace {
     /// The last look found nothing that could be done, and nothing was asked for since.
     is_stalled: AtomicBool,
     suggestions: Arc<Suggestions>,
+    long_values: LongValues,
 }
 
 impl InPlace {
@@ -108,6 +115,88 @@ impl InPlace {
             outgrown: Mutex::default(),
             is_stalled: AtomicBool::new(false),
             suggestions: Arc::default(),
+            long_values: LongValues::new(),
+        }
+    }
+
+    /// Ingests take their turns here.
+    #[must_use]
+    pub fn long_values(&self) -> &LongValues {
+        &self.long_values
+    }
+
+    /// Writes the files of the merge that `strategy` chooses, if the tree has long values. With `None`, the step is
+    /// left to the tree.
+    pub(crate) fn prepare_merge(
+        &self,
+        tree: &AnyTree,
+        strategy: &dyn CompactionStrategy,
+    ) -> Result<Option<Replacement>, Error> {
+        if !self.long_values.are_in(tree) {
+            return Ok(None);
+        }
+        // No table is in another merge, and the type that would say so has no public name.
+        match strategy.choose(
+            &tree.current_version(),
+            tree.tree_config(),
+            &Default::default(),
+        ) {
+            Choice::Merge(input) => self.merge(tree, &input).map(Some),
+            Choice::DoNothing | Choice::Move(_) | Choice::Drop(_) => Ok(None),
+        }
+    }
+
+    /// Does the next step of the levelled strategy in a tree with long values, but for the install of a merge.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::Corrupt`]. The manifest on disk may be ahead of the tree.
+    pub fn prepare_levelled(&self, tree: &AnyTree) -> Result<Option<Step>, Error> {
+        let strategy = self.options.strategy();
+        if let Some(replacement) = self.prepare_merge(tree, &strategy)? {
+            return Ok(Some(Step::Replace(replacement)));
+        }
+        let before = tree.current_version().id();
+        let moved = tree.compact(Arc::new(strategy), SeqNo::MAX);
+        moved.map_err(|error| translate("compact", error))?;
+        Ok((tree.current_version().id() != before).then_some(Step::Skip))
+    }
+
+    /// Writes the files of a merge of all tables, if the tree has long values. With `None`, that is left to the tree.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::Corrupt`]; nothing has changed.
+    pub fn prepare_major(
+        &self,
+        tree: &AnyTree,
+        table_bytes: u64,
+    ) -> Result<Option<Replacement>, Error> {
+        if !self.long_values.are_in(tree) {
+            return Ok(None);
+        }
+        let last_level = tree.tree_config().level_count - 1;
+        let input = compaction::Input {
+            table_ids: tree
+                .current_version()
+                .iter_tables()
+                .map(Table::id)
+                .collect(),
+            dest_level: last_level,
+            canonical_level: last_level,
+            target_size: table_bytes,
+        };
+        self.merge(tree, &input).map(Some)
+    }
+
+    fn merge(&self, tree: &AnyTree, input: &compaction::Input) -> Result<Replacement, Error> {
+        merge::merge(tree, input, self.tools()).map_err(|error| translate("compact", error))
+    }
+
+    fn tools(&self) -> Tools<'_> {
+        Tools {
+            hooks: &*self.hooks,
+            discards: &self.discards,
+            long_values: &self.long_values,
+            block_bytes: self.block_bytes,
         }
     }
 
@@ -231,9 +320,7 @@ impl InPlace {
             tree,
             layout,
             input: &input,
-            hooks: &*self.hooks,
-            discards: &self.discards,
-            block_bytes: self.block_bytes,
+            tools: self.tools(),
             bytes_max,
         };
         let ids = input.tables.iter().map(Table::id);
@@ -332,7 +419,7 @@ impl InPlace {
 
 /// The outcome of [`InPlace::prepare`].
 pub enum Step {
-    /// A file was read, and stays as it is.
+    /// A file was read or moved, and stays as it is.
     Skip,
     /// Files can be replaced.
     Replace(Replacement),

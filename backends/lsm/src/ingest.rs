@@ -71,6 +71,8 @@ impl LsmIngest {
                 empty.insert(SendWrapper::new(writer.map_err(writing)?))
             }
         };
+        let long_values = self.state.in_place.long_values();
+        let _turn = long_values.turn_for(value.map_or(0, <[u8]>::len));
         let written = writer.with_dependent_mut(|_, writer| match (writer, value) {
             (Some(writer), Some(value)) => writer.write(key, value),
             (Some(writer), None) => writer.write_tombstone(key),

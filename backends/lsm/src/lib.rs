@@ -42,6 +42,7 @@ mod file_growth;
 mod filter_limit;
 pub mod in_place;
 mod ingest;
+pub mod long_values;
 mod losses;
 mod manifest;
 mod opener;

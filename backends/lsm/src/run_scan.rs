@@ -2,6 +2,7 @@
 
 use std::ops::Bound;
 
+use backend::long_blocks::LONG_BYTES;
 use backend::{Bytes, Direction, Entry, ReadOptions, Visitor};
 use lsm_tree::{InternalValue, UserKey};
 
@@ -85,6 +86,8 @@ enum TableScan {
     Reverse(Box<ReverseCursor>),
     /// The tree's reader, for files without partitions.
     Iter(TableIter, InternalValue),
+    /// A cursor that has freed its long block, and kept only its key.
+    Released(UserKey),
 }
 
 fn next_item(
@@ -137,7 +140,28 @@ impl TableScan {
                 }
                 Ok(false)
             }
+            Self::Released(_) => unreachable!("a released block was not loaded"),
         }
+    }
+
+    /// Reads the block again if it was released.
+    #[cold]
+    fn load(&mut self, reader: &TableReader, bounds: &Bounds) -> lsm_tree::Result<()> {
+        let Self::Released(key) = self else {
+            return Ok(());
+        };
+        let here = Bound::Included(key.clone());
+        let (start, end) = match bounds.direction {
+            Direction::Forward => (here, bounds.end.clone()),
+            Direction::Reverse => (bounds.start.clone(), here),
+        };
+        let rest = Bounds {
+            start,
+            end,
+            ..*bounds
+        };
+        *self = Self::open(reader, &rest)?.ok_or(lsm_tree::Error::InvalidHeader("DataBlock"))?;
+        Ok(())
     }
 }
 
@@ -187,6 +211,9 @@ impl RunScan {
     /// Goes to the next key; `false` if there is none.
     #[inline]
     pub(crate) fn advance(&mut self, runs: &[Run], bounds: &Bounds) -> lsm_tree::Result<bool> {
+        if self.is_released() {
+            self.load(runs, bounds)?;
+        }
         if self
             .scan
             .advance(reader(runs, self.run, self.table), bounds)?
@@ -195,6 +222,32 @@ impl RunScan {
         }
         let next = Self::open_tables(runs, self.run, self.tables.clone(), bounds)?;
         Ok(next.map(|next| *self = next).is_some())
+    }
+
+    #[inline]
+    pub(crate) fn has_long_block(&self) -> bool {
+        match &self.scan {
+            TableScan::Cursor(cursor) => cursor.block_bytes() > LONG_BYTES,
+            TableScan::Reverse(cursor) => cursor.block_bytes() > LONG_BYTES,
+            TableScan::Iter(..) | TableScan::Released(_) => false,
+        }
+    }
+
+    /// Frees its block if that is long. It has no value then until [`Self::load`].
+    pub(crate) fn release_long_block(&mut self) {
+        if self.has_long_block() {
+            self.scan = TableScan::Released(UserKey::new(self.key()));
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_released(&self) -> bool {
+        matches!(self.scan, TableScan::Released(_))
+    }
+
+    /// Reads the block again if it was released.
+    pub(crate) fn load(&mut self, runs: &[Run], bounds: &Bounds) -> lsm_tree::Result<()> {
+        self.scan.load(reader(runs, self.run, self.table), bounds)
     }
 
     /// [`TableCursor::visit`], if a cursor reads the last table of the range.
@@ -221,6 +274,7 @@ impl RunScan {
             TableScan::Cursor(cursor) => cursor.key(),
             TableScan::Reverse(cursor) => cursor.key(),
             TableScan::Iter(_, head) => &head.key.user_key,
+            TableScan::Released(key) => key,
         }
     }
 
@@ -231,6 +285,7 @@ impl RunScan {
             TableScan::Cursor(cursor) => cursor.value(),
             TableScan::Reverse(cursor) => cursor.value(),
             TableScan::Iter(_, head) => (!head.key.is_tombstone()).then_some(&head.value),
+            TableScan::Released(_) => unreachable!("a released value was not loaded"),
         }
     }
 
@@ -246,6 +301,7 @@ impl RunScan {
                 .map(|value| (Bytes::copy_from_slice(cursor.key()), value)),
             TableScan::Iter(_, head) => (!head.key.is_tombstone())
                 .then(|| (head.key.user_key.clone().into(), head.value.clone().into())),
+            TableScan::Released(_) => unreachable!("a released value was not loaded"),
         }
     }
 }

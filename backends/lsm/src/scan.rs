@@ -1,4 +1,6 @@
 //! Scans: the runs of a view, merged lazily in one direction.
+//!
+//! Only one run keeps a long block. The others read theirs again when their turn comes.
 
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
@@ -31,11 +33,16 @@ impl ViewScan {
         } else {
             view.runs().len()
         };
-        let runs =
-            (0..count).filter_map(|run| RunScan::open(view.runs(), run, &bounds).transpose());
-        let runs = runs
-            .collect::<Result<_, _>>()
-            .map_err(|error| view.failed("read a range", error))?;
+        let mut runs = Vec::new();
+        for run in 0..count {
+            let opened = RunScan::open(view.runs(), run, &bounds);
+            if let Some(run) = opened.map_err(|error| view.failed("read a range", error))? {
+                if run.has_long_block() {
+                    release_others(&mut runs, usize::MAX);
+                }
+                runs.push(run);
+            }
+        }
         let loss = match lost {
             OnLoss::Fails => bounds.first_loss(view.losses()),
             OnLoss::IsAbsent => None,
@@ -64,10 +71,13 @@ impl ViewScan {
     /// Removes the run at its end.
     #[inline]
     fn advance(&mut self, at: usize) -> lsm_tree::Result<()> {
-        if let Some(run) = self.runs.get_mut(at)
-            && !run.advance(self.view.runs(), &self.bounds)?
-        {
+        let Some(run) = self.runs.get_mut(at) else {
+            return Ok(());
+        };
+        if !run.advance(self.view.runs(), &self.bounds)? {
             self.runs.remove(at);
+        } else if run.has_long_block() {
+            release_others(&mut self.runs, at);
         }
         Ok(())
     }
@@ -95,6 +105,12 @@ impl ViewScan {
         for at in (nearest + 1..self.runs.len()).rev().filter(|_| has_older) {
             if self.key_of(at) == self.key_of(nearest) {
                 self.advance(at)?;
+            }
+        }
+        if self.runs.get(nearest).is_some_and(RunScan::is_released) {
+            release_others(&mut self.runs, nearest);
+            if let Some(run) = self.runs.get_mut(nearest) {
+                run.load(self.view.runs(), &self.bounds)?;
             }
         }
         self.taken = Some(nearest);
@@ -134,6 +150,16 @@ impl ViewScan {
             (self.runs, self.loss) = (Vec::new(), None);
         }
         stepped.map(|()| self.runs.get(self.taken?))
+    }
+}
+
+/// Frees the long blocks of all runs but one.
+#[cold]
+fn release_others(runs: &mut [RunScan], kept: usize) {
+    for (at, run) in runs.iter_mut().enumerate() {
+        if at != kept {
+            run.release_long_block();
+        }
     }
 }
 

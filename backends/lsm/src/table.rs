@@ -17,6 +17,7 @@ mod cache_counters;
 mod cursor;
 mod data_block;
 mod last_blocks;
+mod long_starts;
 mod pin_budget;
 mod reader;
 mod reverse_cursor;

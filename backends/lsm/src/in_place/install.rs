@@ -1,4 +1,4 @@
-//! Replaces tables of a tree by another, atomically.
+//! Replaces tables of a tree by others, atomically.
 //!
 //! The tree has no call for that, and takes no strategy of ours. But it can add runs, move levels and take over the version of
 //! another tree. So a *draft* tree in a temporary directory is given the same open tables in the wanted arrangement; no data is
@@ -29,24 +29,47 @@ pub const SKIPPED: Progress = Progress::Worked {
     written_bytes: 0,
 };
 
-/// Tables that can go, and the one that takes the place of the first of them.
+/// Tables that can go, and those that replace them.
 pub struct Replacement {
     old: Vec<Table>,
-    new: Option<Table>,
-    /// The version of the tree from which the new file was written.
-    version: u64,
-    /// Whether a manifest may name the new file.
+    /// They ascend.
+    new: Vec<Table>,
+    place: Place,
+    /// Whether a manifest may name the new files.
     is_offered: bool,
 }
 
+/// Where new tables go.
+#[derive(Clone, Copy)]
+enum Place {
+    /// That of the first old table. They were written from this version of the tree.
+    OfOld { version: u64 },
+    /// A level below the first, which ingests do not change.
+    Level(u8),
+}
+
 impl Replacement {
-    pub(super) const fn new(old: Vec<Table>, new: Option<Table>, version: u64) -> Self {
+    pub(super) fn new(old: Vec<Table>, new: Option<Table>, version: u64) -> Self {
         Self {
             old,
-            new,
-            version,
+            new: Vec::from_iter(new),
+            place: Place::OfOld { version },
             is_offered: false,
         }
+    }
+
+    /// For a merge into a level below the first, whose files are still to be added.
+    pub(super) fn for_level(old: Vec<Table>, level: u8) -> Self {
+        Self {
+            old,
+            new: Vec::new(),
+            place: Place::Level(level),
+            is_offered: false,
+        }
+    }
+
+    pub(super) fn add(&mut self, table: Table) {
+        self.new.push(table);
     }
 
     /// Changes the tree durably. The old files go when nobody reads them any more.
@@ -56,8 +79,11 @@ impl Replacement {
     /// # Errors
     /// [`Error::Io`]. The tree is as before, but its manifest on disk may be ahead, and the new file may be left as an orphan.
     pub fn install(mut self, tree: &AnyTree) -> Result<Progress, Error> {
-        let is_merge = self.old.len() > 1 && self.new.is_some();
-        if is_merge && tree.current_version().id() != self.version {
+        let is_merge = self.old.len() > 1 && !self.new.is_empty();
+        if let Place::OfOld { version } = self.place
+            && is_merge
+            && tree.current_version().id() != version
+        {
             // An ingest regroups the runs of the first level, so the merged ones may no longer be neighbours.
             return Ok(SKIPPED);
         }
@@ -101,7 +127,15 @@ impl Replacement {
 
     fn apply_to(&self, mut layout: Layout) -> Layout {
         let mut missing = BTreeSet::from_iter(self.old.iter().map(Table::id));
-        let mut new = self.new.clone();
+        let mut new = match self.place {
+            Place::OfOld { .. } => self.new.first().cloned(),
+            Place::Level(level) => {
+                let at = layout.runs.partition_point(|(other, _)| *other < level);
+                // The draft joins it with the rest of its level.
+                layout.runs.insert(at, (level, self.new.clone()));
+                None
+            }
+        };
         for (_, run) in &mut layout.runs {
             let keep = |table: Table| {
                 if missing.remove(&table.id()) {
@@ -127,7 +161,7 @@ impl Drop for Replacement {
         reason = "an engine owns the files of its directory"
     )]
     fn drop(&mut self) {
-        if let Some(new) = self.new.as_ref().filter(|_| !self.is_offered) {
+        for new in self.new.iter().filter(|_| !self.is_offered) {
             drop(fs::remove_file(&*new.path));
         }
     }

@@ -7,26 +7,44 @@ use std::fs;
 use std::path::Path;
 
 use backend::{Error, Gc, GcHooks};
-use lsm_tree::merge::Merger;
 use lsm_tree::table::Writer;
 use lsm_tree::{AbstractTree, AnyTree, Checksum, InternalValue, Table, TableId, UserKey};
 
+use super::entries::Entries;
 use super::layout::{Input, Layout};
 use crate::directory::TABLES_DIRECTORY;
 use crate::discards::{Discards, Sweep};
 use crate::error::translate;
+use crate::long_values::LongValues;
 use crate::view::find;
 
 /// The length of the new file is checked after so many bytes of entries.
-const CHECK_EVERY_BYTES: usize = 128 << 10;
+pub(super) const CHECK_EVERY_BYTES: usize = 128 << 10;
+
+/// What an engine needs to write files.
+#[derive(Clone, Copy)]
+pub(super) struct Tools<'a> {
+    pub(super) hooks: &'a dyn GcHooks,
+    pub(super) discards: &'a Discards,
+    pub(super) long_values: &'a LongValues,
+    pub(super) block_bytes: u32,
+}
+
+impl Tools<'_> {
+    /// A writer without compression.
+    pub(super) fn writer(self, path: &Path, id: TableId) -> lsm_tree::Result<Writer> {
+        Ok(Writer::new(path.to_owned(), id, 1)?
+            .use_data_block_size(self.block_bytes)
+            .use_partitioned_index()
+            .use_partitioned_filter())
+    }
+}
 
 pub(super) struct Rewrite<'a> {
     pub(super) tree: &'a AnyTree,
     pub(super) layout: &'a Layout,
     pub(super) input: &'a Input,
-    pub(super) hooks: &'a dyn GcHooks,
-    pub(super) discards: &'a Discards,
-    pub(super) block_bytes: u32,
+    pub(super) tools: Tools<'a>,
     pub(super) bytes_max: u64,
 }
 
@@ -59,20 +77,21 @@ impl Rewrite<'_> {
         let Input { runs, tables } = self.input;
         let newer = self.layout.runs.get(..runs.start).unwrap_or_default();
         let older = self.layout.runs.get(runs.end..).unwrap_or_default();
-        let scans = tables.iter().map(Table::scan);
-        let entries = Merger::new(scans.collect::<lsm_tree::Result<_>>()?);
-        let (mut hooks, mut sweep) = (self.hooks.run(older.is_empty()), Sweep::new(self.discards));
+        let single = tables.iter().map(|table| vec![table.clone()]);
+        let mut entries = Entries::new(single.collect(), self.tools.long_values);
+        let mut hooks = self.tools.hooks.run(older.is_empty());
+        let mut sweep = Sweep::new(self.tools.discards);
         let mut writer = self.writer(path, id)?;
         let (mut is_changed, mut unchecked_bytes) = (tables.len() > 1, 0);
         let mut last: Option<UserKey> = None;
-        for entry in entries {
-            let mut entry = entry?;
+        while let Some(mut entry) = entries.next_entry()? {
             let key = entry.key.user_key.clone();
             let is_newest = last.replace(key.clone()).is_none_or(|last| last != key);
             if !is_newest || sweep.is_dead(&key) || has_key(newer, &key)? {
                 is_changed = true;
                 continue;
             }
+            let _turn = entries.load(&mut entry)?;
             if !entry.is_tombstone() {
                 match hooks.visit(&key, &entry.value) {
                     Gc::Keep => {}
@@ -101,15 +120,12 @@ impl Rewrite<'_> {
         }
         // This syncs the file and its directory.
         let written = writer.finish()?;
-        let table = written.map(|(_, checksum)| self.open(path, checksum));
+        let table = written.map(|(_, checksum)| open_table(self.tree, path, checksum));
         Ok(Rewritten::Changed(table.transpose()?))
     }
 
     fn writer(&self, path: &Path, id: TableId) -> lsm_tree::Result<Writer> {
-        let writer = Writer::new(path.to_owned(), id, 1)?
-            .use_data_block_size(self.block_bytes)
-            .use_partitioned_index()
-            .use_partitioned_filter();
+        let writer = self.tools.writer(path, id)?;
         Ok(match self.input.tables.first() {
             Some(old) => writer
                 .use_data_block_compression(old.metadata.data_block_compression)
@@ -117,20 +133,24 @@ impl Rewrite<'_> {
             None => writer,
         })
     }
+}
 
-    fn open(&self, path: &Path, checksum: Checksum) -> lsm_tree::Result<Table> {
-        let config = self.tree.tree_config();
-        Table::recover(
-            path.to_owned(),
-            checksum,
-            0,
-            self.tree.id(),
-            config.cache.clone(),
-            config.descriptor_table.clone(),
-            false,
-            false,
-        )
-    }
+pub(super) fn open_table(
+    tree: &AnyTree,
+    path: &Path,
+    checksum: Checksum,
+) -> lsm_tree::Result<Table> {
+    let config = tree.tree_config();
+    Table::recover(
+        path.to_owned(),
+        checksum,
+        0,
+        tree.id(),
+        config.cache.clone(),
+        config.descriptor_table.clone(),
+        false,
+        false,
+    )
 }
 
 /// Whether one of the runs has a value or a delete of the key.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use backend::ghost_cache::Miss;
 use backend::{Bytes, ReadOptions, Visitor};
 
+use super::block_file::value_in;
 use super::block_index::BlockIndex;
 use super::data_block::{self, BlockEntry, BlockPosition, Malformed};
 use super::reader::TableReader;
@@ -60,6 +61,9 @@ impl TableCursor {
         let at = index.find(first);
         // Each block and partition has its end key.
         let handle = index.handle(at).ok_or(Malformed)?;
+        if reader.long_starts.is_behind(&handle, end) {
+            return Ok(Opened::Empty);
+        }
         let miss = Miss::Scan {
             is_sought: true,
             nonblocking: options.nonblocking,
@@ -101,9 +105,14 @@ impl TableCursor {
         self.block.get(self.value.clone()?)
     }
 
-    /// The same, keeping its block alive.
+    /// The same, to keep.
     pub(crate) fn shared_value(&self) -> Option<Bytes> {
-        Some(self.block.slice(self.value.clone()?))
+        Some(value_in(&self.block, self.value.clone()?))
+    }
+
+    #[inline]
+    pub(crate) fn block_bytes(&self) -> usize {
+        self.block.len()
     }
 
     /// Goes to the next key; `false` at the end of the table or the range.
@@ -178,10 +187,15 @@ impl TableCursor {
             (self.index, self.at) = (index, 0);
         }
         let handle = self.index.handle(self.at).ok_or(Malformed)?;
+        if reader.long_starts.is_behind(&handle, end) {
+            return Ok(false);
+        }
         let miss = Miss::Scan {
             is_sought: false,
             nonblocking: self.options.nonblocking,
         };
+        // It may be long. After an error, nothing uses the cursor.
+        self.block = Bytes::new();
         self.block = reader.data_block(&handle, &self.key, miss, self.options)?;
         self.next = BlockPosition::first(&self.block)?;
         self.is_last_block = !is_before(self.index.end_key(self.at), end);

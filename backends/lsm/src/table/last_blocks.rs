@@ -1,6 +1,7 @@
 //! The data blocks that a snapshot has read last without caching them. Lookups of ascending keys need each several times.
 
 use backend::Bytes;
+use backend::long_blocks::LONG_BYTES;
 use lsm_tree::TableId;
 use parking_lot::Mutex;
 
@@ -21,6 +22,9 @@ impl LastBlocks {
     }
 
     pub(super) fn put(&self, table: TableId, offset: u64, block: Bytes) {
+        if block.len() > LONG_BYTES {
+            return;
+        }
         let mut blocks = self.0.lock();
         blocks.retain(|(id, ..)| *id != table);
         if blocks.len() == TABLES_MAX {

@@ -13,12 +13,13 @@ use lsm_tree::table::{Block, BlockHandle, GlobalTableId, IndexBlock};
 use lsm_tree::{AbstractTree, AnyTree, SeqNo, Table, UserKey};
 
 use super::block_cache::BlockCache;
-use super::block_file::{compression_of, read_block};
+use super::block_file::{compression_of, read_block, value_in};
 use super::block_index::BlockIndex;
 use super::bloom::Bloom;
 use super::cache_counters::FileCounters;
 use super::data_block::{self, Malformed};
 use super::last_blocks::LastBlocks;
+use super::long_starts::LongStarts;
 
 /// A block that is decoded for pinning grows to at most so many times its size.
 const GROWTH: u64 = 4;
@@ -37,6 +38,7 @@ pub(crate) struct TableReader {
     is_replaced: Arc<AtomicBool>,
     uses_filter: bool,
     cache_counters: FileCounters,
+    pub(super) long_starts: LongStarts,
 }
 
 /// A top-level index and its pinned partitions.
@@ -65,7 +67,7 @@ impl Lookup {
         Ok(match found.map(|found| found.entry.value) {
             None => Self::Absent,
             Some(None) => Self::Tombstone,
-            Some(Some(value)) => Self::Value(block.slice(value)),
+            Some(Some(value)) => Self::Value(value_in(block, value)),
         })
     }
 }
@@ -95,6 +97,7 @@ impl TableReader {
             pinned_bytes: AtomicU64::new(0),
             is_replaced: Arc::default(),
             uses_filter: true,
+            long_starts: LongStarts::default(),
             cache_counters: cache.map_or_else(FileCounters::default, |cache| {
                 FileCounters::new(&cache.counters)
             }),
@@ -114,6 +117,7 @@ impl TableReader {
             is_replaced: Arc::clone(&self.is_replaced),
             cache_counters: self.cache_counters.clone(),
             uses_filter,
+            long_starts: LongStarts::default(),
         }
     }
 
@@ -354,6 +358,7 @@ impl TableReader {
         }
         let block = self.read(handle, BlockType::Data, miss, options)?;
         self.cache_counters.count(key, false);
+        self.long_starts.note(handle, &block.data);
         Ok(block.data.into())
     }
 

@@ -5,6 +5,7 @@ use std::ops::{Bound, Range};
 use backend::ghost_cache::Miss;
 use backend::{Bytes, ReadOptions};
 
+use super::block_file::value_in;
 use super::cursor::{Opened, is_before};
 use super::data_block::{BlockPosition, Malformed};
 use super::reader::TableReader;
@@ -67,9 +68,14 @@ impl ReverseCursor {
         self.block.get(self.entries.last()?.value.clone()?)
     }
 
-    /// As [`Self::value`], keeping its block alive.
+    /// As [`Self::value`], to keep.
     pub(crate) fn shared_value(&self) -> Option<Bytes> {
-        Some(self.block.slice(self.entries.last()?.value.clone()?))
+        Some(value_in(&self.block, self.entries.last()?.value.clone()?))
+    }
+
+    #[inline]
+    pub(crate) fn block_bytes(&self) -> usize {
+        self.block.len()
     }
 
     /// Goes to the previous key; `false` at the start of the table or the range.
@@ -122,6 +128,12 @@ impl ReverseCursor {
             nonblocking: self.options.nonblocking,
         };
         let handle = index.handle(at).ok_or(Malformed)?;
+        if reader.long_starts.is_behind(&handle, end) {
+            self.earlier_key = earlier_key.filter(|key| is_from_start(key.as_slice()));
+            return Ok(());
+        }
+        // It may be long. After an error, nothing uses the cursor.
+        self.block = Bytes::new();
         self.block = reader.data_block(&handle, last, miss, self.options)?;
         self.keys.clear();
         let (mut next, mut key) = (BlockPosition::first(&self.block)?, Vec::<u8>::new());
