@@ -23,6 +23,9 @@ use crate::state::{FjallState, runs};
 /// room for 255 in a level.
 const RUNS_SOFT_LIMIT: u64 = 128;
 
+/// Where fjall cuts the files of a major compaction.
+const MAJOR_TABLE_BYTES: u64 = 64_000_000;
+
 /// fjall behind the storage trait.
 pub struct FjallEngine {
     pub(crate) state: Arc<FjallState>,
@@ -55,11 +58,28 @@ impl FjallEngine {
     /// Rewrites everything on the caller's thread.
     fn rewrite(&self) -> Result<Progress, Error> {
         let _maintenance = self.state.maintenance.lock();
+        if self.state.has_long_values()? {
+            // While the files are in use the worker stays, and the merge is fjall's.
+            match self.state.set_worker(false) {
+                Ok(()) | Err(Error::IngestInProgress) => {}
+                Err(error) => return Err(error),
+            }
+        }
         // Held to the end, so that no other thread reopens the database meanwhile.
         let map = self.state.map()?;
         let keyspace = &map.keyspace;
         if keyspace.table_count() == 0 {
             return Ok(Progress::Idle);
+        }
+        if !self.state.has_worker() {
+            let merged = self
+                .state
+                .in_place
+                .prepare_major(&keyspace.tree, MAJOR_TABLE_BYTES);
+            let merged = merged.inspect_err(|error| self.state.losses().note_failure(error))?;
+            if let Some(replacement) = merged {
+                return self.state.install_merge(&map, replacement);
+            }
         }
         let read_bytes = keyspace.disk_space();
         if let Err(error) = keyspace.major_compact() {
@@ -141,7 +161,10 @@ impl Engine for FjallEngine {
                 self.salvage_and_recover()?;
                 let in_place = &self.state.in_place;
                 in_place.schedule_suggested(&self.state.map()?.keyspace.tree);
-                if in_place.has_work(false) || !self.state.has_worker() {
+                if in_place.has_work(false)
+                    || !self.state.has_worker()
+                    || self.state.has_long_values()?
+                {
                     return self.compact_within(&Unlimited);
                 }
                 Ok(Progress::Idle)

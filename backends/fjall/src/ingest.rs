@@ -43,6 +43,23 @@ fn writer(map: Arc<Map>) -> fjall::Result<OwnedWriter> {
     })
 }
 
+/// The same through the tree, which does not wake the worker.
+fn quiet_writer(map: Arc<Map>) -> fjall::Result<OwnedWriter> {
+    OwnedWriter::try_new(map, |map| {
+        let mut ingestion = Some(map.keyspace.tree.ingestion()?);
+        let write: Writer<'_> = Box::new(move |step| {
+            let written = match (step, &mut ingestion) {
+                (Step::Put(key, value), Some(ingestion)) => ingestion.write(key, value),
+                (Step::Delete(key), Some(ingestion)) => ingestion.write_tombstone(key),
+                (Step::Finish, _) => ingestion.take().map_or(Ok(()), |whole| whole.finish()),
+                (Step::Put(..) | Step::Delete(_), None) => Ok(()),
+            };
+            written.map_err(fjall::Error::from)
+        });
+        Ok(write)
+    })
+}
+
 /// The one ingest of an engine.
 pub(crate) struct FjallIngest {
     /// `None` before the first entry and after the install. fjall's writer has parts that cannot move, so its thread is
@@ -82,10 +99,17 @@ impl FjallIngest {
         let writer = match &mut self.writer {
             Some(writer) => writer,
             empty => {
-                let writer = writer(self.state.map()?).map_err(writing)?;
-                empty.insert(SendWrapper::new(writer))
+                let map = self.state.map()?;
+                let writer = if self.state.count_wakeup(&map) {
+                    writer(map)
+                } else {
+                    quiet_writer(map)
+                };
+                empty.insert(SendWrapper::new(writer.map_err(writing)?))
             }
         };
+        let long_values = self.state.in_place.long_values();
+        let _turn = long_values.turn_for(value.map_or(0, <[u8]>::len));
         let step = value.map_or(Step::Delete(key), |value| Step::Put(key, value));
         writer
             .with_dependent_mut(|_, write| write(step))
@@ -96,7 +120,9 @@ impl FjallIngest {
 
     fn install(&mut self) -> Result<Ingested, Error> {
         if let Some(writer) = &mut self.writer {
+            let installing = self.state.install.lock();
             let finished = writer.with_dependent_mut(|_, write| write(Step::Finish));
+            drop(installing);
             if let Err(error) = finished {
                 self.state.mark_for_recovery();
                 return Err(translate("install an ingest", error));

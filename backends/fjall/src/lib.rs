@@ -20,6 +20,7 @@
 //! - **Salvage.** A table with a damaged block is replaced by its readable part, while the database is closed.
 //! - **Checkpoints.** An empty database gets links to the table files.
 //! - **A way out of a full disk.** While there is no room for its merges, the worker is off and files are rewritten in place.
+//! - **Long values.** Its merges would hold many of them. Once there is one, the worker is off, and `compact` merges as `lsm` does.
 //! - **Bounds.** Values are never inserted one by one: that may sleep in the caller, and its queue between the worker and
 //!   itself has deadlocked.
 //!

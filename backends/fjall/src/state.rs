@@ -75,6 +75,8 @@ pub(crate) struct FjallState {
     last_error: Mutex<Option<String>>,
     /// Held during a compaction on a caller's thread.
     pub(crate) maintenance: Mutex<()>,
+    /// Held while an ingest or a merge of long values changes the tree, and while the worker's wakeups are counted.
+    pub(crate) install: Mutex<()>,
     pub(crate) in_place: InPlace,
     /// Held during a salvage.
     pub(crate) last_damaged_table: Mutex<Option<u64>>,
@@ -93,6 +95,7 @@ impl FjallState {
             status: RwLock::new(Status::Open(opened)),
             views: TreeViews::new(Arc::clone(&opener.cache)),
             maintenance: Mutex::default(),
+            install: Mutex::default(),
             in_place: InPlace::new(Arc::clone(&opener.hooks), BLOCK_BYTES),
             opener,
             tree_stats: Mutex::default(),
@@ -295,9 +298,39 @@ impl FjallState {
         self.opener.has_worker.load(Ordering::Acquire)
     }
 
+    /// Once there are any, there are until the engine is closed.
+    pub(crate) fn has_long_values(&self) -> Result<bool, Error> {
+        let map = self.map()?;
+        Ok(self.in_place.long_values().are_in(&map.keyspace.tree))
+    }
+
+    /// Whether an ingest that begins is to wake the worker at its end. If so, that is counted.
+    pub(crate) fn count_wakeup(&self, map: &Map) -> bool {
+        let _alone = self.install.lock();
+        let wakes = !self.in_place.long_values().are_in(&map.keyspace.tree);
+        map.wakeups.fetch_add(wakes.into(), Ordering::SeqCst);
+        wakes
+    }
+
+    /// Whether the worker has done all that it was or will be asked for. After an aborted ingest it never has.
+    fn is_worker_idle(&self) -> Result<bool, Error> {
+        let _alone = self.install.lock();
+        self.with(|opened| {
+            opened.database.compactions_completed() >= opened.map.wakeups.load(Ordering::SeqCst)
+        })
+    }
+
     /// Reopens the database if it is to gain or lose its worker.
     pub(crate) fn set_worker(&self, is_wanted: bool) -> Result<(), Error> {
         if self.has_worker() == is_wanted {
+            return Ok(());
+        }
+        // Under load the files are always in use. But with long values no ingest wakes the worker, so an idle one is off.
+        if !is_wanted
+            && self.has_long_values()?
+            && wait_until(WORKER_WAIT_MS, || self.is_worker_idle()).is_ok()
+        {
+            self.opener.has_worker.store(false, Ordering::Release);
             return Ok(());
         }
         self.while_closed(self.map()?, || {
