@@ -13,6 +13,8 @@ const OVERHEAD_MIB: usize = 64;
 
 const INSERT: &str = "INSERT INTO k.t (p, c, v) VALUES (?, now(), ?)";
 const SELECT: &str = "SELECT v FROM k.t WHERE p = ?";
+const INSERT_SET: &str = "INSERT INTO k.s (p, v) VALUES (?, ?)";
+const SELECT_SET: &str = "SELECT v FROM k.s WHERE p = ?";
 
 /// Runs a statement so many times on a connection of its own, and repeats what is rejected as overload.
 async fn repeat(node: &Node, times: usize, statement: &str, values: &[&[u8]]) {
@@ -41,11 +43,20 @@ fn peak_resident_mib(node: &Node) -> usize {
     words.nth(1).unwrap().parse::<usize>().unwrap() >> 10
 }
 
-#[tokio::test]
-async fn large_writes_and_reads_at_once_stay_within_the_budget() {
+fn assert_within_budget(node: &Node) {
+    let peak = peak_resident_mib(node);
+    assert!(
+        peak <= MEMORY_MIB + OVERHEAD_MIB,
+        "{peak} MiB were resident"
+    );
+}
+
+async fn start(engine: &str) -> Node {
     let memory = format!("--memory={MEMORY_MIB}MB");
     let options = [
         memory.as_str(),
+        "--backend",
+        engine,
         "--write-request-timeout-in-ms=60000",
         "--read-request-timeout-in-ms=60000",
     ];
@@ -54,9 +65,16 @@ async fn large_writes_and_reads_at_once_stay_within_the_budget() {
     for statement in [
         "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}",
         "CREATE TABLE k.t (p blob, c timeuuid, v blob, PRIMARY KEY (p, c))",
+        "CREATE TABLE k.s (p blob PRIMARY KEY, v set<blob>)",
     ] {
         client.query(statement).await.unwrap();
     }
+    node
+}
+
+#[tokio::test]
+async fn large_writes_and_reads_at_once_stay_within_the_budget() {
+    let node = start("sstable").await;
     let bytes = vec![7_u8; 15 * MIB];
     let (large, medium, small) = (&bytes[..], &bytes[..MIB], &bytes[..30_000]);
     let keys: [&[u8]; 5] = [b"one row", b"many rows", b"large", b"medium", b"small"];
@@ -74,9 +92,44 @@ async fn large_writes_and_reads_at_once_stay_within_the_budget() {
     join_all(clients.map(|(times, statement, values)| repeat(&node, *times, statement, values)))
         .await;
 
-    let peak = peak_resident_mib(&node);
-    assert!(
-        peak <= MEMORY_MIB + OVERHEAD_MIB,
-        "{peak} MiB were resident"
-    );
+    assert_within_budget(&node);
+}
+
+/// Eight clients write rows with one element that does not compress, and read them.
+async fn long_set_elements_stay_within_the_budget(engine: &str) {
+    const ELEMENT_BYTES: u32 = 15 << 20;
+    let node = start(engine).await;
+    let mut set = [1, ELEMENT_BYTES].map(u32::to_be_bytes).concat();
+    let mut noise = 1_u64;
+    for _ in 0..ELEMENT_BYTES / 8 {
+        noise ^= noise << 13;
+        noise ^= noise >> 7;
+        noise ^= noise << 17;
+        set.extend(noise.to_be_bytes());
+    }
+    let (node, set) = (&node, &set[..]);
+    let clients = (0..8_u8).map(|client| async move {
+        for row in 0..2_u8 {
+            let (key, first) = ([client, row], [client, 0]);
+            repeat(node, 1, INSERT_SET, &[&key[..], set]).await;
+            repeat(node, 1, SELECT_SET, &[&first[..]]).await;
+        }
+    });
+    join_all(clients).await;
+    assert_within_budget(node);
+}
+
+#[tokio::test]
+async fn long_set_elements_stay_within_the_budget_with_sstable() {
+    long_set_elements_stay_within_the_budget("sstable").await;
+}
+
+#[tokio::test]
+async fn long_set_elements_stay_within_the_budget_with_lsm() {
+    long_set_elements_stay_within_the_budget("lsm").await;
+}
+
+#[tokio::test]
+async fn long_set_elements_stay_within_the_budget_with_fjall() {
+    long_set_elements_stay_within_the_budget("fjall").await;
 }

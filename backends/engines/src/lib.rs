@@ -24,13 +24,15 @@ pub fn engines() -> Vec<Box<dyn Factory>> {
 
 #[cfg(test)]
 mod tests {
-    use std::ops::Bound::{Excluded, Included};
+    use std::collections::BTreeMap;
+    use std::ops::Bound::{Excluded, Included, Unbounded};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use backend::{Direction, Engine, KeepAll, OpenOptions};
+    use backend::long_blocks::{self, LONG_BYTES};
+    use backend::{CompactionGoal, Direction, Engine, KeepAll, OpenOptions, Progress, ReadOptions};
 
-    use super::engines;
+    use super::{Factory, FjallFactory, LsmFactory, engines};
 
     /// Scans the rows below `end` in pages of 200.
     fn scan(engine: &dyn Engine, end: u32) {
@@ -92,6 +94,125 @@ mod tests {
                 0,
                 "{name}"
             );
+        }
+    }
+
+    /// A key that `round` writes has this value; every third one is long, and every fifth is deleted.
+    fn mixed_value(round: u8, key: u8) -> Option<Vec<u8>> {
+        let bytes = if key.is_multiple_of(3) {
+            LONG_BYTES + 1
+        } else {
+            100
+        };
+        (!(key + round).is_multiple_of(5)).then(|| vec![key + round; bytes])
+    }
+
+    fn assert_has(engine: &dyn Engine, model: &BTreeMap<u8, Vec<u8>>, name: &str) {
+        for direction in [Direction::Forward, Direction::Reverse] {
+            let all = engine.snapshot().scan(Unbounded, Unbounded, direction);
+            let mut all = all.unwrap();
+            let mut found = Vec::from_iter(std::iter::from_fn(|| all.next().unwrap()));
+            if direction == Direction::Reverse {
+                found.reverse();
+            }
+            let found = found.iter().map(|(key, value)| (key[0], &value[..]));
+            let expected = model.iter().map(|(key, value)| (*key, &value[..]));
+            assert!(found.eq(expected), "{name}");
+        }
+    }
+
+    #[test]
+    fn long_values_of_many_runs_are_scanned_and_merged() {
+        for factory in engines().iter().filter(|one| one.name() != "memory") {
+            let (name, directory) = (factory.name(), tempfile::tempdir().unwrap());
+            let options = OpenOptions::new(directory.path().join("data"));
+            let open = || factory.open(&options, Arc::new(KeepAll)).unwrap();
+            let (mut engine, mut model) = (open(), BTreeMap::new());
+            for round in 0..12_u8 {
+                let mut ingest = engine.ingest().unwrap();
+                for key in (round % 2..8).step_by(usize::from(round % 3 + 1)) {
+                    if let Some(value) = mixed_value(round, key) {
+                        ingest.put(&[key], &value).unwrap();
+                        model.insert(key, value);
+                    } else {
+                        ingest.delete(&[key]).unwrap();
+                        model.remove(&key);
+                    }
+                }
+                ingest.finish().unwrap();
+                if round % 6 == 5 {
+                    assert_has(&*engine, &model, name);
+                    while engine.compact(CompactionGoal::Due).unwrap() != Progress::Idle {}
+                    assert!(name == "sstable" || engine.stats().runs < 6, "{name}");
+                    assert_has(&*engine, &model, name);
+                }
+            }
+            engine.compact(CompactionGoal::Everything).unwrap();
+            engine.close().unwrap();
+            drop(engine);
+            engine = open();
+            assert_has(&*engine, &model, name);
+        }
+    }
+
+    #[test]
+    fn a_long_block_is_refused_to_a_read_that_has_no_memory_for_it() {
+        let mut noise = 1_u64;
+        let random = Vec::from_iter((0..=LONG_BYTES / 8).flat_map(|_| {
+            noise ^= noise << 13;
+            noise ^= noise >> 7;
+            noise ^= noise << 17;
+            noise.to_be_bytes()
+        }));
+        for factory in engines().iter().filter(|one| one.name() != "memory") {
+            let (name, directory) = (factory.name(), tempfile::tempdir().unwrap());
+            let options = OpenOptions::new(directory.path().join("data"));
+            let engine = factory.open(&options, Arc::new(KeepAll)).unwrap();
+            for (key, value) in [(b"a", &random), (b"b", &vec![7; random.len()])] {
+                let mut ingest = engine.ingest().unwrap();
+                ingest.put(key, value).unwrap();
+                ingest.finish().unwrap();
+                let refused = long_blocks::refusing(|| engine.get(key));
+                assert!(refused.is_err_and(|error| error.is_would_block()), "{name}");
+                let nonblocking = engine.snapshot_with(ReadOptions {
+                    nonblocking: true,
+                    bypass_cache: false,
+                });
+                let refused = nonblocking.get(key);
+                assert!(refused.is_err_and(|error| error.is_would_block()), "{name}");
+                assert!(engine.get(key).unwrap().unwrap() == *value, "{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_scan_that_ends_before_a_long_block_does_not_load_it_again() {
+        let factories: [&dyn Factory; 2] = [&LsmFactory::default(), &FjallFactory];
+        for factory in factories {
+            let directory = tempfile::tempdir().unwrap();
+            let options = OpenOptions::new(directory.path().join("data"));
+            let engine = factory.open(&options, Arc::new(KeepAll)).unwrap();
+            let mut ingest = engine.ingest().unwrap();
+            ingest.put(b"a", &[1; 8 << 10]).unwrap();
+            ingest.put(b"d", &vec![2; 2 * LONG_BYTES]).unwrap();
+            ingest.finish().unwrap();
+            let options = ReadOptions {
+                nonblocking: false,
+                bypass_cache: true,
+            };
+            let count = |end: &[u8], direction| -> Result<usize, backend::Error> {
+                let snapshot = engine.snapshot_with(options);
+                let mut scan = snapshot.scan(Unbounded, Included(end), direction)?;
+                let mut count = 0;
+                while scan.next()?.is_some() {
+                    count += 1;
+                }
+                Ok(count)
+            };
+            for direction in [Direction::Forward, Direction::Reverse] {
+                assert_eq!(count(b"d", direction).unwrap(), 2);
+                assert_eq!(long_blocks::refusing(|| count(b"c", direction)).unwrap(), 1);
+            }
         }
     }
 
