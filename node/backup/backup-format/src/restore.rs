@@ -38,6 +38,22 @@ pub enum Action {
     Unpin(BackupId, Id),
     /// Returns a [`Status`] for each task.
     Work(Order),
+    /// Returns a [`Listed`] for each of the newest backups, the oldest first. A node of release 0.5 refuses it.
+    List,
+}
+
+/// A backup that nodes have taken.
+#[derive(Serialize, Deserialize)]
+pub struct Listed {
+    pub id: BackupId,
+    /// When its last snapshot was taken, in microseconds; [`i64::MAX`] if it cannot be read.
+    pub ended_at: i64,
+    /// Whether the writes after it were archived.
+    pub is_base: bool,
+    pub keyspaces: Vec<String>,
+    pub bytes: u64,
+    /// What it lacks, or why it cannot be read.
+    pub warnings: Vec<String>,
 }
 
 /// All that a node is to work on for one run. It begins the tasks that it lacks and stops the others, so the command simply

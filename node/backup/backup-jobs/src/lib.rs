@@ -33,6 +33,7 @@ mod restore;
 mod restore_bases;
 mod restore_error;
 mod restore_import;
+mod restore_list;
 mod restore_plan;
 mod restore_read;
 mod restore_time;

@@ -17,6 +17,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::context::{JobContext, Node, step_error};
 use crate::restore_import::Importer;
+use crate::restore_list::list_backups;
 use crate::restore_plan::plan;
 use crate::restore_read::TaskReader;
 use crate::task_table::{QUEUED_MAX, Running, TaskTable};
@@ -147,6 +148,10 @@ impl Restores {
                 let backups = open().await?;
                 let unpinned = unpin(&backups, id, owner).await;
                 unpinned.map(|()| encode(&())).map_err(refused)
+            }
+            Action::List => {
+                let backups = self.open_to_read(&location, is_unencrypted).await?;
+                Ok(encode(&list_backups(&backups).await.map_err(refused)?))
             }
             Action::Work(order) => {
                 let terms = Terms {

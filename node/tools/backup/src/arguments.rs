@@ -68,9 +68,13 @@ fn keys(given: &ArgMatches) -> Result<Option<MasterKeys>, String> {
 }
 
 pub(crate) fn target(given: &ArgMatches) -> Result<Target, String> {
+    target_at(given, text(given, "location").unwrap_or_default())
+}
+
+pub(crate) fn target_at(given: &ArgMatches, url: &str) -> Result<Target, String> {
     Ok(Target {
         location: Location {
-            url: text(given, "location").unwrap_or_default().to_owned(),
+            url: url.to_owned(),
             endpoint: text(given, "endpoint").map(str::to_owned),
             is_virtual_hosted: given.get_flag("virtual-hosted"),
             region: text(given, "region").map(str::to_owned),

@@ -169,8 +169,7 @@ pub fn restore_through<'a>(
         let (progress, seconds) = (ProgressBar::new(console), number(&given, "retry-timeout"));
         let host = text(&given, "host").unwrap_or_default();
         let cluster = Cluster::new(contact, host, progress, seconds, true);
-        let (target, selection) = (target(&given)?, selection_of(&given));
-        restore_command::run_with(&cluster, &given, (&target, false), selection).await
+        restore_command::run_with(&cluster, &given, false, selection_of(&given)).await
     })
 }
 
@@ -224,13 +223,13 @@ async fn run_command(
         text(given, "host").unwrap_or_default(),
         number(given, "retry-timeout"),
     );
-    let (node, target) = (Remote::new(given, read_file)?, target(given)?);
-    let stores_no_plaintext = command == "restore" || target.keys.is_some();
-    let cluster = Cluster::new(&node, contact, progress, seconds, stores_no_plaintext);
-    let selection = selection_of(given);
+    let (node, selection) = (Remote::new(given, read_file)?, selection_of(given));
     if command == "restore" {
-        return restore_command::run(&cluster, given, &target, selection).await;
+        let cluster = Cluster::new(&node, contact, progress, seconds, true);
+        return restore_command::run_with(&cluster, given, true, selection).await;
     }
+    let target = target(given)?;
+    let cluster = Cluster::new(&node, contact, progress, seconds, target.keys.is_some());
     let options = BackupOptions {
         selection,
         resumes: given.get_flag("resume"),
@@ -250,14 +249,20 @@ mod tests {
 
     #[test]
     fn each_command_with_a_location_takes_its_region() {
-        for command in ["restore", "backup", "backup list", "backup schedule set"] {
+        for command in [
+            "restore --from",
+            "backup",
+            "backup list",
+            "backup schedule set",
+        ] {
             let line = format!("messina {command} s3://bucket --region eu-west-1");
             let matches = parse(&Vec::from_iter(line.split(' ').map(OsString::from))).unwrap();
             let mut given = &matches;
             while let Some((_, inner)) = given.subcommand() {
                 given = inner;
             }
-            let region = target(given).unwrap().location.region;
+            let target = crate::arguments::target_at(given, "s3://bucket");
+            let region = target.unwrap().location.region;
             assert_eq!(region.as_deref(), Some("eu-west-1"), "{line}");
         }
     }

@@ -53,6 +53,14 @@ fn check_local(name: &str, creates: bool) -> Result<(), String> {
     }
 }
 
+/// Whether a directory of this machine has, or has begun, backups of any format.
+pub(crate) fn holds_backups(path: &str) -> bool {
+    let mut folders = FORMAT_1_FOLDERS
+        .into_iter()
+        .chain(["format-2", "encrypted"]);
+    folders.any(|folder| Path::new(path).join(folder).is_dir())
+}
+
 /// Fails before any write if the bucket is missing, because opening lists it. Some S3 servers create a bucket with the first write,
 /// which would hide a mistyped name.
 pub(crate) async fn open(target: &Target, access: Access) -> Result<Repository, String> {

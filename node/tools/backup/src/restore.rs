@@ -33,8 +33,10 @@ pub(crate) struct RestoreOptions<'o> {
     pub(crate) merges: bool,
     /// With `--replace`, what confirms it.
     pub(crate) replaces: Option<Confirm>,
-    /// The statement that `--undo` has found, and its age.
+    /// The statement that is undone, and its age.
     pub(crate) undoes: Option<String>,
+    /// Whether the command line leaves the state open, so that `--id` would change its meaning.
+    pub(crate) is_default_state: bool,
     pub(crate) takes_snapshot: bool,
     pub(crate) is_dry_run: bool,
     pub(crate) restores_roles: bool,
@@ -94,7 +96,7 @@ pub(crate) async fn run(
         never = pin.renew_pin(cluster), if is_pinned => match never {},
     };
     restored.map_err(|why| {
-        if why.ends_with(INCOMPLETE) {
+        if why.ends_with(INCOMPLETE) && !options.is_default_state {
             format!("{why} If the location may get a newer backup meanwhile, add --id {backup}.")
         } else {
             why
@@ -116,7 +118,8 @@ async fn restore(
         let mut keyspaces = source.catalog.keyspaces.values_mut();
         keyspaces.try_for_each(|keyspace| schema::set_replication(keyspace, map))?;
     }
-    let is_undo = source.is_automatic && names(&source) == saved_names;
+    let is_undo =
+        (source.is_automatic || options.undoes.is_some()) && names(&source) == saved_names;
     let undone = source.catalog.tables.iter().filter(|_| is_undo);
     let undone = Vec::from_iter(undone.map(|table| (table.id, table.truncation)));
     let mut report = Report {
@@ -190,10 +193,11 @@ async fn restore(
     summary += &ways_back;
     let mut ranges = source.catalog.ranges();
     if options.undoes.is_some()
+        && source.is_automatic
         && !is_loaded
         && ranges.all(|range| range.chunks.as_ref().is_none_or(Vec::is_empty))
     {
-        summary += "\nIt has no rows. To undo an earlier statement, find its tag with `nodetool listsnapshots`, and use --snapshot.";
+        summary += "\nIt has no rows. To undo an earlier statement, find its tag with `messina backup status`, and use --at.";
     }
     conclude(cluster, &source, summary, &failures)
 }

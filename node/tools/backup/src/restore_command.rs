@@ -3,53 +3,82 @@
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
-use clap::{ArgGroup, ArgMatches, Command};
+use clap::{Arg, ArgMatches, Command};
 use node_archive::LATEST;
 use node_backup_format::BackupId;
-use node_backup_format::restore::{Wanted, parse_time};
-use node_repository::Access;
+use node_backup_format::restore::Wanted;
+use node_repository::{Access, Location};
+use node_snapshot::Description;
 
-use crate::arguments::{flag, id, location, number, option, text};
+use crate::arguments::{flag, id, number, option, target_at, text};
 use crate::cluster::Cluster;
 use crate::dispatch::NodeLocation;
 use crate::latest::Latest;
 use crate::location::Target;
 use crate::newest_backup::{Chosen, choose_backup};
 use crate::restore::{self, Confirm, RestoreOptions};
+use crate::restore_choice::{self, Choice, Purpose};
+use crate::restore_request::{Request, State, is_names};
 use crate::selection::Selection;
 use crate::source::Source;
-use crate::{location, snapshots, undo};
+use crate::undo::Records;
+use crate::{listing, location, snapshots};
 
 /// How long a restore waits for a node that is down from the start, unless `--retry-timeout` is given.
 const START_SECONDS: u32 = 30;
 
 const NO_SCHEDULE: &str = "This cluster has no backup schedule, because a restore brings none. If it replaces the cluster that took \
-                           the backup, set that schedule again with `messina backup schedule set LOCATION --take-over` and its flags.";
+                           the backup, set that schedule again with `messina backup set LOCATION --take-over` and its flags.";
+
+const NO_LOCATION: &str = "the cluster has no backup schedule, so name a location with --from, or a snapshot with --at TAG; \
+                           `messina backup status` lists the snapshots, and each DROP and TRUNCATE";
+
+/// How the nodes refuse `--at latest` if the newest backup is the last state of a location.
+const BACKUP_IS_LAST: [&str; 2] = [
+    "can restore no time",
+    "is later than the last restorable time",
+];
+
+/// The source, what `--at latest` stands for, and the statement that is undone.
+type Opened = (Source, Option<Latest>, Option<String>);
 
 pub(crate) fn command() -> Command {
     Command::new("restore")
-        .about("Loads a backup, the state at a time or a snapshot into a running cluster, or undoes a DROP or TRUNCATE")
+        .about("Brings back tables, from a snapshot, a backup or the archived writes")
+        .arg_required_else_help(true)
         .args([
-            location(),
-            id().conflicts_with_all(["snapshot", "undo"]),
+            Arg::new("name")
+                .value_name("NAME")
+                .value_parser(NonEmptyStringValueParser::new())
+                .help("KEYSPACE or KEYSPACE.TABLE, or several with commas; default: all"),
             option(
                 "at",
-                "TIME",
-                "The state at this time, from the archived writes: `latest`, or a time with a zone, as in 2027-03-01T14:04:00Z",
+                "TIME|ID|TAG",
+                "`latest`, a time such as 2027-03-01T14:04:00Z, or a backup or snapshot of `messina backup status`; default: the last state that has the data",
             )
             .conflicts_with_all(["snapshot", "undo"]),
+            option(
+                "from",
+                "LOCATION",
+                "A directory, or s3://BUCKET/PREFIX; default: the location of the schedule",
+            )
+            .conflicts_with_all(["snapshot", "undo"]),
+            id().conflicts_with_all(["snapshot", "undo"]).hide(true),
             option(
                 "snapshot",
                 "TAG",
                 "Load the snapshots with this tag from the nodes",
-            ),
+            )
+            .hide(true),
             option(
                 "undo",
                 "NAME",
                 "Undo the last DROP or TRUNCATE of KEYSPACE or KEYSPACE.TABLE",
             )
-            .conflicts_with("only"),
+            .conflicts_with_all(["name", "only", "snapshot"])
+            .hide(true),
             option(
                 "as",
                 "NAME",
@@ -103,11 +132,11 @@ pub(crate) fn command() -> Command {
             )
             .conflicts_with("roles"),
         ])
-        .group(
-            ArgGroup::new("source")
-                .args(["location", "snapshot", "undo"])
-                .required(true),
-        )
+        .mut_args(|flag| {
+            let rare = ["merge", "no-snapshot", "unencrypted", "roles", "no-roles"];
+            let is_hidden = flag.is_hide_set() || rare.contains(&flag.get_id().as_str());
+            flag.hide(is_hidden)
+        })
 }
 
 fn ask(cluster: &Cluster<'_>, question: &str) -> Result<(), String> {
@@ -131,13 +160,6 @@ fn assume_yes(_: &Cluster<'_>, _: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn parse_at(text: &str) -> Result<i64, String> {
-    if text.trim().eq_ignore_ascii_case("latest") {
-        return Ok(LATEST);
-    }
-    parse_time(text).map_err(|why| format!("{why}; `--at latest` takes the last restorable time"))
-}
-
 /// Quotes a word for a shell if it needs that.
 fn shell_word(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:".contains(c);
@@ -157,18 +179,57 @@ fn address_flags(given: &ArgMatches) -> String {
     format!("--host {host} --port {port}")
 }
 
+/// The last state of a location is its last restorable time, or else its newest backup.
+async fn ask_nodes(
+    cluster: &Cluster<'_>,
+    given: &ArgMatches,
+    location: NodeLocation,
+    (mut wanted, state): (Wanted, &State<'_>),
+    selection: &Selection,
+) -> Result<(Source, Option<Latest>), String> {
+    let (mut latest, is_default) = (None, *state == State::Last);
+    if is_default || wanted.at == Some(LATEST) {
+        let to_latest = Wanted {
+            backup: wanted.backup.filter(|_| wanted.is_named),
+            at: Some(LATEST),
+            ..wanted.clone()
+        };
+        match Latest::find_time(cluster, &location, &to_latest, text(given, "as")).await {
+            Ok(found) => {
+                wanted = to_latest;
+                wanted.at = Some(found.time);
+                latest = Some(found);
+            }
+            Err(why) if is_default && BACKUP_IS_LAST.iter().any(|text| why.contains(text)) => {
+                let note =
+                    "no archived write is later than the newest backup, so that is the last state";
+                cluster.progress.note(note);
+            }
+            Err(why) => return Err(why),
+        }
+    }
+    let source = Source::of_nodes(cluster, location, wanted, selection).await?;
+    Ok((source, latest))
+}
+
 /// The command reads a backup of format 1 itself. For format 2 it needs no access, and `is_local` says whether it tries.
 async fn open_backup(
     cluster: &Cluster<'_>,
     given: &ArgMatches,
     (target, is_local): (&Target, bool),
+    state: &State<'_>,
     selection: &Selection,
 ) -> Result<(Source, Option<Latest>), String> {
-    let (id, mut place) = (text(given, "id"), target.location.clone());
+    let (id, at) = match *state {
+        State::Saved(id, at) => (id, at),
+        State::Last => (None, None),
+        State::Undo | State::Snapshot(..) => unreachable!("a snapshot has no location"),
+    };
+    let mut place = target.location.clone();
     let mut wanted = Wanted {
         backup: id.and_then(BackupId::parse),
         is_named: id.is_some(),
-        at: text(given, "at").map(parse_at).transpose()?,
+        at,
         only: selection.only.clone(),
         except: selection.except.clone(),
         allows_missing_writes: given.get_flag("allow-missing-writes"),
@@ -211,14 +272,9 @@ async fn open_backup(
         place,
         is_unencrypted,
     };
-    let mut latest = None;
-    if wanted.at == Some(LATEST) {
-        let found = Latest::find_time(cluster, &of_nodes, &wanted, text(given, "as")).await?;
-        wanted.at = Some(found.time);
-        latest = Some(found);
-    }
-    let why = match Source::of_nodes(cluster, of_nodes, wanted, selection).await {
-        Ok(source) => return Ok((source, latest)),
+    let reading = ask_nodes(cluster, given, of_nodes, (wanted, state), selection);
+    let why = match reading.await {
+        Ok(opened) => return Ok(opened),
         Err(why) => why,
     };
     match own_error {
@@ -229,20 +285,116 @@ async fn open_backup(
     }
 }
 
-pub(crate) async fn run(
+/// Finds the source among the cluster's snapshots and the backups of its schedule.
+async fn open_own(
     cluster: &Cluster<'_>,
     given: &ArgMatches,
-    target: &Target,
-    selection: Selection,
-) -> Result<String, String> {
-    run_with(cluster, given, (target, true), selection).await
+    live: &Description,
+    state: &State<'_>,
+    selection: &mut Selection,
+) -> Result<Opened, String> {
+    let rename = text(given, "as");
+    match state {
+        State::Snapshot(tag, why_no_time) => {
+            let found = snapshots::by_tag(cluster, &live.members, tag, &selection.only).await;
+            let found = found.map_err(|why| match why_no_time {
+                Some(other) => format!("{why}\nIf a time is meant: {other}"),
+                None => why,
+            })?;
+            return Ok((Source::snapshot(found, selection)?, None, None));
+        }
+        State::Undo => {
+            let records = Records::read(cluster, live, &selection.only).await?;
+            let (statement, found) = records.undo(cluster, live, &selection.only, rename).await?;
+            return Ok((Source::snapshot(found, selection)?, None, Some(statement)));
+        }
+        State::Last | State::Saved(..) => {}
+    }
+    let own = cluster.schedule().await?.as_ref().map(listing::location_of);
+    let purpose = Purpose {
+        rename,
+        replaces: given.get_flag("replace"),
+        merges: given.get_flag("merge"),
+    };
+    let mut before = None;
+    if *state == State::Last {
+        let choosing =
+            restore_choice::last_with_data(cluster, live, own.as_ref(), selection, &purpose);
+        match choosing.await? {
+            Choice::Snapshot(statement, source) => return Ok((*source, None, Some(statement))),
+            Choice::Before(statement, id, at) => {
+                before = Some((statement, id.map(String::from), at))
+            }
+            Choice::Latest => {}
+        }
+    }
+    let target = Target {
+        location: own.ok_or(NO_LOCATION)?.place,
+        uses_instance_credentials: false,
+        keys: None,
+    };
+    let earlier = before
+        .as_ref()
+        .map(|(_, id, at)| State::Saved(id.as_deref(), *at));
+    let state = earlier.as_ref().unwrap_or(state);
+    let (source, latest) = open_backup(cluster, given, (&target, false), state, selection).await?;
+    Ok((source, latest, before.map(|(statement, _, _)| statement)))
 }
 
-/// Unless it `is_local`, this process does not touch the location.
+/// Opens the location that the command line names, unless the cluster can choose better.
+async fn open_named(
+    cluster: &Cluster<'_>,
+    given: &ArgMatches,
+    (request, is_local): (&Request<'_>, bool),
+    selection: &Selection,
+) -> Result<Option<Opened>, String> {
+    let target = target_at(given, request.location.unwrap_or_default())?;
+    let Some(url) = request.location else {
+        if target.keys.is_some() {
+            return Err("--key-file and --key-command need a location; the nodes decrypt their own snapshots and backups".to_owned());
+        }
+        let is_of_s3 = target.uses_instance_credentials || target.location != Location::default();
+        if is_of_s3 && !matches!(request.state, State::Undo | State::Snapshot(_, None)) {
+            return Err("the flags for S3 need --from; without it, the nodes use the settings of the schedule".to_owned());
+        }
+        return Ok(None);
+    };
+    if text(given, "from").is_none() && selection.only.0.is_empty() && is_names(url) {
+        cluster.progress.note(&format!(
+            "taking `{url}` for the directory ./{url}; for a keyspace or table of this name, write `--only {url}` instead"
+        ));
+    }
+    // Only this cluster knows when it has dropped a table of its own location.
+    if is_local
+        && request.state == State::Last
+        && target.keys.is_none()
+        && !selection.only.0.is_empty()
+    {
+        let own = cluster.schedule().await?.as_ref().map(listing::location_of);
+        let is_it = |own: NodeLocation| {
+            own.place.name() == target.location.name()
+                && own.place.endpoint == target.location.endpoint
+        };
+        if own.is_some_and(is_it) {
+            return Ok(None);
+        }
+    }
+    let opening = open_backup(
+        cluster,
+        given,
+        (&target, is_local),
+        &request.state,
+        selection,
+    );
+    let (source, latest) = opening.await?;
+    Ok(Some((source, latest, None)))
+}
+
+/// Unless it `is_local`, this process does not touch the location, and the command line must name a location or a snapshot.
 pub(crate) async fn run_with(
     cluster: &Cluster<'_>,
     given: &ArgMatches,
-    (target, is_local): (&Target, bool),
+    is_local: bool,
     mut selection: Selection,
 ) -> Result<String, String> {
     let confirm: Confirm = match (given.get_flag("replace"), given.get_flag("yes")) {
@@ -250,19 +402,10 @@ pub(crate) async fn run_with(
         (true, true) => assume_yes,
         (_, false) => ask,
     };
-    let (undo, rename) = (text(given, "undo"), text(given, "as"));
-    selection.only.0.extend(undo.map(str::to_owned));
-    let (backup, latest) = match text(given, "location") {
-        Some(_) => {
-            let opening = open_backup(cluster, given, (target, is_local), &selection);
-            let (source, latest) = Box::pin(opening).await?;
-            (Some(source), latest)
-        }
-        None if target.keys.is_some() => {
-            return Err("--key-file and --key-command need a location; the nodes decrypt their own snapshots".to_owned());
-        }
-        None => (None, None),
-    };
+    let request = Request::read(given, |path| is_local && location::holds_backups(path))?;
+    let rename = text(given, "as");
+    selection.only.0.extend(request.names.iter().cloned());
+    let named = Box::pin(open_named(cluster, given, (&request, is_local), &selection)).await?;
     let live = cluster.describe(&selection.only).await?;
     if given.get_flag("skip-down-nodes") {
         cluster.give_up_down(&live.members);
@@ -273,20 +416,21 @@ pub(crate) async fn run_with(
     };
     let import_bytes =
         restore::import_limit(cluster, &live.members, Duration::from_secs(seconds.into())).await?;
-    let mut heading = None;
-    let source = match (backup, text(given, "snapshot")) {
-        (Some(source), _) => source,
-        (None, Some(tag)) => {
-            let found = snapshots::by_tag(cluster, &live.members, tag, &selection.only).await?;
-            Source::snapshot(found, &selection)?
-        }
-        (None, None) => {
-            let (statement, found) = undo::find(cluster, &live, &selection.only, rename).await?;
-            heading = Some(statement);
-            Source::snapshot(found, &selection)?
+    let (source, latest, heading) = match named {
+        Some(opened) => opened,
+        None => {
+            Box::pin(open_own(
+                cluster,
+                given,
+                &live,
+                &request.state,
+                &mut selection,
+            ))
+            .await?
         }
     };
-    let is_whole = given.contains_id("location") && selection.only.0.is_empty() && rename.is_none();
+    let is_of_location = matches!(request.state, State::Last | State::Saved(..));
+    let is_whole = is_of_location && selection.only.0.is_empty() && rename.is_none();
     // A replacement goes into a live cluster, whose dropped roles must not come back unasked.
     let omits_roles = given.get_flag("no-roles") || given.get_flag("replace");
     let options = RestoreOptions {
@@ -295,6 +439,7 @@ pub(crate) async fn run_with(
         merges: given.get_flag("merge"),
         replaces: given.get_flag("replace").then_some(confirm),
         undoes: heading,
+        is_default_state: request.state == State::Last,
         takes_snapshot: !given.get_flag("no-snapshot"),
         is_dry_run: given.get_flag("dry-run"),
         replication: text(given, "replication"),

@@ -1,4 +1,4 @@
-//! Chooses what `--undo` brings back, from the journals and the automatic snapshots of the nodes.
+//! Chooses the DROP or TRUNCATE that a restore undoes, from the journals and the automatic snapshots of the nodes.
 //!
 //! **It is the last destructive statement in its scope or nothing, and no table of it returns twice.**
 
@@ -121,6 +121,16 @@ fn last_unrecorded<'l>(history: &[(i64, &Loss)], kept: &[(Id, KeptTable)]) -> Op
     })
 }
 
+fn last_of<'l>(
+    history: &[(i64, &'l Loss)],
+    kept: &[(Id, KeptTable)],
+    names: &Names,
+) -> Option<Last<'l>> {
+    let candidates = last_unrecorded(history, kept).into_iter();
+    let candidates = candidates.chain(last_recorded(history, names));
+    candidates.max_by_key(|last| last.at)
+}
+
 impl Last<'_> {
     /// `` `TRUNCATE k.t` of 2026-12-30T08:00:00Z, 2h 5m ago``.
     fn describe(&self, now: i64) -> String {
@@ -174,94 +184,176 @@ impl Last<'_> {
     }
 }
 
-/// The statement to undo, for the operator, and its snapshot. A copy under the name `rename` can be made any number of times.
-pub(crate) async fn find(
-    cluster: &Cluster<'_>,
-    live: &Description,
-    names: &Names,
-    rename: Option<&str>,
-) -> Result<(String, Found), String> {
-    let (scope, mut journals) = (names.0.concat(), BTreeMap::new());
-    let kept = snapshots::kept(cluster, &live.members, names).await?;
-    if live.has_journals {
-        let read = cluster.on_present::<Journal>(&live.members, Step::ReadJournal(names.clone()));
-        journals.extend(
-            read.await?
-                .into_iter()
-                .map(|(member, journal)| (member.host, journal)),
-        );
+/// A DROP or TRUNCATE of tables that has not been undone.
+pub(crate) struct LostRows {
+    /// In microseconds since the epoch.
+    pub(crate) at: i64,
+    /// With its time and age.
+    pub(crate) statement: String,
+    pub(crate) is_of_keyspace: bool,
+    pub(crate) tables: Vec<String>,
+    pub(crate) has_any_snapshot: bool,
+    pub(crate) has_all_snapshots: bool,
+}
+
+/// What the nodes know of the destructive statements in some keyspaces or tables.
+pub(crate) struct Records {
+    kept: Vec<(Id, KeptTable)>,
+    journals: BTreeMap<Id, Journal>,
+}
+
+impl Records {
+    pub(crate) async fn read(
+        cluster: &Cluster<'_>,
+        live: &Description,
+        names: &Names,
+    ) -> Result<Self, String> {
+        let mut journals = BTreeMap::new();
+        let kept = snapshots::kept(cluster, &live.members, names).await?;
+        if live.has_journals {
+            let read =
+                cluster.on_present::<Journal>(&live.members, Step::ReadJournal(names.clone()));
+            journals.extend(
+                read.await?
+                    .into_iter()
+                    .map(|(member, journal)| (member.host, journal)),
+            );
+        }
+        Ok(Self { kept, journals })
     }
-    let history = history(&journals);
-    let candidates = last_unrecorded(&history, &kept)
-        .into_iter()
-        .chain(last_recorded(&history, names));
-    let no_snapshot = |of: &str| {
-        format!(
-            "no node has an automatic snapshot of {of}: it has expired or was cleared, or auto_snapshot or allow_auto_snapshot was off"
-        )
-    };
-    let last = candidates.max_by_key(|last| last.at).ok_or_else(|| {
-        format!(
-            "{}; see `nodetool listsnapshots`. Views and indexes have none: create them again",
-            no_snapshot(&format!("`{scope}`"))
-        )
-    })?;
-    let statement = last.describe(live.now);
-    let refuse = |why: &str| {
-        let mut earlier = kept
+
+    /// Forgets the statements that have removed no table and no rows.
+    pub(crate) fn keep_losses_of_rows(&mut self) {
+        let journals = self.journals.values_mut();
+        for statement in journals.flat_map(|journal| &mut journal.statements) {
+            statement.losses.retain(|loss| {
+                matches!(
+                    loss.kind,
+                    LossKind::Keyspace | LossKind::Table | LossKind::Rows
+                )
+            });
+        }
+    }
+
+    fn undone(&self) -> BTreeSet<Incarnation> {
+        let undone = self.journals.values().flat_map(|journal| &journal.undone);
+        undone.copied().cold_collect()
+    }
+
+    /// The last statement, unless it has been undone.
+    pub(crate) fn lost_rows(&self, names: &Names, now: i64) -> Option<LostRows> {
+        let (history, undone) = (history(&self.journals), self.undone());
+        let last = last_of(&history, &self.kept, names)?;
+        let lost = BTreeSet::cold_from_iter(last.tables.difference(&undone).copied());
+        let kept = BTreeSet::cold_from_iter(self.kept.iter().map(|(_, one)| one.incarnation));
+        let is_lost = |loss: &Loss| loss.incarnation.is_some_and(|table| lost.contains(&table));
+        let tables = last.losses.iter().filter(|loss| is_lost(loss));
+        let is_of_keyspace = last
+            .losses
             .iter()
-            .filter(|(_, one)| !last.tables.contains(&one.incarnation));
-        let hint = earlier.next_back().map(|(_, one)| {
+            .any(|loss| loss.kind == LossKind::Keyspace);
+        (!lost.is_empty()).then(|| LostRows {
+            at: last.at,
+            statement: last.describe(now),
+            // The tables of a dropped keyspace may have returned one by one.
+            is_of_keyspace: last.losses.is_empty() || is_of_keyspace && lost == last.tables,
+            tables: tables
+                .map(|loss| format!("{}.{}", loss.keyspace, loss.name))
+                .collect(),
+            has_any_snapshot: !lost.is_disjoint(&kept),
+            has_all_snapshots: lost.is_subset(&kept),
+        })
+    }
+
+    /// The time and the text of each statement, the oldest first, and whether it has been undone.
+    pub(crate) fn statements(&self, names: &Names) -> Vec<(i64, String, bool)> {
+        let (history, undone) = (history(&self.journals), self.undone());
+        let together = history.chunk_by(|one, next| one.0 == next.0);
+        let statements = together.filter_map(|losses| last_recorded(losses, names));
+        Vec::from_iter(statements.map(|one| {
+            let is_undone = !one.tables.is_empty() && one.tables.is_subset(&undone);
+            (one.at, one.text, is_undone)
+        }))
+    }
+
+    /// The statement to undo, for the operator, and its snapshot. A copy under the name `rename` can be made any number of times.
+    pub(crate) async fn undo(
+        &self,
+        cluster: &Cluster<'_>,
+        live: &Description,
+        names: &Names,
+        rename: Option<&str>,
+    ) -> Result<(String, Found), String> {
+        let (scope, Self { kept, journals }) = (names.0.concat(), self);
+        let history = history(journals);
+        let no_snapshot = |of: &str| {
+            format!(
+                "no node has an automatic snapshot of {of}: it has expired or was cleared, or auto_snapshot or allow_auto_snapshot was off"
+            )
+        };
+        let last = last_of(&history, kept, names).ok_or_else(|| {
+            format!(
+                "{}; see `nodetool listsnapshots`. Views and indexes have none: create them again",
+                no_snapshot(&format!("`{scope}`"))
+            )
+        })?;
+        let statement = last.describe(live.now);
+        let refuse = |why: &str| {
+            let mut earlier = kept
+                .iter()
+                .filter(|(_, one)| !last.tables.contains(&one.incarnation));
+            let hint = earlier.next_back().map(|(_, one)| {
             format!("\nFor an earlier statement, name its table, or its snapshot: the newest is --snapshot {}", one.tag)
         });
-        format!(
-            "cannot undo the last DROP or TRUNCATE in `{scope}`, {statement}.\n{why}{}\nNothing was changed.",
-            hint.unwrap_or_default()
-        )
-    };
-    if let Some(why) = last.obstacle() {
-        return Err(refuse(&why));
+            format!(
+                "cannot undo the last DROP or TRUNCATE in `{scope}`, {statement}.\n{why}{}\nNothing was changed.",
+                hint.unwrap_or_default()
+            )
+        };
+        if let Some(why) = last.obstacle() {
+            return Err(refuse(&why));
+        }
+        let copies = Vec::from_iter(
+            kept.iter()
+                .filter(|(_, one)| last.tables.contains(&one.incarnation)),
+        );
+        let Some((_, first)) = copies.first() else {
+            return Err(refuse(&format!(
+                "Its rows are gone, as {}.",
+                no_snapshot("it")
+            )));
+        };
+        let forgotten = copies.iter().filter_map(|(host, _)| journals.get(host));
+        if forgotten
+            .map(|journal| journal.forgotten_until)
+            .min()
+            .is_some_and(|until| last.at <= until)
+        {
+            return Err(refuse(&format!(
+                "The nodes do not know whether a later statement has followed. To load its rows anyway, use --snapshot {} --merge.",
+                first.tag
+            )));
+        }
+        let mut wanted = BTreeSet::cold_from_iter(copies.iter().map(|(_, one)| one.incarnation));
+        let is_copy = rename.is_some_and(|name| {
+            let own = Names(vec![name.to_owned()]);
+            let mut losses = last.losses.iter();
+            name != scope && !losses.any(|loss| own.has(&loss.keyspace, Some(&loss.table)))
+        });
+        let undone = if is_copy {
+            BTreeSet::new()
+        } else {
+            self.undone()
+        };
+        if wanted.is_subset(&undone) {
+            return Err(refuse(&format!(
+                "It is already undone. Loading its rows again could bring deleted ones back; for that, use --snapshot {} --merge.",
+                first.tag
+            )));
+        }
+        last.warn_of_omissions(cluster, &wanted, &undone);
+        wanted.retain(|table| !undone.contains(table));
+        let found = snapshots::automatic(cluster, &live.members, kept, &first.tag, &wanted).await?;
+        Ok((statement, found))
     }
-    let copies = Vec::from_iter(
-        kept.iter()
-            .filter(|(_, one)| last.tables.contains(&one.incarnation)),
-    );
-    let Some((_, first)) = copies.first() else {
-        return Err(refuse(&format!(
-            "Its rows are gone, as {}.",
-            no_snapshot("it")
-        )));
-    };
-    let forgotten = copies.iter().filter_map(|(host, _)| journals.get(host));
-    if forgotten
-        .map(|journal| journal.forgotten_until)
-        .min()
-        .is_some_and(|until| last.at <= until)
-    {
-        return Err(refuse(&format!(
-            "The nodes do not know whether a later statement has followed. To load its rows anyway, use --snapshot {} --merge.",
-            first.tag
-        )));
-    }
-    let mut wanted = BTreeSet::cold_from_iter(copies.iter().map(|(_, one)| one.incarnation));
-    let is_copy = rename.is_some_and(|name| {
-        let own = Names(vec![name.to_owned()]);
-        let mut losses = last.losses.iter();
-        name != scope && !losses.any(|loss| own.has(&loss.keyspace, Some(&loss.table)))
-    });
-    let undone = journals
-        .values()
-        .flat_map(|journal| &journal.undone)
-        .filter(|_| !is_copy);
-    let undone = BTreeSet::cold_from_iter(undone.copied());
-    if wanted.is_subset(&undone) {
-        return Err(refuse(&format!(
-            "It is already undone. Loading its rows again could bring deleted ones back; for that, use --snapshot {} --merge.",
-            first.tag
-        )));
-    }
-    last.warn_of_omissions(cluster, &wanted, &undone);
-    wanted.retain(|table| !undone.contains(table));
-    let found = snapshots::automatic(cluster, &live.members, &kept, &first.tag, &wanted).await?;
-    Ok((statement, found))
 }
