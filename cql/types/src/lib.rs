@@ -28,6 +28,7 @@ mod cdc_stream;
 mod collections;
 mod compare;
 mod consistency;
+mod controls;
 mod custom;
 mod decimal;
 mod duration;
@@ -61,6 +62,7 @@ pub use collections::{
 };
 pub use compare::compare;
 pub use consistency::{Consistency, SerialConsistency};
+pub use controls::escape_controls;
 pub use cql_spec::reserved::RESERVED_WORDS;
 pub use custom::parse_custom;
 pub use decimal::{DIGITS_MAX, Decimal, can_calculate, product};

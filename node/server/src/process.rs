@@ -119,8 +119,9 @@ const SUBCOMMANDS: &[Subcommand] = &[
         name: "backup",
         summary: "Back up a running cluster, now or on a schedule",
         examples: &[
-            "/mnt/backups",
-            "schedule set s3://backups/production --keep-for 30d --point-in-time",
+            "set s3://backups/production --keep 30d",
+            "now",
+            "status shop.orders",
         ],
         command: || {
             let [command, _] = node_backup::commands();
@@ -130,8 +131,12 @@ const SUBCOMMANDS: &[Subcommand] = &[
     },
     Subcommand {
         name: "restore",
-        summary: "Load a backup or a snapshot, or undo a DROP or TRUNCATE",
-        examples: &["/mnt/backups", "--undo shop.orders"],
+        summary: "Bring back rows, a table, a keyspace or a whole cluster",
+        examples: &[
+            "shop.orders",
+            "shop --at 2027-03-01T14:04:00Z --replace",
+            "--from s3://backups/production",
+        ],
         command: || {
             let [_, command] = node_backup::commands();
             command
@@ -297,11 +302,14 @@ fn backup(given: Invocation<'_>) -> ExitCode {
     let arguments = [vec![OsString::from("messina")], given.arguments].concat();
     let mut failure_code = None;
     let code = run_tool(async {
-        let result = node_backup::run(arguments, &read_credentials, console(), print).await;
-        result.map_err(|failure| {
-            failure_code = Some(failure.exit_code);
-            failure.text
-        })
+        let print = |text: &str| print(&node_backup::printable(text));
+        match node_backup::run(arguments, &read_credentials, console(), print).await {
+            Ok(text) => Ok(node_backup::printable(&text)),
+            Err(failure) => {
+                failure_code = Some(failure.exit_code);
+                Err(node_backup::printable(&failure.text))
+            }
+        }
     });
     failure_code.map_or(code, ExitCode::from)
 }

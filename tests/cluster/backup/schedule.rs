@@ -253,7 +253,7 @@ async fn a_directory_named_schedule_still_gets_backups() {
 #[tokio::test]
 async fn a_new_location_that_looks_like_a_command_gets_a_warning() {
     let (node, folder, _) = start().await;
-    for (location, warns) in [("status", true), ("status", false), ("./other", false)] {
+    for (location, warns) in [("run", true), ("run", false), ("./other", false)] {
         let (code, said) = backup_in(&node, folder.path(), &[location]).await;
         assert_eq!(code, Some(0), "{said}");
         assert_eq!(said.contains("is not a command"), warns, "{said}");

@@ -6,6 +6,7 @@ use std::num::NonZeroUsize;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use cql_types::escape_controls;
 use scylla::client::PoolSize;
 use scylla::client::execution_profile::ExecutionProfile;
 use scylla::client::session::Session;
@@ -22,7 +23,6 @@ use uuid::Uuid;
 use crate::environment::{Environment, TunnelError};
 use crate::error::{Error, describe_failure};
 use crate::options::Options;
-use crate::quote::escape_controls;
 use crate::routing::{AnyOneNode, Router};
 use crate::token_file::TokenFile;
 

@@ -14,8 +14,9 @@ mod routing;
 mod token_file;
 
 pub use connect::{connect, connect_with};
+pub use cql_types::escape_controls;
 pub use environment::{Environment, Job, TunnelError, Tunnels, offload};
 pub use error::{Error, describe_failure, level_name};
 pub use kafka::{KafkaError, KafkaOptions, KafkaRecord, KafkaTopic, SaslMechanism};
 pub use options::{Address, Options, Tls, Verify, args, prefixed_args, seconds};
-pub use quote::{escape_controls, quote_identifier, quote_literal, quote_table};
+pub use quote::{quote_identifier, quote_literal, quote_table};

@@ -181,6 +181,8 @@ impl<'c> Cluster<'c> {
         deadline: &mut Option<Deadline>,
         timeout: Duration,
     ) -> bool {
+        // The reason may change with each attempt, as for a node that is down, so a wait gets one line.
+        let is_first = deadline.is_none();
         let repeats = is_passing(error)
             && self.has_responded.get()
             && !deadline
@@ -188,8 +190,10 @@ impl<'c> Cluster<'c> {
                 .has_passed();
         if repeats {
             let why = error.to_string();
-            if self.last_obstacle.replace(why.clone()) != why {
-                self.progress.note(&format!("retrying: {why}"));
+            if is_first && self.last_obstacle.replace(why.clone()) != why {
+                let seconds = timeout.as_secs();
+                self.progress
+                    .note(&format!("retrying for up to {seconds} s: {why}"));
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
@@ -325,8 +329,18 @@ impl<'c> Cluster<'c> {
                 .zip(responses)
                 .partition(|(_, response)| response.as_ref().is_err_and(is_passing));
             done.extend(ended);
-            match again.first() {
-                Some((_, Err(error))) if self.pause(error, &mut deadline, timeout).await => {
+            let obstacle = again.first().and_then(|(member, response)| {
+                if member.is_down {
+                    Some(StepError::Transient(format!(
+                        "node {} is down; --skip-down-nodes goes on without it at once",
+                        member.address
+                    )))
+                } else {
+                    response.as_ref().err().cloned()
+                }
+            });
+            match &obstacle {
+                Some(error) if self.pause(error, &mut deadline, timeout).await => {
                     pending.extend(again.into_iter().map(|(member, _)| member));
                 }
                 Some(_) | None => done.extend(again),

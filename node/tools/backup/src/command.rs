@@ -22,10 +22,10 @@ use crate::{location, maintenance, prune, restore_command, schedule_command};
 
 fn with_common_arguments(command: Command) -> Command {
     with_connection_arguments(command)
-        .after_help("S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.")
+        .after_help("S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.\nThe manual's reference page \"Backup commands\" has further commands and flags.")
         .args([
-            option("only", "NAMES", "KEYSPACE or KEYSPACE.TABLE, separated by commas; default: all").value_delimiter(',').action(ArgAction::Append),
-            option("except", "NAMES", "Keyspaces, tables, views, indexes or functions to leave out, written as for --only").value_delimiter(',').action(ArgAction::Append),
+            option("only", "NAMES", "KEYSPACE or KEYSPACE.TABLE, separated by commas; default: all").value_delimiter(',').action(ArgAction::Append).hide(true),
+            option("except", "NAMES", "Keyspaces, tables, views, indexes or functions to leave out, separated by commas").value_delimiter(',').action(ArgAction::Append),
             option("endpoint", "URL", "The S3 server; default: AWS_ENDPOINT_URL, or Amazon S3").global(true),
             option("region", "REGION", "The region of the bucket; default: that of the credentials, such as AWS_REGION").global(true),
             flag("virtual-hosted", "Put the bucket before the host name of the S3 server, as Alibaba OSS and Tencent COS require").global(true),
@@ -39,6 +39,12 @@ fn with_common_arguments(command: Command) -> Command {
 /// `backup` and `restore`.
 #[must_use]
 pub fn commands() -> [Command; 2] {
+    let [backup, restore] = commands_of_0_5();
+    let backup = backup.subcommands(schedule_command::short_commands());
+    [backup, restore]
+}
+
+fn commands_of_0_5() -> [Command; 2] {
     let [backup, restore] = commands_without_schedule();
     [backup.subcommand(schedule_command::command()), restore]
 }
@@ -51,6 +57,8 @@ fn commands_without_schedule() -> [Command; 2] {
     };
     let backup = on_location("backup", "Saves a running cluster, with schema and roles")
         .subcommand_negates_reqs(true)
+        .arg_required_else_help(true)
+        .override_usage("messina backup <COMMAND> [OPTIONS]")
         .args([
             flag(
                 "resume",
@@ -79,6 +87,8 @@ fn commands_without_schedule() -> [Command; 2] {
                 "A master key that no longer opens it afterwards",
             )),
         ]);
+    let backup = backup.mut_args(|one| one.hide(true));
+    let backup = backup.mut_subcommands(|one| one.hide(true));
     [backup, restore_command::command()].map(with_common_arguments)
 }
 
@@ -101,14 +111,24 @@ pub fn run<'a>(
     Box::pin(run_line(arguments, read_file, console, print))
 }
 
-/// `messina backup schedule` without a further command stays a backup into a directory that has this name.
-fn parse(arguments: &[OsString]) -> Result<ArgMatches, clap::Error> {
+/// `messina backup schedule` without a further command stays a backup into a directory that has this name, and so do `set`, `now`
+/// and `status` if that directory holds backups.
+fn parse(
+    arguments: &[OsString],
+    holds_backups: fn(&str) -> bool,
+) -> Result<ArgMatches, clap::Error> {
     let parse_with = |commands: [Command; 2]| {
         let parser = Command::new("messina").subcommands(commands);
         parser
             .subcommand_required(true)
             .try_get_matches_from(arguments)
     };
+    if let Ok(released) = parse_with(commands_of_0_5())
+        && let Some(("backup", given)) = released.subcommand()
+        && text(given, "location").is_some_and(|word| is_short_name(word) && holds_backups(word))
+    {
+        return Ok(released);
+    }
     match parse_with(commands()) {
         Err(error) if Path::new(schedule_command::NAME).is_dir() => {
             parse_with(commands_without_schedule()).map_err(|_| error)
@@ -117,13 +137,17 @@ fn parse(arguments: &[OsString]) -> Result<ArgMatches, clap::Error> {
     }
 }
 
+fn is_short_name(word: &str) -> bool {
+    schedule_command::SHORT_NAMES.contains(&word)
+}
+
 async fn run_line(
     arguments: Vec<OsString>,
     read_file: ReadFile<'_>,
     console: Console<'static>,
     print: fn(&str),
 ) -> Result<String, Failure> {
-    let matches = match parse(&with_long_flags(arguments)) {
+    let matches = match parse(&with_long_flags(arguments), location::holds_backups) {
         Ok(matches) => matches,
         Err(error) if error.use_stderr() => return Err(error.to_string().into()),
         Err(help) => return Ok(help.to_string()),
@@ -132,7 +156,8 @@ async fn run_line(
         unreachable!("a command is required")
     };
     let progress = ProgressBar::new(console);
-    if let Some((schedule_command::NAME, schedule)) = given.subcommand() {
+    let is_of_schedule = |name: &str| name == schedule_command::NAME || is_short_name(name);
+    if let Some(schedule) = given.subcommand().filter(|(name, _)| is_of_schedule(name)) {
         let (node, contact) = (
             Remote::new(given, read_file)?,
             text(given, "host").unwrap_or_default(),
@@ -184,10 +209,14 @@ fn selection_of(given: &ArgMatches) -> Selection {
     }
 }
 
-/// Any word is a valid location, so `messina backup status` takes a backup, which its user hardly expects.
+/// Any word is a valid location, so `messina backup run` takes a backup, which its user hardly expects.
 fn warn_of_mistaken_command(cluster: &Cluster<'_>, location: &str) {
     let is_word = !location.is_empty() && location.chars().all(|c| matches!(c, 'a'..='z' | '-'));
-    if is_word && !Path::new(location).is_dir() {
+    if is_short_name(location) {
+        cluster.warn(&format!(
+            "./{location} holds backups, so this saves one there; for the command `{location}`, run it in another directory"
+        ));
+    } else if is_word && !Path::new(location).is_dir() {
         cluster.warn(&format!(
             "`{location}` is not a command, so this saves a backup in the new directory ./{location}; \
              `messina backup --help` lists the commands"
@@ -244,26 +273,4 @@ async fn run_command(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_command_with_a_location_takes_its_region() {
-        for command in [
-            "restore --from",
-            "backup",
-            "backup list",
-            "backup schedule set",
-        ] {
-            let line = format!("messina {command} s3://bucket --region eu-west-1");
-            let matches = parse(&Vec::from_iter(line.split(' ').map(OsString::from))).unwrap();
-            let mut given = &matches;
-            while let Some((_, inner)) = given.subcommand() {
-                given = inner;
-            }
-            let target = crate::arguments::target_at(given, "s3://bucket");
-            let region = target.unwrap().location.region;
-            assert_eq!(region.as_deref(), Some("eu-west-1"), "{line}");
-        }
-    }
-}
+mod tests;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use cql_syntax::StatementKind;
-use cql_types::quoted;
+use cql_types::{escape_controls, quoted};
 use node_snapshot::SavedTable;
 
 /// The name of the TTL column, and the place of the word `TTL` in the table's statement.
@@ -55,8 +55,9 @@ pub(crate) fn check(
     let name = saved.full_name();
     if ttl_column(saved).is_none_or(|(own, _)| own != column) {
         return Err(format!(
-            "{name} would delete restored rows by its TTL column `{column}`, which they do not bring along; \
+            "{name} would delete restored rows by its TTL column `{}`, which they do not bring along; \
              use another name with --as, or first run: {}",
+            escape_controls(&column),
             set_ttl(saved, "NULL")
         ));
     }

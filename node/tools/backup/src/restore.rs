@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use cql_types::escape_controls;
 use node_snapshot::{Catalog, ColumnMap, Description, Member, Names, Phase, SavedTable, Step};
 
 use crate::cluster::Cluster;
@@ -248,7 +249,7 @@ impl Report<'_> {
 
     fn say(&mut self, line: String) {
         match &mut self.lines {
-            Some(lines) => lines.push(line + "\n"),
+            Some(lines) => lines.push(format!("{}\n", escape_controls(&line))),
             None => self.cluster.progress.note(&line),
         }
     }

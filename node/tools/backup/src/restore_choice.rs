@@ -17,7 +17,7 @@ pub(crate) enum Choice {
     /// The statement that is undone, and its snapshot.
     Snapshot(String, Box<Source>),
     /// The statement that is undone, and the backup or the time before it.
-    Before(String, Option<BackupId>, Option<i64>),
+    Before(LostRows, Option<BackupId>, Option<i64>),
     Latest,
 }
 
@@ -110,15 +110,28 @@ pub(crate) async fn last_with_data(
         return Ok(Choice::Latest);
     };
     if !loss.is_of_keyspace {
-        selection.only.0 = loss.tables;
+        selection.only.0.clone_from(&loss.tables);
     }
     Ok(if backup.is_base {
-        Choice::Before(loss.statement, None, Some(loss.at.saturating_sub(1)))
+        let time = loss.at.saturating_sub(1);
+        Choice::Before(loss, None, Some(time))
     } else {
         cluster.warn(&format!(
             "writes were not archived, so those after backup {} are missing",
             backup.id
         ));
-        Choice::Before(loss.statement, Some(backup.id), None)
+        Choice::Before(loss, Some(backup.id), None)
     })
+}
+
+/// The archive dates a statement by the slowest clock, so the time just before it may already lack the rows.
+pub(crate) fn check_is_before(source: &Source, loss: &LostRows) -> Result<(), String> {
+    let mut tables = source.catalog.tables.iter();
+    if tables.any(|table| loss.incarnations.contains(&(table.id, table.truncation))) {
+        return Ok(());
+    }
+    Err(format!(
+        "{} does not have the tables as they were before {}; give --at a time some seconds earlier",
+        source.name, loss.statement
+    ))
 }

@@ -322,9 +322,7 @@ async fn open_own(
             restore_choice::last_with_data(cluster, live, own.as_ref(), selection, &purpose);
         match choosing.await? {
             Choice::Snapshot(statement, source) => return Ok((*source, None, Some(statement))),
-            Choice::Before(statement, id, at) => {
-                before = Some((statement, id.map(String::from), at))
-            }
+            Choice::Before(loss, id, at) => before = Some((loss, id.map(String::from), at)),
             Choice::Latest => {}
         }
     }
@@ -338,7 +336,10 @@ async fn open_own(
         .map(|(_, id, at)| State::Saved(id.as_deref(), *at));
     let state = earlier.as_ref().unwrap_or(state);
     let (source, latest) = open_backup(cluster, given, (&target, false), state, selection).await?;
-    Ok((source, latest, before.map(|(statement, _, _)| statement)))
+    if let Some((loss, _, Some(_))) = &before {
+        restore_choice::check_is_before(&source, loss)?;
+    }
+    Ok((source, latest, before.map(|(loss, _, _)| loss.statement)))
 }
 
 /// Opens the location that the command line names, unless the cluster can choose better.

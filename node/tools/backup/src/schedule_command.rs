@@ -1,15 +1,18 @@
-//! The command lines of `messina backup schedule`.
+//! The command lines for the schedule: `messina backup set`, `now` and `status`, and those of `messina backup schedule`.
 
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Command, value_parser};
+use clap::{Arg, ArgMatches, Command, value_parser};
 use node_nodetool::remote::{BackupScheduleRequest, BackupSettings};
 
 use crate::arguments::{flag, location, option, text};
 use crate::cluster::{Cluster, down};
 use crate::failure::Failure;
-use crate::{schedule_run, schedule_status};
+use crate::{schedule_run, schedule_status, set_command, status};
 
 pub(crate) const NAME: &str = "schedule";
+
+/// The commands directly below `messina backup`. In release 0.5, each of these words named a directory.
+pub(crate) const SHORT_NAMES: [&str; 3] = ["set", "now", "status"];
 
 /// The flags of `messina backup` that mean nothing to a schedule, and why.
 const REFUSED: [(&[&str], &str); 3] = [
@@ -27,7 +30,7 @@ const REFUSED: [(&[&str], &str); 3] = [
     ),
 ];
 
-fn set_command() -> Command {
+fn replace_command() -> Command {
     Command::new("set")
         .about(
             "Check that all nodes can write to a location, and set or replace the whole schedule",
@@ -72,18 +75,34 @@ fn set_command() -> Command {
         ])
 }
 
+fn run_command(name: &'static str) -> Command {
+    Command::new(name)
+        .about("Take a backup now, and follow it; exit with 1 if it fails, and with 2 if it has a warning")
+        .arg(flag("no-wait", "Return before the backup begins"))
+}
+
+pub(crate) fn short_commands() -> [Command; 3] {
+    let status = Command::new("status")
+        .about("Print the schedule, and list the backups, snapshots, DROPs and TRUNCATEs")
+        .arg(
+            Arg::new("name")
+                .value_name("NAME")
+                .help("KEYSPACE or KEYSPACE.TABLE; default: all"),
+        );
+    [set_command::command(), run_command("now"), status]
+}
+
 pub(crate) fn command() -> Command {
     Command::new(NAME)
+        .hide(true)
         .about("Let the nodes take backups by themselves")
         .after_help("The nodes use their own S3 credentials and keys. For a backup into a directory of this name, write ./schedule.")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands([
-            set_command(),
+            replace_command(),
             Command::new("show").about("Print the schedule, its running job, and how the last ones have ended"),
-            Command::new("run")
-                .about("Have the nodes take a backup now, and follow it; exit with 1 if it fails, and with 2 if it has a warning")
-                .arg(flag("no-wait", "Return before the backup begins")),
+            run_command("run"),
             Command::new("pause").about("Let no further job begin; writes are still archived"),
             Command::new("resume")
                 .about("End a pause")
@@ -128,8 +147,8 @@ fn settings(given: &ArgMatches) -> BackupSettings {
     }
 }
 
-async fn set(cluster: &Cluster<'_>, given: &ArgMatches) -> Result<(), String> {
-    let settings = settings(given);
+/// Replaces the whole schedule, and describes the new one.
+async fn set(cluster: &Cluster<'_>, settings: BackupSettings) -> Result<String, String> {
     let before = cluster.schedule().await?;
     if !settings.no_check {
         for address in down(&cluster.catch_up().await?) {
@@ -145,36 +164,43 @@ async fn set(cluster: &Cluster<'_>, given: &ArgMatches) -> Result<(), String> {
     if stops_archiving {
         cluster.warn("writes are no longer archived; to archive them again, repeat the command with --point-in-time");
     }
-    Ok(())
+    cluster.catch_up().await?;
+    Ok(schedule_status::describe(
+        cluster.schedule().await?.as_ref(),
+    ))
 }
 
-/// `backup` and `schedule` are the matches of those two commands.
+/// `backup` is the matches of that command, and `command` is `schedule` or one of [`SHORT_NAMES`].
 pub(crate) async fn run(
     cluster: &Cluster<'_>,
     backup: &ArgMatches,
-    schedule: &ArgMatches,
+    (command, given): (&str, &ArgMatches),
     print: fn(&str),
 ) -> Result<String, Failure> {
-    let Some((command, given)) = schedule.subcommand() else {
-        unreachable!("a command is required")
-    };
+    let is_short = command != NAME;
+    let (mut command, given) = given.subcommand().unwrap_or((command, given));
     check_flags(backup, command == "set")?;
-    let (request, done) = match command {
-        "set" => {
-            set(cluster, given).await?;
-            cluster.catch_up().await?;
-            return Ok(schedule_status::describe(
-                cluster.schedule().await?.as_ref(),
-            ));
+    if is_short && command == "set" {
+        // The settings that stay must not be those of a node that lags.
+        cluster.catch_up().await?;
+        match set_command::changed(given, cluster.schedule().await?.as_ref())? {
+            Some(settings) => return Ok(set(cluster, settings).await?),
+            None => command = "clear",
         }
+    }
+    let (request, done) = match command {
+        "set" => return Ok(set(cluster, settings(given)).await?),
+        "status" => return Ok(Box::pin(status::run(cluster, text(given, "name"), print)).await?),
         "show" => {
             // An operator also looks at a cluster that has no majority, so this waits for none.
             return Ok(schedule_status::describe(
                 cluster.schedule().await?.as_ref(),
             ));
         }
-        "run" if !given.get_flag("no-wait") => return schedule_run::run(cluster, print).await,
-        "run" => (
+        "run" | "now" if !given.get_flag("no-wait") => {
+            return schedule_run::run(cluster, print).await;
+        }
+        "run" | "now" => (
             BackupScheduleRequest::Run,
             "A backup begins as soon as no job runs.",
         ),

@@ -1,4 +1,4 @@
-//! `messina backup schedule run`: asks the nodes for a backup, and follows it to its end.
+//! `messina backup now`: asks the nodes for a backup, and follows it to its end.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -132,7 +132,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, print: fn(&str)) -> Result<String
         shown: (0, 0),
     };
     let Some(before) = cluster.schedule().await? else {
-        let why = "the cluster has no backup schedule; set one with `messina backup schedule set LOCATION`";
+        let why = "the cluster has no backup schedule; set one with `messina backup set LOCATION`";
         return Err(why.to_owned().into());
     };
     cluster.change_schedule(&BackupScheduleRequest::Run).await?;
@@ -140,9 +140,8 @@ pub(crate) async fn run(cluster: &Cluster<'_>, print: fn(&str)) -> Result<String
     loop {
         sleep(POLL_INTERVAL).await;
         let found = cluster.schedule().await;
-        let found = found.map_err(|why| {
-            format!("{why}\nThe backup may go on; see `messina backup schedule show`.")
-        })?;
+        let found = found
+            .map_err(|why| format!("{why}\nThe backup may go on; see `messina backup status`."))?;
         let Some(now) = found.filter(|now| now.location == before.location) else {
             let why =
                 "the schedule was removed or has got another location, which has ended the backup";
@@ -164,7 +163,8 @@ pub(crate) async fn run(cluster: &Cluster<'_>, print: fn(&str)) -> Result<String
                 .await;
             idle = cluster.retry_deadline();
         } else if idle.has_passed() {
-            let why = "no backup has begun; see `messina nodetool health` and `messina backup schedule show`";
+            let why =
+                "no backup has begun; see `messina nodetool health` and `messina backup status`";
             return Err(why.to_owned().into());
         }
     }

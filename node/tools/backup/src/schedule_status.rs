@@ -112,7 +112,7 @@ fn check_rows(check: Option<&BackupCheck>) -> Vec<(&'static str, Option<String>)
 
 pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
     let Some(schedule) = schedule else {
-        return "The cluster has no backup schedule. Set one with `messina backup schedule set LOCATION`.".to_owned();
+        return "The cluster has no backup schedule. Set one with `messina backup set LOCATION --keep 30d`.".to_owned();
     };
     let good = schedule.last_good.as_ref();
     let mut last_good = good.map_or_else(

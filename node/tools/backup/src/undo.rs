@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use cql_types::escape_controls;
 use jiff::{SignedDuration, Timestamp};
 use node_env::{ColdCollect as _, ColdFromIter as _, ColdSort as _};
 use node_snapshot::{Description, Id, Journal, KeptTable, Loss, LossKind, Names, Step};
@@ -58,6 +59,7 @@ fn statement(loss: &Loss) -> String {
         name,
         ..
     } = loss;
+    let name = escape_controls(name);
     match loss.kind {
         LossKind::Keyspace => format!("DROP KEYSPACE {keyspace}"),
         LossKind::Table => format!("DROP TABLE {keyspace}.{name}"),
@@ -192,6 +194,7 @@ pub(crate) struct LostRows {
     pub(crate) statement: String,
     pub(crate) is_of_keyspace: bool,
     pub(crate) tables: Vec<String>,
+    pub(crate) incarnations: BTreeSet<Incarnation>,
     pub(crate) has_any_snapshot: bool,
     pub(crate) has_all_snapshots: bool,
 }
@@ -260,6 +263,7 @@ impl Records {
             tables: tables
                 .map(|loss| format!("{}.{}", loss.keyspace, loss.name))
                 .collect(),
+            incarnations: lost.clone(),
             has_any_snapshot: !lost.is_disjoint(&kept),
             has_all_snapshots: lost.is_subset(&kept),
         })

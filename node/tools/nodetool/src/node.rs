@@ -150,10 +150,10 @@ async fn connections(node: &Client<'_>) -> Result<Output, String> {
     Ok(Output::new(lines, report))
 }
 
-/// A field as text. Clients choose some of them, so control characters are left out.
+/// A field as text. Clients choose some of them, so control characters are escaped.
 fn cell(object: &Value, field: &str) -> String {
     match object.get(field) {
-        Some(Value::String(text)) => text.replace(char::is_control, ""),
+        Some(Value::String(text)) => cql_types::escape_controls(text).into_owned(),
         None | Some(Value::Null) => "-".to_owned(),
         Some(other) => other.to_string(),
     }

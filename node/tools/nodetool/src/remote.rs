@@ -4,6 +4,7 @@ use std::cell::RefCell;
 
 use bytes::Bytes;
 use clap::{Arg, ArgMatches, Command, value_parser};
+use cql_types::escape_controls;
 use http::Method;
 use node_api_types::ViewCheckResult;
 pub use node_api_types::{
@@ -217,9 +218,9 @@ impl ProgressBar {
         }
     }
 
-    /// Writes a line that stays.
+    /// Writes a line that stays. It stays one line, whatever names it quotes.
     pub fn note(&self, text: &str) {
-        self.state.borrow().0.note(text);
+        self.state.borrow().0.note(&escape_controls(text));
     }
 
     /// Begins a phase of `total` units.

@@ -57,7 +57,7 @@ pub(crate) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
         lines.push(format!("Frequency of {kind}s by partition:"));
         let rows = partitions.iter().map(|one| {
             // A key must not steer the terminal.
-            let key = one.partition.replace(char::is_control, "\u{fffd}");
+            let key = cql_types::escape_controls(&one.partition).into_owned();
             [
                 one.table.clone(),
                 key,

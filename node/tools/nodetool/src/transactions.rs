@@ -89,11 +89,7 @@ fn lines(all: &[ListedTransaction]) -> Vec<String> {
                 partition.token.clone(),
                 if partition.is_blocked { "yes" } else { "no" }.to_owned(),
                 // A key must not steer the terminal.
-                partition
-                    .key
-                    .as_deref()
-                    .unwrap_or("?")
-                    .replace(char::is_control, "\u{fffd}"),
+                cql_types::escape_controls(partition.key.as_deref().unwrap_or("?")).into_owned(),
             ]
         })
     });
@@ -178,7 +174,7 @@ mod tests {
         );
         let text = lines(&all).join("\n");
         assert!(
-            text.contains("a\u{fffd}") && text.contains("in part"),
+            text.contains("a\\x1b") && text.contains("in part"),
             "{text}"
         );
     }
