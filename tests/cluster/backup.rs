@@ -13,6 +13,7 @@ mod locations;
 mod markers;
 mod mock_s3;
 mod newest;
+mod one_command;
 mod plans;
 pub(crate) mod point_in_time;
 mod random_times;

@@ -9,6 +9,7 @@ use node_storage::ExportChunk;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::SavedTable;
+use crate::cell_expiry::CellExpiry;
 
 /// From the columns of a saved table to those of the same names in another.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -19,6 +20,9 @@ pub struct ColumnMap {
     pub(crate) void: Vec<(u16, i64)>,
     /// Whether rows can be copied without decoding.
     pub(crate) is_identity: bool,
+    /// What becomes of cells with a TTL. A node of release 0.5 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) expiry: Option<CellExpiry>,
 }
 
 fn key_definitions(table: &SavedTable) -> impl Iterator<Item = &String> {
@@ -98,6 +102,15 @@ impl ColumnMap {
     pub fn for_other_versions(self) -> Self {
         Self {
             is_identity: false,
+            ..self
+        }
+    }
+
+    /// The same with a rule for cells with a TTL.
+    #[must_use]
+    pub fn with_expiry(self, expiry: CellExpiry) -> Self {
+        Self {
+            expiry: Some(expiry),
             ..self
         }
     }

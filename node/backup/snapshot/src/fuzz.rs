@@ -36,12 +36,18 @@ pub fn backup(bytes: &[u8]) {
         numbers: [(0, 2), (1, 0)].into(),
         void: vec![(1, 5)],
         is_identity: false,
+        expiry: None,
     };
     let chunks = Chunk::parse(shared)
         .into_iter()
         .chain([Chunk::compress(bytes, (Token::MIN, Token::MAX))]);
     for mut rows in chunks.filter_map(|chunk| chunk.decode().ok()) {
         columns.apply(&mut rows);
+        let expiry = crate::cell_expiry::CellExpiry {
+            saved_at: 5,
+            removes_ttls: true,
+        };
+        drop(expiry.apply_to(&mut rows, cql_types::Seconds(9)));
         if let Some(chunk) = Chunk::encode(&rows) {
             let again = Chunk::from_file(chunk.as_bytes().clone(), chunk.info)
                 .and_then(|chunk| chunk.decode());

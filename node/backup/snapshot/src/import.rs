@@ -192,7 +192,7 @@ impl Target {
                 } else {
                     node.env.clock.newest_time()
                 };
-                let time = self.add(&mut batch, &state, &columns, &chunk, now)?;
+                let time = self.add(&mut batch, (&*node, &*state), &columns, &chunk, now)?;
                 Ok::<_, StepError>((batch, newest.max(time)))
             };
             (batch, newest) = offload(&snapshots.env.spawn, "decode a backup chunk", add).await??;
@@ -255,7 +255,7 @@ impl Target {
     fn add(
         self,
         batch: &mut ImportBatch,
-        state: &ClusterState,
+        (node, state): (&Snapshots, &ClusterState),
         columns: &ColumnMap,
         chunk: &Chunk,
         now: WriteTime,
@@ -276,6 +276,10 @@ impl Target {
         };
         let mut rows = chunk.decode()?;
         columns.apply(&mut rows);
+        if let Some(expiry) = columns.expiry {
+            let count = expiry.apply_to(&mut rows, now.seconds());
+            node.expiry_counts.add_import(self.table.0.into(), &count);
+        }
         let newest = match state.schema.table_by_id(self.table) {
             Some(table) if table.is_strongly_consistent => check_write_times(&rows, now)?,
             // A leader puts a total above those that it reads.

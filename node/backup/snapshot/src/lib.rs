@@ -15,6 +15,7 @@ mod automatic;
 mod backup_tasks;
 pub mod bugs;
 mod catalog;
+mod cell_expiry;
 mod checkpoint;
 mod chunk;
 mod cluster_snapshot;
@@ -65,6 +66,7 @@ pub use catalog::{
     Catalog, Dependent, Names, SavedColumn, SavedKeyspace, SavedRange, SavedTable, SavedType,
     covers,
 };
+pub use cell_expiry::{CellExpiry, RowCount};
 pub use checkpoint::Checkpoint;
 pub use chunk::{Chunk, ChunkInfo};
 pub use cluster_snapshot::{

@@ -198,6 +198,12 @@ impl Router<'_> {
                     .to_owned(),
             ));
         }
+        if matches!(step, Step::ExpiringRows(_))
+            && !state.feature_enabled(ClusterFeature::RestoreRecords)
+        {
+            let why = "the upgrade from release 0.5 is not finalized";
+            return Err(StepError::Permanent(why.to_owned()));
+        }
         if matches!(step, Step::FailingBuilds)
             && !state.feature_enabled(ClusterFeature::Transactions)
         {

@@ -267,6 +267,7 @@ impl BackupService {
             Step::UploadProgress => respond(self.tasks.upload_progress()),
             Step::CheckLocation(check) => respond((self.check_location)(check).await?),
             Step::FailingBuilds => respond((self.failing_builds)()),
+            Step::ExpiringRows(ids) => respond(self.snapshots.expiry_counts.take_counts(&ids)),
             Step::ImportLimit => respond(self.import_bytes),
             Step::Execute {
                 statement,

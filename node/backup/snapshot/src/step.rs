@@ -201,6 +201,9 @@ pub enum Step {
     HasData(Id),
     /// Returns a [`FailingBuild`] for each view that the node fails to build. It needs the cluster feature `transactions`.
     FailingBuilds,
+    /// Returns and forgets the [`crate::RowCount`] of each of these tables whose imports had cells with a TTL; see
+    /// [`crate::CellExpiry`]. It needs the cluster feature `restore_records`.
+    ExpiringRows(Vec<Id>),
     /// Returns the bytes before compression that one import should have at most.
     ImportLimit,
     /// Changes schema or roles, and returns the warnings.

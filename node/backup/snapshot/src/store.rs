@@ -20,6 +20,7 @@ use node_storage::{
 use parking_lot::Mutex;
 
 use crate::catalog::{Names, SavedRange, SavedTable};
+use crate::cell_expiry::ExpiryCounts;
 use crate::error::StepError;
 use crate::format::{decode_document, encode_document};
 use crate::journal::JournalFile;
@@ -63,6 +64,7 @@ pub struct Snapshots {
     pub(crate) journal: JournalFile,
     /// When [`held_bytes`](crate::held_bytes) last measured, how many snapshots, and their bytes.
     pub(crate) held: Mutex<Option<(Duration, usize, u64)>>,
+    pub(crate) expiry_counts: ExpiryCounts,
     directory: PathBuf,
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
     /// The tags whose manifest was found in the clear, and has not been written since.
@@ -102,6 +104,7 @@ impl Snapshots {
             changing: Arc::default(),
             journal: JournalFile::new(env, storage, SYNC_SNAPSHOT),
             held: Mutex::default(),
+            expiry_counts: ExpiryCounts::default(),
             directory: storage
                 .data_directory()
                 .join(node_storage::SNAPSHOTS_DIRECTORY),

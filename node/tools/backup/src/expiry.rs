@@ -1,10 +1,20 @@
-//! TTL columns, which delete restored rows as soon as the restore has ended.
+//! What expires in restored rows, by a TTL column or by the TTL of a cell.
+//!
+//! **A copy shows the rows of the saved state, and any other restore says what has expired since.**
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use cql_syntax::StatementKind;
 use cql_types::{escape_controls, quoted};
-use node_snapshot::SavedTable;
+use node_snapshot::{Id, Names, RowCount, SavedTable, Step};
+
+use crate::cluster::Cluster;
+use crate::source::Source;
+
+/// For each table that has any, its rows with cells that lose their TTLs or have expired.
+type Counts = Vec<(Id, RowCount)>;
 
 /// The name of the TTL column, and the place of the word `TTL` in the table's statement.
 fn ttl_column(table: &SavedTable) -> Option<(String, Range<usize>)> {
@@ -30,7 +40,7 @@ fn set_ttl(table: &SavedTable, value: &str) -> String {
 }
 
 /// A copy is there to show the saved rows, so it gets no TTL column. Returns a warning if it had one.
-pub(crate) fn leave_out(table: &mut SavedTable) -> Option<String> {
+fn leave_out(table: &mut SavedTable) -> Option<String> {
     let (column, word) = ttl_column(table)?;
     table.create.replace_range(word, "");
     Some(format!(
@@ -65,4 +75,57 @@ pub(crate) fn check(
         "{name} will delete the restored rows whose TTL column `{column}` has passed. \
          To keep them, use another name with --as, or first set row_ttl_enabled: false on all nodes"
     )))
+}
+
+/// Takes the TTL columns from the tables of a copy, and if it `removes_ttls`, also the TTLs from its cells. Returns the warnings.
+pub(crate) async fn prepare_copy(
+    cluster: &Cluster<'_>,
+    source: &mut Source,
+    removes_ttls: bool,
+) -> Vec<String> {
+    let mut warnings = Vec::from_iter(source.catalog.tables.iter_mut().filter_map(leave_out));
+    if removes_ttls {
+        // Replicas of a release that ignores the rule would differ from the others.
+        match cluster.step::<Counts>(Step::ExpiringRows(Vec::new())).await {
+            Ok(_) => source.expiry.removes_ttls = true,
+            Err(why) => warnings.push(format!(
+                "the copy will lack the values whose TTL has passed since they were saved: {why}"
+            )),
+        }
+    }
+    warnings
+}
+
+/// The tables with such rows, and their number. A node that does not respond has no rows that the other replicas lack.
+async fn count_rows(cluster: &Cluster<'_>, source: &Source) -> Option<Vec<(String, u128)>> {
+    let names = source.catalog.tables.iter().map(SavedTable::full_name);
+    let live = cluster.describe(&Names(names.collect())).await.ok()?;
+    let step = Step::ExpiringRows(live.catalog.tables.iter().map(|table| table.id).collect());
+    let asking = cluster.on_each_within::<Counts>(Duration::ZERO, &live.members, step);
+    let mut counts = BTreeMap::<Id, RowCount>::new();
+    for (_, response) in asking.await.ok()? {
+        for (table, count) in response.unwrap_or_default() {
+            counts.entry(table).or_default().add_count(&count);
+        }
+    }
+    let named = |table: &SavedTable| Some((table.full_name(), counts.get(&table.id)?.rows()));
+    Some(live.catalog.tables.iter().filter_map(named).collect())
+}
+
+/// A line for each table whose cells have lost their TTLs, or have expired. Nodes of release 0.5 count nothing.
+pub(crate) async fn summary(cluster: &Cluster<'_>, source: &Source) -> String {
+    let line = |(name, rows): (String, u128)| {
+        if source.expiry.removes_ttls {
+            format!(
+                "\nAbout {rows} rows of {name} had values with a TTL. The copy has them without it, so they do not expire."
+            )
+        } else {
+            format!(
+                "\nWarning: about {rows} rows of {name} are missing or lack values, because their TTL has expired since they were saved. \
+                 A copy shows them: messina restore NAME [--at ...] [--from ...] --as COPY"
+            )
+        }
+    };
+    let counts = count_rows(cluster, source).await.unwrap_or_default();
+    counts.into_iter().map(line).collect()
 }

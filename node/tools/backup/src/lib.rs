@@ -27,6 +27,7 @@ mod listing;
 mod load;
 mod location;
 mod maintenance;
+mod masks;
 mod network_access;
 mod newest_backup;
 mod node_load;

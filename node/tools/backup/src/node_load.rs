@@ -77,6 +77,7 @@ pub(crate) async fn load(
     for &(saved, target, id) in &pairs {
         let columns = ColumnMap::new(saved, target)
             .map_err(|why| format!("cannot restore into {}: {why}", saved.full_name()))?;
+        let columns = columns.with_expiry(source.expiry);
         let is_same = scheduled.bases.get(&saved.id) == Some(&saved.version);
         let destination = Destination {
             table: target.id,

@@ -17,7 +17,7 @@ use crate::selection::Selection;
 use crate::session::{Session, first_marker, load_id, resumes, targets};
 use crate::source::Source;
 use crate::take::{ClusterSnapshot, time_id};
-use crate::{network_access, node_load, replace, schema};
+use crate::{masks, network_access, node_load, replace, schema};
 
 /// Of the snapshot before a merge. With `lsm`, it can grow to the size of all data.
 const SNAPSHOT_TTL_DAYS: u32 = 3;
@@ -38,6 +38,8 @@ pub(crate) struct RestoreOptions<'o> {
     pub(crate) undoes: Option<String>,
     /// Whether the command line leaves the state open, so that `--id` would change its meaning.
     pub(crate) is_default_state: bool,
+    /// Whether renamed tables keep the cells that were live in the saved state, by dropping their TTLs.
+    pub(crate) removes_ttls: bool,
     pub(crate) takes_snapshot: bool,
     pub(crate) is_dry_run: bool,
     pub(crate) restores_roles: bool,
@@ -129,8 +131,9 @@ async fn restore(
     };
     report.introduce(&source, options);
     if names(&source) != saved_names {
-        let tables = source.catalog.tables.iter_mut();
-        for warning in tables.filter_map(expiry::leave_out) {
+        let mut warnings = masks::warnings(cluster, &saved_names, &source.catalog).await?;
+        warnings.extend(expiry::prepare_copy(cluster, &mut source, options.removes_ttls).await);
+        for warning in warnings {
             report.say(format!("warning: {warning}"));
         }
     }
@@ -192,6 +195,7 @@ async fn restore(
     };
     restored.map_err(|why| format!("{why}{ways_back}\n{INCOMPLETE}"))?;
     summary += &ways_back;
+    summary += &expiry::summary(cluster, &source).await;
     let mut ranges = source.catalog.ranges();
     if options.undoes.is_some()
         && source.is_automatic
@@ -423,7 +427,9 @@ async fn load(cluster: &Cluster<'_>, source: &Source, import_bytes: u64) -> Resu
             saved,
             target,
             id: load_id(source, saved, target, &absent),
-            columns: ColumnMap::new(saved, target).map_err(|why| failed(&why))?,
+            columns: ColumnMap::new(saved, target)
+                .map_err(|why| failed(&why))?
+                .with_expiry(source.expiry),
             import_bytes,
             absent: absent.len(),
             gaps: Gaps::default(),

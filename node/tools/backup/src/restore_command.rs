@@ -434,12 +434,14 @@ pub(crate) async fn run_with(
     let is_whole = is_of_location && selection.only.0.is_empty() && rename.is_none();
     // A replacement goes into a live cluster, whose dropped roles must not come back unasked.
     let omits_roles = given.get_flag("no-roles") || given.get_flag("replace");
+    let is_copy = rename.is_some() && !given.get_flag("merge") && !given.get_flag("replace");
     let options = RestoreOptions {
         restores_roles: given.get_flag("roles") || is_whole && !omits_roles,
         grants_on_created: !given.get_flag("no-roles"),
         merges: given.get_flag("merge"),
         replaces: given.get_flag("replace").then_some(confirm),
         undoes: heading,
+        removes_ttls: is_copy && !request.is_released(given),
         is_default_state: request.state == State::Last,
         takes_snapshot: !given.get_flag("no-snapshot"),
         is_dry_run: given.get_flag("dry-run"),

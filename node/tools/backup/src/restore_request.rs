@@ -63,6 +63,12 @@ fn state_at<'r>(at: &'r str, id: Option<&'r str>, has_location: bool) -> Result<
 }
 
 impl<'r> Request<'r> {
+    /// Whether release 0.5 took the command line, so that it keeps the defaults of that release.
+    pub(crate) fn is_released(&self, given: &ArgMatches) -> bool {
+        let has_old_flag = matches!(self.state, State::Undo | State::Snapshot(_, None));
+        has_old_flag || self.location.is_some() && text(given, "from").is_none()
+    }
+
     /// `holds_backups` tells whether a relative path is a directory with backups.
     pub(crate) fn read(
         given: &'r ArgMatches,

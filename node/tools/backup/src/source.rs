@@ -6,8 +6,8 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_backup_format::restore::{Wanted, time_text};
 use node_nodetool::remote::size;
 use node_snapshot::{
-    Catalog, Chunk, Id, Member, SavedRange, SavedTable, StepError, covers, describe_missing_tokens,
-    is_of_deleted_replicas,
+    Catalog, CellExpiry, Chunk, Id, Member, SavedRange, SavedTable, StepError, covers,
+    describe_missing_tokens, is_of_deleted_replicas,
 };
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError};
@@ -37,6 +37,14 @@ fn tag_of<'t>(tags: &'t Tags, table: Id, range: &SavedRange) -> &'t str {
     tag
 }
 
+/// The rule for a state of this time in microseconds, unless the restore makes a copy.
+const fn expiry_from(time: i64) -> CellExpiry {
+    CellExpiry {
+        saved_at: time.div_euclid(1_000_000),
+        removes_ttls: false,
+    }
+}
+
 pub(crate) struct Source {
     /// `backup ID`, `backup ID with the writes up to TIME`, or `snapshot TAG`.
     pub(crate) name: String,
@@ -48,6 +56,7 @@ pub(crate) struct Source {
     pub(crate) roles: Vec<String>,
     /// A sentence for each table of which a snapshot has only some tablets, and for what a scheduled backup lacks.
     pub(crate) missing_tokens: Vec<String>,
+    pub(crate) expiry: CellExpiry,
     origin: Origin,
 }
 
@@ -99,6 +108,7 @@ impl Source {
             catalog,
             roles: Vec::new(),
             missing_tokens: Vec::new(),
+            expiry: expiry_from(0),
             origin,
         })
     }
@@ -109,6 +119,7 @@ impl Source {
         selection: &Selection,
     ) -> Result<Self, String> {
         let backup = repository.backup(id).await?;
+        let time = backup.id.parse::<jiff::Timestamp>().unwrap_or_default();
         let source = Self::new(
             format!("backup {}", backup.id),
             backup.catalog,
@@ -117,6 +128,7 @@ impl Source {
         )?;
         Ok(Self {
             roles: backup.roles,
+            expiry: expiry_from(time.as_microsecond()),
             ..source
         })
     }
@@ -128,7 +140,7 @@ impl Source {
         wanted: Wanted,
         selection: &Selection,
     ) -> Result<Self, String> {
-        let until = wanted.at.map(time_text);
+        let (at, until) = (wanted.at, wanted.at.map(time_text));
         let plan = ask_for_plan(cluster, &location, wanted).await?;
         let name = match until {
             Some(time) => format!("backup {} with the writes up to {time}", plan.backup),
@@ -147,6 +159,7 @@ impl Source {
         let warnings = plan.warnings.iter();
         Ok(Self {
             roles: plan.roles,
+            expiry: expiry_from(at.unwrap_or(plan.backup.millis().saturating_mul(1_000))),
             missing_tokens: warnings.map(|text| format!("Warning: {text}")).collect(),
             ..source
         })
@@ -178,6 +191,7 @@ impl Source {
             is_automatic,
         } = found;
         let names = &selection.only;
+        let time = manifests.iter().map(|manifest| manifest.created_at).min();
         let mut tags = Tags::new();
         // The last schema stays: it knows all columns.
         let (mut keyspaces, mut tables) = (BTreeMap::new(), BTreeMap::<_, SavedTable>::new());
@@ -218,6 +232,7 @@ impl Source {
         )?;
         Ok(Self {
             is_automatic,
+            expiry: expiry_from(time.unwrap_or_default()),
             missing_tokens: Vec::from_iter(
                 source
                     .catalog

@@ -141,6 +141,16 @@ impl StoredRows {
             .max()
     }
 
+    /// The token and the clustering key of each row that passes a test. Only those rows are decoded.
+    #[must_use]
+    pub fn keys_where(&self, test: &dyn Fn(RowRef<'_>) -> bool) -> Vec<(Token, ClusteringKey)> {
+        let mut at = 0;
+        let rows = std::iter::from_fn(|| self.row_at(&mut at));
+        let passed = rows.filter(|row| test(RowRef::trusted(row.value)));
+        let key = |row: StoredRow<'_>| Some((row.token(), row.decode()?.1.rows.pop()?.0));
+        passed.filter_map(key).collect()
+    }
+
     /// The same keys with other rows, and without those for which there is none.
     #[must_use]
     pub fn filter_map(&self, change: &dyn Fn(RowRef<'_>) -> Option<RowBuf>) -> Self {

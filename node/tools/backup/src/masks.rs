@@ -1,0 +1,64 @@
+//! Finds the masks that a live table has and its copy would lack, as those that were added after the restored state.
+
+use cql_types::quoted;
+use node_snapshot::{Catalog, Names, SavedColumn, SavedTable};
+
+use crate::cluster::Cluster;
+
+/// The column of `table` that stands for a saved one. A key column may have been renamed, so it goes by its position.
+fn column_in<'t>(
+    table: &'t SavedTable,
+    saved: &SavedTable,
+    index: usize,
+) -> Option<&'t SavedColumn> {
+    let column = saved.columns.get(index)?;
+    if column.number.is_none() && table.id == saved.id {
+        let place = saved
+            .columns
+            .iter()
+            .take(index)
+            .filter(|one| one.number.is_none())
+            .count();
+        return table
+            .columns
+            .iter()
+            .filter(|one| one.number.is_none())
+            .nth(place);
+    }
+    table.columns.iter().find(|one| one.name == column.name)
+}
+
+fn warning(copy: &SavedTable, original: &SavedTable, target: &SavedTable) -> Option<String> {
+    let is_masked = |table: &SavedTable, index: usize| {
+        column_in(table, copy, index).is_some_and(|one| one.is_masked)
+    };
+    let columns = copy.columns.iter().enumerate();
+    let bare =
+        columns.filter(|(index, _)| is_masked(original, *index) && !is_masked(target, *index));
+    let bare = Vec::from_iter(bare.map(|(_, column)| quoted(&column.name)));
+    bare.first()?;
+    Some(format!(
+        "{} has a mask on {}, which {} lacks, so each role that may read the copy sees the clear values. \
+         Restore into a keyspace that those roles cannot read, or first create the table with its masks",
+        original.full_name(),
+        bare.join(", "),
+        copy.full_name()
+    ))
+}
+
+/// `saved_names` are those of the tables of `copies` before they were renamed.
+pub(crate) async fn warnings(
+    cluster: &Cluster<'_>,
+    saved_names: &[String],
+    copies: &Catalog,
+) -> Result<Vec<String>, String> {
+    let mut names = saved_names.to_vec();
+    names.extend(copies.tables.iter().map(SavedTable::full_name));
+    let live = cluster.describe(&Names(names)).await?.catalog;
+    let pairs = saved_names.iter().zip(&copies.tables);
+    Ok(Vec::from_iter(pairs.filter_map(|(name, copy)| {
+        let (keyspace, table) = name.split_once('.')?;
+        let target = live.table(&copy.keyspace, &copy.name).unwrap_or(copy);
+        warning(copy, live.table(keyspace, table)?, target)
+    })))
+}

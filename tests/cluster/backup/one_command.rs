@@ -1,0 +1,123 @@
+//! `backup set`, `now` and `status`, and the `restore` that finds its source itself.
+
+use super::point_in_time::{ALLOWED, folder, now};
+use super::schedule::says;
+use super::scheduled_sources::archived_time;
+use super::{count, cql, location, messina, refused, single, with_rows};
+use crate::cluster::storage::until;
+
+#[tokio::test]
+async fn a_drop_a_bad_deployment_and_a_lost_cluster_take_one_command_each() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    refused(&node, "backup set --keep 30d", "name a location").await;
+    refused(&node, "restore k.t --as k.u", "no backup schedule").await;
+    let bare = "CREATE TABLE k.bare (p int PRIMARY KEY) WITH allow_auto_snapshot = false";
+    cql(&node, bare).await;
+    says(
+        &node,
+        &format!("backup set {location} --keep 30d"),
+        "for 30d",
+    )
+    .await;
+    says(&node, "backup set --verify-interval 0", "for 30d").await;
+    let saved = says(&node, "backup now", "Saved backup").await;
+    let id = saved.split(' ').nth(2).unwrap();
+    cql(
+        &node,
+        "INSERT INTO k.t (p) VALUES (40)\nINSERT INTO k.bare (p) VALUES (1)",
+    )
+    .await;
+    let before = archived_time(&node, &location).await;
+    says(&node, &format!("restore k.t --at {id} --as k.saved"), id).await;
+    assert_eq!(count(&node, "k.saved").await, 40);
+
+    cql(&node, "DROP TABLE k.saved\nDROP TABLE k.bare").await;
+    let status = says(&node, "backup status k", "DROP TABLE k.bare").await;
+    assert!(
+        status.contains(id) && status.contains("snapshot of k.saved"),
+        "{status}"
+    );
+    says(&node, "restore k.saved", "Restored snapshot").await;
+    says(&node, "restore k.bare", "with the writes up to").await;
+    assert_eq!(
+        (count(&node, "k.saved").await, count(&node, "k.bare").await),
+        (40, 1)
+    );
+
+    // A table that a restore has loaded is restorable again after the next backup.
+    says(&node, "backup now", "Saved backup").await;
+    cql(&node, "DELETE FROM k.t WHERE p = 40").await;
+    let line = format!("restore k --at {before} --replace --yes");
+    says(&node, &line, "Restored").await;
+    assert_eq!(count(&node, "k.t").await, 41);
+    says(&node, "backup now", "Saved backup").await;
+    cql(&node, "INSERT INTO k.t (p) VALUES (41)").await;
+    archived_time(&node, &location).await;
+    drop(node);
+
+    let new = single(&[ALLOWED, &location]).await;
+    says(&new, &format!("restore --from {location}"), "--take-over").await;
+    assert_eq!(count(&new, "k.t").await, 42);
+}
+
+#[tokio::test]
+async fn without_archived_writes_the_newest_backup_is_the_last_state() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    says(
+        &node,
+        &format!("backup set {location} --no-point-in-time"),
+        "off",
+    )
+    .await;
+    says(&node, "backup now", "Saved backup").await;
+    says(&node, "restore k.t --as k.copy", "Restored backup").await;
+    assert_eq!(count(&node, "k.copy").await, 40);
+    refused(
+        &node,
+        "restore k.t --at 2027-03-01T14:04",
+        "needs a time zone",
+    )
+    .await;
+    says(&node, "backup set --off", "no backup schedule").await;
+}
+
+#[tokio::test]
+async fn a_copy_has_the_cells_that_have_expired_and_another_restore_counts_them() {
+    let node = with_rows(&[]).await;
+    let script = "
+        CREATE TABLE k.e (p int PRIMARY KEY, v int)
+        INSERT INTO k.e (p, v) VALUES (0, 0) USING TTL 1";
+    cql(&node, script).await;
+    now().await;
+    cql(&node, "INSERT INTO k.e (p, v) VALUES (1, 1) USING TTL 8").await;
+    messina(&node, "nodetool snapshot -t then k").await.unwrap();
+    until(async || count(&node, "k.e").await == 0).await;
+    says(&node, "restore k.e --at then --as k.copy", "without it").await;
+    assert_eq!(count(&node, "k.copy").await, 1);
+    let released = "restore --snapshot then --only k.e --as k.old";
+    says(&node, released, "about 1 rows of k.old are missing").await;
+    assert_eq!(count(&node, "k.old").await, 0);
+}
+
+#[tokio::test]
+async fn a_plan_names_the_masks_that_a_copy_lacks_and_escapes_names() {
+    let node = with_rows(&[]).await;
+    cql(
+        &node,
+        "CREATE TABLE k.e (p int PRIMARY KEY, \"a\x1b[31m\rb\" timestamp TTL)",
+    )
+    .await;
+    let directory = location(&node);
+    messina(&node, &format!("backup {directory}"))
+        .await
+        .unwrap();
+    cql(&node, "ALTER TABLE k.t ALTER v MASKED WITH DEFAULT").await;
+    let line = format!("restore k --from {directory} --as copy --dry-run");
+    let plan = says(&node, &line, "k.t has a mask on v, which copy.t lacks").await;
+    assert!(
+        plan.contains(r"a\x1b[31m\rb") && !plan.contains('\x1b'),
+        "{plan}"
+    );
+}
