@@ -35,12 +35,6 @@ const NO_SCHEDULE: &str = "This cluster has no backup schedule, because a restor
 const NO_LOCATION: &str = "the cluster has no backup schedule, so name a location with --from, or a snapshot with --at TAG; \
                            `messina backup status` lists the snapshots, and each DROP and TRUNCATE";
 
-/// How the nodes refuse `--at latest` if the newest backup is the last state of a location.
-const BACKUP_IS_LAST: [&str; 2] = [
-    "can restore no time",
-    "is later than the last restorable time",
-];
-
 /// The source, what `--at latest` stands for, and the statement that is undone.
 type Opened = (Source, Option<Latest>, Option<String>);
 
@@ -179,7 +173,6 @@ fn address_flags(given: &ArgMatches) -> String {
     format!("--host {host} --port {port}")
 }
 
-/// The last state of a location is its last restorable time, or else its newest backup.
 async fn ask_nodes(
     cluster: &Cluster<'_>,
     given: &ArgMatches,
@@ -187,27 +180,21 @@ async fn ask_nodes(
     (mut wanted, state): (Wanted, &State<'_>),
     selection: &Selection,
 ) -> Result<(Source, Option<Latest>), String> {
-    let (mut latest, is_default) = (None, *state == State::Last);
-    if is_default || wanted.at == Some(LATEST) {
-        let to_latest = Wanted {
-            backup: wanted.backup.filter(|_| wanted.is_named),
-            at: Some(LATEST),
-            ..wanted.clone()
-        };
-        match Latest::find_time(cluster, &location, &to_latest, text(given, "as")).await {
-            Ok(found) => {
-                wanted = to_latest;
-                wanted.at = Some(found.time);
-                latest = Some(found);
-            }
-            Err(why) if is_default && BACKUP_IS_LAST.iter().any(|text| why.contains(text)) => {
-                let note =
-                    "no archived write is later than the newest backup, so that is the last state";
-                cluster.progress.note(note);
-            }
-            Err(why) => return Err(why),
-        }
-    }
+    let rename = text(given, "as");
+    let latest = if *state == State::Last {
+        Box::pin(restore_choice::last_in_location(
+            cluster,
+            &location,
+            &mut wanted,
+            rename,
+        ))
+        .await?
+    } else if wanted.at == Some(LATEST) {
+        Some(Latest::find_time(cluster, &location, &wanted, rename).await?)
+    } else {
+        None
+    };
+    wanted.at = latest.as_ref().map(|found| found.time).or(wanted.at);
     let source = Source::of_nodes(cluster, location, wanted, selection).await?;
     Ok((source, latest))
 }

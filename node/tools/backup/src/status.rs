@@ -93,6 +93,7 @@ async fn span(
         at: Some(LATEST),
         only: names.clone(),
         except: Vec::new(),
+        allows_missing_writes: false,
     };
     match ask_for_plan(cluster, &listing::location_of(schedule), wanted).await {
         Ok(plan) => {
