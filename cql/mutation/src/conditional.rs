@@ -35,6 +35,7 @@ pub struct ConditionalUpdate {
     pub calculations: Vec<Calculation>,
     /// All other changes. Write times and positions of new list elements count from [`ConditionalUpdate::UNASSIGNED`].
     /// An [expiry](crate::expiry_of_row) with a later time keeps it, and applies only if nothing newer is read.
+    /// With [`RowTest::Missing`], all times are kept.
     pub update: PartitionUpdate,
 }
 
@@ -104,6 +105,12 @@ impl ConditionalUpdate {
                 drop(rows);
                 return Ok((ConditionalResult::NotApplied(found), None));
             }
+        }
+        let first = self.conditions.first();
+        if first.is_some_and(|one| matches!(one.test, RowTest::Missing)) {
+            let has_newer_cells = false;
+            let applied = ConditionalResult::Applied { has_newer_cells };
+            return Ok((applied, Some(self.update.clone())));
         }
         if let Some(expiry) = expiry_time(&self.update) {
             // A cell that was written since would outlive its row.

@@ -26,6 +26,7 @@ mod write;
 pub use applied::{APPLIED, FailureResult, FailureRows};
 pub use calls::ComputedValues;
 pub use conditional::{BoundConditional, ConditionalBinder};
+pub use constraint::check_restored_value;
 pub use describe::DescribedObject;
 pub use feed::{BoundFeed, FeedFrom};
 pub use project::{Groups, PlainRows, RowContext, RowCursor};

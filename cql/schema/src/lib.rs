@@ -36,6 +36,7 @@ mod options;
 mod persistent_map;
 mod replication;
 mod schema;
+mod staging;
 mod table;
 mod types;
 mod view;
@@ -85,6 +86,7 @@ pub use options::{
 pub use persistent_map::{MapChange, MapEntries, MapKey, PersistentMap};
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;
+pub use staging::{STAGING_PREFIX, is_staging_name};
 pub use table::{Dependents, SystemWrites, Table, TableParts, TablePartsError};
 pub use types::{RawUserType, resolve_user_types};
 pub use view::{MaterializedView, View, ViewKind};

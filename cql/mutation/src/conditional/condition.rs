@@ -27,6 +27,8 @@ pub enum RowTest {
     Exists,
     /// `IF NOT EXISTS`
     NotExists,
+    /// The same for a row that is restored. The update keeps the write times that it brings along. Release 0.5 lacks it.
+    Missing,
     /// `IF column ...`
     Column(ColumnCondition),
 }
@@ -95,7 +97,7 @@ impl Condition {
         };
         match &self.test {
             RowTest::Exists => Ok(exists()),
-            RowTest::NotExists => Ok(!exists()),
+            RowTest::NotExists | RowTest::Missing => Ok(!exists()),
             RowTest::Column(condition) => condition.holds(table, row, now),
         }
     }

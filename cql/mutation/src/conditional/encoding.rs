@@ -109,6 +109,7 @@ fn encode_condition(condition: &Condition, out: &mut Vec<u8>) {
     let ColumnCondition { column, part, test } = match &condition.test {
         RowTest::Exists => return out.push(0),
         RowTest::NotExists => return out.push(1),
+        RowTest::Missing => return out.push(3),
         RowTest::Column(column) => column,
     };
     out.push(2);
@@ -145,6 +146,7 @@ fn decode_condition(reader: &mut Reader<'_>) -> Result<Condition, DecodeError> {
     let test = match reader.byte().or_truncated(WHAT)? {
         0 => RowTest::Exists,
         1 => RowTest::NotExists,
+        3 => RowTest::Missing,
         2 => RowTest::Column(ColumnCondition {
             column: ColumnNumber(u16::from_le_bytes(reader.array().or_truncated(WHAT)?)),
             part: nullable(reader)?,

@@ -45,6 +45,7 @@ fn condition() -> impl Strategy<Value = Condition> {
     let test = prop_oneof![
         1 => Just(RowTest::Exists),
         1 => Just(RowTest::NotExists),
+        1 => Just(RowTest::Missing),
         6 => (column(), option::of(value()), test)
             .prop_map(|(column, part, test)| RowTest::Column(ColumnCondition { column, part, test })),
     ];

@@ -4,7 +4,7 @@
 
 use std::cmp::Ordering;
 
-use cql_schema::{Column, Constraint};
+use cql_schema::{Column, Constraint, Table};
 use cql_types::{CqlType, compare};
 use serde_json::value::RawValue;
 
@@ -30,6 +30,34 @@ pub(super) fn check(column: &Column, value: Option<&[u8]>) -> Result<(), PlanErr
         }
     }
     Ok(())
+}
+
+/// Tests the value of a restored row as an INSERT would; `None` is a column that it leaves out.
+///
+/// # Errors
+/// A constraint or a vector index refuses it.
+pub fn check_restored_value(
+    table: &Table,
+    column: &Column,
+    value: Option<&[u8]>,
+) -> Result<(), PlanError> {
+    let Some(value) = value else {
+        if column.constraints.contains(&Constraint::NotNull) {
+            let verb = "is null, and does not satisfy";
+            return Err(violation(column, &Constraint::NotNull, verb));
+        }
+        return Ok(());
+    };
+    if let Some((_, index)) = table.vector_index(column.id())
+        && let Err(error) = index.check(value)
+        && !value.is_empty()
+    {
+        let name = &column.name;
+        return Err(PlanError::invalid(format!(
+            "Cannot index this vector in column {name}: {error}"
+        )));
+    }
+    check(column, Some(value))
 }
 
 /// A calculation with null writes no cell, but the rest of its statement could create the row.

@@ -72,7 +72,8 @@ impl Spaces {
             for table in keyspace.tables.values() {
                 let is_saved = keyspace.kind == KeyspaceKind::User
                     && table.view.is_none()
-                    && !table.is_cdc_log();
+                    && !table.is_cdc_log()
+                    && !cql_schema::is_staging_name(&table.name);
                 let user = is_saved.then(|| UserTable {
                     truncation: state.truncation(table.id).0,
                     is_strongly_consistent: table.is_strongly_consistent,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_schema::{
     Column, Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_keyspace_only,
-    describe_table, describe_type_in,
+    describe_table, describe_type_in, is_staging_name,
 };
 use cql_types::{ComponentOrder, CqlType, Space, Token};
 use node_auth::describe_grants;
@@ -189,7 +189,16 @@ pub fn covers<'r>(
 
 /// Whether snapshots have the rows of a user table. Views are built again, and a CDC log begins anew.
 pub(crate) fn is_saved(table: &Table) -> bool {
-    table.view.is_none() && !table.is_cdc_log()
+    table.view.is_none() && !table.is_cdc_log() && !is_staging_name(&table.name)
+}
+
+/// A catalog has a staging table only if that is asked for by its own name.
+fn is_listed(table: &Table, names: &Names) -> bool {
+    if is_staging_name(&table.name) {
+        let name = format!("{}.{}", table.keyspace, table.name);
+        return table.view.is_none() && names.0.contains(&name);
+    }
+    is_saved(table) && names.has(&table.keyspace, Some(&table.name))
 }
 
 /// The ranges of a table that a catalog lists.
@@ -274,11 +283,7 @@ impl Catalog {
                     .remove(&(Some(name.clone()), table))
                     .unwrap_or_default()
             };
-            for table in keyspace
-                .tables
-                .values()
-                .filter(|one| is_saved(one) && names.has(&name, Some(&one.name)))
-            {
+            for table in keyspace.tables.values().filter(|one| is_listed(one, names)) {
                 catalog.tables.push(SavedTable {
                     grants: grants_on(Some(table.name.to_string())),
                     ranges: state

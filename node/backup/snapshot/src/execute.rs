@@ -163,6 +163,7 @@ fn repeatable(mut change: Change, column_order: &[String]) -> Option<Change> {
             if matches!(alter.action, cql_schema::AlterTableAction::With { .. }) => {}
         Change::CreateFunction(create) if !create.or_replace => create.if_not_exists = true,
         Change::CreateAggregate(create) if !create.or_replace => create.if_not_exists = true,
+        Change::DropTable(drop) if cql_schema::is_staging_name(&drop.name) => drop.if_exists = true,
         Change::AlterType(_) | Change::Annotate(_) => {}
         Change::AlterTable(_)
         | Change::AlterKeyspace(_)

@@ -40,6 +40,8 @@ mod journal;
 mod location_check;
 mod losses;
 mod manifest;
+mod missing_rows;
+mod partition_literal;
 mod placement;
 mod plan;
 mod progress;
@@ -75,6 +77,7 @@ pub use cluster_snapshot::{
 pub use columns::ColumnMap;
 pub use counters::BackupCounters;
 pub use coverage::{changed_table, may_lose_quorum_writes};
+pub use cql_schema::{STAGING_PREFIX, is_staging_name};
 pub use cut_state::Cuts;
 pub use cut_step::{CutRound, CutScope, CutStep};
 pub use deleted_replicas::{describe_missing_tokens, is_of_deleted_replicas};
@@ -84,6 +87,9 @@ pub use functions::SavedFunction;
 pub use journal::{Journal, Loss, LossKind, Phase, RestoreRecord, Statement};
 pub use location_check::{CheckPhase, LocationCheck, LocationChecker};
 pub use manifest::{Content, Manifest};
+pub use missing_rows::{
+    MissingRowsStep, QueuedScan, RowComparison, RowScan, RowTally, ScanProgress,
+};
 pub use node_cluster::RestoreMarker;
 pub use placement::watch_moves;
 pub use progress::{BackupReport, BackupState, RangeProgress};

@@ -32,6 +32,7 @@ use crate::import::{Target, await_compactions};
 use crate::journal::RestoreRecord;
 use crate::location_check::LocationChecker;
 use crate::manifest::{Content, Manifest, check_tag};
+use crate::missing_rows::QueuedScan;
 use crate::plan::plan;
 use crate::reader::{Read, find_range, gone, read_chunk};
 use crate::restore_activity::RestoreActivity;
@@ -83,6 +84,8 @@ pub struct BackupService {
     pub shards: Vec<ShardHandle>,
     /// All shards, for Paxos.
     pub settlers: Vec<mpsc::Sender<Settlement>>,
+    /// All shards, to look for missing rows.
+    pub scanners: Vec<mpsc::Sender<QueuedScan>>,
     /// The Raft groups, which must cover imported rows.
     pub strong: node_strong::StrongHandle,
     /// The nodes that are silent.
@@ -268,6 +271,7 @@ impl BackupService {
             Step::CheckLocation(check) => respond((self.check_location)(check).await?),
             Step::FailingBuilds => respond((self.failing_builds)()),
             Step::ExpiringRows(ids) => respond(self.snapshots.expiry_counts.take_counts(&ids)),
+            Step::MissingRows(step) => respond(step.run(&view().0, &self.scanners).await?),
             Step::ImportLimit => respond(self.import_bytes),
             Step::Execute {
                 statement,

@@ -16,6 +16,7 @@ use crate::error::StepError;
 use crate::format::{FormatError, Id, decode_document, encode_document, put_part, take_part};
 use crate::journal::RestoreRecord;
 use crate::location_check::LocationCheck;
+use crate::missing_rows::MissingRowsStep;
 use crate::progress::{BackupReport, RangeProgress};
 use crate::snapshot_step::SnapshotStep;
 
@@ -204,6 +205,8 @@ pub enum Step {
     /// Returns and forgets the [`crate::RowCount`] of each of these tables whose imports had cells with a TTL; see
     /// [`crate::CellExpiry`]. It needs the cluster feature `restore_records`.
     ExpiringRows(Vec<Id>),
+    /// Takes a part in `restore --missing-rows`, once the upgrade from release 0.5 is finalized.
+    MissingRows(MissingRowsStep),
     /// Returns the bytes before compression that one import should have at most.
     ImportLimit,
     /// Changes schema or roles, and returns the warnings.
@@ -244,6 +247,7 @@ impl Step {
                 | Self::Plan { .. }
                 | Self::CheckLocation(_)
                 | Self::HasData(_)
+                | Self::MissingRows(_)
                 | Self::Execute { .. }
         )
     }

@@ -3,7 +3,9 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use cql_schema::{AnnotationTarget, Change, Schema, SchemaError, Signature, Table};
+use cql_schema::{
+    AnnotationTarget, Change, Schema, SchemaError, Signature, Table, is_staging_name,
+};
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
 use system_tables::{
@@ -233,6 +235,10 @@ impl User {
     pub(crate) fn permissions(&self, resource: &Resource) -> Permissions {
         if self.is_superuser || !self.login.needs_permissions {
             return Permissions::ALL;
+        }
+        // A permission on its keyspace must not show deleted rows, or values without their masks.
+        if matches!(resource, Resource::Table(_, name) if is_staging_name(name)) {
+            return Permissions::default();
         }
         let grants = resource
             .chain()

@@ -39,6 +39,7 @@ mod counter_write;
 mod counters;
 mod hints;
 mod injection_points;
+mod missing_rows;
 mod options;
 mod paxos;
 mod peer_schemas;
@@ -73,6 +74,7 @@ pub use coordinator::transaction::TransactionOptions;
 pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
+pub use missing_rows::{Insertion, PartitionRestore};
 pub use node_replica::{
     CallPermit, Counts, FindShare, LargeResponses, LargeSlot, LogPosition, Mailbox, PART_BYTES_MAX,
     ReadCause, ReadError, ReadMemory, ReadPage, ReadPermit, Recording, RequestId, ResponseCounts,

@@ -1,5 +1,6 @@
 //! Wires up snapshots, and the node's part in backups and restores.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use backend::{Capability, Factory};
@@ -9,10 +10,10 @@ use node_cluster::ClusterState;
 use node_config::{Authenticator, Config};
 use node_coordinator::{Coordinator, serve_undelivered};
 use node_env::{Env, Published, TaskGroup};
-use node_maintenance::serve_settlements;
+use node_maintenance::{BEFORE_MISSING_ROWS, serve_row_scans, serve_settlements};
 use node_rpc::{Handlers, Reply, verb};
 use node_snapshot::{
-    AutoSnapshots, BackupService, BackupTasks, FailingBuild, Settlement, Snapshots,
+    AutoSnapshots, BackupService, BackupTasks, FailingBuild, QueuedScan, Settlement, Snapshots,
 };
 use node_storage::Storage;
 use node_views::ViewBuilds;
@@ -78,6 +79,8 @@ fn failing_builds(builds: &ViewBuilds, state: &ClusterState) -> Vec<FailingBuild
 pub(super) struct ShardBackups {
     service: Arc<BackupService>,
     settlements: mpsc::Receiver<Settlement>,
+    row_scans: mpsc::Receiver<QueuedScan>,
+    env: Env,
     /// The first shard reads the hints and batchlog entries of all.
     scans: Option<mpsc::Receiver<UndeliveredScan>>,
 }
@@ -91,7 +94,9 @@ pub(super) fn start_service(
     let (restore_steps, orders) = mpsc::channel(JOB_STEPS_MAX);
     let chunks_at_once = (node.requests.len() / 4).clamp(CHUNKS_MIN, CHUNKS_MAX);
     node.env.injections.register(BackupService::POINTS);
+    node.env.injections.register(&[BEFORE_MISSING_ROWS]);
     let (settlers, queues): (_, Vec<_>) = node.requests.iter().map(|_| mpsc::channel(1)).unzip();
+    let (scanners, row_scans): (_, Vec<_>) = node.requests.iter().map(|_| mpsc::channel(1)).unzip();
     let (streams, options) = (node.streams.clone(), node.balancing.clone());
     let (builds, states) = (Arc::clone(&node.view_builds), Arc::clone(&node.published));
     let checks = Arc::clone(&node.view_checks);
@@ -102,6 +107,7 @@ pub(super) fn start_service(
         group0: node.group0.clone(),
         shards: node.requests.clone(),
         settlers,
+        scanners,
         has_authenticator: node.config.load().options.authenticator != Authenticator::AllowAll,
         needs_encryption: node.repositories.encrypts(),
         strong: node.strong.clone(),
@@ -131,9 +137,12 @@ pub(super) fn start_service(
     });
     let (scans, requested) = mpsc::channel(1);
     let mut requested = Some(requested);
-    let shards = Vec::from_iter(queues.into_iter().map(|settlements| ShardBackups {
+    let queues = queues.into_iter().zip(row_scans);
+    let shards = Vec::from_iter(queues.map(|(settlements, row_scans)| ShardBackups {
         service: Arc::clone(&service),
         settlements,
+        row_scans,
+        env: node.env.clone(),
         scans: requested.take(),
     }));
     let context = JobContext {
@@ -157,7 +166,7 @@ impl ShardBackups {
     /// Lets the shard settle Paxos state and Raft logs and read undelivered writes, and adds the verb for steps.
     pub(super) fn start(
         self,
-        coordinator: &Coordinator,
+        coordinator: &Rc<Coordinator>,
         handlers: Handlers,
         tasks: &TaskGroup,
     ) -> Result<Handlers, BootError> {
@@ -165,6 +174,8 @@ impl ShardBackups {
         // Settlements and cuts hold keys and transactions that requests wait for, so they take no turns as background jobs.
         let settling = serve_settlements(Arc::clone(&service), coordinator, self.settlements);
         spawn_until_stopped(tasks, "Paxos for backups", settling)?;
+        let comparing = serve_row_scans(self.env, Rc::clone(coordinator), self.row_scans);
+        spawn_until_stopped(tasks, "missing rows", coordinator.in_background(comparing))?;
         if let Some(scans) = self.scans {
             let scanning = coordinator.in_background(serve_undelivered(coordinator, scans));
             spawn_until_stopped(tasks, "undelivered writes for backups", scanning)?;

@@ -57,6 +57,12 @@ impl Cutoff {
     }
 }
 
+/// Whether a row with this value in its TTL column is deleted at the second `now`.
+#[must_use]
+pub fn has_expired(ty: &CqlType, value: &[u8], now: Seconds) -> bool {
+    Cutoff(now).judge(ty, value) == Verdict::Expired
+}
+
 /// The cell and the value of the TTL column in a row of a read result, unless it is null.
 pub(crate) fn ttl_cell<'r>(row: RowRef<'r>, column: &Column) -> Option<(CellRef<'r>, &'r [u8])> {
     match row.cell(column.number)? {

@@ -25,4 +25,5 @@ mod store;
 pub mod worker;
 
 pub use context::ExpiryContext;
+pub use cutoff::has_expired;
 pub use service::{ExpiryCounters, RowExpiry};

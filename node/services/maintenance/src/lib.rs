@@ -7,6 +7,7 @@
 //! | `backup_schedule`, `location_check` | show and change the schedule of backups, for [`SnapshotAdmin`] |
 //! | `backup_keys` | gives the location of scheduled backups a new master key: [`BackupKeys`] |
 //! | `settlements` | applies decided writes before a backup: [`serve_settlements`] |
+//! | `missing_rows`, `saved_rows` | finds and writes back the rows that a table has lost: [`serve_row_scans`] |
 //! | `tasks`, `repair` | begin and abort repairs, view checks and topology operations: [`TaskAdmin`] |
 //! | `hints` | waits until hints are delivered: [`HintAdmin`] |
 //! | [`system_writes`] | passes a superuser's CQL writes to system tables on to group 0 |
@@ -22,7 +23,9 @@ mod indexes;
 mod local_snapshots;
 mod location_check;
 mod master_key;
+mod missing_rows;
 mod repair;
+mod saved_rows;
 mod settlements;
 mod snapshots;
 mod storage;
@@ -33,6 +36,7 @@ mod verify;
 pub use backup_keys::BackupKeys;
 pub use hints::HintAdmin;
 pub use local_snapshots::SnapshotContext;
+pub use missing_rows::{BEFORE_MISSING_ROWS, serve_row_scans};
 pub use repair::request_repair;
 pub use settlements::serve_settlements;
 pub use snapshots::SnapshotAdmin;

@@ -1,0 +1,25 @@
+//! The names of staging tables, into which `messina restore --missing-rows` loads the saved rows that it compares.
+//!
+//! Such a table has no masks, so only superusers may use it. No backup, archive or automatic snapshot has it.
+
+/// A staging table is named by this and 32 hexadecimal digits.
+pub const STAGING_PREFIX: &str = "messina_staging_";
+
+/// Whether a table of this name is a staging table.
+#[must_use]
+pub fn is_staging_name(name: &str) -> bool {
+    name.strip_prefix(STAGING_PREFIX)
+        .is_some_and(|id| id.len() == 32 && id.bytes().all(|digit| digit.is_ascii_hexdigit()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_prefix_alone_does_not_take_a_table_out_of_backups() {
+        let names = ["7f".repeat(16), "7f".repeat(15), "xy".repeat(16)];
+        let found = names.map(|id| is_staging_name(&format!("{STAGING_PREFIX}{id}")));
+        assert_eq!(found, [true, false, false]);
+    }
+}
