@@ -11,6 +11,7 @@ pub(crate) mod keys;
 mod latest;
 mod locations;
 mod markers;
+mod missing_rows;
 mod mock_s3;
 mod newest;
 mod one_command;

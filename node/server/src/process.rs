@@ -134,6 +134,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
         summary: "Bring back rows, a table, a keyspace or a whole cluster",
         examples: &[
             "shop.orders",
+            "shop.orders --at 2027-03-01T14:04:00Z --missing-rows",
             "shop --at 2027-03-01T14:04:00Z --replace",
             "--from s3://backups/production",
         ],

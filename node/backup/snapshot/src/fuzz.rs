@@ -69,7 +69,7 @@ mod tests {
     use crate::step::Request;
 
     // The texts are what nodes send and store, so they pin the names.
-    const STEPS: [&str; 12] = [
+    const STEPS: [&str; 13] = [
         r#"{"MissingRows":{"Scan":[{"staging":"ID","table":"ID","version":"ID","truncation":1,"began":2,"writes":true},[["ID",{"first":1,"last":2,"key":[3],"resume":null}]]]}}"#,
         r#"{"Restoring":[["k.t"],[["ID",{"done":1,"total":2}]]]}"#,
         r#"{"Checked":{"lineage":"ID","checked_at":1,"expires_at":2,"error":null,"earliest":3,"latest":4,"lagging":[{"keyspace":"k","table":"t","latest":4,"reason":"r"}],"lagging_count":1,"deleted_backups":0}}"#,

@@ -4,7 +4,7 @@ use cql_mutation::Partitions;
 use cql_plan::{BindContext, KeyLimits, Paging, PreparedKind, prepare};
 use cql_schema::{Schema, Table};
 use cql_syntax::{Expr, ExprKind, InsertSource, StatementKind, parse_statement};
-use cql_types::{Bound, PartitionKey, Seconds, WriteTime, quoted};
+use cql_types::{Bound, PartitionKey, Seconds, WriteTime, escape_controls, quoted};
 
 const CONTEXT: BindContext = BindContext {
     timestamp: WriteTime(0),
@@ -34,7 +34,7 @@ pub(crate) fn partition_key(
         format!(
             "--partition `{}`: {why}\nThe partition key of {}.{} is ({}). Give a CQL literal for each of its columns, \
              with commas between them and text in single quotes, as in --partition \"'ann', 7\".",
-            text.replace(char::is_control, "\u{fffd}"),
+            escape_controls(text),
             table.keyspace,
             table.name,
             Vec::from_iter(columns).join(", ")

@@ -133,7 +133,7 @@ fn short_literal(ty: &CqlType, value: &[u8]) -> String {
     literal
 }
 
-/// `p = 1 AND c = 'a': why`, on one line.
+/// `p = 1 AND c = 'a': why`. The command escapes it for its terminal.
 pub(crate) fn refusal(table: &Table, key: &PartitionKey, name: &RowName, why: &str) -> String {
     let values = key_values(table, key, name);
     let relations = values.iter().map(|(column, value)| {
@@ -142,5 +142,5 @@ pub(crate) fn refusal(table: &Table, key: &PartitionKey, name: &RowName, why: &s
     });
     let kind = if name.is_some() { "" } else { " (static)" };
     let relations = Vec::from_iter(relations).join(" AND ");
-    format!("{relations}{kind}: {why}").replace(char::is_control, "\u{fffd}")
+    format!("{relations}{kind}: {why}")
 }

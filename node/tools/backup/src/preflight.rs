@@ -42,8 +42,12 @@ pub(crate) struct Plan {
     pub(crate) unfit: BTreeMap<String, String>,
 }
 
+/// A staging table is described only by its own name, so that is added.
 pub(crate) fn keyspaces(source: &Source) -> Names {
-    Names(source.catalog.keyspaces.keys().cloned().collect())
+    let tables = source.catalog.tables.iter();
+    let staging = tables.filter(|table| node_snapshot::is_staging_name(&table.name));
+    let names = source.catalog.keyspaces.keys().cloned();
+    Names(names.chain(staging.map(SavedTable::full_name)).collect())
 }
 
 /// Whether the keyspaces, types and tables that exist can take the rows, and the others can be created.

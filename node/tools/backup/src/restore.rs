@@ -407,7 +407,11 @@ async fn create(
     Ok(())
 }
 
-async fn load(cluster: &Cluster<'_>, source: &Source, import_bytes: u64) -> Result<(), String> {
+pub(crate) async fn load(
+    cluster: &Cluster<'_>,
+    source: &Source,
+    import_bytes: u64,
+) -> Result<(), String> {
     let (live, mut loads) = (cluster.describe(&keyspaces(source)).await?, Vec::new());
     schema::check_types(&source.catalog, &live.catalog)?;
     if let Some(scheduled) = source.scheduled_part() {

@@ -17,6 +17,7 @@ use crate::cluster::Cluster;
 use crate::dispatch::NodeLocation;
 use crate::latest::Latest;
 use crate::location::Target;
+use crate::missing_rows::{self, MissingRowsOptions};
 use crate::newest_backup::{Chosen, choose_backup};
 use crate::restore::{self, Confirm, RestoreOptions};
 use crate::restore_choice::{self, Choice, Purpose};
@@ -92,7 +93,7 @@ pub(crate) fn command() -> Command {
                 "Discard the rows of tables that have data, and keep a snapshot of them",
             )
             .conflicts_with_all(["merge", "no-snapshot", "undo"]),
-            flag("yes", "Do not ask before --replace"),
+            flag("yes", "Do not ask before --replace or --missing-rows"),
             flag(
                 "no-snapshot",
                 "Take no snapshot of the tables with data that the rows are merged into",
@@ -126,6 +127,7 @@ pub(crate) fn command() -> Command {
             )
             .conflicts_with("roles"),
         ])
+        .args(missing_rows::arguments())
         .mut_args(|flag| {
             let rare = ["merge", "no-snapshot", "unencrypted", "roles", "no-roles"];
             let is_hidden = flag.is_hide_set() || rare.contains(&flag.get_id().as_str());
@@ -136,9 +138,9 @@ pub(crate) fn command() -> Command {
 fn ask(cluster: &Cluster<'_>, question: &str) -> Result<(), String> {
     let (input, mut answer) = (std::io::stdin(), String::new());
     if !input.is_terminal() {
-        return Err(
-            "--replace needs a confirmation; run it in a terminal, or add --yes".to_owned(),
-        );
+        return Err(format!(
+            "{question}\n--replace needs a confirmation, and so does --missing-rows; run it in a terminal, or add --yes"
+        ));
     }
     let prompt = format!("{question} Type `yes` to go on.");
     cluster.progress.note(&prompt);
@@ -146,12 +148,22 @@ fn ask(cluster: &Cluster<'_>, question: &str) -> Result<(), String> {
     if read.is_ok() && answer.trim().eq_ignore_ascii_case("yes") {
         Ok(())
     } else {
-        Err("the replacement was not confirmed".to_owned())
+        Err("the restore was not confirmed".to_owned())
     }
 }
 
 fn assume_yes(_: &Cluster<'_>, _: &str) -> Result<(), String> {
     Ok(())
+}
+
+fn confirmation(given: &ArgMatches) -> Result<Confirm, String> {
+    if !given.get_flag("yes") {
+        Ok(ask)
+    } else if given.get_flag("replace") || given.get_flag("missing-rows") {
+        Ok(assume_yes)
+    } else {
+        Err("--yes confirms --replace or --missing-rows, and needs one of them".to_owned())
+    }
 }
 
 /// Quotes a word for a shell if it needs that.
@@ -301,7 +313,7 @@ async fn open_own(
     let purpose = Purpose {
         rename,
         replaces: given.get_flag("replace"),
-        merges: given.get_flag("merge"),
+        merges: given.get_flag("merge") || given.get_flag("missing-rows"),
     };
     let mut before = None;
     if *state == State::Last {
@@ -385,11 +397,8 @@ pub(crate) async fn run_with(
     is_local: bool,
     mut selection: Selection,
 ) -> Result<String, String> {
-    let confirm: Confirm = match (given.get_flag("replace"), given.get_flag("yes")) {
-        (false, true) => return Err("--yes confirms --replace, and needs it".to_owned()),
-        (true, true) => assume_yes,
-        (_, false) => ask,
-    };
+    let confirm = confirmation(given)?;
+    let partitions = missing_rows::partitions(given)?;
     let request = Request::read(given, |path| is_local && location::holds_backups(path))?;
     let rename = text(given, "as");
     selection.only.0.extend(request.names.iter().cloned());
@@ -417,6 +426,17 @@ pub(crate) async fn run_with(
             .await?
         }
     };
+    if given.get_flag("missing-rows") {
+        let options = MissingRowsOptions {
+            partitions,
+            confirm,
+            is_dry_run: given.get_flag("dry-run"),
+            is_default_state: request.state == State::Last,
+            import_bytes,
+            began: live.now,
+        };
+        return Box::pin(missing_rows::run(cluster, source, &options)).await;
+    }
     let is_of_location = matches!(request.state, State::Last | State::Saved(..));
     let is_whole = is_of_location && selection.only.0.is_empty() && rename.is_none();
     // A replacement goes into a live cluster, whose dropped roles must not come back unasked.
