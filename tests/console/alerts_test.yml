@@ -79,6 +79,17 @@ tests:
           - { labels: '{alertname="MessinaVerificationOverdue", instance="behind"}', value: 1 }
           - { labels: '{alertname="MessinaDamagedFile", instance="damaged"}', value: 1 }
 
+  - name: a missing master key alerts, and one failure of a key command does not
+    interval: 1m
+    input_series:
+      - { series: 'messina_master_key_problems{instance="lost"}', values: 0x6 1x3 }
+      - { series: 'messina_master_key_problems{instance="brief"}', values: 0x9 1 }
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="MessinaMasterKeyMissing", instance="lost"}', value: 1 }
+
   - name: a held upgrade alerts after a week
     interval: 5m
     input_series:

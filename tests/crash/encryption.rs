@@ -119,8 +119,7 @@ async fn existing_data_is_encrypted_and_then_needs_its_key() {
     until_status_has(&node, "All data is encrypted").await;
 
     write_keys(&keys, &[NEW]);
-    let refusal = node.nodetool(&["rotatemasterkey"]).await.unwrap_err();
-    assert!(refusal.contains("needs the master key"), "{refusal}");
+    until_status_has(&node, "would not start again").await;
     write_keys(&keys, &[NEW, OLD]);
     assert!(
         node.nodetool(&["rotatemasterkey"])

@@ -56,6 +56,15 @@ impl MasterKeys {
         self.all().map(Secret::id).collect()
     }
 
+    /// These keys, and after them those that only `others` has.
+    #[must_use]
+    pub fn followed_by(&self, others: &Self) -> Self {
+        let (known, mut all) = (self.ids(), self.clone());
+        let added = others.all().filter(|key| !known.contains(&key.id()));
+        all.older.extend(added.cloned());
+        all
+    }
+
     pub(crate) fn current(&self) -> &Secret {
         &self.current
     }

@@ -116,9 +116,10 @@ pub(crate) async fn boot_with(
     let tasks = Rc::new(TaskGroup::vital("control", &env.fail_stop));
     let superuser =
         superuser::configured(&options.config.options).context("set up the superuser")?;
-    let repositories = repositories::prepare(&env, &options).await?;
+    let master_keys = keys::load(&env, &options.config).await?;
+    let repositories = repositories::prepare(&env, &options, master_keys.as_ref()).await?;
     let former = identity::succeed_former_node(&env, &options)?;
-    let keyring_file = keys::open_keyring(&mut env, &options, factory).await?;
+    let keyring_file = keys::open_keyring(&mut env, &options, factory, master_keys.as_deref())?;
     let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     on_locked();
     let options = stored_names::keep(options, &opened.system_cache)?;
@@ -213,7 +214,11 @@ pub(crate) async fn boot_with(
         env,
         storage,
         snapshots,
-        keyring_file,
+        keys: node_monitor::KeyCheck::new(
+            master_keys.zip(keyring_file),
+            &repositories,
+            &raft.published,
+        ),
         unencrypted: Published::new(node_api::UnencryptedData::default()),
         repositories,
         archive,

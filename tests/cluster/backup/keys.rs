@@ -6,6 +6,7 @@ use std::io::Write as _;
 use tempfile::TempDir;
 
 use super::mock_s3::MockS3;
+use super::schedule::says;
 use super::{count, files, location, messina, refused, with_rows};
 
 /// Returns the path of a file with these keys.
@@ -114,4 +115,64 @@ async fn a_rotation_of_the_node_keeps_the_scheduled_location_readable() {
     std::fs::copy(&both, &own).unwrap();
     node.nodetool(&["rotatemasterkey"]).await.unwrap();
     run(format!("backup verify {location} --key-file {new}")).await;
+}
+
+/// Takes the key file away, and replaces it while the node runs.
+async fn lose_and_replace_key(option: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let [own, new] = [[1_u8], [2]].map(|keys| key_file(&folder, &keys));
+    let root = folder.path().to_str().unwrap();
+    let options = [
+        "--backend=sstable",
+        option,
+        own.as_str(),
+        "--backup-allowed-locations",
+        root,
+    ];
+    let (mut node, location) = (with_rows(&options).await, format!("{root}/backups"));
+    says(&node, &format!("backup schedule set {location}"), "active").await;
+    says(&node, "backup schedule run", "Saved backup").await;
+    let stop = ["ok-to-stop", "--allow-low-replication"];
+    node.nodetool(&stop).await.unwrap();
+
+    std::fs::remove_file(&own).unwrap();
+    let status = node.nodetool(&["encryptionstatus"]).await.unwrap();
+    let (_, health) = node.api("GET", "/health").await.unwrap();
+    let checklist = node
+        .nodetool(&["checklist"])
+        .await
+        .unwrap_or_else(|text| text);
+    let refusal = node.nodetool(&stop).await.unwrap_err();
+    for text in [health, status, checklist, refusal] {
+        let words = Vec::from_iter(text.split_whitespace()).join(" ");
+        assert!(words.contains("would not start again"), "{text}");
+    }
+    let metrics = node.metrics().await.unwrap();
+    assert!(metrics.contains("messina_master_key_problems 1"));
+
+    // A new key alone rescues nothing, and the old one still serves the backups.
+    std::fs::copy(&new, &own).unwrap();
+    let refusal = node.nodetool(&stop).await.unwrap_err();
+    assert!(refusal.contains("rotatemasterkey"), "{refusal}");
+    says(&node, "backup schedule run", "Saved backup").await;
+    let verify = format!("backup verify {location} --key-file {new}");
+    refused(&node, &verify, "the given keys are").await;
+
+    node.nodetool(&["rotatemasterkey"]).await.unwrap();
+    node.nodetool(&stop).await.unwrap();
+    node.terminate().await;
+    node.start_again(1).await;
+    let restore = format!("restore {location} --only k --as copy");
+    says(&node, &restore, "Restored").await;
+    assert_eq!(count(&node, "copy.t").await, 40);
+}
+
+#[tokio::test]
+async fn a_lost_master_key_is_reported_and_replaced_from_memory() {
+    lose_and_replace_key("--encryption-key-file").await;
+}
+
+#[tokio::test]
+async fn a_lost_key_of_backups_is_reported_and_replaced_from_memory() {
+    lose_and_replace_key("--backup-encryption-key-file").await;
 }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use encryption::MasterKeys;
-use node_env::{Deadline, Env, KeySource, KeySourceError};
-use parking_lot::Mutex;
+use node_env::{Env, KeyHolder};
 
 use crate::error::{Error, Fault};
 use crate::keyring::{Access, claim_unencrypted};
@@ -26,89 +25,40 @@ pub struct Resources {
     pub bytes_in_flight: usize,
 }
 
-#[derive(Debug)]
-struct Keys {
-    env: Env,
-    source: KeySource,
-    latest: Mutex<Arc<MasterKeys>>,
-    /// When keys that do not fit may be loaded again. It is held meanwhile, so that other callers wait for the new keys.
-    next_refresh: tokio::sync::Mutex<Deadline>,
-}
-
-impl Keys {
-    /// A list that has only lost older keys changes nothing. So a location that was down during a rotation can still get the
-    /// new key after the operator has removed the old one.
-    async fn reload(&self) -> Result<(), KeySourceError> {
-        let keys = self.source.fetch(&self.env).await?;
-        let mut latest = self.latest.lock();
-        let known = latest.ids();
-        if keys.current_id() != latest.current_id()
-            || keys.ids().iter().any(|id| !known.contains(id))
-        {
-            *latest = Arc::new(keys);
-        }
-        Ok(())
-    }
-
-    async fn refresh(&self) {
-        if let Err(error) = self.reload().await {
-            tracing::warn!(%error, "failed to reload the master keys of backups");
-        }
-    }
-
-    /// A file costs nothing to read, so a corrected one counts at once.
-    async fn refresh_after_wrong_key(&self) {
-        let mut next = self.next_refresh.lock().await;
-        if next.has_passed() {
-            self.refresh().await;
-            if matches!(self.source, KeySource::Command(_)) {
-                *next = Deadline::after(COMMAND_PAUSE);
-            }
-        }
-    }
-}
-
 /// Opens locations with the credentials and keys of a node. Clones share the threads.
 #[derive(Clone, Debug)]
 pub struct Repositories {
     stores: Arc<dyn Stores>,
-    keys: Option<Arc<Keys>>,
+    keys: Option<Arc<KeyHolder>>,
     workers: Arc<Workers>,
 }
 
 impl Repositories {
-    /// A handle that encrypts if there is a source of keys. It starts no thread yet.
-    ///
-    /// # Errors
-    /// The keys cannot be loaded.
-    pub async fn new(
+    /// A handle that encrypts if there are keys. It starts no thread yet.
+    #[must_use]
+    pub fn new(
         env: &Env,
         stores: Arc<dyn Stores>,
-        source: Option<KeySource>,
+        keys: Option<Arc<KeyHolder>>,
         resources: Resources,
-    ) -> Result<Self, KeySourceError> {
-        let mut keys = None;
-        if let Some(source) = source {
-            let latest = Mutex::new(Arc::new(source.fetch(env).await?));
-            let env = env.clone();
-            keys = Some(Arc::new(Keys {
-                env,
-                source,
-                latest,
-                next_refresh: tokio::sync::Mutex::new(Deadline::after(Duration::ZERO)),
-            }));
-        }
+    ) -> Self {
         let spawn = Arc::clone(&env.spawn);
         let workers = Arc::new(Workers::new(
             spawn,
             resources.threads,
             resources.bytes_in_flight,
         ));
-        Ok(Self {
+        Self {
             stores,
             keys,
             workers,
-        })
+        }
+    }
+
+    /// The node's keys for backups.
+    #[must_use]
+    pub const fn keys(&self) -> Option<&Arc<KeyHolder>> {
+        self.keys.as_ref()
     }
 
     /// Whether the node has keys for backups. Such a node writes no backup in the clear.
@@ -121,7 +71,7 @@ impl Repositories {
     #[must_use]
     pub fn has_older_keys(&self) -> bool {
         let keys = self.keys.as_ref();
-        keys.is_some_and(|keys| keys.latest.lock().ids().len() > 1)
+        keys.is_some_and(|keys| keys.latest().ids().len() > 1)
     }
 
     /// Loads the keys again. A failure is only logged, so that an outage of the key service does not stop backups.
@@ -130,11 +80,12 @@ impl Repositories {
     /// Safe.
     pub async fn refresh_keys(&self) {
         if let Some(keys) = &self.keys {
-            keys.refresh().await;
+            drop(keys.read(Duration::ZERO).await);
         }
     }
 
-    /// Loads the keys again, and lets the first one open a location. A location in the clear needs nothing.
+    /// Loads the keys again, and lets the first one open a location, even if only a former key opens it so far. A location in the
+    /// clear needs nothing.
     ///
     /// # Errors
     /// The keys cannot be loaded, the first one was retired from the location, or as [`Self::open`].
@@ -146,22 +97,40 @@ impl Repositories {
             return Ok(());
         };
         location.check()?;
-        if let Err(error) = keys.reload().await {
-            return Err(Error::refused(error.to_string()));
-        }
-        let repository = match self.open_once(location, Access::Write).await {
+        let read = keys.read(Duration::ZERO).await;
+        let given = read.unwrap_or_else(|error| Err(error.to_string()));
+        let given = given.map_err(Error::refused)?;
+        let all = match keys.former() {
+            Some(former) => Arc::new(given.followed_by(&former)),
+            None => Arc::clone(&given),
+        };
+        let repository = match self.open_with(location, Some(all), Access::Write).await {
             Err(error) if error.fault == Fault::NotEncrypted => return Ok(()),
             opened => opened?,
         };
         // After a success, the operator removes the other keys.
-        let first = keys.latest.lock().current_id().to_string();
+        let first = given.current_id().to_string();
         if repository.has_retired(first.clone()).await? {
             let why = format!(
                 "the first key, {first}, was retired from it; put another key first, or run `messina backup rekey` with these keys to use it again"
             );
             return Err(Error::refused(why).about(location.name()));
         }
+        keys.forget_former(&given);
         Ok(())
+    }
+
+    /// Finds out whether these keys open a location. It writes nothing.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn try_keys(&self, location: &Location, keys: Arc<MasterKeys>) -> Result<(), Error> {
+        location.check()?;
+        let opening = self.open_with(location, Some(keys), Access::Read);
+        opening.await.map(drop)
     }
 
     /// Opens a location, which takes a few requests. Open it again for each job and after an error, because this reads the
@@ -177,13 +146,13 @@ impl Repositories {
         location.check()?;
         if let Some(keys) = &self.keys {
             if access == Access::Create {
-                keys.refresh().await;
+                self.refresh_keys().await;
             } else {
                 match self.open_once(location, access).await {
                     Err(error) if error.fault == Fault::WrongKey => {}
                     opened => return opened,
                 }
-                keys.refresh_after_wrong_key().await;
+                drop(keys.read(COMMAND_PAUSE).await);
             }
         }
         self.open_once(location, access).await
@@ -212,11 +181,27 @@ impl Repositories {
     }
 
     async fn open_once(&self, location: &Location, access: Access) -> Result<Repository, Error> {
+        let keys = self.keys.as_ref().map(|keys| keys.latest());
+        let opened = self.open_with(location, keys, access).await;
+        let is_wrong = |result: &Result<Repository, Error>| matches!(result, Err(error) if error.fault == Fault::WrongKey);
+        // The former keys are tried alone, so that a key which got into the source by mistake gains nothing without a rotation.
+        let former = self.keys.as_ref().and_then(|keys| keys.former());
+        if former.is_some() && is_wrong(&opened) {
+            let again = self.open_with(location, former, access).await;
+            if !is_wrong(&again) {
+                return again;
+            }
+        }
+        opened
+    }
+
+    async fn open_with(
+        &self,
+        location: &Location,
+        keys: Option<Arc<MasterKeys>>,
+        access: Access,
+    ) -> Result<Repository, Error> {
         let queue = Queue::new(&self.workers, location);
-        let keys = self
-            .keys
-            .as_ref()
-            .map(|keys| Arc::clone(&keys.latest.lock()));
         let opening = open_here(Arc::clone(&self.stores), keys, location.clone(), access);
         let opened = queue.run(0, Box::pin(opening)).await;
         let repository = opened.map_err(|error| self.with_key_remedy(error, access))?;

@@ -135,6 +135,9 @@ checks! {
     BACKUP_SCHEDULE = "backup-schedule", WARNING,
         "the cluster has no backup schedule that is running",
         "set or resume one with `messina backup schedule`";
+    MASTER_KEY = "master-key", CRITICAL,
+        "the next start of the node would lack a master key",
+        "see docs/operations/encryption.md#a-lost-master-key";
     UPGRADE_HELD = "upgrade-held", WARNING,
         "hold_upgrade keeps the upgrade from being finalized, so the features of the new release are not enabled",
         "run `messina nodetool upgrade finalize` when you no longer need to go back to the previous release";

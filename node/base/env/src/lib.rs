@@ -33,6 +33,7 @@ pub mod files;
 mod injected_bug;
 pub mod injection;
 
+mod key_holder;
 mod key_source;
 mod latency;
 mod memory_budget;
@@ -74,6 +75,7 @@ pub use files::SimFiles;
 pub use files::{File, FileError, FileErrorKind, Files, RealFiles, SyncPoint};
 pub use injected_bug::{InjectedBug, InjectedBugs};
 pub use injection::{Injected, InjectionPoint, Injections};
+pub use key_holder::{GivenKeys, KeyHolder};
 pub use key_source::{KeySource, KeySourceError};
 pub use latency::LatencyHistogram;
 pub use memory_budget::{FlushPermit, MemoryBudget, MemoryReservation};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Encryption at rest on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EncryptionStatus {
-    /// Whether the node encrypts what it writes. Otherwise all its data is in the clear, and the other fields are empty.
+    /// Whether the node encrypts what it writes. Otherwise all its data is in the clear, and the next three fields are empty.
     pub enabled: bool,
     /// The ID of the master key that the next start needs.
     pub master_key: Option<String>,
@@ -13,6 +13,12 @@ pub struct EncryptionStatus {
     pub data_keys: usize,
     /// What is still in the clear.
     pub unencrypted: UnencryptedData,
+    /// The ID of the first master key of backups, if they have keys of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_key: Option<String>,
+    /// Why the next start would lack a master key, with the remedies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_problems: Vec<String>,
 }
 
 /// The files of an encrypting node that are still in the clear.

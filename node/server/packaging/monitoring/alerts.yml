@@ -90,6 +90,14 @@ groups:
           summary: "The replicas of a dead node cannot be rebuilt"
           description: "`messina nodetool selfhealing` says why."
 
+      - alert: MessinaMasterKeyMissing
+        expr: messina_master_key_problems > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The next start of {{ $labels.instance }} would lack a master key"
+          description: "Do not stop the node, whose memory may have the last copy. `messina nodetool encryptionstatus` has the remedy."
+
       - alert: MessinaBackupOverdue
         expr: max by (job) (messina_backup_overdue) > 0
         for: 5m

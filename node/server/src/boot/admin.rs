@@ -22,7 +22,6 @@ use node_views::admin::ViewAdmin;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::keys::key_source;
 use super::shared::NodeShared;
 use crate::admin::NodeAdmin;
 use crate::admin::config::ConfigAdmin;
@@ -59,6 +58,7 @@ pub(crate) fn start_admin(
     spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
     let scanning = node.encryption_monitor().keep_scanning();
     spawn_until_stopped(tasks, "encryption status", scanning)?;
+    spawn_until_stopped(tasks, "master keys", node.keys.clone().keep_checking())?;
     let rekeying = backup_keys(node).rekey_after_start();
     spawn_until_stopped(tasks, "backup keys", rekeying)?;
     let (drainer, draining) =
@@ -122,7 +122,6 @@ fn storage_admin(node: &NodeShared, engine: &dyn Factory, task_log: TaskLog) -> 
         has_compaction_steps: engine.capabilities().contains(&Capability::CompactionSteps),
         task_log,
         encryption: node.encryption_monitor(),
-        key_source: key_source(&node.config.load()),
         backup_keys: backup_keys(node),
     }
 }

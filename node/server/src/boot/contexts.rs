@@ -219,7 +219,7 @@ impl NodeShared {
             env: self.env.clone(),
             storage: self.storage.clone(),
             snapshots: Arc::clone(&self.snapshots),
-            keyring_file: self.keyring_file.clone(),
+            keys: self.keys.clone(),
             unencrypted: self.unencrypted.clone(),
         }
     }

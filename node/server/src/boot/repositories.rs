@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use node_config::Config;
-use node_env::{Env, KeySource};
+use node_env::{Env, KeyHolder, KeySource};
 use node_repository::{AllowedLocations, RealStores, Repositories, Resources, Stores};
 
-use super::keys::key_source;
 use crate::error::{BootContext as _, BootError};
 use crate::options::NodeOptions;
 
@@ -36,7 +35,11 @@ fn real_stores(config: &Config) -> Result<Arc<dyn Stores>, BootError> {
 }
 
 /// Checks the options and loads the keys, so that a mistake stops the start and not a later backup. It reaches no location.
-pub(super) async fn prepare(env: &Env, options: &NodeOptions) -> Result<Repositories, BootError> {
+pub(super) async fn prepare(
+    env: &Env,
+    options: &NodeOptions,
+    node_keys: Option<&Arc<KeyHolder>>,
+) -> Result<Repositories, BootError> {
     let config = &options.config;
     let stores = match &options.backup_stores {
         Some(stores) => Arc::clone(stores),
@@ -48,16 +51,17 @@ pub(super) async fn prepare(env: &Env, options: &NodeOptions) -> Result<Reposito
         command.map(|text| text.0),
     );
     // The backups of a node that is encrypted at rest must not be in the clear by accident.
-    let (source, action) = match own {
-        Some(source) => (Some(source), "load the master keys of backups"),
-        None => (key_source(config), "load the master keys"),
+    let keys = match own {
+        Some(source) => {
+            let loaded = KeyHolder::load(env, source).await;
+            Some(loaded.context("load the master keys of backups")?)
+        }
+        None => node_keys.cloned(),
     };
     let bytes = usize::try_from(config.memory().0 / MEMORY_DIVISOR).unwrap_or(BYTES_MAX);
     let resources = Resources {
         threads: (options.storage.shards as usize / SHARDS_PER_THREAD).clamp(1, THREADS_MAX),
         bytes_in_flight: bytes.clamp(BYTES_MIN, BYTES_MAX),
     };
-    Repositories::new(env, stores, source, resources)
-        .await
-        .context(action)
+    Ok(Repositories::new(env, stores, keys, resources))
 }

@@ -19,9 +19,9 @@ use node_membership::clocks::ClockFile;
 use node_membership::decommission::Handover;
 use node_membership::group0_recovery::RecoveryHandle;
 use node_membership::upgrade::UpgradeHandle;
-use node_monitor::TableStorage;
 use node_monitor::index_recall::RecallQueue;
 use node_monitor::reports::MonitorQueue;
+use node_monitor::{KeyCheck, TableStorage};
 use node_query::{Clients, RequestCounters};
 use node_repair::Repairs;
 use node_replica::ShardHandle;
@@ -29,7 +29,7 @@ use node_repository::Repositories;
 use node_roles::agreement::AgreementQueue;
 use node_rpc::Endpoint;
 use node_snapshot::{BackupService, Snapshots};
-use node_storage::{KeyringFile, Storage};
+use node_storage::Storage;
 use node_streaming::Streams;
 use node_strong::StrongHandle;
 use node_views::{UnsyncedFile, ViewBuilds, ViewChecks};
@@ -46,8 +46,8 @@ pub struct NodeShared {
     pub storage: Storage,
     /// Its snapshots.
     pub snapshots: Arc<Snapshots>,
-    /// The node's keyring, if it encrypts its data at rest.
-    pub keyring_file: Option<Arc<KeyringFile>>,
+    /// The node's master keys and its keyring, and whether the next start would have them.
+    pub keys: KeyCheck,
     pub(super) unencrypted: Published<UnencryptedData>,
     /// Opens backup locations with its credentials and keys.
     pub repositories: Repositories,

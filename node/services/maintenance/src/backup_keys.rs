@@ -8,7 +8,8 @@ use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_cluster::backups::BackupState;
 use node_env::Published;
-use node_repository::{Fault, Location, Repositories};
+use node_monitor::scheduled_location;
+use node_repository::{Fault, Repositories};
 
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 
@@ -33,13 +34,7 @@ impl BackupKeys {
                 "the schedule is suspended, so the node leaves its location alone".to_owned(),
             );
         }
-        let (stored, has_backup) = (backups.schedule.location, backups.last_good.is_some());
-        let location = Location {
-            url: stored.url,
-            endpoint: stored.endpoint,
-            is_virtual_hosted: stored.is_virtual_hosted,
-            region: stored.region,
-        };
+        let (location, has_backup) = (scheduled_location(&backups), backups.last_good.is_some());
         match self.repositories.rekey(&location).await {
             // After a good backup, this would mean a directory that is not mounted.
             Err(error) if error.fault == Fault::Missing && !has_backup => Ok(()),

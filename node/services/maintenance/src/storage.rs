@@ -10,7 +10,7 @@ use node_api::{
 };
 use node_cluster::ClusterState;
 use node_config::Config;
-use node_env::{Env, KeySource, Published};
+use node_env::{Env, Published};
 use node_membership::operations;
 use node_monitor::index_recall::RecallQueue;
 use node_monitor::tasks::{CompactionJob, TaskLog};
@@ -43,8 +43,6 @@ pub struct StorageAdmin {
     pub task_log: TaskLog,
     /// The keyring, and what is still in the clear.
     pub encryption: EncryptionMonitor,
-    /// Where the master keys come from, if the node encrypts.
-    pub key_source: Option<KeySource>,
     /// Gives the location of scheduled backups the new key of a rotation.
     pub backup_keys: BackupKeys,
 }
@@ -115,10 +113,9 @@ impl StorageApi for StorageAdmin {
     }
 
     fn rotate_master_key(&self) -> BoxFuture<'static, Result<(), AdminError>> {
-        let (env, source) = (self.env.clone(), self.key_source.clone());
-        let file = self.encryption.keyring_file.clone();
+        let at_rest = self.encryption.keys.at_rest.clone();
         let backups = self.backup_keys.clone();
-        Box::pin(async move { master_key::rotate(&env, source.as_ref(), file, &backups).await })
+        Box::pin(async move { master_key::rotate(at_rest, &backups).await })
     }
 
     fn verify(&self) -> BoxFuture<'static, Result<(), AdminError>> {

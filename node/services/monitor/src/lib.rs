@@ -8,6 +8,7 @@
 //! | [`reports`] | takes samples, and builds the reports of the console and of `nodetool` |
 //! | [`tasks`], [`compactions`] | list the long jobs |
 //! | [`index_recall`] | measures the recall of vector indexes |
+//! | `key_check` | finds out whether the next start would have the master keys: [`KeyCheck`] |
 //! | `unencrypted` | finds what is still in the clear: [`EncryptionMonitor`] |
 //! | `upgrade` | tells whether this node holds an upgrade |
 //! | `virtual_tables` | generates the rows of virtual tables: [`NodeVirtualTables`] |
@@ -21,6 +22,7 @@ mod context;
 mod estimates;
 pub mod health;
 pub mod index_recall;
+mod key_check;
 mod large_data;
 pub mod metrics;
 mod names;
@@ -36,6 +38,7 @@ mod virtual_tables;
 mod warnings;
 
 pub use context::{MonitorContext, SetOptions, WriteStored};
+pub use key_check::{KeyCheck, scheduled_location};
 pub use names::{names, table_name};
 pub use program::Program;
 pub use table_storage::{TableStorage, disk_bytes_of};

@@ -7,11 +7,16 @@ use futures_util::future::LocalBoxFuture;
 use node_api::{AdminError, EncryptionStatus, UnencryptedData};
 use node_env::{Env, Metric, Published, metrics, offload};
 use node_snapshot::Snapshots;
-use node_storage::{KeyringFile, Storage, StorageError};
+use node_storage::{Storage, StorageError};
+
+use crate::key_check::KeyCheck;
 
 /// The time between two scans while something is in the clear. Each scan opens all commit log segments.
 const BUSY_PERIOD: Duration = Duration::from_secs(5);
 const IDLE_PERIOD: Duration = Duration::from_secs(300);
+
+/// An operator waits so long for the check of the master keys.
+const KEYS_WAIT: Duration = Duration::from_secs(10);
 
 /// The handles from which the status of encryption is read.
 #[derive(Clone)]
@@ -22,14 +27,14 @@ pub struct EncryptionMonitor {
     pub storage: Storage,
     /// The snapshots of this node.
     pub snapshots: Arc<Snapshots>,
-    /// The keyring, if the node encrypts.
-    pub keyring_file: Option<Arc<KeyringFile>>,
+    /// The master keys and the keyring.
+    pub keys: KeyCheck,
     /// The result of the last scan.
     pub unencrypted: Published<UnencryptedData>,
 }
 
 impl EncryptionMonitor {
-    /// Scans the directories now, which also renews the health and the metrics.
+    /// Checks the master keys and scans the directories now, which also renews the health and the metrics.
     ///
     /// # Errors
     /// A directory cannot be read, or the offload pool is full.
@@ -37,9 +42,27 @@ impl EncryptionMonitor {
     /// # Cancel safety
     /// Safe.
     pub async fn scan(&self) -> Result<EncryptionStatus, AdminError> {
-        let Some(file) = &self.keyring_file else {
-            return Ok(EncryptionStatus::default());
+        let is_checked = self.keys.check_within(KEYS_WAIT).await;
+        let mut key_problems = self.keys.problems();
+        if !is_checked {
+            key_problems.push(format!("This node {}", KeyCheck::UNCHECKED));
+        }
+        let backup_keys = self.keys.own_keys_of_backups();
+        let mut status = EncryptionStatus {
+            backup_key: backup_keys.map(|keys| keys.latest().current_id().to_string()),
+            key_problems,
+            ..EncryptionStatus::default()
         };
+        if let Some((_, file)) = &self.keys.at_rest {
+            status.unencrypted = self.scan_files().await?;
+            status.enabled = true;
+            status.master_key = Some(file.master_key().to_string());
+            status.data_keys = file.keyring().key_count();
+        }
+        Ok(status)
+    }
+
+    async fn scan_files(&self) -> Result<UnencryptedData, AdminError> {
         let (storage, snapshots) = (self.storage.clone(), Arc::clone(&self.snapshots));
         let job = move || find(&storage, &snapshots);
         let failed = |why: String| AdminError::Failed { why };
@@ -48,20 +71,14 @@ impl EncryptionMonitor {
             .map_err(|error| failed(error.to_string()))?
             .map_err(|error| failed(error.to_string()))?;
         self.unencrypted.publish(unencrypted.clone());
-        Ok(EncryptionStatus {
-            enabled: true,
-            master_key: Some(file.master_key().to_string()),
-            data_keys: file.keyring().key_count(),
-            unencrypted,
-        })
+        Ok(unencrypted)
     }
 
-    /// Keeps the health and the metrics up to date; never ends.
+    /// Keeps the health and the metrics up to date. It ends only on a node that does not encrypt.
     pub fn keep_scanning(self) -> LocalBoxFuture<'static, ()> {
         Box::pin(async move {
-            loop {
-                let status = self.scan().await;
-                let is_done = status.is_ok_and(|status| status.unencrypted.is_empty());
+            while self.keys.at_rest.is_some() {
+                let is_done = self.scan_files().await.is_ok_and(|found| found.is_empty());
                 tokio::time::sleep(if is_done { IDLE_PERIOD } else { BUSY_PERIOD }).await;
             }
         })
@@ -87,7 +104,9 @@ impl EncryptionMonitor {
         let files = found.sstables + (found.commitlog_segments + found.damaged_files.len()) as u64;
         metrics! {
             /// 1 if the node encrypts its data at rest.
-            Gauge "messina_encryption_enabled" = self.keyring_file.is_some(),
+            Gauge "messina_encryption_enabled" = self.keys.at_rest.is_some(),
+            /// Reasons why the next start of this node would lack a master key for its data or for the scheduled backups.
+            Gauge "messina_master_key_problems" = self.keys.problems().len(),
             /// Size of the SSTables that an encrypting node has yet to rewrite, in bytes.
             Gauge "messina_unencrypted_sstable_bytes" = found.sstable_bytes,
             /// SSTables, commit log segments and damaged files that an encrypting node may have in the clear.

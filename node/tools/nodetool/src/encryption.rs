@@ -30,7 +30,11 @@ pub(crate) async fn rotate(node: &Client<'_>) -> Result<Output, String> {
     node.wait(Method::POST, &format!("{PATH}/rotate")).await?;
     let after: EncryptionStatus = node.get(PATH).await?;
     let [old, new] = [&before, &after].map(|one| one.master_key.clone().unwrap_or_default());
-    let line = if old == new {
+    let line = if let (None, Some(key)) = (&after.master_key, &after.backup_key) {
+        format!(
+            "The master key of backups is {key}. It opens the scheduled location, if there is one."
+        )
+    } else if old == new {
         format!("The master key is still {new}. To rotate it, put a new key on the first line.")
     } else {
         format!(
@@ -41,6 +45,15 @@ pub(crate) async fn rotate(node: &Client<'_>) -> Result<Output, String> {
 }
 
 fn lines(status: &EncryptionStatus) -> Vec<String> {
+    let mut lines = lines_of_data(status);
+    let backup_key = status.backup_key.iter();
+    lines.extend(backup_key.map(|key| format!("Master key of backups: {key}")));
+    let problems = status.key_problems.iter();
+    lines.extend(problems.map(|problem| format!("warning: {problem}")));
+    lines
+}
+
+fn lines_of_data(status: &EncryptionStatus) -> Vec<String> {
     let Some(master_key) = &status.master_key else {
         return vec![
             "Encryption at rest is off; set encryption_key_file or encryption_key_command to turn it on.".to_owned(),
@@ -85,8 +98,6 @@ fn lines(status: &EncryptionStatus) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use node_api_types::UnencryptedData;
-
     use super::*;
 
     #[test]
@@ -95,7 +106,7 @@ mod tests {
             enabled: true,
             master_key: Some("0a".to_owned()),
             data_keys: 1,
-            unencrypted: UnencryptedData::default(),
+            ..EncryptionStatus::default()
         };
         assert_eq!(lines(&status)[2..], ["All data is encrypted."]);
         (

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Deadline, Env, KeySource, SimMachine, SyncPoint};
+use node_env::{Deadline, Env, KeyHolder, KeySource, SimMachine, SyncPoint};
 
 use super::{key_text, keys, location, names, open, server};
 use crate::workers::{Queue, Workers};
@@ -25,8 +25,11 @@ async fn node_with(env: &Env, server: &SimStores, source: Option<KeySource>) -> 
         threads: 2,
         bytes_in_flight: 4 << 20,
     };
-    let node = Repositories::new(env, Arc::new(server.clone()), source, resources);
-    node.await.unwrap()
+    let mut holder = None;
+    if let Some(source) = source {
+        holder = Some(KeyHolder::load(env, source).await.unwrap());
+    }
+    Repositories::new(env, Arc::new(server.clone()), holder, resources)
 }
 
 #[test]
@@ -101,40 +104,79 @@ fn requests_that_hang_keep_their_room_and_block_no_other_location() {
     });
 }
 
+const KEY_FILE: &str = "/etc/keys";
+
+fn write_keys(env: &Env, numbers: &[u8]) {
+    let (path, sync) = (Path::new(KEY_FILE), SyncPoint("test"));
+    env.files.create_dir_all(Path::new("/etc"), sync).unwrap();
+    drop(env.files.remove(path));
+    let text = String::from_iter(numbers.iter().copied().map(key_text));
+    let file = env.files.create(path, 0, sync).unwrap();
+    file.write_at(0, text.as_bytes()).unwrap();
+}
+
+/// A node that has written a row under the key 1.
+async fn node_with_key_file(server: &SimStores) -> (Env, Repositories) {
+    let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+    write_keys(&env, &[1]);
+    let node = node_with(&env, server, Some(KeySource::File(KEY_FILE.into()))).await;
+    let repository = node.open(&location(), Access::Create).await.unwrap();
+    repository.put("a/b", Bytes::from("row")).await.unwrap();
+    (env, node)
+}
+
 #[test]
 fn a_location_that_was_down_during_a_rotation_still_gets_the_new_key() {
     run(async {
         let (server, location) = (server(1), location());
-        let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
-        let (path, sync) = (Path::new("/etc/keys"), SyncPoint("test"));
-        env.files.create_dir_all(Path::new("/etc"), sync).unwrap();
-        let write_keys = |numbers: &[u8]| {
-            drop(env.files.remove(path));
-            let text = String::from_iter(numbers.iter().copied().map(key_text));
-            let file = env.files.create(path, 0, sync).unwrap();
-            file.write_at(0, text.as_bytes()).unwrap();
-        };
-        write_keys(&[1]);
-        let node = node_with(&env, &server, Some(KeySource::File(path.to_owned()))).await;
-        let repository = node.open(&location, Access::Create).await.unwrap();
-        repository.put("a/b", Bytes::from("row")).await.unwrap();
+        let (env, node) = node_with_key_file(&server).await;
         assert!(!node.has_older_keys());
-
-        // A key that has never stood beside the old one is a wrong key.
-        write_keys(&[3]);
-        let error = node.rekey(&location).await.unwrap_err();
-        assert_eq!(error.fault, Fault::WrongKey);
-
-        write_keys(&[2, 1]);
+        write_keys(&env, &[2, 1]);
         server.set_cut_off(true);
         node.rekey(&location).await.unwrap_err();
+        assert!(node.has_older_keys());
         server.set_cut_off(false);
         open(&server, &[2], Access::Read).await.unwrap_err();
-        write_keys(&[2]);
+        write_keys(&env, &[2]);
         node.rekey(&location).await.unwrap();
-        assert!(node.has_older_keys());
         let reader = open(&server, &[2], Access::Read).await.unwrap();
         assert_eq!(reader.get("a/b", 3).await, Ok(Some(Bytes::from("row"))));
+    });
+}
+
+#[test]
+fn a_lost_key_serves_from_memory_until_a_rotation_replaces_it() {
+    run(async {
+        let (server, location) = (server(1), location());
+        let (env, node) = node_with_key_file(&server).await;
+        for numbers in [&[][..], &[3][..], &[4][..]] {
+            write_keys(&env, numbers);
+            node.refresh_keys().await;
+            node.open(&location, Access::Write).await.unwrap();
+        }
+        open(&server, &[3, 4], Access::Read).await.unwrap_err();
+        node.rekey(&location).await.unwrap();
+        assert!(node.keys().unwrap().former().is_none());
+        open(&server, &[3], Access::Read).await.unwrap_err();
+        let reader = open(&server, &[4], Access::Read).await.unwrap();
+        assert_eq!(reader.get("a/b", 3).await, Ok(Some(Bytes::from("row"))));
+    });
+}
+
+#[test]
+fn a_retired_key_does_not_serve_from_memory() {
+    run(async {
+        let (server, location) = (server(1), location());
+        let (env, node) = node_with_key_file(&server).await;
+        write_keys(&env, &[3]);
+        node.refresh_keys().await;
+        let command = open(&server, &[2, 1], Access::Write).await.unwrap();
+        let (given, old) = (keys(&[2, 1]), keys(&[1]).current_id().to_string());
+        command.rekey(&given, Some(old.as_str())).await.unwrap();
+        let error = node.open(&location, Access::Write).await.unwrap_err();
+        assert_eq!(error.fault, Fault::WrongKey);
+        node.rekey(&location).await.unwrap_err();
+        open(&server, &[1, 3], Access::Read).await.unwrap_err();
     });
 }
 

@@ -92,6 +92,7 @@ impl MonitoringApi for MonitoringAdmin {
         let cluster = (self.health.now(), self.health.data());
         let stalled = self.moves.stalled().len();
         Box::pin(async move {
+            node.encryption.keys.check_for_status().await;
             node_status(&node, &local, &cluster, stalled, mode, uptime, directory).await
         })
     }

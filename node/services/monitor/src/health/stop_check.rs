@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use node_api::reports::{Report, Selection};
 use node_api::{AdminError, Membership, StopRequest, StopVerdict};
 use node_cluster::ClusterState;
@@ -26,11 +26,15 @@ use serde_json::json;
 use super::outages::{Outage, Outages};
 use super::stop::Stop;
 use crate::context::MonitorContext;
+use crate::key_check::KeyCheck;
 use crate::names::names;
 use crate::report_errors::is_older_release;
 
 /// For the other nodes, and for group 0.
 const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// For the master keys of a node that another one asks.
+const KEYS_TIMEOUT: Duration = Duration::from_secs(1);
 
 const RESERVATION: Duration = Duration::from_secs(60);
 
@@ -116,12 +120,31 @@ impl StopCheck {
                 .cold_collect(),
             is_reserved: node.env.clock.monotonic() < *self.reserved_until.lock(),
             has_damaged_replica: has_damaged_replica(&state, &losses),
-            damage: stop_obstacle(&state, &node.storage),
+            damage: stop_obstacle(&state, &node.storage)
+                .or_else(|| node.encryption.keys.stop_obstacle()),
         }
     }
 
+    /// What this node tells another one. Only a node that is to stop reads its master keys, which may run a command.
+    pub(crate) async fn answer(&self, is_to_stop: bool) -> Standing {
+        self.standing_after(self.check_keys(is_to_stop, KEYS_TIMEOUT).await)
+    }
+
+    /// Returns whether nothing is left unchecked.
+    async fn check_keys(&self, is_to_stop: bool, wait: Duration) -> bool {
+        !is_to_stop || self.node.encryption.keys.check_within(wait).await
+    }
+
+    fn standing_after(&self, are_keys_checked: bool) -> Standing {
+        let mut standing = self.standing();
+        if !are_keys_checked && standing.damage.is_none() {
+            standing.damage = Some(KeyCheck::UNCHECKED.to_owned());
+        }
+        standing
+    }
+
     /// Asks another node over the network.
-    pub(crate) async fn ask(&self, peers: &Peers, host: HostId) -> Response {
+    pub(crate) async fn ask(&self, peers: &Peers, request: &StopRequest, host: HostId) -> Response {
         let state = self.node.published.load();
         let node = state.topology.nodes.get(&host);
         let Some(addresses) = node.and_then(|node| node.addresses) else {
@@ -131,7 +154,12 @@ impl StopCheck {
             address: (addresses.internal, state.local.storage_port).into(),
             host_id: Some(host),
         };
-        let body = json!((Report::Standing, Selection::default())).to_string();
+        let is_to_stop = find_all(&state, request).is_ok_and(|hosts| hosts.contains(&host));
+        let selection = Selection {
+            node: is_to_stop.then(|| host.to_string()),
+            ..Selection::default()
+        };
+        let body = json!((Report::Standing, selection)).to_string();
         let deadline = Deadline::after(TIMEOUT);
         match peers
             .call(peer, &verb::REPORT, body.as_bytes(), deadline)
@@ -199,9 +227,12 @@ impl StopCheck {
             .present()
             .filter(|(host, member)| *host != local && !member.is_excluded && !down.contains(host));
         let asking = join_all(others.map(async |(host, _)| (host, ask(host).await)));
-        let (responses, barrier) = join(asking, node.group0.read_barrier(TIMEOUT)).await;
+        let checking_keys = self.check_keys(hosts.contains(&local), TIMEOUT);
+        let (responses, barrier, are_keys_checked) =
+            join3(asking, node.group0.read_barrier(TIMEOUT), checking_keys).await;
         let mut responses = BTreeMap::cold_from_iter(responses);
-        responses.insert(local, Response::Standing(self.standing()));
+        let own = self.standing_after(are_keys_checked);
+        responses.insert(local, Response::Standing(own));
 
         let state = node.published.load();
         let mut verdict = StopVerdict {

@@ -26,6 +26,7 @@ pub(super) fn notices(node: &MonitorContext) -> impl Iterator<Item = String> {
         .chain(damage_notice(&node.published, &node.storage))
         .chain(damaged_snapshots_notice(node))
         .chain(medusa_notice(node))
+        .chain(node.encryption.keys.problems())
         .chain(node.encryption.clear_data_notice())
 }
 

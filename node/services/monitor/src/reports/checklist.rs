@@ -1,6 +1,7 @@
 //! This node's part of the production checklist: the checks of its options, and those that need the cluster's state.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cql_schema::{KeyspaceKind, Replication};
 use node_api::checklist::{Finding, NodeChecklist, Severity};
@@ -12,6 +13,7 @@ use node_env::spawn::OffloadError;
 use node_env::{ColdCollect as _, ColdSort as _};
 
 use crate::context::MonitorContext;
+use crate::key_check::KeyCheck;
 use crate::{LOGGER, upgrade};
 
 /// With different values, the outcome depends on the node that a client reaches, or on the Raft leader.
@@ -44,8 +46,13 @@ const SHARED_OPTIONS: &[&str] = &[
 /// A finding names so many keyspaces or injection points.
 const NAMES_MAX: usize = 10;
 
+/// The node that gathers the reports waits for twice as long.
+const KEYS_WAIT: Duration = Duration::from_secs(1);
+
 pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
-    let default_password = has_default_password(node).await;
+    let keys = &node.encryption.keys;
+    let (default_password, are_keys_checked) =
+        tokio::join!(has_default_password(node), keys.check_within(KEYS_WAIT));
     let (config, state) = (node.config.load(), node.published.load());
     let policy = node.clients.policy.load();
     let (logins, access) = (&policy.authentication, &state.access);
@@ -100,6 +107,10 @@ pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
                 }
             }),
     );
+    findings.extend(keys.problems().into_iter().map(|problem| Finding {
+        problem,
+        ..finding(&checks::MASTER_KEY)
+    }));
     findings.extend(config.warnings.iter().map(|warning| Finding {
         problem: warning.clone(),
         ..finding(&checks::CONFIGURATION)
@@ -110,7 +121,8 @@ pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
         settings: settings(&config, node.program.long_version),
         error: default_password
             .err()
-            .map(|error| format!("failed to check for the default password: {error}")),
+            .map(|error| format!("failed to check for the default password: {error}"))
+            .or_else(|| (!are_keys_checked).then(|| format!("the node {}", KeyCheck::UNCHECKED))),
     }
 }
 

@@ -203,7 +203,7 @@ impl Monitor {
             }
             MonitorRequest::Cluster(report) => cluster::to_json(node, &gather(report).await?),
             MonitorRequest::OkToStop(request) => {
-                let ask = async |host| self.stop_check.ask(&self.peers, host).await;
+                let ask = async |host| self.stop_check.ask(&self.peers, &request, host).await;
                 cluster::encode(&self.stop_check.run(&request, ask).await?)
             }
             MonitorRequest::Diagnostics => diagnostics::of_cluster(node, &*self.admin)?.to_string(),
@@ -235,7 +235,7 @@ impl Monitor {
         match report {
             Report::Overview => self.overview().await,
             Report::Availability => json!(self.health.data().report(selection)),
-            Report::Standing => json!(self.stop_check.standing()),
+            Report::Standing => json!(self.stop_check.answer(host.is_some()).await),
             Report::History => {
                 let (history, since) = (self.history.borrow(), selection.since);
                 match host {

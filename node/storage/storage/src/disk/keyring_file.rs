@@ -150,26 +150,39 @@ impl KeyringFile {
         *self.master.lock()
     }
 
-    /// Wraps the keyring with the first of `masters`, and adds a data key, unless that master key wraps it already.
-    /// It also rewrites a file that is missing or damaged. Blocks.
+    /// Fails as a start with these keys would. It writes nothing. Blocks.
     ///
     /// # Errors
-    /// [`KeyringError`]. The keys must include the one in use, because a crash may leave a file under each of the two.
+    /// [`KeyringError`].
+    pub fn check(&self, masters: &MasterKeys) -> Result<(), KeyringError> {
+        let _alone = self.rotating.lock();
+        let needed = Some(self.keyring.id().to_string());
+        self.copies.read_usable(masters, needed).map(drop)
+    }
+
+    /// Wraps the keyring with the first of `masters`, and adds a data key, unless that master key wraps it already.
+    /// It also rewrites a file that is missing or damaged, or whose master key is lost. Blocks.
+    ///
+    /// # Errors
+    /// [`KeyringError`].
     pub fn rotate(&self, masters: &MasterKeys) -> Result<(), KeyringError> {
         let _alone = self.rotating.lock();
         let refused = |cause| self.copies.refused(cause);
+        // A file that the keys do not open is no obstacle, because this process has every data key that was used.
         let mut found = self
             .copies
             .read_all(masters, Some(self.keyring.id().to_string()))?;
-        if found.keyring.is_none() {
-            // Only this process still has the keys.
-            found.keyring = Some(self.keyring.rotated().map_err(refused)?);
-        } else if let Some(stored) = &found.keyring {
+        let stored = if let Some(stored) = &found.keyring {
             let known = stored.key_count();
             stored.adopt(&self.keyring).map_err(refused)?;
             found.is_complete &= stored.key_count() == known;
-        }
-        let stored = self.copies.complete(found, masters)?;
+            self.copies.complete(found, masters)?
+        } else {
+            let rotated = self.keyring.rotated().map_err(refused)?;
+            self.copies.store(&rotated, masters)?;
+            tracing::info!(target: LOGGER, master_key = %masters.current_id(), "wrote the keyring from memory");
+            rotated
+        };
         // An earlier try may have failed before a name was durable.
         self.copies
             .files
@@ -195,6 +208,8 @@ struct Found {
     is_complete: bool,
     /// Whether a file is wrapped by a master key that is not the first.
     has_older_master: bool,
+    /// The refusal of a whole file that the master keys do not open, unless the other file has more keys.
+    locked: Option<KeyringError>,
 }
 
 impl Copies {
@@ -218,21 +233,33 @@ impl Copies {
 
     fn read_at_start(&self, masters: &MasterKeys) -> Result<Found, KeyringError> {
         let needed = stored_keyring(&*self.files, &self.directory)?;
+        self.read_usable(masters, needed)
+    }
+
+    fn read_usable(
+        &self,
+        masters: &MasterKeys,
+        needed: Option<String>,
+    ) -> Result<Found, KeyringError> {
         let is_encrypted = needed.is_some();
-        let found = self.read_all(masters, needed)?;
+        let mut found = self.read_all(masters, needed)?;
+        // That file may have a key that the other one lacks.
+        if let Some(error) = found.locked.take() {
+            return Err(error);
+        }
         if is_encrypted && found.keyring.is_none() {
             return Err(KeyringError::Lost(self.first_path()));
         }
         Ok(found)
     }
 
-    /// A whole file that the master keys do not open is an error, because it may have a key that the other file lacks.
     fn read_all(
         &self,
         masters: &MasterKeys,
         needed: Option<String>,
     ) -> Result<Found, KeyringError> {
-        let (mut all, mut whole) = (None::<Keyring>, Vec::new());
+        let (mut all, mut whole) = (None::<Keyring>, Vec::<Vec<u8>>::new());
+        let mut locked = Vec::new();
         for name in FILES {
             let file = self.directory.join(name);
             let bytes = match read_optional(&*self.files, &file, Keyring::FILE_MAX as u64) {
@@ -244,6 +271,10 @@ impl Copies {
             let keyring = match Keyring::open(&bytes, masters, Arc::clone(&self.random)) {
                 Ok(keyring) => keyring,
                 Err(encryption::Error::DamagedKeyring) => continue,
+                Err(cause @ encryption::Error::WrongMasterKey { .. }) => {
+                    locked.push((bytes.len(), KeyringError::Refused { file, cause }));
+                    continue;
+                }
                 Err(cause) => return Err(KeyringError::Refused { file, cause }),
             };
             let found = keyring.id();
@@ -270,7 +301,13 @@ impl Copies {
         Ok(Found {
             keyring: all,
             is_complete: matches!(whole.as_slice(), [first, second] if first == second),
-            has_older_master: whole.iter().any(|one| Keyring::wrapped_by(one) != current),
+            has_older_master: !locked.is_empty()
+                || whole.iter().any(|one| Keyring::wrapped_by(one) != current),
+            // A crash during the replacement of a lost master key leaves the shorter, older file under that key.
+            locked: locked
+                .into_iter()
+                .find(|(len, _)| whole.iter().all(|one| one.len() <= *len))
+                .map(|(_, error)| error),
         })
     }
 
@@ -287,15 +324,20 @@ impl Copies {
                 keyring
             }
         };
+        self.store(&keyring, masters)?;
+        if found.has_older_master {
+            tracing::info!(target: LOGGER, master_key = %masters.current_id(), "rotated the master key");
+        }
+        Ok(keyring)
+    }
+
+    fn store(&self, keyring: &Keyring, masters: &MasterKeys) -> Result<(), FileError> {
         let (bytes, new) = (keyring.wrap(masters), self.directory.join(NEW_FILE));
         for name in FILES {
             let (files, path) = (&*self.files, self.directory.join(name));
             replace_file(files, &new, &path, &bytes, SYNC_KEYRING, SYNC_KEYRING)?;
         }
-        if found.has_older_master {
-            tracing::info!(target: LOGGER, master_key = %masters.current_id(), "rotated the master key");
-        }
-        Ok(keyring)
+        Ok(())
     }
 }
 

@@ -119,12 +119,11 @@ fn either_file_is_enough_and_a_lost_keyring_is_not_replaced() {
 }
 
 #[test]
-fn a_rotation_needs_the_old_key_and_happens_once() {
+fn a_rotation_happens_once() {
     run(async {
         let mut machine = machine(3);
         let file = open(&mut machine, &[OLD]).unwrap();
         let keyring = Arc::clone(file.keyring());
-        assert!(file.rotate(&masters(&[NEW])).is_err());
         for _ in 0..2 {
             file.rotate(&masters(&[NEW, OLD])).unwrap();
             assert_eq!(keyring.key_count(), 2);
@@ -162,5 +161,30 @@ fn no_power_cut_loses_a_key_that_was_in_use() {
                 assert_eq!(content, Ok(b"data".to_vec()), "seed {seed}");
             }
         }
+    });
+}
+
+#[test]
+fn a_lost_master_key_is_replaced_from_memory_whenever_the_power_fails() {
+    run(async {
+        let mut rotations = 0;
+        for seed in 0..200 {
+            let mut machine = machine(seed);
+            let (file, new) = (open(&mut machine, &[OLD]).unwrap(), masters(&[NEW]));
+            file.check(&masters(&[OLD])).unwrap();
+            file.check(&new).unwrap_err();
+            let document = file.keyring().encrypt("test", b"", b"data");
+            machine.files.go_down_after(seed % 50);
+            let is_rotated = file.rotate(&new).is_ok();
+            rotations += u32::from(is_rotated);
+            machine.crash(Crash::Power { seed });
+            // Each state of the files needs only one of the two keys.
+            let opened = open(&mut machine, &[NEW]);
+            assert!(opened.is_ok() || !is_rotated, "seed {seed}");
+            let file = opened.or_else(|_| open(&mut machine, &[OLD])).unwrap();
+            let content = file.keyring().decrypt("test", b"", &document);
+            assert_eq!(content, Ok(b"data".to_vec()), "seed {seed}");
+        }
+        assert!((1..200).contains(&rotations), "{rotations}");
     });
 }
