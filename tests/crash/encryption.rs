@@ -179,6 +179,8 @@ async fn the_first_start_with_a_key_encrypts_the_journal_and_manifests() {
     assert_eq!(files_with_marker(&node), Vec::<PathBuf>::new());
 
     node.start_again(1).await;
+    std::fs::copy(&keys, node.workdir().join("data/stray")).unwrap();
+    until_status_has(&node, "data/stray").await;
     node.tool("restore", &["--undo", "k.t"], &[]).await.unwrap();
     let mut connection = node.connect().await;
     let rows = connection.query("SELECT v FROM k.t").await.unwrap();

@@ -108,6 +108,7 @@ impl Recorder {
 
     /// Goes on with the chain of the last run, from the frames that it had not stored. It comes before the replay.
     pub(crate) fn recover(&mut self) {
+        self.shared.spool.encrypt_plain_files();
         let (state, now) = (self.published.load(), self.shared.now());
         let stored = self.shared.spool.read_state().ok().flatten();
         let stored = stored.and_then(Stored::decode);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use node_cluster::HexId;
-use node_env::files::{read_optional, remove_optional, replace_file};
+use node_env::files::{Access, read_optional, remove_optional, replace_file};
 use node_env::{Env, FileError, FileErrorKind, SyncPoint};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -156,6 +156,34 @@ impl Spool {
         Ok(keyring.and_then(|keys| keys.decrypt(PURPOSE, name.as_bytes(), &bytes).ok()))
     }
 
+    /// Encrypts the files from before the node had a key. They would stay, because such a node uploads nothing in the clear.
+    /// It comes before anything else uses the spool.
+    pub(crate) fn encrypt_plain_files(&self) {
+        if self.env.keyring.is_none() {
+            return;
+        }
+        self.remove_file(NEW_STATE);
+        for file in self.env.files.list(&self.directory).unwrap_or_default() {
+            if let Err(error) = self.encrypt_if_plain(&file.name) {
+                tracing::warn!(%error, "failed to encrypt a file of the archive spool");
+            }
+        }
+    }
+
+    fn encrypt_if_plain(&self, name: &str) -> Result<(), FileError> {
+        let (files, path) = (&*self.env.files, self.directory.join(name));
+        let mut header = [0; 8];
+        files.open(&path, Access::Read)?.read_at(0, &mut header)?;
+        if encryption::is_encrypted(&header) {
+            return Ok(());
+        }
+        let Some(plain) = self.read_file(name)? else {
+            return Ok(());
+        };
+        let (new, bytes) = (self.directory.join(NEW_STATE), self.encrypt(name, &plain));
+        replace_file(files, &new, &path, &bytes, SYNC_ARCHIVE, SYNC_ARCHIVE)
+    }
+
     fn remove_file(&self, name: &str) {
         if let Err(error) = remove_optional(&*self.env.files, &self.directory.join(name)) {
             tracing::warn!(%error, "failed to remove a file of the archive spool");
@@ -277,5 +305,38 @@ impl Spool {
         let waiting = self.current.waiting.lock();
         let first = waiting.times.first().map_or(i64::MAX, |first| first.0);
         waiting.timeline.map(|_| first.min(waiting.until))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use node_env::simulation::run;
+    use node_env::spawn::SimSpawnOptions;
+    use node_env::{Keyring, SimMachine};
+
+    use super::*;
+
+    #[test]
+    fn the_first_start_with_a_key_encrypts_what_waits() {
+        run(async {
+            let mut env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+            let directory = PathBuf::from("/data/archive");
+            let plain = Spool::new(&env, directory.clone());
+            plain.write_file("object", b"row").unwrap();
+            plain.write_state(b"state").unwrap();
+            env.keyring = Some(Arc::new(Keyring::seeded(1)));
+            let spool = Spool::new(&env, directory.clone());
+            // The second start must not encrypt them again.
+            for _ in 0..2 {
+                spool.encrypt_plain_files();
+                for (name, content) in [("object", "row"), (STATE, "state")] {
+                    let stored = read_optional(&*env.files, &directory.join(name), 1_000);
+                    assert!(encryption::is_encrypted(&stored.unwrap().unwrap()));
+                    assert_eq!(spool.read_file(name).unwrap().unwrap(), content.as_bytes());
+                }
+            }
+        });
     }
 }

@@ -34,6 +34,9 @@ pub struct UnencryptedData {
     pub damaged_files: Vec<String>,
     /// The tags of the snapshots that have such files.
     pub snapshots: Vec<String>,
+    /// The paths of up to 100 other files that are not encrypted, and not known to hold no user data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_files: Vec<String>,
 }
 
 impl UnencryptedData {

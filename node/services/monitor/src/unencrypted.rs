@@ -1,5 +1,6 @@
 //! Finds what an encrypting node still has in the clear, for its status, health, metrics and task list.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,19 +90,21 @@ impl EncryptionMonitor {
         let found = self.unencrypted.load();
         (!found.is_empty()).then(|| {
             format!(
-                "Some data is not encrypted yet (SSTables: {}, commit log segments: {}, damaged files: {}, snapshots: {}); \
+                "Some data is not encrypted yet (SSTables: {}, commit log segments: {}, damaged files: {}, snapshots: {}, other files: {}); \
                  run `messina nodetool encryptionstatus`",
                 found.sstables,
                 found.commitlog_segments,
                 found.damaged_files.len(),
-                found.snapshots.len()
+                found.snapshots.len(),
+                found.other_files.len()
             )
         })
     }
 
     pub(crate) fn encryption_metrics(&self) -> Vec<Metric> {
         let found = self.unencrypted.load();
-        let files = found.sstables + (found.commitlog_segments + found.damaged_files.len()) as u64;
+        let listed = found.damaged_files.len() + found.other_files.len();
+        let files = found.sstables + (found.commitlog_segments + listed) as u64;
         metrics! {
             /// 1 if the node encrypts its data at rest.
             Gauge "messina_encryption_enabled" = self.keys.at_rest.is_some(),
@@ -109,7 +112,7 @@ impl EncryptionMonitor {
             Gauge "messina_master_key_problems" = self.keys.problems().len(),
             /// Size of the SSTables that an encrypting node has yet to rewrite, in bytes.
             Gauge "messina_unencrypted_sstable_bytes" = found.sstable_bytes,
-            /// SSTables, commit log segments and damaged files that an encrypting node may have in the clear.
+            /// SSTables, commit log segments, damaged files and other files that an encrypting node may have in the clear.
             Gauge "messina_unencrypted_files" = files,
             /// Snapshots of an encrypting node that have files in the clear.
             Gauge "messina_unencrypted_snapshots" = found.snapshots.len(),
@@ -120,15 +123,14 @@ impl EncryptionMonitor {
 /// Blocks.
 fn find(storage: &Storage, snapshots: &Snapshots) -> Result<UnencryptedData, StorageError> {
     let sstables = storage.engine().unencrypted();
-    let damaged = storage.damaged_files()?;
+    let names =
+        |paths: Vec<PathBuf>| Vec::from_iter(paths.iter().map(|path| path.display().to_string()));
     Ok(UnencryptedData {
         sstables: sstables.files,
         sstable_bytes: sstables.bytes,
         commitlog_segments: storage.plain_log_segments()?,
-        damaged_files: damaged
-            .iter()
-            .map(|path| path.display().to_string())
-            .collect(),
+        damaged_files: names(storage.damaged_files()?),
+        other_files: names(storage.other_plain_files()?),
         snapshots: snapshots.plain_tags(),
     })
 }

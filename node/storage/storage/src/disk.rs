@@ -20,6 +20,7 @@
 mod budget;
 pub(crate) mod directories;
 pub(crate) mod keyring_file;
+pub(crate) mod plain_files;
 mod reserve_file;
 mod sizes;
 pub(crate) mod watcher;

@@ -472,6 +472,15 @@ impl Storage {
         Ok(count_plain_segments(&*env.files, &options.log_directory)?)
     }
 
+    /// The first files that may be in the clear, outside of the engine, the snapshots and the commit log's segments. Blocks.
+    ///
+    /// # Errors
+    /// The data directory or that of the commit log cannot be read.
+    pub fn other_plain_files(&self) -> Result<Vec<std::path::PathBuf>, StorageError> {
+        let Node { env, options, .. } = &*self.node;
+        Ok(crate::disk::plain_files::find(&*env.files, options)?)
+    }
+
     /// The damaged files that the engine has kept for inspection. Blocks.
     ///
     /// # Errors

@@ -88,6 +88,11 @@ fn lines_of_data(status: &EncryptionStatus) -> Vec<String> {
             "  Damaged file {path}, if it predates encryption; delete it"
         ));
     }
+    for path in &found.other_files {
+        lines.push(format!(
+            "  File {path:?}; a restart encrypts it if it is the node's, and otherwise move or delete it"
+        ));
+    }
     for tag in &found.snapshots {
         lines.push(format!(
             "  Snapshot {tag}; remove it with `messina nodetool clearsnapshot -t {tag}`"
