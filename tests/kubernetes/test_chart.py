@@ -14,6 +14,7 @@ PACKAGING = ROOT / "node/server/packaging"
 CHART = PACKAGING / "helm/messina"
 # Generating the keys takes most of the time of a rendering.
 OWN_TLS = "--set=tls.existingSecret=own"
+CLAIM = {"persistentVolumeClaim": {"claimName": "backups"}}
 
 
 def helm(*arguments, values=""):
@@ -39,6 +40,12 @@ def variables(workload):
     by_name = {one["name"]: one.get("value", one.get("valueFrom")) for one in listed}
     assert len(by_name) == len(listed)
     return by_name
+
+
+def on_volume(volume, **backup):
+    mounts = [{"name": "backups", "mountPath": "/backups/"}]
+    volumes = [{"name": "backups"} | volume]
+    return json.dumps({"backup": {"location": "/backups/a"} | backup, "extraVolumes": volumes, "extraVolumeMounts": mounts})
 
 
 def manual_values():
@@ -188,6 +195,18 @@ def test_backup_values_become_the_schedule(production):
     assert arguments(production["Job/messina-init"]) == arguments(production["Job/messina-restart"]) == expected
 
 
+def test_another_directory_of_the_backup_volume_changes_no_pod():
+    before, after = (render(on_volume(CLAIM, location=one))["StatefulSet/messina-rack1"] for one in ["/backups/a", "/backups/b"])
+    assert "--backup-allowed-locations=/backups" in arguments(before)
+    assert pod(before) == pod(after)
+
+
+def test_a_shared_host_path_and_the_limits_of_a_schedule_are_accepted():
+    rendered = render(on_volume({"hostPath": {"path": "/mnt"}}, sharedHostPath=True, keepFor="24h", verifyInterval="0s"))
+    assert arguments(rendered["Job/messina-restart"]) == ["/backups/a", "--interval=1d", "--keep-for=24h", "--verify-interval=0s"]
+    assert variables(rendered["Job/messina-resize"])["BACKUP_LOCATION"] == "/backups/a"
+
+
 def test_monitoring_has_the_packaged_files_for_this_release_alone(production):
     def expressions(rules):
         return [rule["expr"] for group in rules["groups"] for rule in group["rules"]]
@@ -248,6 +267,14 @@ def test_options_keep_their_text_and_numbers():
         ("tls: {client: {certificates: optional}}", "another CA"),
         ("backup: {keepFor: 30d}", "set backup.location"),
         ("backup: {location: /tmp/backups}", "all pods share"),
+        (on_volume({"hostPath": {"path": "/mnt"}}), "sharedHostPath"),
+        (on_volume({"emptyDir": {}}), "all pods share"),
+        (on_volume({"configMap": {"name": "a"}}), "all pods share"),
+        (on_volume(CLAIM, region="eu-west-1"), "only to an s3://"),
+        ("backup: {location: 's3://a', interval: 2d, keepFor: 47h}", "keepFor must be between"),
+        ("backup: {location: 's3://a', keepFor: 99999999999999999999d}", "keepFor must be between"),
+        ("backup: {location: 's3://a', interval: 0s}", "backup.interval must be between"),
+        ("backup: {location: 's3://a', verifyInterval: 366d}", "verifyInterval must be between"),
     ],
 )
 def test_bad_values_are_refused(values, message):

@@ -101,3 +101,11 @@ def test_the_backup_schedule_outlives_all_addresses_and_its_backup_restores(rele
     with application.connect() as session:
         for table, keys in written.items():
             assert_has(session, f"restored_{table}", keys)
+
+
+def test_a_key_beside_backups_in_the_clear_is_refused_before_any_restart(release, application):
+    before = release.uids()
+    release.upgrade(options={"backend": "fjall", "backup_encryption_key_file": "/backups/key"}, fails=True)
+    assert "has backups in the clear" in release.job_log("resize")
+    assert release.uids() == before
+    application.check()

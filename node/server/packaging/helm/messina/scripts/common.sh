@@ -68,6 +68,8 @@ read_pods() {
         ready: any($pod.status.conditions[]?; .type == "Ready" and .status == "True"),
         running: ($container.state.running != null),
         reason: ($container.state.waiting.reason // $pod.status.phase),
+        mayHaveKey: any($pod.spec.containers[]? | .args[]?, .env[]?.name;
+          test("^(--|MESSINA_)((backup.)?encryption.key.(file|command)|options.file|config)(=|$)"; "i")),
         restarts: ($container.restartCount // 0),
         state: (
           if $pod == null then "missing"

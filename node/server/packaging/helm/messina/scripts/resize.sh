@@ -65,6 +65,27 @@ check_downgrade() {
   [[ -z $unsure ]] || echo "Whether the nodes' data suits $1 was not checked, because these pods could not tell:$unsure."
 }
 
+# Takes a coordinator's address, and the arguments of a node. It cannot see a key in an options file.
+check_keys() {
+  local host=$1 pod location options
+  # A variable counts like the flag of its option.
+  options=" ${*:2} $(compgen -e | sed -n 's/^MESSINA_\(.*\)/--\1=/p' | tr 'A-Z_\n' 'a-z- ')"
+  if [[ $options != *" --"@(encryption-key-@(file|command)|options-file|config)=* ]]; then
+    for pod in $(pods_where '.kept and .ready and .mayHaveKey'); do
+      if messina nodetool --host "$(pod_field "$pod" address)" --json encryptionstatus | jq --exit-status .enabled >/dev/null; then
+        fail "$pod has encrypted its data, and would not start without a key, so nothing was changed. Keep options.encryption_key_file."
+      fi
+    done
+  fi
+  # Nodes without a key have written in the clear.
+  if [[ $BACKUP_LOCATION && $options == *" --"?(backup-)encryption-key-@(file|command)=* && -z $(pods_where .mayHaveKey) ]]; then
+    location=$(messina backup schedule show --host "$host" | sed -n 's/^Location  *//p') ||
+      fail "cannot read the backup schedule, so nothing was changed."
+    [[ ${location%/} != "${BACKUP_LOCATION%/}" ]] ||
+      fail "$location has backups in the clear, where nodes with a key do not write, so nothing was changed. Change backup.location too."
+  fi
+}
+
 version=$(messina --version) || fail "the image does not run, so nothing was changed."
 check_options "$@" || fail "$version refuses these options, so nothing was changed."
 
@@ -72,6 +93,7 @@ read_pods
 check_downgrade "$version"
 surplus=$(pods_where '(.kept | not) and (.requested or .state != "terminating")')
 if host=$(coordinator); then
+  check_keys "$host" "$@"
   resize "$host" || fail "no pod was removed. Repeat the upgrade when the cause has ended, or with the former racks."
 elif [[ $surplus ]]; then
   fail "cannot decommission $surplus, because no pod that stays is ready and sees a Raft quorum. Keep them in racks for now."

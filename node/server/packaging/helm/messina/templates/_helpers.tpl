@@ -81,3 +81,20 @@ labels:
   "storage.className" ($storage.className | default "")
   | toJson -}}
 {{- end -}}
+
+{{/* It yields the entry of extraVolumeMounts that holds a directory in backup.location, as JSON. The innermost one counts. */}}
+{{- define "messina.backupMount" -}}
+{{- $found := dict -}}
+{{- range .Values.extraVolumeMounts -}}
+  {{- $path := clean (toString .mountPath) -}}
+  {{- if and (hasPrefix (print $path "/") (print (clean $.Values.backup.location) "/")) (gt (len $path) (len (get $found "mountPath"))) -}}
+    {{- $found = set (deepCopy .) "mountPath" $path -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $found -}}
+{{- end -}}
+
+{{/* It takes a time such as 12h, and yields its seconds. */}}
+{{- define "messina.seconds" -}}
+{{- mulf (regexFind "^[0-9]+" . | float64) (get (dict "s" 1 "m" 60 "h" 3600 "d" 86400) (regexFind ".$" .)) | minf 1e12 | int64 -}}
+{{- end -}}

@@ -53,7 +53,8 @@ backup_credentials_file: /etc/messina/backup/credentials
     {{- $_ := set $options $name $value -}}
   {{- end -}}
 {{- end -}}
-{{- with ternary .Values.backup.location .Values.backup.endpoint (hasPrefix "/" .Values.backup.location) -}}
+{{- /* The whole volume is allowed, so that a move to another directory restarts no pod, and the former one stays readable. */ -}}
+{{- with ternary (get (include "messina.backupMount" . | fromJson) "mountPath") .Values.backup.endpoint (hasPrefix "/" .Values.backup.location) -}}
   {{- $_ := list . (join "," $options.backup_allowed_locations) | compact | join "," | set $options "backup_allowed_locations" -}}
 {{- end -}}
 {{- toJson $options | replace "$" "$$" -}}

@@ -91,17 +91,36 @@
   {{- if and (not .location) (or .keep .keepFor .pointInTime (ne .interval "1d")) -}}
     {{- fail "no backup would be taken; set backup.location" -}}
   {{- end -}}
+  {{- /* The nodes would refuse these only when the schedule is set, after the last restart. */ -}}
+  {{- $interval := include "messina.seconds" .interval | int64 -}}
+  {{- range $name, $time := pick . "interval" "verifyInterval" -}}
+    {{- $seconds := include "messina.seconds" $time | int64 -}}
+    {{- if and (or (lt $seconds 60) (gt $seconds 31536000)) (or $seconds (eq $name "interval")) -}}
+      {{- fail (printf "backup.%s must be between 60s and 365d" $name) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- with .keepFor -}}
+    {{- $seconds := include "messina.seconds" . | int64 -}}
+    {{- if or (lt $seconds $interval) (gt $seconds 315360000) -}}
+      {{- fail "backup.keepFor must be between backup.interval and 3650d" -}}
+    {{- end -}}
+  {{- end -}}
   {{- if hasPrefix "/" .location -}}
-    {{- $shared := false -}}
-    {{- range $mount := $.Values.extraVolumeMounts -}}
-      {{- range $.Values.extraVolumes -}}
-        {{- if and (eq .name $mount.name) (not (pick . "emptyDir" "ephemeral")) (hasPrefix (print (clean $mount.mountPath) "/") (print (clean $backup.location) "/")) -}}
-          {{- $shared = true -}}
-        {{- end -}}
+    {{- if or .endpoint .region .virtualHosted -}}
+      {{- fail "backup.endpoint, region and virtualHosted apply only to an s3:// location; remove them" -}}
+    {{- end -}}
+    {{- $mount := include "messina.backupMount" $ | fromJson -}}
+    {{- $volume := dict -}}
+    {{- range $.Values.extraVolumes -}}
+      {{- if eq .name (get $mount "name") -}}
+        {{- $volume = . -}}
       {{- end -}}
     {{- end -}}
-    {{- if not $shared -}}
-      {{- fail "backup.location must be on a volume that all pods share and that outlives them; add it to extraVolumes and extraVolumeMounts" -}}
+    {{- if or (not $volume) $mount.readOnly (pick $volume "emptyDir" "ephemeral" "configMap" "secret" "projected" "downwardAPI") -}}
+      {{- fail "backup.location must be on a writable volume that all pods share and that outlives them; add it to extraVolumes and extraVolumeMounts" -}}
+    {{- end -}}
+    {{- if and (hasKey $volume "hostPath") (not .sharedHostPath) -}}
+      {{- fail "backup.location is on a hostPath, which is another directory on each machine; use a ReadWriteMany claim, or set backup.sharedHostPath if all machines mount the same file system there" -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
