@@ -161,7 +161,7 @@ async fn lose_and_replace_key(option: &str) {
     node.nodetool(&["rotatemasterkey"]).await.unwrap();
     node.nodetool(&stop).await.unwrap();
     node.terminate().await;
-    node.start_again(1).await;
+    node.start_again(2).await;
     let restore = format!("restore {location} --only k --as copy");
     says(&node, &restore, "Restored").await;
     assert_eq!(count(&node, "copy.t").await, 40);

@@ -113,7 +113,6 @@ fn progress_admin(node: &NodeShared, task_log: TaskLog) -> ProgressAdmin {
 
 fn storage_admin(node: &NodeShared, engine: &dyn Factory, task_log: TaskLog) -> StorageAdmin {
     StorageAdmin {
-        env: node.env.clone(),
         published: Arc::clone(&node.published),
         config: node.config.clone(),
         storage: node.storage.clone(),

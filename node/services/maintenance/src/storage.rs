@@ -10,7 +10,7 @@ use node_api::{
 };
 use node_cluster::ClusterState;
 use node_config::Config;
-use node_env::{Env, Published};
+use node_env::Published;
 use node_membership::operations;
 use node_monitor::index_recall::RecallQueue;
 use node_monitor::tasks::{CompactionJob, TaskLog};
@@ -25,8 +25,6 @@ use crate::{indexes, master_key};
 /// The handles that flushes, compactions, verifications and index requests use.
 #[derive(Clone)]
 pub struct StorageAdmin {
-    /// The environment interfaces.
-    pub env: Env,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,
     /// The options that the node runs with.
