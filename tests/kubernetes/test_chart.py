@@ -201,8 +201,15 @@ def test_another_directory_of_the_backup_volume_changes_no_pod():
     assert pod(before) == pod(after)
 
 
+def test_the_notes_warn_of_backups_on_a_host_path():
+    for volume, is_warned in [({"hostPath": {"path": "/mnt"}}, True), (CLAIM, False)]:
+        installed = helm("install", "messina", CHART, "--dry-run=client", values=on_volume(volume))
+        assert installed.returncode == 0, installed.stderr
+        assert ("is on a hostPath" in installed.stdout) == is_warned
+
+
 def test_a_shared_host_path_and_the_limits_of_a_schedule_are_accepted():
-    rendered = render(on_volume({"hostPath": {"path": "/mnt"}}, sharedHostPath=True, keepFor="24h", verifyInterval="0s"))
+    rendered = render(on_volume({"hostPath": {"path": "/mnt"}}, keepFor="24h", verifyInterval="0s"))
     assert arguments(rendered["Job/messina-restart"]) == ["/backups/a", "--interval=1d", "--keep-for=24h", "--verify-interval=0s"]
     assert variables(rendered["Job/messina-resize"])["BACKUP_LOCATION"] == "/backups/a"
 
@@ -267,7 +274,6 @@ def test_options_keep_their_text_and_numbers():
         ("tls: {client: {certificates: optional}}", "another CA"),
         ("backup: {keepFor: 30d}", "set backup.location"),
         ("backup: {location: /tmp/backups}", "all pods share"),
-        (on_volume({"hostPath": {"path": "/mnt"}}), "sharedHostPath"),
         (on_volume({"emptyDir": {}}), "all pods share"),
         (on_volume({"configMap": {"name": "a"}}), "all pods share"),
         (on_volume(CLAIM, region="eu-west-1"), "only to an s3://"),

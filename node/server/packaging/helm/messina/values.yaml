@@ -79,8 +79,6 @@ backup:
   virtualHosted: false
   # The Secret needs the key "credentials", with lines such as AWS_ACCESS_KEY_ID=...
   credentialsSecret: ""
-  # This accepts a directory on a hostPath. All machines must then mount the same file system there.
-  sharedHostPath: false
 
 # These are the node's options, as in docs/reference/options.md. They show in the pod's arguments, so put secrets into
 # files or variables.

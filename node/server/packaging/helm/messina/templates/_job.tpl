@@ -126,7 +126,7 @@ spec:
 {{- with .Values.backup -}}
 {{- if .location -}}
 - {{ include "messina.literal" .location }}
-{{- range $name, $value := omit . "location" "credentialsSecret" "sharedHostPath" }}
+{{- range $name, $value := omit . "location" "credentialsSecret" }}
 {{- if $value }}
 - {{ print "--" (kebabcase $name) (kindIs "bool" $value | ternary "" (print "=" $value)) | include "messina.literal" }}
 {{- end }}

@@ -119,9 +119,6 @@
     {{- if or (not $volume) $mount.readOnly (pick $volume "emptyDir" "ephemeral" "configMap" "secret" "projected" "downwardAPI") -}}
       {{- fail "backup.location must be on a writable volume that all pods share and that outlives them; add it to extraVolumes and extraVolumeMounts" -}}
     {{- end -}}
-    {{- if and (hasKey $volume "hostPath") (not .sharedHostPath) -}}
-      {{- fail "backup.location is on a hostPath, which is another directory on each machine; use a ReadWriteMany claim, or set backup.sharedHostPath if all machines mount the same file system there" -}}
-    {{- end -}}
   {{- end -}}
 {{- end -}}
 
