@@ -162,16 +162,12 @@ pub(crate) async fn run(
         targets: &targets,
         options,
     };
-    let result = tokio::select! {
+    tokio::select! {
         biased;
         result = Box::pin(job.with_staging(&mut source)) => result,
         never = renewing => match never {},
         never = cluster.announce_restore(&live.members, job.staging_names()) => match never {},
-    };
-    if let Some(pin) = &pinned {
-        pin.release_pin(cluster).await;
     }
-    result
 }
 
 /// Refuses what cannot be done, and fits the source to the present tables. The targets are in the order of its tables.

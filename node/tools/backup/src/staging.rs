@@ -116,6 +116,7 @@ pub(crate) async fn create_staging(
     let step = Step::Execute {
         statement: create_statement(live, name),
         column_order: columns.iter().map(|one| one.name.clone()).collect(),
+        awaits_rebuilds: true,
     };
     let created: Result<Vec<String>, StepError> = cluster.step(step).await;
     created.map(drop).map_err(|error| {
