@@ -203,7 +203,7 @@ def test_another_directory_of_the_backup_volume_changes_no_pod():
 
 def test_the_notes_warn_of_backups_on_a_host_path():
     for volume, is_warned in [({"hostPath": {"path": "/mnt"}}, True), (CLAIM, False)]:
-        installed = helm("install", "messina", CHART, "--dry-run=client", values=on_volume(volume))
+        installed = helm("install", "messina", CHART, "--dry-run=client", OWN_TLS, "--values=-", values=on_volume(volume))
         assert installed.returncode == 0, installed.stderr
         assert ("is on a hostPath" in installed.stdout) == is_warned
 

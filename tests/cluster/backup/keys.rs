@@ -1,4 +1,5 @@
 //! Encrypted backups through the command.
+#![expect(clippy::disallowed_methods, reason = "it removes a real key file")]
 
 use std::fs::File;
 use std::io::Write as _;

@@ -27,7 +27,8 @@ impl OfflineTables {
     ) -> Result<Self, BootError> {
         let tasks = TaskGroup::vital("control", &env.fail_stop);
         let env = &mut env.clone();
-        keys::open_keyring(env, &options, factory).await?;
+        let keys = keys::load(env, &options.config).await?;
+        keys::open_keyring(env, &options, factory, keys.as_deref())?;
         let opened = open(env, &options.storage, factory, &tasks).await?;
         let options = stored_names::keep(options, &opened.system_cache)?;
         let local = identity::identify(env, &options, &opened.system_cache)?;
