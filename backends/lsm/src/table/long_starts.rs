@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::OnceLock;
 
 use backend::long_blocks::LONG_BYTES;
 use lsm_tree::table::BlockHandle;
@@ -21,9 +22,11 @@ const BLOCKS_MAX: usize = 64;
 /// The beginning of a key is not behind it, and mostly tells its partition.
 const KEY_BYTES_MAX: usize = 64;
 
-/// The beginning of the first key of each block, by its offset.
+type Starts = BTreeMap<u64, Box<[u8]>>;
+
+/// The beginning of the first key of each block, by its offset. Scans of a table without long blocks take no lock.
 #[derive(Default)]
-pub(super) struct LongStarts(Mutex<BTreeMap<u64, Box<[u8]>>>);
+pub(super) struct LongStarts(OnceLock<Mutex<Starts>>);
 
 impl LongStarts {
     #[inline]
@@ -33,7 +36,7 @@ impl LongStarts {
             && let Ok(Some(entry)) = position.next(block)
             && let Some(key) = block.get(entry.rest)
         {
-            let mut starts = self.0.lock();
+            let mut starts = self.0.get_or_init(Mutex::default).lock();
             if starts.len() < BLOCKS_MAX {
                 let start = key.get(..KEY_BYTES_MAX).unwrap_or(key);
                 starts.insert(*handle.offset(), start.into());
@@ -44,10 +47,11 @@ impl LongStarts {
     /// Whether a block is known to have no key up to `end`.
     #[inline]
     pub(super) fn is_behind(&self, handle: &BlockHandle, end: Bound<&[u8]>) -> bool {
-        if handle.size() as usize <= LONG_STORED_BYTES_MIN {
+        let may_be_long = handle.size() as usize > LONG_STORED_BYTES_MIN;
+        let Some(starts) = self.0.get().filter(|_| may_be_long) else {
             return false;
-        }
-        let (starts, offset) = (self.0.lock(), *handle.offset());
+        };
+        let (starts, offset) = (starts.lock(), *handle.offset());
         starts.get(&offset).is_some_and(|start| match end {
             Bound::Included(end) => **start > *end,
             Bound::Excluded(end) => **start >= *end,
