@@ -10,6 +10,7 @@ use backend_lsm::BlockCache;
 use backend_lsm::checkpoint::{copy_losses, link_tree};
 use backend_lsm::salvage::Losses;
 use backend_lsm::verify::check_live_manifest;
+use parking_lot::Mutex;
 
 use crate::database::{Map, Opener};
 
@@ -24,7 +25,7 @@ pub(crate) fn is_checkpoint(directory: &Path) -> bool {
 }
 
 /// Holding `map` keeps its files from being reopened meanwhile.
-pub(crate) fn checkpoint(map: &Map, target: &Path) -> Result<(), Error> {
+pub(crate) fn checkpoint(map: &Map, install: &Mutex<()>, target: &Path) -> Result<(), Error> {
     let copying = |error| Error::io("create a checkpoint", error);
     if target.try_exists().map_err(copying)?
         && fs::read_dir(target).map_err(copying)?.next().is_some()
@@ -48,5 +49,7 @@ pub(crate) fn checkpoint(map: &Map, target: &Path) -> Result<(), Error> {
     // Before the tables, which repair may restore meanwhile.
     copy_losses(map.folder.path(), folder.path()).map_err(copying)?;
     sync_directory(folder.path()).map_err(copying)?;
+    // While a merge of long values is installed, the tree has a version without a manifest.
+    let _installs = install.lock();
     link_tree(&map.keyspace.tree, &tree).map_err(copying)
 }

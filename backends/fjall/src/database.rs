@@ -5,7 +5,7 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, GcHooks};
@@ -13,7 +13,7 @@ use backend_lsm::BlockCache;
 use backend_lsm::salvage::Losses;
 use backend_lsm::verify::check_manifest;
 use fjall::config::{PartitioningPolicy, PinningPolicy};
-use fjall::{AbstractTree as _, Database, Keyspace, KeyspaceCreateOptions};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
 use crate::compaction_filter::Filters;
 use crate::error::translate;
@@ -39,13 +39,12 @@ pub(crate) struct Map {
     pub(crate) keyspace: Keyspace,
     pub(crate) folder: Arc<DatabaseDirectory>,
     pub(crate) metadata: MetadataFiles,
-    /// How many compactions the worker was asked for, or will be by the ingest that is alive.
-    pub(crate) wakeups: AtomicUsize,
 }
 
 /// An open database. Its worker ends when it is dropped, however many still read the map.
 pub(crate) struct Opened {
-    pub(crate) database: Database,
+    /// `None` once it was dropped to end its worker. The map keeps the files open and locked.
+    pub(crate) database: Option<Database>,
     pub(crate) map: Arc<Map>,
 }
 
@@ -84,18 +83,12 @@ impl Opener {
             database.supervisor.seqno.fetch_max(floor);
             database.supervisor.snapshot_tracker.set(floor);
         }
-        // Opening wakes the worker if the first level has tables. It may have emptied that level already, and it
-        // counts its time before it stops being active, so the order of these matters.
-        let is_woken = keyspace.tree.l0_run_count() > 0
-            || database.active_compactions() > 0
-            || !database.time_compacting().is_zero();
         Ok(Opened {
-            database,
+            database: Some(database),
             map: Arc::new(Map {
                 keyspace,
                 folder: Arc::clone(folder),
                 metadata,
-                wakeups: AtomicUsize::new(is_woken.into()),
             }),
         })
     }

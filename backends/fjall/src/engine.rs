@@ -59,7 +59,7 @@ impl FjallEngine {
     fn rewrite(&self) -> Result<Progress, Error> {
         let _maintenance = self.state.maintenance.lock();
         if self.state.has_long_values()? {
-            // While the files are in use the worker stays, and the merge is fjall's.
+            // While an ingest that will wake it is alive, the worker stays, and the merge is fjall's.
             match self.state.set_worker(false) {
                 Ok(()) | Err(Error::IngestInProgress) => {}
                 Err(error) => return Err(error),
@@ -209,7 +209,7 @@ impl Engine for FjallEngine {
     }
 
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
-        checkpoint(&*self.state.map()?, directory)
+        checkpoint(&*self.state.map()?, &self.state.install, directory)
     }
 
     fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {

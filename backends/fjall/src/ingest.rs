@@ -100,7 +100,7 @@ impl FjallIngest {
             Some(writer) => writer,
             empty => {
                 let map = self.state.map()?;
-                let writer = if self.state.count_wakeup(&map) {
+                let writer = if self.state.will_wake_worker(&map) {
                     writer(map)
                 } else {
                     quiet_writer(map)

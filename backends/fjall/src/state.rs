@@ -16,7 +16,7 @@ use backend_lsm::BlockCache;
 use backend_lsm::in_place::InPlace;
 use backend_lsm::salvage::Losses;
 use backend_lsm::tree_views::{Source, Suspension, TreeViews};
-use fjall::{Keyspace, PersistMode};
+use fjall::{Database, Keyspace, PersistMode};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::database::{BLOCK_BYTES, Map, Opened, Opener};
@@ -75,8 +75,10 @@ pub(crate) struct FjallState {
     last_error: Mutex<Option<String>>,
     /// Held during a compaction on a caller's thread.
     pub(crate) maintenance: Mutex<()>,
-    /// Held while an ingest or a merge of long values changes the tree, and while the worker's wakeups are counted.
+    /// Held while an ingest or a merge of long values changes the tree, and while a checkpoint links it.
     pub(crate) install: Mutex<()>,
+    /// Whether the ingest that is alive will wake the worker at its end.
+    wakes_worker: Mutex<bool>,
     pub(crate) in_place: InPlace,
     /// Held during a salvage.
     pub(crate) last_damaged_table: Mutex<Option<u64>>,
@@ -96,6 +98,7 @@ impl FjallState {
             views: TreeViews::new(Arc::clone(&opener.cache)),
             maintenance: Mutex::default(),
             install: Mutex::default(),
+            wakes_worker: Mutex::default(),
             in_place: InPlace::new(Arc::clone(&opener.hooks), BLOCK_BYTES),
             opener,
             tree_stats: Mutex::default(),
@@ -142,14 +145,14 @@ impl FjallState {
     /// It waits for an install that is in progress.
     fn measure(&self, opened: &Opened) {
         let _alone = self.measuring.lock();
-        let keyspace = &opened.map.keyspace;
+        let (keyspace, database) = (&opened.map.keyspace, opened.database.as_ref());
         let measured = Stats {
             disk_bytes: keyspace.disk_space(),
             files: keyspace.table_count() as u64,
             entries: keyspace.approximate_len() as u64,
             runs: runs(keyspace),
             // Only the number of the worker's compactions is known.
-            compactions: opened.database.compactions_completed() as u64,
+            compactions: database.map_or(0, Database::compactions_completed) as u64,
             ..Stats::default()
         };
         *self.tree_stats.lock() = measured;
@@ -193,9 +196,10 @@ impl FjallState {
 
     /// Whether the database refuses writes. A compaction that failed has poisoned the journal, which is empty otherwise.
     pub(crate) fn check_worker(&self) -> Result<bool, Error> {
-        match self.with(|opened| opened.database.persist(PersistMode::Buffer)) {
-            Ok(Ok(())) => return Ok(false),
-            Ok(Err(_)) => {}
+        let persist = |database: &Database| database.persist(PersistMode::Buffer);
+        match self.with(|opened| opened.database.as_ref().map(persist)) {
+            Ok(None | Some(Ok(()))) => return Ok(false),
+            Ok(Some(Err(_))) => {}
             Err(Error::Closed) => return Err(Error::Closed),
             Err(_) => return Ok(true),
         }
@@ -249,8 +253,9 @@ impl FjallState {
     ) -> Result<(), Error> {
         // Closing waits for the worker, and readers would wait with it.
         wait_until(WORKER_WAIT_MS, || {
-            let compactions = self.with(|opened| opened.database.active_compactions())?;
-            Ok(compactions == 0 || self.check_worker()?)
+            let active =
+                |opened: &Opened| opened.database.as_ref().map(Database::active_compactions);
+            Ok(self.with(active)?.unwrap_or(0) == 0 || self.check_worker()?)
         })?;
         let mut status = self.status.write();
         if !matches!(*status, Status::Open(_)) {
@@ -304,34 +309,47 @@ impl FjallState {
         Ok(self.in_place.long_values().are_in(&map.keyspace.tree))
     }
 
-    /// Whether an ingest that begins is to wake the worker at its end. If so, that is counted.
-    pub(crate) fn count_wakeup(&self, map: &Map) -> bool {
-        let _alone = self.install.lock();
-        let wakes = !self.in_place.long_values().are_in(&map.keyspace.tree);
-        map.wakeups.fetch_add(wakes.into(), Ordering::SeqCst);
-        wakes
+    /// Whether an ingest that begins to write is to wake the worker at its end.
+    pub(crate) fn will_wake_worker(&self, map: &Map) -> bool {
+        let mut wakes = self.wakes_worker.lock();
+        *wakes = !self.in_place.long_values().are_in(&map.keyspace.tree);
+        *wakes
     }
 
-    /// Whether the worker has done all that it was or will be asked for. After an aborted ingest it never has.
-    fn is_worker_idle(&self) -> Result<bool, Error> {
-        let _alone = self.install.lock();
-        self.with(|opened| {
-            opened.database.compactions_completed() >= opened.map.wakeups.load(Ordering::SeqCst)
-        })
+    /// Ends the worker of a tree with long values, and waits for its last merge. Reads and ingests go on.
+    fn end_worker(&self) -> Result<(), Error> {
+        // A wakeup that nobody receives would keep the files locked. With long values, no later ingest sends one.
+        wait_until(WORKER_WAIT_MS, || Ok(!*self.wakes_worker.lock()))?;
+        // Held to the end, so that no other thread reopens the database meanwhile.
+        let _map = self.map()?;
+        if self.check_worker()? {
+            // Only the database tells that its worker has failed.
+            self.mark_for_recovery();
+        }
+        let mut status = self.status.write();
+        let Status::Open(opened) = &mut *status else {
+            return Err(Error::Closed);
+        };
+        let database = opened.database.take();
+        self.opener.has_worker.store(false, Ordering::Release);
+        drop(status);
+        let compactions = database.as_ref().map_or(0, Database::compactions_completed);
+        self.compactions
+            .fetch_add(compactions as u64, Ordering::Relaxed);
+        // This is its only handle, and returns when the worker has ended.
+        drop(database);
+        self.refresh_view();
+        Ok(())
     }
 
-    /// Reopens the database if it is to gain or lose its worker.
+    /// Reopens the database if it is to gain or lose its worker. The caller holds `maintenance`.
     pub(crate) fn set_worker(&self, is_wanted: bool) -> Result<(), Error> {
         if self.has_worker() == is_wanted {
             return Ok(());
         }
-        // Under load the files are always in use. But with long values no ingest wakes the worker, so an idle one is off.
-        if !is_wanted
-            && self.has_long_values()?
-            && wait_until(WORKER_WAIT_MS, || self.is_worker_idle()).is_ok()
-        {
-            self.opener.has_worker.store(false, Ordering::Release);
-            return Ok(());
+        // A reopen needs a moment without readers, which a node under load lacks.
+        if !is_wanted && self.has_long_values()? {
+            return self.end_worker();
         }
         self.while_closed(self.map()?, || {
             self.opener.has_worker.store(is_wanted, Ordering::Release);
@@ -377,6 +395,7 @@ impl FjallState {
 
     /// Gives the place back.
     pub(crate) fn end_ingest(&self) {
+        *self.wakes_worker.lock() = false;
         self.ingesting.store(false, Ordering::Release);
     }
 

@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use backend::long_blocks::LONG_BYTES;
 use backend::{
-    Changes, CompactionGoal, Direction, Engine as _, Health, KeepAll, OpenOptions, ReadOptions,
-    Visited,
+    Changes, CompactionGoal, Direction, Engine as _, Health, KeepAll, OpenOptions, Progress,
+    ReadOptions, Visited,
 };
 use fjall::AbstractTree as _;
 use tempfile::TempDir;
@@ -181,7 +182,9 @@ fn reads_follow_a_compaction_that_the_engine_has_not_run_itself() {
 fn reads_skip_the_older_versions_of_a_table() {
     let (_folder, engine) = filled();
     let _older = [1, 2].map(|version| {
-        let snapshot = engine.state.with(|opened| opened.database.snapshot());
+        let snapshot = engine
+            .state
+            .with(|opened| opened.database.as_ref().unwrap().snapshot());
         put_version(&engine, version);
         (snapshot.unwrap(), engine.snapshot())
     });
@@ -198,4 +201,32 @@ fn reads_skip_the_older_versions_of_a_table() {
         assert!(scan.next().unwrap().is_none());
         keys.reverse();
     }
+}
+
+#[test]
+fn long_values_end_the_worker_beside_a_reader_and_after_an_aborted_ingest() {
+    let folder = TempDir::new().unwrap();
+    let open = || open_engine(&OpenOptions::new(folder.path()), Arc::new(KeepAll)).unwrap();
+    let engine = open();
+    put_version(&engine, 0);
+    let reader = engine.snapshot();
+    let mut aborted = engine.ingest().unwrap();
+    aborted.put(&KEY, &vec![0; LONG_BYTES + 1]).unwrap();
+    aborted.abort();
+    for version in 1..6 {
+        put_version(&engine, version);
+    }
+
+    while engine.compact(CompactionGoal::Due).unwrap() != Progress::Idle {}
+    let has_database = engine.state.with(|opened| opened.database.is_some());
+    assert!(!has_database.unwrap());
+    assert!(engine.stats().runs < 4);
+    assert_eq!(reader.get(&KEY).unwrap().unwrap(), value(0));
+    assert_eq!(engine.get(&KEY).unwrap().unwrap(), value(5));
+
+    put_version(&engine, 6);
+    drop(reader);
+    engine.close().unwrap();
+    drop(engine);
+    assert_eq!(open().get(&KEY).unwrap().unwrap(), value(6));
 }
