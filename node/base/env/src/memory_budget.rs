@@ -7,7 +7,7 @@
 //! and a node that never has room still serves large requests, at a limited rate.
 //!
 //! A flush cannot know how long the stored parts of a large row are before it has read them. So it
-//! takes a [`FlushPermit`] instead.
+//! takes a [`FlushPermit`] instead, as do repairs and streams that meet a block of megabytes.
 
 use std::fmt;
 use std::sync::Arc;

@@ -26,6 +26,7 @@ mod direct;
 mod direct_slice;
 pub(crate) mod export;
 pub(crate) mod incomplete_rows;
+pub(crate) mod long_reads;
 mod raw_rows;
 pub(crate) mod row_cache;
 mod row_lookups;

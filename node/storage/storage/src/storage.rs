@@ -26,6 +26,7 @@ use crate::metrics::table_activity::TableActivity;
 use crate::node::Node;
 use crate::options::StorageOptions;
 use crate::read::export::{ExportChunk, ExportCursor, SmallRows, export};
+use crate::read::long_reads::in_turn;
 use crate::space::SpaceRange;
 use crate::spaces::rules::{SpaceOptions, key_bounds};
 use crate::spaces::tablets::TabletLookup;
@@ -408,7 +409,9 @@ impl Storage {
         bytes: usize,
         small_rows: SmallRows,
     ) -> Result<ExportChunk, StorageError> {
-        export(&*self.node.engine, table, range, from, bytes, small_rows)
+        in_turn(&self.node.env.memory, || {
+            export(&*self.node.engine, table, range, from, bytes, small_rows)
+        })
     }
 
     /// Completes a chunk that was read from a cursor within a partition, with the deletions before

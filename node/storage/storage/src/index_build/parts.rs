@@ -5,13 +5,14 @@
 //! The tokens of the slice are divided into parts, which all read its snapshot. The worker goes
 //! through them in order, takes each as far as it has got, and does the rest itself. So it needs no
 //! other thread to end, and the slice is still one ingest, whose mark passes only rows that were read.
+//! [Long blocks](long_blocks) are left to the worker, so that their copies do not grow with the number of threads.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use backend::Direction;
+use backend::{Direction, long_blocks};
 use cql_schema::{Index, Table};
 use cql_types::Token;
 use node_env::spawn::yield_cpu;
@@ -67,6 +68,7 @@ pub(super) fn add_postings(
 
 /// Some tokens of a slice, and what an offload thread has made of them.
 pub(super) struct Part {
+    /// Those that have no postings yet.
     keys: Range<Vec<u8>>,
     /// It is behind the entries that have their postings.
     scan: Option<KeyScan>,
@@ -224,11 +226,26 @@ fn read_parts(shared: &Weak<Shared>) {
 impl Shared {
     /// Returns whether an offload thread should go on with this part.
     fn step(&self, part: &mut Part) -> Result<bool, StorageError> {
+        let watch = self.background.cpu_watch();
+        let has_more = match long_blocks::refusing(|| self.read(part)) {
+            // The scan has ended, and the worker opens another at the first key that is left.
+            Err(error) if error.is_would_block() => false,
+            read => read?,
+        };
+        if !has_more {
+            part.postings.sort(yield_cpu);
+        }
+        part.time += watch.cpu_time();
+        Ok(has_more)
+    }
+
+    /// Adds the postings of some entries, and returns whether the part has more that fit.
+    fn read(&self, part: &mut Part) -> Result<bool, StorageError> {
         let Source { id, indexes, .. } = &self.source;
         let Some((table, index)) = indexes.definition(*id) else {
             unreachable!("a slice has no definition of its index")
         };
-        let (watch, mut step) = (self.background.cpu_watch(), WorkBudget::STEP);
+        let mut step = WorkBudget::STEP;
         let mut scan = part.take_scan(&self.source.reader)?;
         let has_room = |part: &Part| {
             part.rows < self.limit.rows
@@ -241,6 +258,9 @@ impl Shared {
                 break;
             };
             step.spend(value.len());
+            part.keys.start.clear();
+            part.keys.start.extend_from_slice(&key);
+            part.keys.start.push(0);
             part.rows += 1;
             part.bytes += value.len();
             add_postings(
@@ -251,12 +271,7 @@ impl Shared {
             );
         }
         part.scan = Some(scan).filter(|_| !part.is_done);
-        let has_more = !part.is_done && has_room(part);
-        if !has_more {
-            part.postings.sort(yield_cpu);
-        }
-        part.time += watch.cpu_time();
-        Ok(has_more)
+        Ok(!part.is_done && has_room(part))
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cql_types::{Seconds, Space, Token};
-use node_env::{injected_bug, offload};
+use node_env::{MemoryBudget, injected_bug, offload};
 
 pub use changes::RepairChanges;
 pub use chunk::RepairChunk;
@@ -25,6 +25,7 @@ use crate::layout::long_keys::Reader;
 use crate::losses::SinceLoss;
 use crate::node::Node;
 use crate::read::export::ExportCursor;
+use crate::read::long_reads::in_turn;
 use crate::space::SpaceRange;
 use crate::spaces::repair_marks::{RepairMark, RepairMarks};
 use crate::spaces::rules::{PurgeRules, TombstoneHold, key_bounds};
@@ -71,6 +72,7 @@ impl LostRange {
 pub struct RepairSnapshot {
     rows: Arc<dyn backend::Snapshot>,
     spaces: Arc<PurgeRules>,
+    memory: MemoryBudget,
 }
 
 impl RepairSnapshot {
@@ -82,6 +84,7 @@ impl RepairSnapshot {
         Self {
             rows: restricted.ok().flatten().unwrap_or(self.rows),
             spaces: self.spaces,
+            memory: self.memory,
         }
     }
 
@@ -90,11 +93,13 @@ impl RepairSnapshot {
     /// # Errors
     /// The engine's; an entry is damaged.
     pub fn read_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
-        scan::read_chunk(
-            &Reader::of(self.rows()),
-            read,
-            self.spaces.rules().dropped_columns(read.range.space),
-        )
+        in_turn(&self.memory, || {
+            scan::read_chunk(
+                &Reader::of(self.rows()),
+                read,
+                self.spaces.rules().dropped_columns(read.range.space),
+            )
+        })
     }
 
     /// For the entries with some hashes in a chunk of [changes](RepairChanges), the rows that they belong to. Blocks.
@@ -106,7 +111,9 @@ impl RepairSnapshot {
         chunk: &RepairChunk,
         hashes: &BTreeSet<u64>,
     ) -> Result<Vec<(u64, ExportCursor)>, StorageError> {
-        changes::rows_of(&Reader::of(self.rows()), chunk, hashes)
+        in_turn(&self.memory, || {
+            changes::rows_of(&Reader::of(self.rows()), chunk, hashes)
+        })
     }
 
     /// As [`Self::read_chunk`], with only the rows that [`Self::changed_rows`] has named on some replica. Blocks.
@@ -119,8 +126,10 @@ impl RepairSnapshot {
         rows: &BTreeSet<ExportCursor>,
     ) -> Result<RepairChunk, StorageError> {
         let rules = self.spaces.rules();
-        let dropped = rules.dropped_columns(read.range.space);
-        scan::read_rows(&Reader::of(self.rows()), read, dropped, rows)
+        in_turn(&self.memory, || {
+            let dropped = rules.dropped_columns(read.range.space);
+            scan::read_rows(&Reader::of(self.rows()), read, dropped, rows)
+        })
     }
 
     /// For [`export_snapshot`](crate::export_snapshot).
@@ -167,6 +176,7 @@ impl RepairStorage {
                 engine.snapshot()
             },
             spaces: Arc::clone(&self.0.catalogs.spaces),
+            memory: self.0.env.memory.clone(),
         }
     }
 
@@ -182,6 +192,7 @@ impl RepairStorage {
         Some(RepairChanges {
             entries: self.0.engine.changes_since(sequence)?,
             spaces: Arc::clone(&self.0.catalogs.spaces),
+            memory: self.0.env.memory.clone(),
         })
     }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use backend::{Changes, Direction, Visited};
 use cql_mutation::{Purged, RowRef};
+use node_env::MemoryBudget;
 use node_env::spawn::MinimumShare;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -21,6 +22,7 @@ use crate::layout::key::{Kind, PartitionPrefix, STATIC_ROW, prefix_len};
 use crate::layout::long_keys::{CUT_KEY_BYTES, Reader};
 use crate::layout::range_scan::StoredPartition;
 use crate::read::export::{ExportCursor, entry_key};
+use crate::read::long_reads::in_turn;
 use crate::scheduling::cpu_priority::YIELD_BYTES;
 use crate::space::{SpaceRange, key_bounds};
 use crate::spaces::rules::PurgeRules;
@@ -30,6 +32,7 @@ use crate::spaces::rules::PurgeRules;
 pub struct RepairChanges {
     pub(super) entries: Arc<dyn Changes>,
     pub(super) spaces: Arc<PurgeRules>,
+    pub(super) memory: MemoryBudget,
 }
 
 pub(super) fn keys_of(ranges: &[SpaceRange]) -> Vec<Range<Vec<u8>>> {
@@ -45,6 +48,7 @@ impl RepairChanges {
         Self {
             entries: restricted.ok().flatten().unwrap_or(self.entries),
             spaces: self.spaces,
+            memory: self.memory,
         }
     }
 
@@ -60,6 +64,10 @@ impl RepairChanges {
     /// # Errors
     /// The engine's.
     pub fn read_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
+        in_turn(&self.memory, || self.digest_chunk(read))
+    }
+
+    fn digest_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
         let (space, rules) = (read.range.space, self.spaces.rules());
         let (range_start, end) = key_bounds(read.range);
         let start = entry_key(space, &read.from).max(range_start);
