@@ -2,8 +2,8 @@
 //!
 //! Such a table has no masks, so only superusers may use it. No backup, archive or automatic snapshot has it.
 
-/// A staging table is named by this and 32 hexadecimal digits.
-pub const STAGING_PREFIX: &str = "messina_staging_";
+/// A staging table is named by this and 32 hexadecimal digits. No release lets a client put a hyphen into the name of a table.
+pub const STAGING_PREFIX: &str = "messina-staging-";
 
 /// Whether a table of this name is a staging table.
 #[must_use]
@@ -21,5 +21,10 @@ mod tests {
         let names = ["7f".repeat(16), "7f".repeat(15), "xy".repeat(16)];
         let found = names.map(|id| is_staging_name(&format!("{STAGING_PREFIX}{id}")));
         assert_eq!(found, [true, false, false]);
+    }
+
+    #[test]
+    fn no_name_that_is_open_to_clients_is_that_of_a_staging_table() {
+        assert!(crate::names::check_table(STAGING_PREFIX).is_err());
     }
 }

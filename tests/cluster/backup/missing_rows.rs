@@ -216,6 +216,19 @@ async fn rows_fit_the_present_columns_and_expired_ones_stay_away() {
 }
 
 #[tokio::test]
+async fn no_table_of_a_user_is_taken_for_a_staging_table() {
+    let node = with_rows(&[]).await;
+    let id = "7f".repeat(16);
+    let create = format!("CREATE TABLE k.messina_staging_{id} (p int PRIMARY KEY)");
+    cql(&node, &create).await;
+    says(&node, &format!("backup {}", location(&node)), "2 tables,").await;
+    let create = format!("CREATE TABLE k.\"messina-staging-{id}\" (p int PRIMARY KEY)");
+    let mut client = node.connect().await;
+    let error = client.query(&create).await.unwrap_err().to_string();
+    assert!(error.contains("creates a staging table"), "{error}");
+}
+
+#[tokio::test]
 async fn the_staging_table_of_a_killed_command_is_private_unsaved_and_removed_by_the_next() {
     let superuser = format!("--auth-superuser-salted-password={}", cheap_hash(SUPERUSER));
     let options = [
@@ -245,7 +258,7 @@ async fn the_staging_table_of_a_killed_command_is_private_unsaved_and_removed_by
     until_hit(&node, POINT, 1).await;
     drop(command);
     let names = texts(&node, &format!("SELECT table_name FROM {TABLES}")).await;
-    let staging = format!("k.{}", names[0][0]);
+    let staging = format!("k.\"{}\"", names[0][0]);
     assert_eq!(count(&node, &staging).await, 40);
     let ann = Connection::open(node.address()).await.unwrap();
     let mut ann = ann.log_in("ann", "secret").await.unwrap();

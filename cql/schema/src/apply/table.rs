@@ -15,6 +15,7 @@ use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::names;
 use crate::options::{TableOptions, TombstoneGc, TransactionalMode};
+use crate::staging::is_staging_name;
 use crate::table::{Dependents, Table, TableParts};
 use crate::types;
 
@@ -36,7 +37,10 @@ pub(super) fn create(
             Err(SchemaError::table_exists(&create.keyspace, &create.name))
         };
     }
-    names::check_table(&create.name)?;
+    // A node takes such a name only from a restore.
+    if !is_staging_name(&create.name) {
+        names::check_table(&create.name)?;
+    }
     let (columns, options) = match &create.like {
         None => (columns(create, &keyspace)?, TableOptions::default()),
         Some((home, name)) => {

@@ -41,11 +41,12 @@ pub(crate) async fn drop_staging(
     keyspace: &str,
     name: &str,
 ) -> Result<(), String> {
-    let statement = format!("DROP TABLE IF EXISTS {}", qualified(keyspace, name));
+    let table = qualified(keyspace, name);
+    let statement = format!("DROP TABLE IF EXISTS {table}");
     match cluster.execute(statement).await {
         Ok(_) => Ok(()),
         Err(error) => Err(format!(
-            "cannot drop the staging table {keyspace}.{name}: {error}; the next --missing-rows of its table drops it, and so can a superuser"
+            "cannot drop the staging table {table}: {error}; the next --missing-rows of its table drops it, and so can a superuser"
         )),
     }
 }
@@ -56,13 +57,14 @@ pub(crate) async fn drop_leftovers(
     tables: &[&SavedTable],
 ) -> Result<(), String> {
     for (keyspace, name) in list_staging(cluster).await? {
+        let table = qualified(&keyspace, &name);
         if tables.iter().any(|one| name.starts_with(&name_prefix(one))) {
-            let note = format!("dropping the staging table {keyspace}.{name} of an earlier run");
+            let note = format!("dropping the staging table {table} of an earlier run");
             cluster.progress.note(&note);
             drop_staging(cluster, &keyspace, &name).await?;
         } else {
             cluster.warn(&format!(
-                "{keyspace}.{name} is the staging table of another --missing-rows; drop it if that command has ended"
+                "{table} is the staging table of another --missing-rows; drop it if that command has ended"
             ));
         }
     }

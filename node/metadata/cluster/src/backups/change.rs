@@ -387,7 +387,7 @@ pub fn recovery_rows(state: &ClusterState, state_id: Uuid) -> Change<Group0> {
 /// restore marker. Streams, repairs and the delivery of retained rows copy rows of another replica,
 /// and views and indexes are built again by a restore.
 pub fn restored_table_rows(state: &ClusterState, table: &Table, at: WriteTime) -> Change<Group0> {
-    if !has_timeline(&state.system_cache) {
+    if !has_timeline(&state.system_cache) || cql_schema::is_staging_name(&table.name) {
         return Change::new();
     }
     let (table_id, since) = (table.id.0, at.0);

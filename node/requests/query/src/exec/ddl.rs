@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
-use cql_schema::{Change, CreateIndex, Schema, Table};
+use cql_schema::{Change, CreateIndex, Schema, Table, is_staging_name};
 use cql_types::HostId;
 use node_coordinator::{Coordinator, TablePause};
 use node_group0::recovery::Markers;
@@ -108,6 +108,13 @@ impl DdlExecutor {
         let (coordinator, failed) = (&self.coordinator, |error| failure::group0(&error, text));
         if coordinator.clock().is_outvoted() {
             return Err(failure::clock(node_coordinator::ClockOutvoted));
+        }
+        if let Group0Statement::Schema(Change::CreateTable(create)) = &statement
+            && is_staging_name(&create.name)
+        {
+            return Err(failure::invalid(
+                "only `messina restore --missing-rows` creates a staging table; name a table with letters, digits and underscores",
+            ));
         }
         let is_about_access = matches!(statement, Group0Statement::Access(_));
         let build = NewBuild::of(&statement, login.as_ref());
