@@ -63,6 +63,42 @@ async fn deleted_rows_come_back_from_a_time_with_their_views_and_changes() {
 }
 
 #[tokio::test]
+async fn a_partition_stages_only_its_tablet_and_its_rows_are_archived_again() {
+    let (_folder, location) = folder();
+    let node = single(&[ALLOWED, &location]).await;
+    let table =
+        "CREATE TABLE k.t (p int PRIMARY KEY, v text) WITH tablets = {'min_tablet_count': 8}";
+    let rows = |keys: std::ops::Range<i32>| {
+        let rows = keys.map(|p| format!("INSERT INTO k.t (p, v) VALUES ({p}, 'old');"));
+        format!(
+            "BEGIN UNLOGGED BATCH {} APPLY BATCH",
+            String::from_iter(rows)
+        )
+    };
+    cql(&node, &format!("{KEYSPACE}\n{table}\n{}", rows(0..40))).await;
+    back_up(&node, &location, true).await;
+    cql(&node, &rows(40..80)).await;
+    let time = now().await;
+    cql(&node, "DELETE FROM k.t WHERE p IN (1, 2, 41, 42)").await;
+
+    inject(&node, &format!("{POINT}?action=await_message")).await;
+    let staged = async {
+        until_hit(&node, POINT, 1).await;
+        let names = texts(&node, &format!("SELECT table_name FROM {TABLES}")).await;
+        let staged = count(&node, &format!("k.\"{}\"", names[0][0])).await;
+        release(&node, POINT).await;
+        staged
+    };
+    let line = format!("restore k.t --at {time} --missing-rows --partition 1 --partition 41 --yes");
+    let ((), staged) = tokio::join!(says(&node, &line, "Wrote back 2 rows"), staged);
+    assert!((2..40).contains(&staged), "{staged}");
+
+    let copy = format!("restore k.t --at {} --as k.copy", now().await);
+    messina(&node, &copy).await.unwrap();
+    assert_eq!(count(&node, "k.copy").await, 78);
+}
+
+#[tokio::test]
 async fn every_kind_of_row_comes_back_in_every_kind_of_table() {
     for (engine, mode) in [("sstable", "off"), ("lsm", "full"), ("fjall", "off")] {
         let node = single(&["--backend", engine]).await;

@@ -81,6 +81,18 @@ pub struct Table {
     pub has_base: bool,
     /// Where its rows go, unless they are only verified.
     pub destination: Option<Destination>,
+    /// Unless it is empty, only the partitions with these ascending tokens are needed. Release 0.5 reads all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tokens: Vec<i64>,
+}
+
+impl Table {
+    /// Whether a range of tokens may have a partition that is needed.
+    #[must_use]
+    pub fn needs_tokens(&self, first: i64, last: i64) -> bool {
+        let before = self.tokens.partition_point(|token| *token < first);
+        self.tokens.is_empty() || self.tokens.get(before).is_some_and(|next| *next <= last)
+    }
 }
 
 /// The table that gets the rows, as in `Step::Import`.
@@ -292,6 +304,16 @@ mod tests {
         "20270301T140400.000Z",
         "@1803909840",
     ];
+
+    #[test]
+    fn a_range_is_needed_if_it_has_a_token_or_none_is_given() {
+        let mut table: Table = decode(r#"{"truncation": 0, "has_base": true}"#).unwrap();
+        assert!(table.needs_tokens(1, 2));
+        table.tokens = vec![3, 7];
+        let ranges = [(1, 2), (1, 3), (4, 6), (7, 7), (8, 9), (0, 9)];
+        let needed = ranges.map(|(first, last)| table.needs_tokens(first, last));
+        assert_eq!(needed, [false, true, false, true, false, true]);
+    }
 
     #[test]
     fn a_time_has_several_spellings_and_needs_a_zone() {

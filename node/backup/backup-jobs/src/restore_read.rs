@@ -35,12 +35,12 @@ fn range_failure(error: ReadError) -> Failure {
     }
 }
 
-/// The next batch of archived writes, as chunks after the saved IDs of their tables. `targets` has the tables that get them.
+/// The next batch of archived writes, as chunks after the saved IDs of their tables. `targets` has the tables that get them, by those IDs.
 /// Each chunk lies in one tablet, or it would be sent to every node.
 fn next_chunks(
     reader: &mut UnitReader,
     selection: &Selection,
-    targets: &BTreeMap<TableId, TableId>,
+    targets: &BTreeMap<Id, Table>,
     state: &ClusterState,
 ) -> Result<Option<Vec<(Id, Chunk)>>, Error> {
     let Some(batch) = reader.next_batch(selection)? else {
@@ -48,11 +48,18 @@ fn next_chunks(
     };
     let mut chunks = Vec::new();
     for (table, mutations) in batch {
-        let Some(target) = targets.get(&table) else {
+        let Some(wanted) = targets.get(&Id::from(table.0)) else {
             continue;
         };
-        let (map, mut by_tablet) = (state.tablets.get(*target), BTreeMap::<_, Vec<_>>::new());
+        let Some(destination) = &wanted.destination else {
+            continue;
+        };
+        let map = state.tablets.get(TableId(destination.table.uuid()));
+        let mut by_tablet = BTreeMap::<_, Vec<_>>::new();
         for mutation in mutations {
+            if !wanted.needs_tokens(mutation.token.0, mutation.token.0) {
+                continue;
+            }
             let tablet = map.and_then(|map| map.tablet(mutation.token));
             let last = tablet.map(|tablet| tablet.last_token);
             by_tablet.entry(last).or_default().push(mutation);
@@ -66,6 +73,11 @@ fn next_chunks(
 impl TaskReader<'_> {
     fn has_base(&self, table: Id) -> bool {
         self.tables.get(&table).is_some_and(|table| table.has_base)
+    }
+
+    fn needs_range(&self, range: &Range) -> bool {
+        let table = self.tables.get(&range.table);
+        table.is_some_and(|table| table.has_base && table.needs_tokens(range.first, range.last))
     }
 
     fn destination_of(&self, table: Id) -> Option<&Destination> {
@@ -124,7 +136,7 @@ impl TaskReader<'_> {
             Err(error) => return Err(failure(error)),
         };
         let extents = ExtentReader::new(self.backups);
-        for range in part.ranges.iter().filter(|one| self.has_base(one.table)) {
+        for range in part.ranges.iter().filter(|one| self.needs_range(one)) {
             let damage = self.find_damage(&extents, host, range).await?;
             if let Some(open) = all.last_mut()
                 && (open.table, open.last.checked_add(1)) == (range.table, Some(range.first))
@@ -153,8 +165,7 @@ impl TaskReader<'_> {
         let part = self.backups.part(host, name).await.map_err(failure)?;
         let (node, extents) = (self.node, ExtentReader::new(self.backups));
         for range in part.ranges {
-            let is_wanted =
-                self.has_base(range.table) && !skip.contains(&(range.table, range.first));
+            let is_wanted = self.needs_range(&range) && !skip.contains(&(range.table, range.first));
             let Some(destination) = self.destination_of(range.table).filter(|_| is_wanted) else {
                 continue;
             };
@@ -208,14 +219,11 @@ impl TaskReader<'_> {
         writes: &Writes,
         mut importer: Option<Importer<'_>>,
     ) -> Result<(), Failure> {
-        let (mut selection, mut targets) = (Selection::new(), BTreeMap::new());
+        let mut selection = Selection::new();
         for (id, table) in self.tables {
             selection.insert(TableId(id.uuid()), table.truncation);
-            if let Some(destination) = &table.destination {
-                targets.insert(TableId(id.uuid()), TableId(destination.table.uuid()));
-            }
         }
-        let (tables, env) = (Arc::new((selection, targets)), &self.node.env);
+        let (tables, env) = (Arc::new((selection, self.tables.clone())), &self.node.env);
         let budget = env.background.parallel_throttle("restores");
         let damaged = |error: Error| {
             if is_bad_object(&error) {

@@ -215,15 +215,17 @@ async fn check<'t>(
             scans = cluster.step(Step::MissingRows(step)).await?;
             scans.sort();
             scans.dedup();
-            let has =
-                |first: i64, last: i64| scans.iter().any(|one| (first..=last).contains(&one.first));
-            saved.ranges.retain(|range| has(range.first, range.last));
         }
         targets.push(Target {
             live: table,
             staging: staging::staging_name(table, options.began),
             scans,
         });
+    }
+    if let Some(target) = targets.first().filter(|_| !options.partitions.is_empty()) {
+        let mut tokens = Vec::from_iter(target.scans.iter().map(|scan| scan.first));
+        tokens.dedup();
+        source.keep_tokens(&tokens);
     }
     Ok(targets)
 }

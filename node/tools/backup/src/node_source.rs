@@ -118,6 +118,8 @@ pub(crate) struct Scheduled {
     pub(crate) readers: Vec<Reader>,
     /// The size of all that is restored, once this run has read it.
     pub(crate) bytes: Option<u64>,
+    /// As in [`Table`].
+    pub(crate) tokens: Vec<i64>,
 }
 
 fn has_damage(findings: &Findings) -> bool {
@@ -143,6 +145,28 @@ impl Scheduled {
             backup: self.backup,
             owner: Id::checksum(restore.as_bytes()),
         }
+    }
+
+    /// Leaves out the parts that have none of these ascending tokens of the one table that is restored.
+    pub(crate) fn keep_tokens(&mut self, table: Id, tokens: Vec<i64>) {
+        self.tasks.retain(|task| {
+            let Task::Part { part, .. } = task else {
+                return true;
+            };
+            let mut positions = tokens.iter().map(|token| (table, *token));
+            positions.any(|position| part.overlaps(position, position))
+        });
+        self.tokens = tokens;
+    }
+
+    /// The parts of a saved range that other replicas must have if it is damaged.
+    fn needed_parts(&self, host: Id, first: i64, last: i64) -> Vec<SavedRange> {
+        if self.tokens.is_empty() {
+            return vec![saved_range(host, first, last)];
+        }
+        let tokens = self.tokens.iter().copied();
+        let own = tokens.filter(|token| (first..=last).contains(token));
+        own.map(|token| saved_range(host, token, token)).collect()
     }
 
     /// Finds the nodes that can read the location. The others still get their rows.
@@ -189,6 +213,7 @@ impl Scheduled {
                 truncation: saved.truncation,
                 has_base: self.bases.contains_key(&saved.id),
                 destination: destinations.remove(&saved.id),
+                tokens: self.tokens.clone(),
             };
             (saved.id, table)
         });
@@ -252,9 +277,10 @@ impl Scheduled {
         for (index, found) in findings {
             if let Some(Task::Part { host, .. }) = self.tasks.get(*index) {
                 for one in found {
-                    let range = saved_range(*host, one.first, one.last);
                     let ranges = by_table.entry(one.table).or_default();
-                    ranges.push((range, one.damage.as_ref()));
+                    for range in self.needed_parts(*host, one.first, one.last) {
+                        ranges.push((range, one.damage.as_ref()));
+                    }
                 }
             }
         }
@@ -262,7 +288,9 @@ impl Scheduled {
         for saved in tables.filter(|saved| self.bases.contains_key(&saved.id)) {
             let mut ranges = by_table.remove(&saved.id).unwrap_or_default();
             for (host, why) in &self.unreadable {
-                ranges.push((saved_range(*host, i64::MIN, i64::MAX), Some(why)));
+                for range in self.needed_parts(*host, i64::MIN, i64::MAX) {
+                    ranges.push((range, Some(why)));
+                }
             }
             let table = SavedTable {
                 ranges: ranges.iter().map(|(range, _)| range.clone()).collect(),

@@ -154,6 +154,7 @@ impl Source {
             unreadable: plan.unreadable,
             readers: Vec::new(),
             bytes: None,
+            tokens: Vec::new(),
         }));
         let source = Self::new(name, plan.catalog, selection, origin)?;
         let warnings = plan.warnings.iter();
@@ -170,6 +171,19 @@ impl Source {
         match &self.origin {
             Origin::Scheduled(scheduled) => Some(scheduled.as_ref()),
             Origin::Backup(_) | Origin::Snapshot(_) => None,
+        }
+    }
+
+    /// Leaves out the saved ranges and archived writes of its one table that have none of these ascending tokens.
+    pub(crate) fn keep_tokens(&mut self, tokens: &[i64]) {
+        for table in &mut self.catalog.tables {
+            table.ranges.retain(|range| {
+                let own = range.first..=range.last;
+                tokens.iter().any(|token| own.contains(token))
+            });
+            if let Origin::Scheduled(scheduled) = &mut self.origin {
+                scheduled.keep_tokens(table.id, tokens.to_vec());
+            }
         }
     }
 
