@@ -187,6 +187,29 @@ async fn writes_between_the_read_and_the_write_stay() {
 }
 
 #[tokio::test]
+async fn a_row_without_a_tombstone_waits_for_a_replica_that_is_down() {
+    let mut nodes = cluster(&[1, 1, 1], &["--num-tokens", "2"]).await;
+    let script = "
+        CREATE TABLE k.u (p int PRIMARY KEY) WITH gc_grace_seconds = 0
+        CREATE TABLE k.v (p int PRIMARY KEY) WITH tombstone_gc = {'mode': 'timeout'}
+        INSERT INTO k.u (p) VALUES (1)
+        INSERT INTO k.v (p) VALUES (1)";
+    cql(&nodes[0], script).await;
+    messina(&nodes[0], SNAPSHOT).await.unwrap();
+    cql(&nodes[0], "TRUNCATE k.u\nTRUNCATE k.v").await;
+    nodes[2].kill();
+    nodes[0]
+        .until_api_says("/failure_detector/count/endpoint/down", "1")
+        .await;
+    let line =
+        |table: &str| format!("restore {table} --at good --missing-rows --yes --skip-down-nodes");
+    let error = messina(&nodes[0], &line("k.u")).await.unwrap_err();
+    assert!(error.contains("p = 1: it has no tombstone"), "{error}");
+    // This table cannot have purged one since its truncation.
+    says(&nodes[0], &line("k.v"), "Wrote back 1 row from").await;
+}
+
+#[tokio::test]
 async fn rows_that_a_table_refuses_are_named_and_the_others_come_back() {
     let node = single(&[]).await;
     let script = "

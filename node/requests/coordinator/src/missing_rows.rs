@@ -3,7 +3,7 @@
 //! A Raft leader tests that the rows are missing, and gives them its write time. In an eventually consistent table they get the
 //! lowest time that wins over their tombstones, so any write that a reader could see wins over them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,8 @@ pub struct PartitionRestore<'p> {
 /// What the replicas have of some rows, dead or alive.
 struct Stored {
     update: PartitionUpdate,
-    is_of_all_replicas: bool,
+    /// Each replica, and whether it has responded.
+    replicas: Vec<(HostId, bool)>,
 }
 
 impl PartitionRestore<'_> {
@@ -108,13 +109,15 @@ impl PartitionRestore<'_> {
     /// Reads the tombstones of missing rows, and gives the rows their write times. It reports those that it leaves out.
     ///
     /// # Errors
-    /// Too few replicas respond.
+    /// Too few replicas respond, in all or in a data center.
     pub async fn time_rows(
         &self,
         rows: Vec<(RowName, Row)>,
         report: &dyn Fn(&RowName, Insertion),
-    ) -> Result<Vec<(RowName, RowBuf)>, ReadError> {
-        let stored = self.read_stored(&clustering_keys(&rows)).await?;
+    ) -> Result<Vec<(RowName, RowBuf)>, String> {
+        let stored = self.read_stored(&clustering_keys(&rows)).await;
+        let stored = stored.map_err(|error| error.to_string())?;
+        self.check_data_centers(&stored)?;
         let mut timed = Vec::new();
         for (name, row) in rows {
             match self.time_row(&stored, &name, row) {
@@ -145,6 +148,22 @@ impl PartitionRestore<'_> {
             }
         }
         Ok(())
+    }
+
+    /// A row that only an unread data center has is not missing, and a majority of all replicas need not include it.
+    fn check_data_centers(&self, stored: &Stored) -> Result<(), String> {
+        let state = self.coordinator.state();
+        let replicas = stored.replicas.iter().filter_map(|(host, has_responded)| {
+            let node = state.topology.nodes.get(host)?;
+            Some((node.data_center.as_str(), *has_responded))
+        });
+        match unread_data_center(replicas) {
+            Some(name) if !self.table.is_strongly_consistent => Err(format!(
+                "most replicas in the data center {name} do not respond, and may have newer writes at LOCAL_QUORUM; \
+                 bring them up, or take that data center out of the keyspace's replication"
+            )),
+            Some(_) | None => Ok(()),
+        }
     }
 
     fn now(&self) -> Seconds {
@@ -220,6 +239,9 @@ impl PartitionRestore<'_> {
         let mut hosts = route.map_or_else(Vec::new, |route| route.read_hosts(token).collect());
         let is_up = |host: &HostId| self.coordinator.paxos.remote.is_up(&state, *host);
         let replicas = hosts.len();
+        // What an excluded node has never comes back.
+        let mut unread = hosts.clone();
+        unread.retain(|host| !state.topology.is_excluded(*host));
         // Without a majority, the calls to the others say why.
         if 2 * hosts.iter().copied().filter(is_up).count() > replicas {
             hosts.retain(is_up);
@@ -227,21 +249,25 @@ impl PartitionRestore<'_> {
         drop(state);
         let responses = join_all(hosts.iter().map(|host| self.read_replica(*host, rows))).await;
         let (mut merged, mut errors) = (PartitionUpdateBuilder::new(), Vec::new());
-        for response in responses {
+        let mut responders = Vec::new();
+        for (host, response) in hosts.iter().zip(responses) {
             match response {
                 Ok(update) => {
                     merged.add(update);
+                    responders.push((*host, true));
+                    unread.retain(|other| other != host);
                 }
                 Err(error) => errors.push(error),
             }
         }
-        let responded = hosts.len() - errors.len();
+        let responded = responders.len();
         if let Some(error) = errors.pop().filter(|_| 2 * responded <= replicas) {
             return Err(error);
         }
+        responders.extend(unread.into_iter().map(|host| (host, false)));
         Ok(Stored {
             update: merged.finish(),
-            is_of_all_replicas: responded == replicas,
+            replicas: responders,
         })
     }
 
@@ -301,7 +327,18 @@ impl PartitionRestore<'_> {
             let deleted = deletion.map(|one| one.timestamp);
             let deleted = deleted.max(found.and_then(RowRef::max_timestamp));
             let written = RowBuf::from(&saved).as_ref().max_timestamp();
-            let floor = time_floor(deleted, written, self.purged_until(stored));
+            let purged = self.purged_until();
+            // Either time could be wrong: the saved one may lose to that replica's tombstone, and a later one win over its write.
+            let is_unsure = stored
+                .replicas
+                .iter()
+                .any(|(_, has_responded)| !has_responded);
+            if is_unsure && purged.is_some() && deleted < written {
+                let why = "it has no tombstone, and a replica that does not respond may have a deletion or a newer write; bring that up";
+                return Err(Insertion::Refused(why.to_owned()));
+            }
+            let in_views = purged.filter(|_| table.derives_view_updates());
+            let floor = time_floor(deleted, written, in_views);
             let why = "its tombstone has the greatest possible timestamp, so no write can win";
             let floor = floor.ok_or_else(|| Insertion::Refused(why.to_owned()))?;
             retimed(saved, now, &|number, time| {
@@ -314,12 +351,14 @@ impl PartitionRestore<'_> {
     }
 
     /// A view, or a replica that was not read, may still have a tombstone that the others have purged. That is older than this.
-    fn purged_until(&self, stored: &Stored) -> Option<WriteTime> {
+    /// `None` if the table was truncated so recently that it has purged nothing since.
+    fn purged_until(&self) -> Option<WriteTime> {
         let options = &self.table.options;
         let grace = options.tombstone_gc.grace_s(options.gc_grace_seconds);
         let purged = self.now().before(grace).0.saturating_add(1);
-        let purged = WriteTime(purged.saturating_mul(1_000_000)).min(self.began);
-        (self.table.derives_view_updates() || !stored.is_of_all_replicas).then_some(purged)
+        let purged = WriteTime(purged.saturating_mul(1_000_000));
+        let truncation = self.coordinator.state().truncation(self.table.id);
+        (truncation < purged).then_some(purged.min(self.began))
     }
 
     /// Writes all rows or none. Returns why it has written none.
@@ -451,6 +490,16 @@ fn clustering_keys<T>(rows: &[(RowName, T)]) -> Vec<ClusteringKey> {
     rows.iter().filter_map(|(name, _)| name.clone()).collect()
 }
 
+/// A data center in which the replicas that have not responded are a local quorum.
+fn unread_data_center<'d>(replicas: impl Iterator<Item = (&'d str, bool)>) -> Option<&'d str> {
+    let mut leads = BTreeMap::<&str, i32>::new();
+    for (name, has_responded) in replicas {
+        *leads.entry(name).or_default() += if has_responded { 1 } else { -1 };
+    }
+    let unread = leads.into_iter().find(|(_, lead)| *lead < 0);
+    unread.map(|(name, _)| name)
+}
+
 /// Whether a reader sees a stored row, which may have cells of dropped columns.
 fn is_visible(table: &Table, row: RowRef<'_>, now: Seconds) -> bool {
     let mut cells = RowBuilder::new();
@@ -539,6 +588,18 @@ mod tests {
         assert_eq!(floor(None, Some(99)), Some(99));
         assert_eq!(floor(None, None), Some(i64::MIN));
         assert_eq!(floor(Some(i64::MAX), None), None);
+    }
+
+    #[test]
+    fn the_read_must_meet_each_local_quorum() {
+        let unread = |west: &[bool]| {
+            let west = west.iter().map(|has_responded| ("west", *has_responded));
+            unread_data_center([("east", true); 3].into_iter().chain(west))
+        };
+        assert_eq!(unread(&[true, true, false]), None);
+        assert_eq!(unread(&[true, false]), None);
+        assert_eq!(unread(&[true, false, false]), Some("west"));
+        assert_eq!(unread(&[false]), Some("west"));
     }
 
     #[test]
