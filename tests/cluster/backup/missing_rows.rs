@@ -135,6 +135,18 @@ async fn every_kind_of_row_comes_back_in_every_kind_of_table() {
         let ttl = "SELECT toJson(ttl(v)) FROM k.t WHERE a = 'x' AND b = 1 AND c = 3";
         let left: u32 = texts(&node, ttl).await[0][0].parse().unwrap();
         assert!((1..=100_000).contains(&left), "{left}");
+
+        says(&node, &line, "static columns of 1 partition are null").await;
+        let changes = "
+            TRUNCATE k.t
+            INSERT INTO k.t (a, b, c) VALUES ('z', 1, 1)";
+        cql(&node, changes).await;
+        says(
+            &node,
+            &line,
+            "4 rows and the static columns of 2 partitions",
+        )
+        .await;
     }
 }
 

@@ -39,6 +39,9 @@ pub struct RowComparison {
     pub version: Id,
     /// Its last truncation then.
     pub truncation: i64,
+    /// Whether it was truncated, or dropped and created again, since the saved state.
+    #[serde(default)]
+    pub was_emptied: bool,
     /// When the command began, in microseconds since the epoch.
     pub began: i64,
     /// Whether missing rows are written, or only counted.
@@ -67,6 +70,9 @@ pub struct RowTally {
     pub rows: u64,
     /// The same for the static columns of partitions that were saved with rows.
     pub statics: u64,
+    /// The partitions whose static columns are left alone, because they are null beside other rows.
+    #[serde(default)]
+    pub null_statics: u64,
     /// The missing rows whose TTL column has passed.
     pub expired: u64,
     /// The written rows whose write time is in the future.
@@ -81,6 +87,7 @@ impl RowTally {
         self.saved += other.saved;
         self.rows += other.rows;
         self.statics += other.statics;
+        self.null_statics += other.null_statics;
         self.expired += other.expired;
         self.future += other.future;
         self.refused.extend(other.refused);

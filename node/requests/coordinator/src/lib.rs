@@ -74,7 +74,7 @@ pub use coordinator::transaction::TransactionOptions;
 pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
-pub use missing_rows::{Insertion, PartitionRestore};
+pub use missing_rows::{Insertion, PartitionRestore, StaticRow};
 pub use node_replica::{
     CallPermit, Counts, FindShare, LargeResponses, LargeSlot, LogPosition, Mailbox, PART_BYTES_MAX,
     ReadCause, ReadError, ReadMemory, ReadPage, ReadPermit, Recording, RequestId, ResponseCounts,

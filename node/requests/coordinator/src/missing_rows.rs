@@ -46,6 +46,17 @@ pub enum Insertion {
     Refused(String),
 }
 
+/// What has become of the saved static columns of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StaticRow {
+    /// Some static column has a value.
+    Present,
+    /// They have gone with their partition or table.
+    Missing,
+    /// They are null beside other rows, which may be on purpose.
+    Null,
+}
+
 /// One partition of a table that may lack rows. Its methods take either the static row, or other rows in ascending order.
 pub struct PartitionRestore<'p> {
     /// The coordinator of this shard.
@@ -90,20 +101,29 @@ impl PartitionRestore<'_> {
         }
     }
 
-    /// Whether a saved static row has gone with its partition. Beside other rows, static columns may be null on purpose.
+    /// Looks for a saved static row. `was_emptied` says that the table was truncated or dropped since it was saved.
     ///
     /// # Errors
     /// Too few replicas respond.
-    pub async fn lacks_static_row(&self, saved: RowRef<'_>) -> Result<bool, ReadError> {
+    pub async fn find_static_row(
+        &self,
+        saved: RowRef<'_>,
+        was_emptied: bool,
+    ) -> Result<StaticRow, ReadError> {
         let Some(has_static_row) = self.has_static_row().await? else {
-            return Ok(true);
+            return Ok(StaticRow::Missing);
         };
         if has_static_row {
-            return Ok(false);
+            return Ok(StaticRow::Present);
         }
         let stored = self.read_stored(&[]).await?.update;
         let deleted = stored.deletion.map(|deletion| deletion.timestamp);
-        Ok(stored.static_row.is_none() && deleted >= saved.max_timestamp())
+        let has_gone = was_emptied || deleted >= saved.max_timestamp();
+        Ok(if has_gone && stored.static_row.is_none() {
+            StaticRow::Missing
+        } else {
+            StaticRow::Null
+        })
     }
 
     /// Reads the tombstones of missing rows, and gives the rows their write times. It reports those that it leaves out.

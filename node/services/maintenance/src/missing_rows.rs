@@ -10,7 +10,7 @@ use cql_schema::{Table, is_staging_name};
 use cql_types::{Consistency, PartitionKey, TableId, Token, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
-use node_coordinator::{Coordinator, Insertion, PartitionRestore};
+use node_coordinator::{Coordinator, Insertion, PartitionRestore, StaticRow};
 use node_env::{Env, InjectionPoint};
 use node_snapshot::{QueuedScan, RowComparison, RowScan, RowTally, ScanProgress, StepError};
 use tokio::sync::mpsc;
@@ -220,13 +220,13 @@ impl<'p> Page<'p> {
         };
         self.tally.borrow_mut().saved += saved.rows.len().max(1) as u64;
         // It comes first, because rows that are back hide that the whole partition was gone.
-        if let Some(row) = &saved.static_row
-            && live
-                .lacks_static_row(row.as_ref())
-                .await
-                .map_err(transient)?
-        {
-            self.restore_rows(&live, saved, &[(None, row)]).await?;
+        if let Some(row) = &saved.static_row {
+            let finding = live.find_static_row(row.as_ref(), self.comparison.was_emptied);
+            match finding.await.map_err(transient)? {
+                StaticRow::Missing => self.restore_rows(&live, saved, &[(None, row)]).await?,
+                StaticRow::Null => self.tally.borrow_mut().null_statics += 1,
+                StaticRow::Present => {}
+            }
         }
         let keys = Vec::from_iter(saved.rows.iter().map(|(key, _)| key.clone()));
         let existing = live.existing_rows(&keys).await.map_err(transient)?;

@@ -73,6 +73,7 @@ pub(crate) struct MissingRowsOptions {
 struct Target<'t> {
     live: &'t SavedTable,
     staging: String,
+    was_emptied: bool,
     scans: Vec<RowScan>,
 }
 
@@ -120,6 +121,12 @@ impl Outcome {
         );
         if self.refused > 0 {
             line += &format!("; constraints refuse {} more", self.refused);
+        }
+        if tally.null_statics > 0 {
+            line += &format!(
+                "; the static columns of {} are null beside other rows and stay so, but a copy with --as has their values",
+                counted(tally.null_statics, "partition")
+            );
         }
         if tally.expired > 0 {
             line += &format!(
@@ -219,6 +226,7 @@ async fn check<'t>(
         targets.push(Target {
             live: table,
             staging: staging::staging_name(table, options.began),
+            was_emptied: (saved.id, saved.truncation) != (table.id, table.truncation),
             scans,
         });
     }
@@ -287,6 +295,7 @@ impl Job<'_> {
                 table: target.live.id,
                 version: target.live.version,
                 truncation: target.live.truncation,
+                was_emptied: target.was_emptied,
                 began: self.options.began,
                 writes: false,
             })
