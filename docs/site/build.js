@@ -33,9 +33,11 @@ function stubTarget(markdown) {
   return lines.length === 2 && links.length === 1 ? links[0][1] : undefined;
 }
 
+/** A refresh loses the section of the address, so a script carries it over. */
 function redirect(target) {
   const url = htmlPath(target);
   return `<!DOCTYPE html><meta charset="utf-8"><meta http-equiv="refresh" content="0; url=${url}">
+<script>if (location.hash) location.replace(${JSON.stringify(url.split("#")[0])} + location.hash);</script>
 <title>Messina</title><main><a href="${url}">Continue to the manual</a></main>\n`;
 }
 
@@ -61,6 +63,7 @@ function render(root, output, summary, files) {
 /**
  * Builds the site of the repository at `root`. Returns what is wrong, and the pages in the order of the navigation, by
  * the path of their Markdown, each with its `label` in the navigation, its `document`, and the `main` element in that.
+ * A stub has the page that it leads to as `mergedInto`.
  */
 function build(root, output) {
   const read = (file) => fs.readFileSync(path.join(root, file), "utf8");
@@ -78,12 +81,14 @@ function build(root, output) {
   problems.push(...render(root, output, summary, labels.keys()));
 
   const files = [...labels.keys()];
+  const mergedInto = new Map();
   for (const file of [...markdownFiles(root, ".", false), ...markdownFiles(root, "docs", true)]) {
     if (labels.has(file) || file === NAVIGATION) continue;
     const target = stubTarget(read(file));
     if (target) {
       write(path.join(output, htmlPath(file)), redirect(target));
       files.push(file);
+      mergedInto.set(file, path.join(path.dirname(file), target.split("#")[0]));
     } else {
       problems.push(`${file}: the page is missing from the navigation; add it to ${NAVIGATION}`);
     }
@@ -95,7 +100,8 @@ function build(root, output) {
     const html = fs.readFileSync(path.join(output, htmlPath(file)), "utf8");
     // By default the parser takes the tags inside `pre` for text.
     const document = parse(html, { comment: true, blockTextElements: { script: true, style: true } });
-    pages.set(file, { label: labels.get(file), document, main: document.querySelector("main") });
+    const main = document.querySelector("main");
+    pages.set(file, { label: labels.get(file), mergedInto: mergedInto.get(file), document, main });
   }
   return { pages, problems };
 }

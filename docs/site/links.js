@@ -13,7 +13,8 @@ const slug = (heading) =>
 
 /** Says why an address leads nowhere, if it does. */
 function deadAddress(pages, file, anchor) {
-  const page = pages.get(file);
+  // The sections of a stub are those of the page that it leads to.
+  const page = pages.get(pages.get(file)?.mergedInto) ?? pages.get(file);
   if (!page) return `there is no page ${file}`;
   page.anchors ??= new Set(page.main.querySelectorAll("[id]").map((element) => element.id));
   return anchor && !page.anchors.has(anchor) ? `${file} has no section #${anchor}` : undefined;

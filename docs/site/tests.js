@@ -78,6 +78,17 @@ test("a page that only a release links to needs a stub", (context) => {
   assert.match(site.read("docs/guide/b.html"), /url=a.html/);
 });
 
+test("a stub keeps the sections that its target has", (context) => {
+  const site = repository(context, {
+    "a.rs": '"see docs/guide/b.md#set-a_b-or-not"',
+    "docs/guide/b.md": "# B\n\nThis is a part of [A](a.md).\n",
+  });
+  assert.equal(site.check(), "");
+  assert.match(site.read("docs/guide/b.html"), /location.replace\("a.html" \+ location.hash\)/);
+  site.change({ "a.rs": '"see docs/guide/b.md#gone"' });
+  assert.match(site.check(), /no section #gone/);
+});
+
 test("the search prefers the heading that names the question and little else", (context) => {
   const headings = ["Add a column without breaking generated code", "Column to add", "Add a column"];
   const site = repository(context, {
