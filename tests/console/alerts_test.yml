@@ -137,7 +137,7 @@ tests:
           - exp_labels: { severity: critical, job: lagging }
             exp_annotations:
               summary: No restore of all tables is known to work for the last 20m 0s
-              description: k.t lags. `messina backup schedule show` has the last restore check, and says why.
+              description: k.t lags. `messina backup status` has the last restore check, and says why.
 
   - name: the archive alerts when it stays behind or has a gap, and not for a short outage
     interval: 1m

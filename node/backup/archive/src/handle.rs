@@ -113,7 +113,7 @@ impl Archive {
     /// What an operator should know, if anything. It names no location.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
-        const MANUAL: &str = "see docs/operations/scheduled-backups.md#the-archive-of-writes";
+        const MANUAL: &str = "see docs/reference/backups.md#the-archive-of-writes";
         let (lag, lost) = (self.lag()?, self.0.progress.lock().lost);
         match lost {
             Some(cause) => Some(format!(

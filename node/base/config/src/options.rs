@@ -359,7 +359,7 @@ options! {
         /// Size of a commit log segment.
         /// The maximum mutation size is half a segment.
         commitlog_segment_size_in_mb: u32 = 32, AtStart, in 1..=1024;
-        /// Whether DROP and TRUNCATE keep the data as a snapshot, so that `messina restore --undo` can bring it back.
+        /// Whether DROP and TRUNCATE keep the data as a snapshot, so that `messina restore` can bring it back.
         auto_snapshot: bool = true, Yes;
         /// How long a new automatic snapshot keeps its disk space, in seconds or with a unit (`12h`); 0 means until it is cleared.
         auto_snapshot_ttl: Ttl = Ttl(864_000), Yes;
@@ -373,7 +373,7 @@ options! {
     "Backups" {
         /// Comma-separated directories below which this node may read and write backups, and URLs of further S3 servers to which it may send its credentials.
         /// Backups that pass through the command `messina backup` do not need it.
-        /// See `docs/operations/scheduled-backups.md`.
+        /// See `docs/operations/backup.md`.
         backup_allowed_locations: Option<String> = None, AtStart, default "no directory, and only the S3 server of the node's credentials";
         /// The most bytes of archived writes that wait on this node's disk while the backup location is down or slow.
         /// They also take at most a quarter of the free space. Further writes leave a gap in the archive.

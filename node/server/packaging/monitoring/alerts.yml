@@ -104,7 +104,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The last good backup is older than the schedule allows"
-          description: "`messina backup schedule show` shows the last error, and whether the schedule is paused."
+          description: "`messina backup status` shows the last error, and whether the schedule is paused."
 
       - alert: MessinaRestoreAtRisk
         expr: max by (job) (messina_backup_restorable_age_seconds and messina_backup_restore_at_risk > 0)
@@ -115,7 +115,7 @@ groups:
           description: >-
             {{ range printf "max by (keyspace, table) (messina_backup_lagging_age_seconds{job=%q})" $labels.job | query
             }}{{ .Labels.keyspace }}.{{ .Labels.table }} lags. {{ end
-            }}`messina backup schedule show` has the last restore check, and says why.
+            }}`messina backup status` has the last restore check, and says why.
 
       - alert: MessinaBackupFailing
         expr: >-
@@ -125,7 +125,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Scheduled backups, verifications or prunes fail, or the schedule is suspended"
-          description: "`messina backup schedule show` says why."
+          description: "`messina backup status` says why."
 
       - alert: MessinaArchiveBehind
         expr: messina_archive_lag_seconds > 60

@@ -23,11 +23,11 @@ pub(super) fn notices(node: &MonitorContext) -> Vec<String> {
 
 /// `/health` needs no login, so it has neither the location nor the errors, which may name it.
 fn problems(backups: &BackupState, now: Timestamp) -> Vec<String> {
-    const DETAILS: &str = "`messina backup schedule show` has the details";
+    const DETAILS: &str = "`messina backup status` has the details";
     let mut problems = Vec::new();
     if let Some(reason) = &backups.suspension {
         problems.push(format!(
-            "Scheduled backups are suspended: {reason}; see docs/operations/scheduled-backups.md#copies-of-a-cluster"
+            "Scheduled backups are suspended: {reason}; see docs/reference/backups.md#copies-of-a-cluster"
         ));
     }
     if backups.is_backup_overdue(now) {
@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(
             problems(&backups, Timestamp(0)),
             [
-                "Scheduled backups: the last backup lacks rows of k.a, k.b; `messina backup schedule show` has the details"
+                "Scheduled backups: the last backup lacks rows of k.a, k.b; `messina backup status` has the details"
             ]
         );
         backups.last_good = None;
@@ -167,7 +167,7 @@ mod tests {
             problems(&backups, Timestamp(10_800_000)),
             [
                 "Scheduled backups have saved nothing for 3 h; the schedule is paused",
-                "Scheduled backups: the last verification has failed; `messina backup schedule show` has the details",
+                "Scheduled backups: the last verification has failed; `messina backup status` has the details",
             ]
         );
     }

@@ -13,7 +13,7 @@ use crate::health::words;
 /// A node waits so many seconds for its first check.
 const FIRST_CHECK_SECONDS: u64 = 600;
 
-const DETAILS: &str = "`messina backup schedule show` has the details";
+const DETAILS: &str = "`messina backup status` has the details";
 
 /// What a node knows of the checks of its schedule. Times are in milliseconds.
 struct Known {

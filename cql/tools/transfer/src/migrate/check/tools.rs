@@ -6,12 +6,12 @@ use futures_util::{StreamExt, stream};
 use super::catalog::Scope;
 use super::report::{Level, Report};
 
-const MEDUSA: &str = "Medusa finds no SSTables on Messina, and reports an empty backup as a success. Replace it as docs/operations/scheduled-backups.md describes.";
+const MEDUSA: &str = "Medusa finds no SSTables on Messina, and reports an empty backup as a success. Replace it as docs/operations/backup.md describes.";
 const MANAGER: &str = "OpsCenter and ScyllaDB Manager cannot manage Messina. Use its console, scheduled backups and automatic repair.";
 const REAPER: &str =
     "Reaper needs JMX. Messina repairs by itself, so you need neither Reaper nor its keyspace.";
 const SIDECAR: &str = "Cassandra Sidecar and its bulk readers and writers need JMX and SSTables. Use the REST API and CQL.";
-const SCRIPTS: &str = "Something takes snapshots. If it copies their files, replace it as docs/operations/scheduled-backups.md describes.";
+const SCRIPTS: &str = "Something takes snapshots. If it copies their files, replace it as docs/operations/backup.md describes.";
 
 pub(super) async fn check(scope: &Scope<'_>, report: &mut Report) {
     let from = &scope.from;
