@@ -73,7 +73,7 @@ async fn a_table_that_a_backup_has_in_part_is_restored_only_on_request() {
 
     let target = single(&options).await;
     let line = format!("restore {location} {ONE_REPLICA}");
-    refused(&target, &line, "lacks rows of scratch.t").await;
+    refused(&target, &line, "scratch.t: backup").await;
     says(
         &target,
         &format!("{line} --except scratch"),
@@ -81,4 +81,6 @@ async fn a_table_that_a_backup_has_in_part_is_restored_only_on_request() {
     )
     .await;
     assert_eq!(count(&target, "k.t").await, 1);
+    let accepted = format!("{line} --only scratch --allow-missing-writes --dry-run");
+    says(&target, &accepted, "Dry run").await;
 }

@@ -146,7 +146,7 @@ pub struct Writes {
 pub struct Wanted {
     /// By default the newest, or the best for `at`.
     pub backup: Option<BackupId>,
-    /// Whether the operator has named that backup, and so accepts a table that it has only in part.
+    /// Whether the operator has named that backup, and so accepts a table that was being restored then.
     pub is_named: bool,
     /// A time in microseconds.
     pub at: Option<i64>,

@@ -199,13 +199,6 @@ async fn plan_base(
         // The rows of a table that was created or truncated since the backup are all in the archive.
         match saved.get(&table.id) {
             Some(old) if old.truncation == table.truncation => {
-                if !root.has_whole(table.id) && (wanted.at.is_some() || !wanted.is_named) {
-                    return Err(Failure::Final(format!(
-                        "backup {0} lacks rows of {name}, since no replica of some tablets could be saved; leave the table out \
-                         with --except, take it from an earlier backup with --only and --id, or accept the loss with --id {0} and no time",
-                        root.id
-                    )));
-                }
                 bases.insert(table.id, old.version);
             }
             Some(old) if old.truncation > table.truncation => {
