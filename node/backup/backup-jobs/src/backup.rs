@@ -1,6 +1,6 @@
 //! The leader's part in a backup: snapshots on all nodes, their uploads, and the root manifest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cql_types::timeuuid_micros;
@@ -9,11 +9,12 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_backup_format::{
     BackupId, LeftOut, Root, SavedSchema, draft_folder, follow, pin, unpin_all,
 };
+use node_cluster::ClusterFeature;
 use node_cluster::backups::{BackupPhase, BackupState, GoodBackup, Run, Step as StateStep};
 use node_repository::{Fault, OBJECT_BYTES_MAX};
 use node_snapshot::{
     Catalog, CutMode, CutScope, CutStep, Description, Id, Manifest, Member, Names, NodeSnapshot,
-    NodeSnapshots, SnapshotSender, Step, StepError, changed_table, decode_document,
+    NodeSnapshots, SnapshotSender, Step, StepError, changed_tables, decode_document,
     take_cluster_snapshot,
 };
 use serde::de::DeserializeOwned;
@@ -26,7 +27,7 @@ use crate::order::{Report, UploadOrder, Work};
 use crate::schema_check::check_schema;
 use crate::snapshots::tag_of;
 
-/// How often the snapshots are taken while the schema or the tablets keep changing.
+/// How often the snapshots are taken while the schema or the tablets keep changing. The last ones do without those tables.
 const ATTEMPTS: u32 = 10;
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -38,6 +39,9 @@ const BASES_MAX: usize = 8;
 
 /// The nodes that the backup does without, by host ID.
 type Failures = BTreeMap<Id, LeftOut>;
+
+/// A node's snapshot, and the tables that it has in another state than was planned.
+type Checked = (Taken, Vec<Id>);
 
 pub(crate) async fn run(
     leader: &Leader<'_>,
@@ -237,14 +241,20 @@ async fn take_snapshots(
         roles: live.roles,
         catalog: live.catalog,
     };
-    let draft = Draft {
+    let mut draft = Draft {
         tag,
         newest: None,
         root,
         schema,
-        taken: taken.nodes.into_iter().map(|(_, node)| node).collect(),
+        taken: Vec::new(),
     };
+    let mut changed = BTreeSet::<Id>::new();
+    for (_, (node, tables)) in taken.nodes {
+        draft.taken.push(node);
+        changed.extend(tables);
+    }
     draft.check_snapshots().map_err(Stop::Failed)?;
+    draft.leave_out_changed(&changed).map_err(Stop::Failed)?;
     Ok(draft)
 }
 
@@ -271,12 +281,18 @@ struct JobSender<'s> {
 }
 
 impl JobSender<'_> {
+    /// Release 0.5 would restore the rows of such a table as if they had the saved columns.
+    fn leaves_out_changed(&self) -> bool {
+        let state = self.leader.node.service.states.load();
+        self.changes + 1 == ATTEMPTS && state.feature_enabled(ClusterFeature::FINALIZED)
+    }
+
     async fn check_snapshot(
         &self,
         host: Id,
         report: Result<Report, String>,
         (tag, catalog): (&str, &Catalog),
-    ) -> Result<NodeSnapshot<Taken>, String> {
+    ) -> Result<NodeSnapshot<Checked>, String> {
         let Report::Snapshot(began_at, ended_at) = report? else {
             return Err(unexpected_report());
         };
@@ -285,21 +301,24 @@ impl JobSender<'_> {
         let manifest: Option<Manifest> = self.leader.call_step(host, &step).await?;
         let manifest =
             manifest.ok_or_else(|| format!("node {address}: its snapshot was cleared"))?;
+        let taken = Taken {
+            host,
+            address,
+            began_at,
+            ended_at,
+            base: None,
+        };
+        let changed = changed_tables(&manifest.catalog, host, catalog);
+        let repeated_for = changed.first().filter(|_| !self.leaves_out_changed());
         Ok(NodeSnapshot {
-            kept: Taken {
-                host,
-                address,
-                began_at,
-                ended_at,
-                base: None,
-            },
-            changed: changed_table(&manifest.catalog, host, catalog),
+            kept: (taken, Vec::from_iter(changed.iter().map(|table| table.id))),
+            changed: repeated_for.map(|table| table.full_name()),
         })
     }
 }
 
 impl SnapshotSender for JobSender<'_> {
-    type Kept = Taken;
+    type Kept = Checked;
     type Error = Stop;
 
     async fn plan_attempt(&mut self) -> Result<(CutScope, CutMode), Stop> {
@@ -335,7 +354,7 @@ impl SnapshotSender for JobSender<'_> {
         response.map_err(Stop::Failed)
     }
 
-    async fn take_snapshots(&self, scope: CutScope) -> Result<NodeSnapshots<Taken>, Stop> {
+    async fn take_snapshots(&self, scope: CutScope) -> Result<NodeSnapshots<Checked>, Stop> {
         let Some(planned) = &self.planned else {
             unreachable!("each attempt is planned")
         };
@@ -350,7 +369,7 @@ impl SnapshotSender for JobSender<'_> {
                 (host, found.map_err(StepError::Permanent))
             })
             .buffered(MANIFESTS_AT_ONCE);
-        let snapshots: NodeSnapshots<Taken> = checked.collect().await;
+        let snapshots: NodeSnapshots<Checked> = checked.collect().await;
         Ok(snapshots)
     }
 

@@ -1,6 +1,6 @@
 //! What the leader knows of a backup once the snapshots are taken, and what it lacks after the nodes' uploads. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::Token;
 use node_backup_format::{
@@ -68,6 +68,28 @@ impl Draft {
         self.check_any_node(self.taken.len())
     }
 
+    /// Lets the backup lack the tables that some snapshot has in another state than its schema. Fails if no other is left.
+    pub(crate) fn leave_out_changed(&mut self, changed: &BTreeSet<Id>) -> Result<(), String> {
+        let (tables, mut names) = (&mut self.schema.catalog.tables, Vec::new());
+        for table in tables.iter_mut().filter(|one| changed.contains(&one.id)) {
+            table.ranges = Vec::new();
+            names.push(table.full_name());
+        }
+        if names.is_empty() {
+            return Ok(());
+        }
+        let is_all = names.len() == tables.len();
+        let why = format!(
+            "the schema or the tablets of {} kept changing during the snapshots",
+            first_few(names, ", ")
+        );
+        if is_all {
+            return Err(why);
+        }
+        self.root.warnings.push(why);
+        Ok(())
+    }
+
     /// A backup without any node has saved nothing, so it fails, and is soon tried again.
     fn check_any_node(&self, nodes: usize) -> Result<(), String> {
         if nodes > 0 || self.schema.catalog.ranges().next().is_none() {
@@ -83,8 +105,7 @@ impl Draft {
     /// The tables that lack tokens, and the names of the others of which most replicas of a tablet are left out.
     fn find_losses(&self, unread: &UnreadRanges) -> (Vec<Missing>, Vec<String>) {
         let (mut missing, mut thin) = (Vec::new(), Vec::new());
-        let tables = self.schema.catalog.tables.iter();
-        for table in tables.filter(|table| !table.ranges.is_empty()) {
+        for table in &self.schema.catalog.tables {
             let is_present = |replica: &SavedRange| {
                 (self.root.left_out.iter()).all(|node| node.host != replica.host)
             };
@@ -174,10 +195,6 @@ impl Draft {
                 "a restore was still loading",
                 names(|table| table.restore.is_some()),
             ),
-            (
-                "only the schema is saved, for lack of replicas, of",
-                names(|table| table.ranges.is_empty()),
-            ),
         ];
         let found = findings.into_iter().filter(|(_, all)| !all.is_empty());
         let found = found.map(|(text, all)| format!("{text} {}", first_few(all, ", ")));
@@ -190,7 +207,8 @@ impl Draft {
             root.left_out.push(LeftOut {
                 host: Id(0),
                 address: String::new(),
-                why: "some tablets have replicas only on excluded nodes".to_owned(),
+                why: "some tablets have replicas only on excluded nodes, or kept changing"
+                    .to_owned(),
             });
         }
         missing.cold_sort_by_key(|one| one.table);
@@ -256,6 +274,7 @@ mod tests {
             (&halves[..], Err("refused".to_owned()), (0, i64::MAX)),
             (&halves[..], Ok((UPLOADED, vec![unread])), (5, 9)),
             (&halves[..1], saved(), (0, i64::MAX)),
+            (&halves[..0], saved(), (i64::MIN, i64::MAX)),
         ] {
             let (root, _) = draft(replicas).into_backup(vec![saved(), second]).unwrap();
             assert_eq!(root.missing_of(Id(2)).unwrap().tokens, [tokens]);
@@ -267,6 +286,23 @@ mod tests {
         }
         let (root, _) = draft(&halves).into_backup(vec![saved(), saved()]).unwrap();
         assert!(root.missing.is_empty() && root.is_whole() && root.warnings.is_empty());
+    }
+
+    #[test]
+    fn a_table_that_keeps_changing_fails_the_backup_of_no_other() {
+        let (mut draft, mut changed) = (draft(&[(1, i64::MIN, i64::MAX)]), BTreeSet::new());
+        changed.insert(Id(2));
+        draft.leave_out_changed(&changed).unwrap();
+        let results = vec![Ok((UPLOADED, Vec::new())); 2];
+        let (root, _) = draft.into_backup(results).unwrap();
+        assert!(root.has_whole(Id(1)) && !root.has_whole(Id(2)) && !root.has_all_replicas());
+        assert!(root.warnings.join("; ").contains("k.t2 kept changing"));
+    }
+
+    #[test]
+    fn a_backup_fails_if_all_tables_keep_changing() {
+        let changed = BTreeSet::from([Id(1), Id(2)]);
+        assert!(draft(&[]).leave_out_changed(&changed).is_err());
     }
 
     #[test]

@@ -199,7 +199,9 @@ async fn plan_base(
         // The rows of a table that was created or truncated since the backup are all in the archive.
         match saved.get(&table.id) {
             Some(old) if old.truncation == table.truncation => {
-                bases.insert(table.id, old.version);
+                // The rows of a table that kept changing may be of any version, and none has this ID.
+                let version = Some(old.version).filter(|_| root.has_whole(table.id));
+                bases.insert(table.id, version.unwrap_or(Id(0)));
             }
             Some(old) if old.truncation > table.truncation => {
                 return Err(Failure::Final(format!(

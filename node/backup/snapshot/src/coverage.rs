@@ -17,12 +17,23 @@ pub const fn may_lose_quorum_writes(left_out: usize, replicas: usize) -> bool {
 /// snapshots count only if they have all replicas of one moment.
 #[must_use]
 pub fn changed_table(snapshot: &Catalog, host: Id, planned: &Catalog) -> Option<String> {
+    let changed = changed_tables(snapshot, host, planned);
+    changed.first().map(|table| table.full_name())
+}
+
+/// All such tables.
+#[must_use]
+pub fn changed_tables<'p>(
+    snapshot: &Catalog,
+    host: Id,
+    planned: &'p Catalog,
+) -> Vec<&'p SavedTable> {
     let own = BTreeMap::cold_from_iter(snapshot.tables.iter().map(|own| (own.id, own)));
-    let changed = planned.tables.iter().find(|table| {
+    let changed = planned.tables.iter().filter(|table| {
         let own = own.get(&table.id);
         !own.is_some_and(|own| has_replicas(own, host, table))
     });
-    changed.map(SavedTable::full_name)
+    changed.collect()
 }
 
 fn has_replicas(own: &SavedTable, host: Id, table: &SavedTable) -> bool {

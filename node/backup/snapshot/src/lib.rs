@@ -76,7 +76,7 @@ pub use cluster_snapshot::{
 };
 pub use columns::ColumnMap;
 pub use counters::BackupCounters;
-pub use coverage::{changed_table, may_lose_quorum_writes};
+pub use coverage::{changed_table, changed_tables, may_lose_quorum_writes};
 pub use cql_schema::{STAGING_PREFIX, is_staging_name};
 pub use cut_state::Cuts;
 pub use cut_step::{CutRound, CutScope, CutStep};
