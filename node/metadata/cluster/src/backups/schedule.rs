@@ -11,6 +11,9 @@ const KEEP_SECONDS_MAX: u32 = 3_650 * DAY;
 const KEEP_COUNTS: RangeInclusive<u32> = 1..=10_000;
 const TEXT_BYTES_MAX: usize = 1_024;
 
+/// A backup that is late by more than so many milliseconds may follow a jump of the clock.
+const LATE_MILLIS: i64 = 60_000;
+
 /// Where the nodes write. Each has its own credentials.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Location {
@@ -195,7 +198,7 @@ impl Schedule {
         for time in times.into_iter().rev() {
             let between = later.0.saturating_sub(time.0);
             // A clock that has jumped ahead makes a backup due although no time has passed.
-            if between > 2 * interval && !has_jumped {
+            if between > interval + LATE_MILLIS && !has_jumped {
                 has_jumped = true;
             } else {
                 left -= between.min(interval);
