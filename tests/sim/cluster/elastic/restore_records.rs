@@ -68,3 +68,22 @@ fn no_statement_of_a_user_begins_a_restore() {
         assert_eq!((state.restore_of(copy), &*copy.options.comment), (None, ""));
     });
 }
+
+#[test]
+fn a_late_record_of_progress_begins_no_abandoned_restore_again() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        serve(&cluster).await;
+        let (node, id) = (cluster.node(1), Id(1));
+        mark_restoring(node, id).await;
+        node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
+        let progress = RestoreMarker { id, done: 3 }.to_string();
+        let error = set_comment(node, &progress, true).await.unwrap_err();
+        assert!(error.to_string().contains("ends its restore"), "{error}");
+        let state = node.state();
+        assert_eq!(
+            state.restore_of(state.schema.table("k", "t").unwrap()),
+            None
+        );
+    });
+}

@@ -268,6 +268,7 @@ fn statement_proposal(
         .map(|login| User::new(login, &state.access));
     user.iter()
         .try_for_each(|user| check_schema_change(user, change, &state.schema))?;
+    ids.marking.check_progress(change)?;
     let mut delta = checked_delta(change, author, ids)?;
     let replication = defer_replication(change, &mut delta, state, state_id)?;
     let captured = captured_table(change, &state.schema, &delta.schema);

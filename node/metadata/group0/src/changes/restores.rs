@@ -5,7 +5,9 @@
 
 use std::borrow::Cow;
 
-use cql_schema::{AlterTable, AlterTableAction, Change as Statement, PropertyValue, Table};
+use cql_schema::{
+    AlterTable, AlterTableAction, Change as Statement, PropertyValue, SchemaError, Table,
+};
 use cql_types::WriteTime;
 use node_cluster::{ClusterFeature, ClusterState, RestoreMarker};
 use system_tables::system::messina_restores;
@@ -56,6 +58,23 @@ impl<'s> Marking<'s> {
             marking.marker = Some(marker);
         }
         (marking, Cow::Owned(statement))
+    }
+
+    /// A restore begins with no range done, so any other marker only records the progress of the restore that it names.
+    ///
+    /// # Errors
+    /// That restore has ended.
+    pub(super) fn check_progress(self, statement: &Statement) -> Result<(), SchemaError> {
+        if let Some(marker) = self.marker.filter(|marker| marker.done > 0)
+            && let Some(table) = self.subject(statement)
+            && self.state.restore_of(table).map(|open| open.id) != Some(marker.id)
+        {
+            return Err(SchemaError::invalid(format!(
+                "the comment of {}.{} was changed, which ends its restore",
+                table.keyspace, table.name
+            )));
+        }
+        Ok(())
     }
 
     /// The restore that a table is in after the statement.

@@ -75,6 +75,7 @@ fn progress_is_no_schema_change_and_a_snapshot_has_it() {
     let version = state(&world, 1).schema.version();
     world.crash(3, u64::MAX / 2);
     world.run(SETTLE);
+    by_restore(&mut world, format!("own{}", marker(2, 0)));
     by_restore(&mut world, format!("own{}", marker(2, 5)));
     assert_eq!(state(&world, 1).schema.version(), version);
     leave_behind(&mut world, 3);
