@@ -4,8 +4,9 @@
 //! while it lasts. The change that ends it, in whatever way, empties them, because an import may have replaced any row that
 //! they show. Their one build follows.
 //!
-//! The command of release 0.5 repairs views itself, and waits for their builds before it ends its restore. So its own changes
-//! leave them alone. If its restore is abandoned, they are rebuilt as after any other.
+//! The command of release 0.5 repairs views itself, and waits for their builds before it ends its restore. So it may begin no
+//! restore of a table that has any, and its changes leave those alone that it creates after its imports. If its restore is
+//! abandoned, they are rebuilt as after any other.
 
 use cql_schema::{Change as Statement, Delta, Diff, SchemaError, Table};
 use cql_types::{TableId, WriteTime};
@@ -35,8 +36,11 @@ impl Rebuilds {
     ) -> Result<Self, SchemaError> {
         check_statement(statement, author, state)?;
         let mut rebuilds = Self::default();
-        if author.repairs_views || !state.feature_enabled(ClusterFeature::RestoreRecords) {
+        if !state.feature_enabled(ClusterFeature::RestoreRecords) {
             return Ok(rebuilds);
+        }
+        if author.repairs_views {
+            return check_no_begin(delta, state, marking).map(|()| rebuilds);
         }
         for diff in &delta.tables {
             match diff {
@@ -72,6 +76,27 @@ pub(super) fn may_empty_views(statement: &Statement, state: &ClusterState) -> bo
 fn subject<'s>(statement: &Statement, state: &'s ClusterState) -> Option<&'s Table> {
     let (keyspace, name) = statement.subject();
     Some(&**state.schema.table(keyspace, name?)?)
+}
+
+/// The views of a table would count as built while the command of release 0.5 imports rows.
+fn check_no_begin(
+    delta: &Delta,
+    state: &ClusterState,
+    marking: Marking<'_>,
+) -> Result<(), SchemaError> {
+    for diff in &delta.tables {
+        if let Diff::Updated { before, after } = diff
+            && !after.views().is_empty()
+            && state.restore_of(before).is_none()
+            && marking.restore_after(Some(&**before), after).is_some()
+        {
+            return Err(SchemaError::invalid(format!(
+                "{}.{} has views or indexes that this command cannot keep right; use the `messina` program of the cluster's release",
+                after.keyspace, after.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn check_statement(

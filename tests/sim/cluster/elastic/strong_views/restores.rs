@@ -88,16 +88,21 @@ fn an_eventually_consistent_view_is_built_once_and_keeps_no_replaced_row() {
 }
 
 #[test]
-fn the_command_of_release_0_5_meets_no_build_that_waits_for_it() {
+fn the_command_of_release_0_5_imports_below_no_view_and_meets_no_build_that_waits_for_it() {
     run(1, async {
-        let cluster = cluster_with(1, 1, &[UNIQUE]).await;
+        let cluster = cluster_with(1, 1, &[]).await;
         let (node, id) = (cluster.node(1), Id(1));
         let marker = RestoreMarker { id, done: 0 }.to_string();
-        for comment in [marker.as_str(), "", marker.as_str()] {
+        for comment in [marker.as_str(), ""] {
             set_comment(node, comment, false).await.unwrap();
-            assert_eq!(rebuild(node, true), None);
         }
+        node.run(One, UNIQUE).await;
+        await_builds(&cluster.members).await;
+        let error = set_comment(node, &marker, false).await.unwrap_err();
+        assert!(error.to_string().contains("has views"), "{error}");
+        assert_eq!(rebuild(node, true), None);
 
+        mark_restoring(node, id).await;
         node.inject("view_build_step", Action::Fail);
         node.run(One, ABANDON).await;
         assert_eq!(rebuild(node, true), Some(ViewRebuild::Running));
