@@ -39,6 +39,22 @@ pub(crate) struct Target {
     pub(crate) restore: Id,
 }
 
+/// Starts a check of views unless the rows are known to be stored before their restore has ended. Otherwise the builds may have
+/// passed them, and an install goes on when its import is cancelled.
+struct Install<'c> {
+    check_views: &'c (dyn Fn(TableId) + Send + Sync),
+    /// The table, while that is not known.
+    unsure: Option<TableId>,
+}
+
+impl Drop for Install<'_> {
+    fn drop(&mut self) {
+        if let Some(table) = self.unsure {
+            (self.check_views)(table);
+        }
+    }
+}
+
 pub(crate) fn moved() -> StepError {
     StepError::Transient("the tablets or the table have changed".to_owned())
 }
@@ -204,19 +220,21 @@ impl Target {
         if !agrees(states.load()) {
             return Err(moved());
         }
+        let table = states.seen().schema.table_by_id(self.table);
+        let mut install = Install {
+            check_views,
+            unsure: table
+                .is_some_and(|one| !one.views().is_empty())
+                .then_some(self.table),
+        };
         snapshots.storage.install(batch).await?;
         let state = states.load();
-        if agrees(state) {
-            return Ok(());
-        }
-        // The restore was abandoned meanwhile, so the builds of the views may have passed these rows.
-        if let Some(table) = state.schema.table_by_id(self.table)
-            && state.restore_of(table).is_none()
-            && !table.views().is_empty()
-        {
-            check_views(self.table);
-        }
-        Err(moved())
+        let table = state.schema.table_by_id(self.table);
+        let needs_check =
+            table.is_some_and(|one| state.restore_of(one).is_none() && !one.views().is_empty());
+        install.unsure = needs_check.then_some(self.table);
+        drop(install);
+        agrees(state).then_some(()).ok_or_else(moved)
     }
 
     /// Puts the times that the table's leaders or proposers assign from now on above `newest`.

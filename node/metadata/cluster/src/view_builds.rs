@@ -78,6 +78,9 @@ fn for_all_row(host: HostId) -> Uuid {
     Uuid::from_u128(!host.0.as_u128())
 }
 
+/// The key of the row with the tokens whose replicas must be repaired before a rebuild reads them. No node has this ID.
+const REPAIR_ROW: Uuid = Uuid::nil();
+
 fn reported_ranges(row: &extended::Row) -> TokenRanges {
     let ranges = row.ranges.iter();
     TokenRanges::from_iter(ranges.map(|(first, last)| (Token(*first), Token(*last))))
@@ -130,6 +133,25 @@ impl ClusterState {
         } else {
             Some(ViewRebuild::Running)
         }
+    }
+
+    /// The base tokens that a rebuild does not read yet, because an abandoned restore may have left rows on only some replicas.
+    #[must_use]
+    pub fn tokens_awaiting_repair(&self, view: TableId) -> TokenRanges {
+        let is_abandoned = self.stored_is_built(view) == Some(false)
+            && self
+                .view_build_rows(view)
+                .any(|row| row.host_id == REPAIR_ROW);
+        let table = self.schema.table_by_id(view).filter(|_| is_abandoned);
+        let base = table.and_then(|table| Some(table.view.as_ref()?.base));
+        let Some(map) = base.and_then(|base| self.tablets.get(base)) else {
+            return TokenRanges::default();
+        };
+        let ended = Some(self.truncation(view).seconds());
+        let unrepaired = map.ranges().filter(|(first, tablet)| {
+            tablet.replicas.len() > 1 && map.repair_times(*first).repaired <= ended
+        });
+        TokenRanges::from_iter(unrepaired.map(|(first, tablet)| (first, tablet.last_token)))
     }
 
     /// Tells a build from those before the view was last emptied, and from that of a dropped view with the same id.
@@ -273,6 +295,7 @@ impl ClusterState {
                 due.add(start, end);
             }
         }
+        let due = due.difference(&self.tokens_awaiting_repair(view));
         Some(NodeViewBuild {
             needed: stored.difference(&build.for_all),
             due: due.difference(&build.for_all),
@@ -291,6 +314,15 @@ impl ViewRebuild {
         let key = Key { view_id: view.0 };
         messina_view_builds::delete_partition(&key, at.previous())
             .and(messina_view_builds::set_is_built(&key, false, at))
+    }
+
+    /// With [`Self::rows`], they make the build of each tablet wait for its next repair.
+    pub fn repair_rows(view: TableId, at: WriteTime) -> Change<Group0> {
+        let row = Row {
+            host_id: REPAIR_ROW,
+            ranges: [(Token::MIN.0, Token::MAX.0)].into_iter().collect(),
+        };
+        messina_view_builds::upsert(&Key { view_id: view.0 }, &row, at)
     }
 }
 

@@ -107,6 +107,10 @@ impl Schedule {
             );
             ranges.iter().next().is_none()
         });
+        // A repair counts for a rebuild only from the second after the view was emptied.
+        let views = table.views().iter().copied();
+        let emptied = views.filter(|view| state.truncation(*view).seconds() < now);
+        let awaited = Vec::from_iter(emptied.map(|view| state.tokens_awaiting_repair(view)));
         let due = map.ranges().filter(|(first, tablet)| {
             let is_old = || {
                 map.repair_times(*first)
@@ -116,10 +120,12 @@ impl Schedule {
             let has_loss = schedule.loss.as_ref().is_some_and(|(ranges, _)| {
                 ranges.first_gap(*first, tablet.last_token) != Some((*first, tablet.last_token))
             });
+            let is_awaited = awaited
+                .iter()
+                .any(|tokens| tokens.first_gap(*first, tablet.last_token).is_none());
             tablet.replicas.len() > 1
                 && (has_loss
-                    || is_periodic
-                        && is_old()
+                    || (is_awaited || is_periodic && is_old())
                         && primary_replica(table.id, tablet) == Some(state.local.host_id))
                 && tablet.transition.is_none()
                 && tablet

@@ -137,7 +137,7 @@ impl Cluster {
             .for_each(|member| member.set_hints(|hints| hints.window = seconds * SECOND));
     }
 
-    fn repair_automatically(&self, interval_s: u32) {
+    pub(super) fn repair_automatically(&self, interval_s: u32) {
         for config in self.members.iter().map(|member| &member.node.shared.config) {
             let mut changed = node_config::Config::clone(&config.load());
             (

@@ -55,8 +55,14 @@ impl Rebuilds {
                     if was_open == marking.restore_after(Some(&**before), after).is_some() {
                         continue;
                     }
+                    // The build of such a table reads only leaders, and the last imports may have reached only other replicas.
+                    let needs_repair =
+                        was_open && !author.is_restore && after.is_strongly_consistent;
                     for view in after.views() {
                         rebuilds.rows.add(ViewRebuild::rows(*view, at));
+                        if needs_repair {
+                            rebuilds.rows.add(ViewRebuild::repair_rows(*view, at));
+                        }
                         rebuilds.emptied.extend(was_open.then_some(*view));
                     }
                 }

@@ -19,7 +19,13 @@ fn name(view: &Table) -> String {
 /// Those whose restore has not ended are a part of its problem.
 pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
     let (mut violated, mut running) = (Vec::new(), Vec::new());
+    let mut awaits_repair = false;
     for view in state.views() {
+        awaits_repair |= state
+            .tokens_awaiting_repair(view.id)
+            .iter()
+            .next()
+            .is_some();
         match state.view_rebuild(view.id) {
             Some(ViewRebuild::Violated) => violated.push(name(view)),
             Some(ViewRebuild::Running) => running.push(name(view)),
@@ -36,13 +42,18 @@ pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
         text: format!("Restored rows violate the unique index {names}: it refuses writes to its columns"),
         remedy: "delete the rows that the column violation of system.messina_view_builds names, or set their values to null".to_owned(),
     });
+    let remedy = if awaits_repair {
+        "that restore was abandoned, so the rebuild waits for a repair of its table; run `messina nodetool repair` if automatic repairs are off"
+    } else {
+        "follow it with `messina nodetool tasks list view_build`"
+    };
     let running = list(running).map(|names| DataProblem {
         kind: "view_rebuild".to_owned(),
         subject: String::new(),
         text: format!(
             "The rebuild of {names} after a restore is not finished: views lack rows, and unique indexes refuse writes to their columns"
         ),
-        remedy: "follow it with `messina nodetool tasks list view_build`".to_owned(),
+        remedy: remedy.to_owned(),
     });
     violated.into_iter().chain(running).collect()
 }

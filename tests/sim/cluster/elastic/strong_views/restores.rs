@@ -41,6 +41,11 @@ fn a_unique_index_that_imported_rows_violate_stays_and_is_built_once_they_are_go
 
         node.run(One, ABANDON).await;
         sleep(30 * SECOND).await;
+        assert_eq!(rebuild(node, true), Some(ViewRebuild::Running));
+        let problems = monitor(node).data().problems().join("\n");
+        assert!(problems.contains("waits for a repair"), "{problems}");
+        cluster.repair_automatically(1_000_000);
+        sleep(60 * SECOND).await;
         assert_eq!(rebuild(node, true), Some(ViewRebuild::Violated));
         assert_refused(node, &set(-1, 5), "restored rows violate it").await;
         let problems = monitor(node).data().problems().join("\n");
