@@ -7,7 +7,8 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::{IntoResponse, Response};
-use node_env::Deadline;
+use node_env::metrics::{Reading, Value};
+use node_env::{Deadline, Metric};
 use serde::Serialize;
 
 use crate::admin::AdminApi;
@@ -32,8 +33,23 @@ struct Body {
     ready: bool,
     #[serde(flatten, serialize_with = "under_both_names")]
     problems: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable_age_seconds: Option<u64>,
     message: String,
     code: u16,
+}
+
+/// The age of the last time that all tables can be restored to, if a restore check has found one.
+fn restorable_age_seconds(metrics: &[Metric]) -> Option<u64> {
+    let gauge = |name: &str| {
+        let metric = metrics.iter().find(|metric| metric.name == name)?;
+        let Reading::Gauge(Value::Integer(value)) = metric.reading else {
+            return None;
+        };
+        Some(value)
+    };
+    let is_known = gauge("messina_backup_restorable_timestamp_seconds")? > 0;
+    gauge("messina_backup_restorable_age_seconds").filter(|_| is_known)
 }
 
 /// The response of `/live`. It asks no other thread, because a restart does not help a node that waits, replays or is overloaded.
@@ -81,9 +97,27 @@ impl Probe {
             status: health.as_str(),
             ready: status.ready,
             message: Vec::from_iter([health.as_str()].into_iter().chain(problems)).join("\n"),
+            restorable_age_seconds: restorable_age_seconds(&status.metrics),
             problems: status.problems,
             code: code.as_u16(),
         };
         (code, [(CACHE_CONTROL, "no-store")], Json(body)).into_response()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_known_restorable_time_has_an_age() {
+        let gauge = |name, value| Metric::new(name, "", Reading::Gauge(Value::Integer(value)));
+        let age_with = |time: u64| {
+            restorable_age_seconds(&[
+                gauge("messina_backup_restorable_age_seconds", 20),
+                gauge("messina_backup_restorable_timestamp_seconds", time),
+            ])
+        };
+        assert_eq!((age_with(0), age_with(1_000)), (None, Some(20)));
     }
 }

@@ -70,10 +70,12 @@ pub(crate) async fn run(
         }
         "health" | "ready" => {
             let body = node.request(Method::GET, &format!("/{name}")).await?;
-            Ok(Output::new(
-                [Client::parse::<Message>(&body)?.message],
-                Client::parse::<Value>(&body)?,
-            ))
+            let json = Client::parse::<Value>(&body)?;
+            let age = json.get("restorable_age_seconds").and_then(Value::as_u64);
+            let age = age.filter(|_| name == "health");
+            let mut lines = vec![Client::parse::<Message>(&body)?.message];
+            lines.extend(age.map(|age| format!("The last restorable time is {age} s old")));
+            Ok(Output::new(lines, json))
         }
         "clientstats" if given.get_flag("all") => connections(node).await,
         "clientstats" => {
