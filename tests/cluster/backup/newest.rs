@@ -81,6 +81,16 @@ async fn a_table_that_a_backup_has_in_part_is_restored_only_on_request() {
     )
     .await;
     assert_eq!(count(&target, "k.t").await, 1);
-    let accepted = format!("{line} --only scratch --allow-missing-writes --dry-run");
-    says(&target, &accepted, "Dry run").await;
+    let accepted = format!("{line} --only scratch --allow-missing-writes");
+    let plan = says(
+        &target,
+        &format!("{accepted} --dry-run"),
+        "rows are missing",
+    )
+    .await;
+    refused(&target, &accepted, "it is partial").await;
+    assert_eq!(count(&target, "scratch.t").await, 0);
+    let id = plan.split_whitespace().nth(2).unwrap();
+    let named = format!("{line} --only scratch --as named --id {id}");
+    refused(&target, &named, "it is partial").await;
 }

@@ -121,3 +121,27 @@ async fn a_plan_names_the_masks_that_a_copy_lacks_and_escapes_names() {
         "{plan}"
     );
 }
+
+#[tokio::test]
+async fn a_new_cluster_finds_a_table_that_was_dropped_before_the_loss() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    says(&node, &format!("backup set {location}"), "active").await;
+    says(&node, "backup now", "Saved backup").await;
+    let script = "
+        CREATE TABLE k.gone (p int PRIMARY KEY)
+        INSERT INTO k.gone (p) VALUES (1)";
+    cql(&node, script).await;
+    archived_time(&node, &location).await;
+    cql(&node, "DROP TABLE k.gone").await;
+    says(&node, "backup now", "Saved backup").await;
+    archived_time(&node, &location).await;
+    drop(node);
+
+    let new = single(&[ALLOWED, &location]).await;
+    let line = |names: &str| format!("restore {names} --from {location}");
+    refused(&new, &line("k.t,k.gone"), "last existed at 20").await;
+    refused(&new, &line("k.never"), "no user table").await;
+    says(&new, &line("k.gone"), "with the writes up to").await;
+    assert_eq!(count(&new, "k.gone").await, 1);
+}

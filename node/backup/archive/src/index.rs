@@ -197,9 +197,19 @@ impl Index {
     /// The change of group 0 that names the schema of a time.
     #[must_use]
     pub fn schema_change_at(&self, time: i64) -> Option<i64> {
+        self.schema_document_at(time).map(|(change, _)| change)
+    }
+
+    /// Since when the schema of a time is in effect.
+    #[must_use]
+    pub fn schema_start_at(&self, time: i64) -> Option<i64> {
+        self.schema_document_at(time).map(|(_, start)| start)
+    }
+
+    fn schema_document_at(&self, time: i64) -> Option<(i64, i64)> {
         let mut documents = self.documents.iter();
         let found = documents.rfind(|(key, value)| key.0 == Document::Schema && value.0 <= time);
-        found.map(|(key, _)| key.1)
+        found.map(|(key, value)| (key.1, value.0))
     }
 
     /// The schema that was in effect at a time, as `node_snapshot::decode_archived_schema` reads it.

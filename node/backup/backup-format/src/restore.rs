@@ -157,6 +157,9 @@ pub struct Wanted {
     /// Whether the operator accepts that even writes at QUORUM may be missing.
     #[serde(default)]
     pub allows_missing_writes: bool,
+    /// Whether the latest time stands for the last state that has the names, which may be an earlier time or a backup alone.
+    #[serde(default)]
+    pub is_last: bool,
 }
 
 /// What a restore reads. Its tasks are up to about a thousand for each saved node, and a few hundred for its archived writes.
@@ -176,6 +179,9 @@ pub struct Plan {
     pub unreadable: Vec<(Id, String)>,
     /// What the restore will lack.
     pub warnings: Vec<String>,
+    /// Whether that may be rows, or writes at QUORUM or LOCAL_QUORUM.
+    #[serde(default)]
+    pub is_partial: bool,
 }
 
 /// How far a task is.

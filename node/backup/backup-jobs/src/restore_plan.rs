@@ -7,18 +7,22 @@ use node_archive::{LATEST, timelines};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
 use node_env::ColdFromIter as _;
-use node_snapshot::{Catalog, Id};
+use node_snapshot::{Catalog, Id, Names};
 
 use crate::context::Node;
-use crate::restore_bases::{cause_lines, missing_rows};
+use crate::restore_bases::{LAG_MICROS, cause_lines, missing_rows};
 use crate::restore_error::{failure, is_bad_object};
 use crate::restore_time::{ALLOW_REMEDY, choose_latest, choose_time, chosen};
+
+/// The search for a dropped table reads the schemas of at most so many backups.
+const SCHEMAS_MAX: usize = 64;
 
 const ROLES_OF_BASE: &str = "the archive of that time is in the format of release 0.5, which has no roles; \
                              if roles are restored, they are those of the backup, so repeat their later changes";
 
 pub(crate) async fn plan(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure> {
     match wanted.at {
+        Some(LATEST) if wanted.is_last => Box::pin(plan_last(node, backups, wanted)).await,
         Some(LATEST) => Box::pin(plan_latest(node, backups, wanted)).await,
         Some(time) => Box::pin(plan_time(node, backups, wanted, time)).await,
         None => Box::pin(plan_backup(backups, wanted)).await,
@@ -38,10 +42,10 @@ async fn plan_backup(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
         .filter_map(|&table| Some((table, missing_rows(&root, table)?)));
     let causes = Vec::from_iter(causes);
     // An earlier backup is taken unasked only if that holds no other table back.
-    let may_go_back = !wanted.is_named && causes.len() == tables.len();
+    let may_go_back = causes.len() == tables.len();
     let partial = Vec::from_iter(causes.iter().map(|(table, _)| table.id));
     let lines = cause_lines(causes.into_iter());
-    if !partial.is_empty() && wanted.allows_missing_writes {
+    if !partial.is_empty() && (wanted.is_named || wanted.allows_missing_writes) {
         plan.warnings.push(format!("rows are missing:{lines}"));
     } else if !partial.is_empty() {
         match earlier_with_whole(backups, id, &partial).await? {
@@ -61,7 +65,8 @@ async fn plan_backup(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
         );
         plan.warnings.push(warning);
     }
-    if !wanted.is_named && has_archive(backups, &root).await {
+    plan.is_partial = !partial.is_empty();
+    if !wanted.is_named && !wanted.is_last && has_archive(backups, &root).await {
         plan.warnings.push(format!(
             "the writes after backup {} are archived, and this restore leaves them out; --at latest restores them too",
             root.id
@@ -105,12 +110,10 @@ async fn has_archive(backups: &Backups, root: &Root) -> bool {
 
 /// The only task of this plan is to plan the last restorable time. So the command knows that time before it reads anything.
 async fn plan_latest(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure> {
-    let (time, warning) = choose_latest(node, backups, wanted).await?;
+    let end = choose_latest(node, backups, wanted).await?;
+    let (time, warning) = end.latest.map_err(Failure::Final)?;
     let ids = backups.ids().await.map_err(failure)?;
-    let Some(&backup) = ids.last() else {
-        let name = backups.repository.name();
-        return Err(Failure::Final(format!("{name} has no complete backup")));
-    };
+    let backup = last_of(backups, &ids)?;
     let last = time_text(time);
     // The archive may have been switched off or have failed long ago.
     if wanted.backup.is_none()
@@ -124,15 +127,109 @@ async fn plan_latest(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<
         at: Some(time),
         ..wanted.clone()
     };
-    Ok(Plan {
+    Ok(referral(backup, at_end, warning))
+}
+
+fn last_of(backups: &Backups, ids: &[BackupId]) -> Result<BackupId, Failure> {
+    let (name, last) = (backups.repository.name(), ids.last().copied());
+    last.ok_or_else(|| Failure::Final(format!("{name} has no complete backup")))
+}
+
+/// A plan whose only task is to plan another state. `loss` says which writes that state lacks.
+fn referral(backup: BackupId, state: Wanted, loss: Option<String>) -> Plan {
+    Plan {
         backup,
         catalog: Catalog::default(),
         roles: Vec::new(),
         bases: BTreeMap::new(),
-        tasks: vec![Task::Plan(at_end)],
+        tasks: vec![Task::Plan(state)],
         unreadable: Vec::new(),
-        warnings: Vec::from_iter(warning),
-    })
+        is_partial: loss.is_some(),
+        warnings: Vec::from_iter(loss),
+    }
+}
+
+/// The newest backup that has the names. One that cannot be read may have them.
+async fn newest_with_names(
+    backups: &Backups,
+    ids: &[BackupId],
+    names: &Names,
+) -> Result<Option<BackupId>, Failure> {
+    for &id in ids.iter().rev().take(SCHEMAS_MAX) {
+        let has_names = names.0.is_empty()
+            || match backups.schema(id).await {
+                Ok(mut schema) => schema.catalog.select(names).is_ok(),
+                Err(error) if is_bad_object(&error) => true,
+                Err(error) => return Err(failure(error)),
+            };
+        if has_names {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
+}
+
+/// Refers to the last state that has the names. That is a backup only if the archive has nothing later of them.
+/// `wanted` has a backup if the command has read the location, and so knows of its backups of format 1.
+async fn plan_last(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure> {
+    let mut state = Wanted {
+        backup: None,
+        ..wanted.clone()
+    };
+    let end = choose_latest(node, backups, &state).await?;
+    let ids = backups.ids().await.map_err(failure)?;
+    if wanted.backup.is_none() {
+        let archived = (end.at > 0).then(|| BackupId::at(end.at / 1_000));
+        if let Some(id) = later_of_command(backups, archived.max(ids.last().copied())).await? {
+            return Err(Failure::Final(format!(
+                "`messina backup` has taken the later backup {id}, which the command must read itself: give --from and --at {id}"
+            )));
+        }
+    }
+    let (newest, names) = (last_of(backups, &ids)?, wanted.only.0.join(", "));
+    let found = newest_with_names(backups, &ids, &wanted.only).await?;
+    let id = found.unwrap_or(newest);
+    let (began, ended, is_base) = match backups.root(id).await {
+        Ok(root) => (root.began_at, root.ended_at, root.timeline.is_some()),
+        Err(error) if is_bad_object(&error) => {
+            let time = id.millis().saturating_mul(1_000);
+            (time, time, false)
+        }
+        Err(error) => return Err(failure(error)),
+    };
+    let is_backup_last = match &end.latest {
+        Ok(_) => found.is_some() && end.with_names.is_none_or(|time| time < began),
+        Err(_) => end.at <= ended,
+    };
+    if is_backup_last {
+        let age = node.env.clock.newest_time().0.saturating_sub(ended);
+        let keeps_up = end.latest.is_ok_and(|(time, warning)| {
+            warning.is_none() && ended.saturating_sub(time) <= LAG_MICROS
+        });
+        let loss = (is_base && age > LAG_MICROS && !keeps_up).then(|| {
+            format!("the writes after backup {id} were to be archived, but the archive lacks them")
+        });
+        (state.backup, state.at) = (Some(id), None);
+        let mut plan = referral(id, state, loss);
+        if id != newest {
+            let warning = format!("the backups after {id} do not have {names}");
+            plan.warnings.push(warning);
+        }
+        return Ok(plan);
+    }
+    let (latest, loss) = end.latest.map_err(Failure::Final)?;
+    let time = end.with_names.unwrap_or(latest);
+    let gone = (time < latest).then(|| format!("{names} last existed at {}", time_text(time)));
+    // The other names would go back to that time too.
+    if let Some(gone) = gone.as_ref().filter(|_| wanted.only.0.len() > 1) {
+        return Err(Failure::Final(format!(
+            "all of {gone}; restore one name at a time, or give --at that time"
+        )));
+    }
+    state.at = Some(time);
+    let mut plan = referral(id, state, loss);
+    plan.warnings.extend(gone);
+    Ok(plan)
 }
 
 /// A backup of any format that began after `time`, and whose root can be read.
@@ -239,6 +336,7 @@ async fn plan_base(
         tasks,
         unreadable,
         warnings: warnings.collect(),
+        is_partial: false,
     })
 }
 
@@ -261,6 +359,7 @@ async fn plan_time(
         })
     }));
     plan.warnings.extend(choice.warnings);
+    plan.is_partial = choice.is_partial;
     match choice.roles {
         Some(roles) => plan.roles = roles,
         None if wanted.only.0.is_empty() => plan.warnings.push(ROLES_OF_BASE.to_owned()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use node_archive::{Base, Index, LATEST, Losses, Run, Scope, Span, span_line, timelines};
 use node_backup_format::restore::{Failure, Wanted, time_text};
 use node_backup_format::{Backups, Root};
-use node_snapshot::{Catalog, Id, SavedTable, decode_archived_schema};
+use node_snapshot::{Catalog, Id, Names, SavedTable, decode_archived_schema};
 
 use crate::context::Node;
 use crate::restore_bases::{BaseBackups, LAG_MICROS, cause_lines, scope_of};
@@ -18,6 +18,9 @@ const SPREAD_MICROS: i64 = 20_000_000;
 
 /// A message lists so many intervals or nodes.
 const LISTED_MAX: usize = 20;
+
+/// The search for a dropped table reads at most so many schemas of a timeline.
+const SCHEMAS_MAX: usize = 1_000;
 
 const NEEDS_ARCHIVE: &str =
     "that needs a schedule that archives writes, and a backup that it has taken since";
@@ -38,6 +41,19 @@ pub(crate) struct Choice {
     pub(crate) roles: Option<Vec<String>>,
     pub(crate) runs: Vec<Run>,
     pub(crate) warnings: Vec<String>,
+    /// Whether writes at QUORUM or LOCAL_QUORUM may be missing.
+    pub(crate) is_partial: bool,
+}
+
+/// How the archive of a location ends. Times are in microseconds.
+pub(crate) struct ArchiveEnd {
+    /// No write is later; [`i64::MIN`] if none is archived.
+    pub(crate) at: i64,
+    /// The time of `--at latest`, with a warning if the operator has allowed it to be further back than the usual lag, or else
+    /// the refusal.
+    pub(crate) latest: Result<(i64, Option<String>), String>,
+    /// With [`Wanted::is_last`], the last time up to that one at which the names existed.
+    pub(crate) with_names: Option<i64>,
 }
 
 /// A way to restore a time, as one listing shows it.
@@ -274,6 +290,7 @@ pub(crate) async fn choose_time(
         catalog,
         roles,
         runs,
+        is_partial: way.is_lossy || !losses.data_centers.is_empty(),
         warnings: warnings_of(losses, &lossy),
     })
 }
@@ -323,34 +340,75 @@ async fn latest_in(
     Ok((last, cause_lines(causes)))
 }
 
-/// The time of `--at latest`, with a warning if the operator has allowed it to be further back than the usual lag.
+/// The last time up to `time` at which a timeline has all of the names.
+async fn last_with_names(
+    backups: &Backups,
+    index: &Index,
+    names: &Names,
+    mut time: i64,
+) -> Result<Option<i64>, Failure> {
+    if names.0.is_empty() {
+        return Ok(Some(time));
+    }
+    for _ in 0..SCHEMAS_MAX {
+        let Some(start) = index.schema_start_at(time) else {
+            break;
+        };
+        // A schema that cannot be read may be the right one, so the restore reports its error.
+        let Ok((mut catalog, _)) = read_schema(backups, index, time).await? else {
+            return Ok(Some(time));
+        };
+        if catalog.select(names).is_ok() {
+            return Ok(Some(time));
+        }
+        time = start.saturating_sub(1);
+    }
+    Ok(None)
+}
+
+/// Finds the time of `--at latest`.
 pub(crate) async fn choose_latest(
     node: &Node,
     backups: &Backups,
     wanted: &Wanted,
-) -> Result<(i64, Option<String>), Failure> {
+) -> Result<ArchiveEnd, Failure> {
     let (name, mut all) = (backups.repository.name(), BaseBackups::default());
     // This comes before the listings, which may take long.
     let now = node.env.clock.newest_time().0;
     all.read_roots(backups, wanted.backup).await?;
-    let (mut latest, mut newest) = (None::<i64>, None);
+    let (mut latest, mut with_names, mut newest) = (None::<i64>, None::<i64>, None);
     for timeline in all.timelines_by_age() {
         let index = Index::load(&backups.repository, timeline)
             .await
             .map_err(failure)?;
         let (last, causes) = latest_in(backups, &all, wanted, (timeline, &index)).await?;
         latest = latest.max(last);
+        if let Some(time) = last.filter(|_| wanted.is_last && with_names < last) {
+            let found = last_with_names(backups, &index, &wanted.only, time).await?;
+            with_names = with_names.max(found);
+        }
         newest.get_or_insert((index.end(), causes));
     }
+    let at = newest.as_ref().map_or(i64::MIN, |(end, _)| *end);
+    let answer = |latest| ArchiveEnd {
+        at,
+        latest,
+        with_names,
+    };
+    let other_way = if wanted.is_last {
+        "--at ID restores a backup alone"
+    } else {
+        "Without --at, the command restores the newest backup"
+    };
     let Some((archive_end, causes)) = newest else {
-        return Err(Failure::Final(format!(
-            "{name} can restore no time: {NEEDS_ARCHIVE}. Without --at, the command restores the newest backup"
-        )));
+        return Ok(answer(Err(format!(
+            "{name} can restore no time: {NEEDS_ARCHIVE}. {other_way}"
+        ))));
     };
     let Some(time) = latest else {
-        return Err(Failure::Final(format!(
-            "{name} can restore no time of all chosen tables.{causes}\n{ALLOW_REMEDY}. Without --at, the command restores the newest backup"
-        )));
+        return Ok(answer(Err(format!(
+            "{name} can restore no time of all chosen tables.{causes}\n{ALLOW_REMEDY}. {other_way}"
+        ))));
     };
     let late = |end: i64| end.saturating_sub(time) > LAG_MICROS;
     let (why, remedy) = if late(archive_end) {
@@ -366,14 +424,14 @@ pub(crate) async fn choose_latest(
             "The health of the nodes says why they are not archived",
         )
     } else {
-        return Ok((time, None));
+        return Ok(answer(Ok((time, None))));
     };
     let last = time_text(time);
     let text = format!("the chosen tables can be restored only up to {last}, but {why}");
     if wanted.allows_missing_writes {
-        return Ok((time, Some(text)));
+        return Ok(answer(Ok((time, Some(text)))));
     }
-    Err(Failure::Final(format!(
+    Ok(answer(Err(format!(
         "{text}\n{remedy}. To take all of them back to that time, pass --at {last}"
-    )))
+    ))))
 }

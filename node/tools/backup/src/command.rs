@@ -171,11 +171,21 @@ async fn run_line(
         );
         return schedule_command::run(&cluster, given, schedule, print).await;
     }
-    Ok(run_command(command, given, read_file, progress, print).await?)
+    if command == "restore" {
+        let (node, contact) = (
+            Remote::new(given, read_file)?,
+            text(given, "host").unwrap_or_default(),
+        );
+        let seconds = number(given, "retry-timeout");
+        let cluster = Cluster::new(&node, contact, progress, seconds, true);
+        let running = restore_command::run_with(&cluster, given, true, selection_of(given));
+        return Box::pin(running).await?.conclude(print);
+    }
+    Ok(run_backup(given, read_file, progress, print).await?)
 }
 
 /// Carries out the arguments of `messina restore` without files or sockets, for the simulator. The nodes must be able to read
-/// the location, and `--replace` needs `--yes`.
+/// the location, and `--replace` needs `--yes`. A partial restore is no error, and says so in its last line.
 ///
 /// # Errors
 /// As [`run`].
@@ -194,7 +204,8 @@ pub fn restore_through<'a>(
         let (progress, seconds) = (ProgressBar::new(console), number(&given, "retry-timeout"));
         let host = text(&given, "host").unwrap_or_default();
         let cluster = Cluster::new(contact, host, progress, seconds, true);
-        restore_command::run_with(&cluster, &given, false, selection_of(&given)).await
+        let running = restore_command::run_with(&cluster, &given, false, selection_of(&given));
+        Ok(running.await?.into_text())
     })
 }
 
@@ -224,8 +235,7 @@ fn warn_of_mistaken_command(cluster: &Cluster<'_>, location: &str) {
     }
 }
 
-async fn run_command(
-    command: &str,
+async fn run_backup(
     given: &ArgMatches,
     read_file: ReadFile<'_>,
     progress: ProgressBar,
@@ -253,10 +263,6 @@ async fn run_command(
         number(given, "retry-timeout"),
     );
     let (node, selection) = (Remote::new(given, read_file)?, selection_of(given));
-    if command == "restore" {
-        let cluster = Cluster::new(&node, contact, progress, seconds, true);
-        return restore_command::run_with(&cluster, given, true, selection).await;
-    }
     let target = target(given)?;
     let cluster = Cluster::new(&node, contact, progress, seconds, target.keys.is_some());
     let options = BackupOptions {

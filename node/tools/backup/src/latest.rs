@@ -17,7 +17,7 @@ use crate::session::Session;
 /// What `--at latest` stands for.
 pub(crate) struct Latest {
     /// In microseconds.
-    pub(crate) time: i64,
+    time: i64,
     /// The ID of its record, which stands for the tables that the command line chooses, and their new names.
     record: Id,
 }
@@ -48,13 +48,14 @@ async fn unfinished_time(
 }
 
 impl Latest {
-    /// `wanted` asks for [`node_archive::LATEST`], and `rename` is the value of `--as`.
-    pub(crate) async fn find_time(
+    /// Replaces [`node_archive::LATEST`] in `wanted` with the state that it stands for. `rename` is the value of `--as`.
+    /// There is no time if a backup is the last state. The texts say which writes that state lacks.
+    pub(crate) async fn resolve(
         cluster: &Cluster<'_>,
         location: &NodeLocation,
-        wanted: &Wanted,
+        wanted: &mut Wanted,
         rename: Option<&str>,
-    ) -> Result<Self, String> {
+    ) -> Result<(Option<Self>, Vec<String>), String> {
         let (only, except) = (wanted.only.0.join(","), wanted.except.join(","));
         let text = format!("latest {only} {except} {}", rename.unwrap_or_default());
         let record = Id::checksum(text.as_bytes());
@@ -65,20 +66,28 @@ impl Latest {
                 "an interrupted run has chosen the time, so this is --at {}",
                 time_text(time)
             ));
-            return Ok(Self { time, record });
+            wanted.at = Some(time);
+            wanted.backup = wanted.backup.filter(|_| wanted.is_named);
+            return Ok((Some(Self { time, record }), Vec::new()));
         }
-        let plan = ask_for_plan(cluster, location, wanted.clone()).await?;
-        let Some(&Task::Plan(Wanted { at: Some(time), .. })) = plan.tasks.first() else {
+        let mut plan = ask_for_plan(cluster, location, wanted.clone()).await?;
+        let Some(Task::Plan(state)) = plan.tasks.first() else {
             return Err("the node has not named the latest time".to_owned());
         };
-        for warning in &plan.warnings {
-            cluster.progress.note(&format!("warning: {warning}"));
+        (wanted.backup, wanted.at) = (state.backup, state.at);
+        if !plan.is_partial {
+            for warning in plan.warnings.drain(..) {
+                cluster.warn(&warning);
+            }
         }
-        cluster.progress.note(&format!(
-            "the latest restorable time is --at {}",
-            time_text(time)
-        ));
-        Ok(Self { time, record })
+        cluster.progress.note(&match wanted.at {
+            Some(time) => format!("the latest restorable time is --at {}", time_text(time)),
+            None => format!(
+                "no restorable time is later than backup {}, so that is the last state",
+                plan.backup
+            ),
+        });
+        Ok((wanted.at.map(|time| Self { time, record }), plan.warnings))
     }
 
     /// `targets` are the tables that get the rows.

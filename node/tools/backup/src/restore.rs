@@ -246,8 +246,8 @@ impl Report<'_> {
             Some(statement) => format!("undoing {statement}, from {}", source.name),
             None => format!("restoring {}", source.name),
         });
-        for line in &source.missing_tokens {
-            self.say(line.clone());
+        for line in source.missing_tokens.iter().flat_map(|text| text.lines()) {
+            self.say(line.to_owned());
         }
     }
 

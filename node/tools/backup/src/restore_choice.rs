@@ -3,26 +3,15 @@
 //! After a DROP or TRUNCATE, that is the automatic snapshot, or else the time just before the statement, or else the last backup
 //! before it. Without such a statement, it is the last state in the schedule's location.
 
-use node_archive::LATEST;
 use node_backup_format::BackupId;
-use node_backup_format::restore::Wanted;
 use node_snapshot::Description;
 
 use crate::cluster::Cluster;
 use crate::dispatch::NodeLocation;
-use crate::latest::Latest;
 use crate::listing;
-use crate::node_source::ask_for_plan;
 use crate::selection::Selection;
 use crate::source::Source;
 use crate::undo::{LostRows, Records};
-
-/// Nodes send their refusals of the latest time as text, and these words tell the two that leave a backup as the last state.
-const NO_TIME: &str = "can restore no time";
-const LATER_BACKUP: &str = "is later than the last restorable time";
-
-/// The end of the first of them, which holds only for `messina restore LOCATION`.
-const RELEASED_REMEDY: &str = "Without --at, the command restores the newest backup";
 
 pub(crate) enum Choice {
     /// The statement that is undone, and its snapshot.
@@ -95,7 +84,12 @@ pub(crate) async fn last_with_data(
     let snapshot = async || {
         let undoing = records.undo(cluster, live, &chosen.only, purpose.rename);
         let (statement, found) = undoing.await?;
-        let source = Source::snapshot(found, chosen);
+        let mut source = Source::snapshot(found, chosen);
+        if let Ok(source) = &mut source
+            && !loss.has_all_snapshots
+        {
+            source.add_loss("the tables of which no node has a snapshot are left out");
+        }
         Ok::<_, String>(source.map(|source| Choice::Snapshot(statement, Box::new(source))))
     };
     let Some(location) = location else {
@@ -127,10 +121,6 @@ pub(crate) async fn last_with_data(
         let time = loss.at.saturating_sub(1);
         Choice::Before(loss, None, Some(time))
     } else {
-        cluster.warn(&format!(
-            "writes were not archived, so those after backup {} are missing",
-            backup.id
-        ));
         Choice::Before(loss, Some(backup.id), None)
     })
 }
@@ -145,47 +135,4 @@ pub(crate) fn check_is_before(source: &Source, loss: &LostRows) -> Result<(), St
         "{} does not have the tables as they were before {}; give --at a time some seconds earlier",
         source.name, loss.statement
     ))
-}
-
-/// The last restorable time of a location; `None` if a backup is its last state. If the command has read the location, `wanted`
-/// has the newest backup with its tables. Afterwards it has the backup that the restore must begin with, if there is one.
-pub(crate) async fn last_in_location(
-    cluster: &Cluster<'_>,
-    location: &NodeLocation,
-    wanted: &mut Wanted,
-    rename: Option<&str>,
-) -> Result<Option<Latest>, String> {
-    let mut asked = Wanted {
-        backup: None,
-        at: Some(LATEST),
-        ..wanted.clone()
-    };
-    let mut found = Latest::find_time(cluster, location, &asked, rename).await;
-    // A later backup that was passed over, as one of other tables, must not cost the archived writes.
-    if let (Err(why), Some(id)) = (&found, wanted.backup)
-        && why.contains(LATER_BACKUP)
-        && !why.contains(&id.to_string())
-    {
-        asked.backup = Some(id);
-        found = Latest::find_time(cluster, location, &asked, rename).await;
-    }
-    let why = match found {
-        Ok(latest) => {
-            wanted.backup = asked.backup;
-            return Ok(Some(latest));
-        }
-        Err(why) => why,
-    };
-    // If only some tables lack a time, the backup would leave out the archived writes of the others.
-    asked.allows_missing_writes = true;
-    let is_backup_last = why.contains(LATER_BACKUP)
-        || why.contains(NO_TIME)
-            && (ask_for_plan(cluster, location, asked).await)
-                .is_err_and(|why| why.contains(NO_TIME));
-    if !is_backup_last {
-        return Err(why.replace(RELEASED_REMEDY, "--at ID restores a backup alone"));
-    }
-    let note = "no restorable time is later than the newest backup, so that is the last state";
-    cluster.progress.note(note);
-    Ok(None)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
-use node_archive::LATEST;
+use node_archive::{LATEST, timelines};
 use node_backup_format::BackupId;
 use node_backup_format::restore::Wanted;
 use node_repository::{Access, Location};
@@ -15,6 +15,7 @@ use node_snapshot::Description;
 use crate::arguments::{flag, id, number, option, target_at, text};
 use crate::cluster::Cluster;
 use crate::dispatch::NodeLocation;
+use crate::failure::Outcome;
 use crate::latest::Latest;
 use crate::location::Target;
 use crate::missing_rows::{self, MissingRowsOptions};
@@ -189,25 +190,19 @@ async fn ask_nodes(
     cluster: &Cluster<'_>,
     given: &ArgMatches,
     location: NodeLocation,
-    (mut wanted, state): (Wanted, &State<'_>),
+    mut wanted: Wanted,
     selection: &Selection,
 ) -> Result<(Source, Option<Latest>), String> {
-    let rename = text(given, "as");
-    let latest = if *state == State::Last {
-        Box::pin(restore_choice::last_in_location(
-            cluster,
-            &location,
-            &mut wanted,
-            rename,
-        ))
-        .await?
-    } else if wanted.at == Some(LATEST) {
-        Some(Latest::find_time(cluster, &location, &wanted, rename).await?)
+    let (latest, losses) = if wanted.is_last || wanted.at == Some(LATEST) {
+        wanted.at = Some(LATEST);
+        Latest::resolve(cluster, &location, &mut wanted, text(given, "as")).await?
     } else {
-        None
+        (None, Vec::new())
     };
-    wanted.at = latest.as_ref().map(|found| found.time).or(wanted.at);
-    let source = Source::of_nodes(cluster, location, wanted, selection).await?;
+    let mut source = Source::of_nodes(cluster, location, wanted, selection).await?;
+    for loss in losses {
+        source.add_loss(&loss);
+    }
     Ok((source, latest))
 }
 
@@ -232,6 +227,7 @@ async fn open_backup(
         only: selection.only.clone(),
         except: selection.except.clone(),
         allows_missing_writes: given.get_flag("allow-missing-writes"),
+        is_last: *state == State::Last,
     };
     let is_unencrypted = given.get_flag("unencrypted");
     if is_unencrypted && target.keys.is_some() {
@@ -250,6 +246,13 @@ async fn open_backup(
                     match chosen {
                         Chosen::Scheduled(id) => wanted.backup = Some(id),
                         Chosen::OfCommand(id) => {
+                            if let Some(id) = id.as_ref().filter(|_| wanted.is_last)
+                                && !timelines(&repository.objects).await?.is_empty()
+                            {
+                                return Err(format!(
+                                    "the location has the backup {id} of `messina backup`, and also archived writes, which may be later; give --at latest or --at {id}"
+                                ));
+                            }
                             let source = Source::backup(repository, id.as_deref(), selection);
                             return Ok((source.await?, None));
                         }
@@ -271,7 +274,7 @@ async fn open_backup(
         place,
         is_unencrypted,
     };
-    let reading = ask_nodes(cluster, given, of_nodes, (wanted, state), selection);
+    let reading = ask_nodes(cluster, given, of_nodes, wanted, selection);
     let why = match reading.await {
         Ok(opened) => return Ok(opened),
         Err(why) => why,
@@ -334,9 +337,14 @@ async fn open_own(
         .as_ref()
         .map(|(_, id, at)| State::Saved(id.as_deref(), *at));
     let state = earlier.as_ref().unwrap_or(state);
-    let (source, latest) = open_backup(cluster, given, (&target, false), state, selection).await?;
-    if let Some((loss, _, Some(_))) = &before {
-        restore_choice::check_is_before(&source, loss)?;
+    let (mut source, latest) =
+        open_backup(cluster, given, (&target, false), state, selection).await?;
+    match &before {
+        Some((loss, None, _)) => restore_choice::check_is_before(&source, loss)?,
+        Some((_, Some(id), _)) => source.add_loss(&format!(
+            "writes were not archived, so those after backup {id} are missing"
+        )),
+        None => {}
     }
     Ok((source, latest, before.map(|(loss, _, _)| loss.statement)))
 }
@@ -396,7 +404,7 @@ pub(crate) async fn run_with(
     given: &ArgMatches,
     is_local: bool,
     mut selection: Selection,
-) -> Result<String, String> {
+) -> Result<Outcome, String> {
     let confirm = confirmation(given)?;
     let partitions = missing_rows::partitions(given)?;
     let request = Request::read(given, |path| is_local && location::holds_backups(path))?;
@@ -426,7 +434,18 @@ pub(crate) async fn run_with(
             .await?
         }
     };
+    // Release 0.5 has loaded a snapshot of some tablets as a success.
+    let is_partial = source.is_partial
+        && !given.get_flag("dry-run")
+        && !matches!(request.state, State::Undo | State::Snapshot(_, None));
+    let outcome = |summary| Outcome {
+        summary,
+        is_partial,
+    };
     if given.get_flag("missing-rows") {
+        cluster
+            .progress
+            .note(&format!("comparing with {}", source.name));
         let options = MissingRowsOptions {
             partitions,
             confirm,
@@ -435,7 +454,9 @@ pub(crate) async fn run_with(
             import_bytes,
             began: live.now,
         };
-        return Box::pin(missing_rows::run(cluster, source, &options)).await;
+        return Box::pin(missing_rows::run(cluster, source, &options))
+            .await
+            .map(outcome);
     }
     let is_of_location = matches!(request.state, State::Last | State::Saved(..));
     let is_whole = is_of_location && selection.only.0.is_empty() && rename.is_none();
@@ -462,9 +483,9 @@ pub(crate) async fn run_with(
     let summary = restore::run(cluster, source, &options).await?;
     // Only a local command has the REST API, which shows the schedule.
     if may_replace_cluster && is_local && matches!(cluster.schedule().await, Ok(None)) {
-        return Ok(format!("{summary}\n{NO_SCHEDULE}"));
+        return Ok(outcome(format!("{summary}\n{NO_SCHEDULE}")));
     }
-    Ok(summary)
+    Ok(outcome(summary))
 }
 
 #[cfg(test)]

@@ -56,6 +56,8 @@ pub(crate) struct Source {
     pub(crate) roles: Vec<String>,
     /// A sentence for each table of which a snapshot has only some tablets, and for what a scheduled backup lacks.
     pub(crate) missing_tokens: Vec<String>,
+    /// Whether it may lack rows, or writes at QUORUM or LOCAL_QUORUM, of the state that is asked for.
+    pub(crate) is_partial: bool,
     pub(crate) expiry: CellExpiry,
     origin: Origin,
 }
@@ -108,6 +110,7 @@ impl Source {
             catalog,
             roles: Vec::new(),
             missing_tokens: Vec::new(),
+            is_partial: false,
             expiry: expiry_from(0),
             origin,
         })
@@ -162,8 +165,15 @@ impl Source {
             roles: plan.roles,
             expiry: expiry_from(at.unwrap_or(plan.backup.millis().saturating_mul(1_000))),
             missing_tokens: warnings.map(|text| format!("Warning: {text}")).collect(),
+            is_partial: plan.is_partial,
             ..source
         })
+    }
+
+    /// Notes what it lacks of the state that is asked for.
+    pub(crate) fn add_loss(&mut self, text: &str) {
+        self.missing_tokens.push(format!("Warning: {text}"));
+        self.is_partial = true;
     }
 
     /// The work of the nodes, if it is they that read the location.
@@ -244,16 +254,13 @@ impl Source {
             selection,
             Origin::Snapshot(tags),
         )?;
+        let tables = source.catalog.tables.iter();
+        let missing_tokens = Vec::from_iter(tables.filter_map(describe_missing_tokens));
         Ok(Self {
             is_automatic,
             expiry: expiry_from(time.unwrap_or_default()),
-            missing_tokens: Vec::from_iter(
-                source
-                    .catalog
-                    .tables
-                    .iter()
-                    .filter_map(describe_missing_tokens),
-            ),
+            is_partial: !missing_tokens.is_empty(),
+            missing_tokens,
             ..source
         })
     }

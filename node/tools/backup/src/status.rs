@@ -94,6 +94,7 @@ async fn span(
         only: names.clone(),
         except: Vec::new(),
         allows_missing_writes: false,
+        is_last: false,
     };
     match ask_for_plan(cluster, &listing::location_of(schedule), wanted).await {
         Ok(plan) => {

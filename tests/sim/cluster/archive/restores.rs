@@ -144,6 +144,7 @@ fn a_table_without_a_replica_is_named_and_holds_back_no_other() {
             .await
             .unwrap();
         assert!(said.contains(words[0]), "{said}");
+        assert!(said.contains("it is partial"), "{said}");
         assert_eq!(target.0.keys("k.t").await, [1]);
     });
 }
