@@ -145,3 +145,17 @@ async fn a_new_cluster_finds_a_table_that_was_dropped_before_the_loss() {
     says(&new, &line("k.gone"), "with the writes up to").await;
     assert_eq!(count(&new, "k.gone").await, 1);
 }
+
+#[tokio::test]
+async fn the_rows_that_a_replacement_has_discarded_do_not_return_unasked() {
+    let node = with_rows(&[]).await;
+    messina(&node, "nodetool snapshot -t good k").await.unwrap();
+    cql(&node, "INSERT INTO k.t (p) VALUES (40)").await;
+    says(&node, "restore k.t --at good --replace --yes", "Restored").await;
+    refused(&node, "restore k.t", "no backup schedule").await;
+    assert_eq!(count(&node, "k.t").await, 40);
+    says(&node, "restore --undo k.t --dry-run", "undoing").await;
+    cql(&node, "TRUNCATE k.t").await;
+    says(&node, "restore k.t", "Restored snapshot").await;
+    assert_eq!(count(&node, "k.t").await, 40);
+}

@@ -17,6 +17,7 @@ use crate::selection::Selection;
 use crate::session::{Session, first_marker, load_id, resumes, targets};
 use crate::source::Source;
 use crate::take::{ClusterSnapshot, time_id};
+use crate::undo::replaced_key;
 use crate::{masks, network_access, node_load, replace, schema};
 
 /// Of the snapshot before a merge. With `lsm`, it can grow to the size of all data.
@@ -34,6 +35,8 @@ pub(crate) struct RestoreOptions<'o> {
     pub(crate) merges: bool,
     /// With `--replace`, what confirms it.
     pub(crate) replaces: Option<Confirm>,
+    /// What confirms a merge that the command line has not asked for, if it needs that.
+    pub(crate) confirms_merge: Option<Confirm>,
     /// The statement that is undone, and its age.
     pub(crate) undoes: Option<String>,
     /// Whether the command line leaves the state open, so that `--id` would change its meaning.
@@ -124,7 +127,7 @@ async fn restore(
     let is_undo =
         (source.is_automatic || options.undoes.is_some()) && names(&source) == saved_names;
     let undone = source.catalog.tables.iter().filter(|_| is_undo);
-    let undone = Vec::from_iter(undone.map(|table| (table.id, table.truncation)));
+    let mut undone = Vec::from_iter(undone.map(|table| (table.id, table.truncation)));
     let mut report = Report {
         cluster,
         lines: options.is_dry_run.then(Vec::new),
@@ -185,6 +188,12 @@ async fn restore(
         dependents::await_rebuilds(cluster, &source.catalog, replaces, &mut failures).await?;
         if let Some(latest) = &options.latest {
             latest.record_end(cluster, &live).await?;
+        }
+        if replaces {
+            let now = cluster.describe(&keyspaces(&source)).await?.catalog;
+            let saved = source.catalog.tables.iter();
+            let filled = saved.filter_map(|one| now.table(&one.keyspace, &one.name));
+            undone.extend(filled.map(replaced_key));
         }
         session.record(cluster, Phase::Ended(undone)).await
     };
@@ -308,6 +317,17 @@ async fn check(
         Some(_) | None => Ok(()),
     };
     confirm(&first.replaced)?;
+    let confirm_merge = |plan: &Plan| match options.confirms_merge.zip(options.undoes.as_ref()) {
+        Some((confirm, statement)) if !plan.merged.is_empty() && !options.is_dry_run => {
+            let tables = plan.merged.join(", ");
+            let question = format!(
+                "Merge the rows from before {statement}, into the present rows of {tables}? For another state, give --at."
+            );
+            confirm(cluster, &question)
+        }
+        Some(_) | None => Ok(()),
+    };
+    confirm_merge(&first)?;
     let done = node_load::done_before(cluster, source, &first.live.catalog);
     source.verify(cluster, &first.live.members, done).await?;
     if options.is_dry_run {
@@ -322,6 +342,9 @@ async fn check(
     let mut unconfirmed = second.replaced.clone();
     unconfirmed.retain(|name| !first.replaced.contains(name));
     confirm(&unconfirmed)?;
+    if first.merged.is_empty() {
+        confirm_merge(&second)?;
+    }
     Ok(second)
 }
 

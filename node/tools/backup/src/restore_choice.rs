@@ -13,9 +13,16 @@ use crate::selection::Selection;
 use crate::source::Source;
 use crate::undo::{LostRows, Records};
 
+/// The statement that a restore undoes.
+pub(crate) struct Undone {
+    pub(crate) statement: String,
+    /// As in [`LostRows`].
+    pub(crate) is_old: bool,
+}
+
 pub(crate) enum Choice {
     /// The statement that is undone, and its snapshot.
-    Snapshot(String, Box<Source>),
+    Snapshot(Undone, Box<Source>),
     /// The statement that is undone, and the backup or the time before it.
     Before(LostRows, Option<BackupId>, Option<i64>),
     Latest,
@@ -37,7 +44,7 @@ fn meant_loss(
     purpose: &Purpose<'_>,
 ) -> Result<Option<LostRows>, String> {
     let names = &selection.only;
-    let Some(loss) = records.lost_rows(names, live.now) else {
+    let Some(loss) = records.lost_rows(names, &live.catalog.tables, live.now) else {
         return Ok(None);
     };
     let statement = &loss.statement;
@@ -90,7 +97,11 @@ pub(crate) async fn last_with_data(
         {
             source.add_loss("the tables of which no node has a snapshot are left out");
         }
-        Ok::<_, String>(source.map(|source| Choice::Snapshot(statement, Box::new(source))))
+        let undone = Undone {
+            statement,
+            is_old: loss.is_old,
+        };
+        Ok::<_, String>(source.map(|source| Choice::Snapshot(undone, Box::new(source))))
     };
     let Some(location) = location else {
         return snapshot().await?;

@@ -21,7 +21,7 @@ use crate::location::Target;
 use crate::missing_rows::{self, MissingRowsOptions};
 use crate::newest_backup::{Chosen, choose_backup};
 use crate::restore::{self, Confirm, RestoreOptions};
-use crate::restore_choice::{self, Choice, Purpose};
+use crate::restore_choice::{self, Choice, Purpose, Undone};
 use crate::restore_request::{Request, State, is_names};
 use crate::selection::Selection;
 use crate::source::Source;
@@ -38,7 +38,7 @@ const NO_LOCATION: &str = "the cluster has no backup schedule, so name a locatio
                            `messina backup status` lists the snapshots, and each DROP and TRUNCATE";
 
 /// The source, what `--at latest` stands for, and the statement that is undone.
-type Opened = (Source, Option<Latest>, Option<String>);
+type Opened = (Source, Option<Latest>, Option<Undone>);
 
 pub(crate) fn command() -> Command {
     Command::new("restore")
@@ -94,7 +94,7 @@ pub(crate) fn command() -> Command {
                 "Discard the rows of tables that have data, and keep a snapshot of them",
             )
             .conflicts_with_all(["merge", "no-snapshot", "undo"]),
-            flag("yes", "Do not ask before --replace or --missing-rows"),
+            flag("yes", "Do not ask for a confirmation"),
             flag(
                 "no-snapshot",
                 "Take no snapshot of the tables with data that the rows are merged into",
@@ -140,7 +140,7 @@ fn ask(cluster: &Cluster<'_>, question: &str) -> Result<(), String> {
     let (input, mut answer) = (std::io::stdin(), String::new());
     if !input.is_terminal() {
         return Err(format!(
-            "{question}\n--replace needs a confirmation, and so does --missing-rows; run it in a terminal, or add --yes"
+            "{question}\n--replace needs a confirmation, and so do --missing-rows and undoing an old TRUNCATE; run it in a terminal, or add --yes"
         ));
     }
     let prompt = format!("{question} Type `yes` to go on.");
@@ -157,10 +157,10 @@ fn assume_yes(_: &Cluster<'_>, _: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn confirmation(given: &ArgMatches) -> Result<Confirm, String> {
+fn confirmation(given: &ArgMatches, state: &State<'_>) -> Result<Confirm, String> {
     if !given.get_flag("yes") {
         Ok(ask)
-    } else if given.get_flag("replace") || given.get_flag("missing-rows") {
+    } else if given.get_flag("replace") || given.get_flag("missing-rows") || *state == State::Last {
         Ok(assume_yes)
     } else {
         Err("--yes confirms --replace or --missing-rows, and needs one of them".to_owned())
@@ -308,7 +308,11 @@ async fn open_own(
         State::Undo => {
             let records = Records::read(cluster, live, &selection.only).await?;
             let (statement, found) = records.undo(cluster, live, &selection.only, rename).await?;
-            return Ok((Source::snapshot(found, selection)?, None, Some(statement)));
+            let undone = Undone {
+                statement,
+                is_old: false,
+            };
+            return Ok((Source::snapshot(found, selection)?, None, Some(undone)));
         }
         State::Last | State::Saved(..) => {}
     }
@@ -323,7 +327,7 @@ async fn open_own(
         let choosing =
             restore_choice::last_with_data(cluster, live, own.as_ref(), selection, &purpose);
         match choosing.await? {
-            Choice::Snapshot(statement, source) => return Ok((*source, None, Some(statement))),
+            Choice::Snapshot(undone, source) => return Ok((*source, None, Some(undone))),
             Choice::Before(loss, id, at) => before = Some((loss, id.map(String::from), at)),
             Choice::Latest => {}
         }
@@ -346,7 +350,11 @@ async fn open_own(
         )),
         None => {}
     }
-    Ok((source, latest, before.map(|(loss, _, _)| loss.statement)))
+    let undone = before.map(|(loss, _, _)| Undone {
+        statement: loss.statement,
+        is_old: loss.is_old,
+    });
+    Ok((source, latest, undone))
 }
 
 /// Opens the location that the command line names, unless the cluster can choose better.
@@ -405,9 +413,9 @@ pub(crate) async fn run_with(
     is_local: bool,
     mut selection: Selection,
 ) -> Result<Outcome, String> {
-    let confirm = confirmation(given)?;
     let partitions = missing_rows::partitions(given)?;
     let request = Request::read(given, |path| is_local && location::holds_backups(path))?;
+    let confirm = confirmation(given, &request.state)?;
     let rename = text(given, "as");
     selection.only.0.extend(request.names.iter().cloned());
     let named = Box::pin(open_named(cluster, given, (&request, is_local), &selection)).await?;
@@ -421,7 +429,7 @@ pub(crate) async fn run_with(
     };
     let import_bytes =
         restore::import_limit(cluster, &live.members, Duration::from_secs(seconds.into())).await?;
-    let (source, latest, heading) = match named {
+    let (source, latest, undone) = match named {
         Some(opened) => opened,
         None => {
             Box::pin(open_own(
@@ -463,12 +471,14 @@ pub(crate) async fn run_with(
     // A replacement goes into a live cluster, whose dropped roles must not come back unasked.
     let omits_roles = given.get_flag("no-roles") || given.get_flag("replace");
     let is_copy = rename.is_some() && !given.get_flag("merge") && !given.get_flag("replace");
+    let is_old = undone.as_ref().is_some_and(|one| one.is_old);
     let options = RestoreOptions {
         restores_roles: given.get_flag("roles") || is_whole && !omits_roles,
         grants_on_created: !given.get_flag("no-roles"),
         merges: given.get_flag("merge"),
         replaces: given.get_flag("replace").then_some(confirm),
-        undoes: heading,
+        confirms_merge: (is_old && !given.get_flag("merge")).then_some(confirm),
+        undoes: undone.map(|one| one.statement),
         removes_ttls: is_copy && !request.is_released(given),
         is_default_state: request.state == State::Last,
         takes_snapshot: !given.get_flag("no-snapshot"),

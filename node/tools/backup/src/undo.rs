@@ -8,10 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use cql_types::escape_controls;
 use jiff::{SignedDuration, Timestamp};
 use node_env::{ColdCollect as _, ColdFromIter as _, ColdSort as _};
-use node_snapshot::{Description, Id, Journal, KeptTable, Loss, LossKind, Names, Step};
+use node_snapshot::{Description, Id, Journal, KeptTable, Loss, LossKind, Names, SavedTable, Step};
 
 use crate::cluster::Cluster;
 use crate::snapshots::{self, Found, Incarnation};
+
+/// After so many microseconds, the rows of a truncated table are more likely unwanted than lost.
+const RECENT_MICROS: i64 = 3_600 * 1_000_000;
+
+/// What the journals keep among the undone tables for one that `--replace` has filled, until it is truncated again. It matches no
+/// loss, so `--undo` can still take the replacement's own truncation back.
+pub(crate) fn replaced_key(table: &SavedTable) -> Incarnation {
+    let text = format!("replaced {}", table.id);
+    (Id::checksum(text.as_bytes()), table.truncation)
+}
 
 /// A statement, or several that every node has applied at once.
 struct Last<'l> {
@@ -192,6 +202,8 @@ pub(crate) struct LostRows {
     pub(crate) at: i64,
     /// With its time and age.
     pub(crate) statement: String,
+    /// Whether it is so long ago that its rows go into a table with data only after a confirmation.
+    pub(crate) is_old: bool,
     pub(crate) is_of_keyspace: bool,
     pub(crate) tables: Vec<String>,
     pub(crate) incarnations: BTreeSet<Incarnation>,
@@ -243,11 +255,21 @@ impl Records {
         undone.copied().cold_collect()
     }
 
-    /// The last statement, unless it has been undone.
-    pub(crate) fn lost_rows(&self, names: &Names, now: i64) -> Option<LostRows> {
+    /// The last statement, unless it has been undone, or its tables have been replaced. `live` are the tables of `names`.
+    pub(crate) fn lost_rows(
+        &self,
+        names: &Names,
+        live: &[SavedTable],
+        now: i64,
+    ) -> Option<LostRows> {
         let (history, undone) = (history(&self.journals), self.undone());
         let last = last_of(&history, &self.kept, names)?;
-        let lost = BTreeSet::cold_from_iter(last.tables.difference(&undone).copied());
+        let mut lost = BTreeSet::cold_from_iter(last.tables.difference(&undone).copied());
+        for table in live {
+            if undone.contains(&replaced_key(table)) {
+                lost.retain(|(id, _)| *id != table.id);
+            }
+        }
         let kept = BTreeSet::cold_from_iter(self.kept.iter().map(|(_, one)| one.incarnation));
         let is_lost = |loss: &Loss| loss.incarnation.is_some_and(|table| lost.contains(&table));
         let tables = last.losses.iter().filter(|loss| is_lost(loss));
@@ -258,6 +280,7 @@ impl Records {
         (!lost.is_empty()).then(|| LostRows {
             at: last.at,
             statement: last.describe(now),
+            is_old: now.saturating_sub(last.at) > RECENT_MICROS,
             // The tables of a dropped keyspace may have returned one by one.
             is_of_keyspace: last.losses.is_empty() || is_of_keyspace && lost == last.tables,
             tables: tables
@@ -359,5 +382,39 @@ impl Records {
         wanted.retain(|table| !undone.contains(table));
         let found = snapshots::automatic(cluster, &live.members, kept, &first.tag, &wanted).await?;
         Ok((statement, found))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_snapshot::Statement;
+
+    use super::*;
+
+    #[test]
+    fn a_truncation_is_old_after_an_hour() {
+        let loss = Loss {
+            kind: LossKind::Rows,
+            keyspace: "k".to_owned(),
+            table: "t".to_owned(),
+            name: "t".to_owned(),
+            incarnation: Some((Id(1), 0)),
+            create: None,
+        };
+        let mut journal = Journal::default();
+        journal.statements.push_back(Statement {
+            after: 0,
+            at: 1,
+            losses: vec![loss],
+        });
+        let records = Records {
+            kept: Vec::new(),
+            journals: BTreeMap::from([(Id(2), journal)]),
+        };
+        let is_old = |now| {
+            let lost = records.lost_rows(&Names::default(), &[], now);
+            lost.unwrap().is_old
+        };
+        assert_eq!([2, RECENT_MICROS + 2].map(is_old), [false, true]);
     }
 }
