@@ -20,6 +20,7 @@ use node_snapshot::{
 use serde::de::DeserializeOwned;
 
 use crate::contact::{Contact, step_error};
+use crate::output::UserTexts;
 
 /// Exports in flight; a node routes eight steps at a time.
 pub(crate) const EXPORTS_AT_ONCE: usize = 6;
@@ -44,6 +45,8 @@ const LOCATION_CHECK_SECONDS: u32 = 300;
 /// A cluster, through one of its nodes.
 pub(crate) struct Cluster<'c> {
     pub(crate) progress: ProgressBar,
+    /// What the summary or the error of the command must escape.
+    pub(crate) user_texts: UserTexts,
     node: &'c dyn Contact,
     /// The address of that node.
     contact: &'c str,
@@ -103,6 +106,7 @@ impl<'c> Cluster<'c> {
     ) -> Self {
         Self {
             progress,
+            user_texts: UserTexts::default(),
             node,
             contact,
             retry_timeout: Duration::from_secs(retry_seconds.into()),
@@ -385,6 +389,7 @@ impl<'c> Cluster<'c> {
 
     pub(crate) async fn describe(&self, names: &Names) -> Result<Description, StepError> {
         let description: Description = self.step(Step::Describe(names.clone())).await?;
+        self.user_texts.add_catalog(&description.catalog);
         let members = description.members.iter();
         self.addresses
             .borrow_mut()

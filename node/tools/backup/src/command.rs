@@ -179,7 +179,10 @@ async fn run_line(
         let seconds = number(given, "retry-timeout");
         let cluster = Cluster::new(&node, contact, progress, seconds, true);
         let running = restore_command::run_with(&cluster, given, true, selection_of(given));
-        return Box::pin(running).await?.conclude(print);
+        let escape = |text: String| cluster.user_texts.escape(&text);
+        let mut outcome = Box::pin(running).await.map_err(escape)?;
+        outcome.summary = escape(outcome.summary);
+        return outcome.conclude(print);
     }
     Ok(run_backup(given, read_file, progress, print).await?)
 }
@@ -275,7 +278,9 @@ async fn run_backup(
     let task = BackupTask::new(&cluster);
     let backup = Box::pin(backup::run(&cluster, &repository, &options, &task));
     let backup = task.run(backup);
-    heartbeat::alone(&repository, &cluster.progress, IfUnwritable::Fail, backup).await
+    let saved = heartbeat::alone(&repository, &cluster.progress, IfUnwritable::Fail, backup).await;
+    let escape = |text: String| cluster.user_texts.escape(&text);
+    saved.map(escape).map_err(escape)
 }
 
 #[cfg(test)]

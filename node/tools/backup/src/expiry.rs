@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use cql_syntax::StatementKind;
-use cql_types::{escape_controls, quoted};
+use cql_types::quoted;
 use node_snapshot::{Id, Names, RowCount, SavedTable, Step};
 
 use crate::cluster::Cluster;
@@ -67,7 +67,7 @@ pub(crate) fn check(
         return Err(format!(
             "{name} would delete restored rows by its TTL column `{}`, which they do not bring along; \
              use another name with --as, or first run: {}",
-            escape_controls(&column),
+            column,
             set_ttl(saved, "NULL")
         ));
     }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_types::escape_controls;
 use node_env::ColdFromIter as _;
 use node_snapshot::{
     ColumnMap, Description, Member, Names, RestoreMarker, SavedRange, SavedTable, Step, covers,
@@ -165,7 +164,6 @@ impl Plan {
         let other = other_restore(source, saved, target, consent)?;
         self.warnings.extend(other);
         ColumnMap::new(saved, target).map_err(|why| {
-            let why = escape_controls(&why);
             format!("cannot restore into {name}: {why}; use another name with --as")
         })?;
         if has_transactional_mode(saved) && !has_transactional_mode(target) {
@@ -316,7 +314,7 @@ fn check_columns(saved: &SavedTable, target: &SavedTable) -> Result<(), String> 
                 "{} has dropped the column `{}` since, and cannot get its values back; use another name with --as, \
                  or drop the table and repeat the command without --replace",
                 saved.full_name(),
-                escape_controls(&column.name)
+                column.name
             ));
         }
     }

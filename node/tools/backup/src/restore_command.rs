@@ -442,6 +442,7 @@ pub(crate) async fn run_with(
             .await?
         }
     };
+    cluster.user_texts.add_catalog(&source.catalog);
     // Release 0.5 has loaded a snapshot of some tablets as a success.
     let is_partial = source.is_partial
         && !given.get_flag("dry-run")

@@ -223,7 +223,7 @@ impl Records {
         live: &Description,
         names: &Names,
     ) -> Result<Self, String> {
-        let mut journals = BTreeMap::new();
+        let mut journals = BTreeMap::<Id, Journal>::new();
         let kept = snapshots::kept(cluster, &live.members, names).await?;
         if live.has_journals {
             let read =
@@ -233,6 +233,11 @@ impl Records {
                     .into_iter()
                     .map(|(member, journal)| (member.host, journal)),
             );
+        }
+        let statements = journals.values().flat_map(|journal| &journal.statements);
+        let losses = statements.flat_map(|statement| &statement.losses);
+        for create in losses.filter_map(|loss| loss.create.as_deref()) {
+            cluster.user_texts.add_statement(create);
         }
         Ok(Self { kept, journals })
     }
