@@ -252,8 +252,8 @@ def test_the_prompt_helps_completes_and_outlasts_ctrl_c(demos: Demos) -> None:
 
         enter("HELP", "List the demo's nodes")
         enter("HELP NODE", "RESTART number")
-        enter("TRUNCATE products;", "--undo shop.products")
-        assert re.search(r"\n  messina restore --port \d+ $", terminal.before or "")
+        enter("TRUNCATE products;", "\n  messina restore --port ")
+        terminal.expect(r"\d+ shop\.products")
         enter("NOD\tKI\t3", "Killed node 3.")
         # The command waits for the stopped node, so Ctrl-C comes while the terminal turns it into a signal.
         terminal.expect_exact(PROMPT)

@@ -356,7 +356,7 @@ def test_the_prompt_says_what_to_do_next(terminal, cql, address, keyspace):
     assert "did you mean DESCRIBE t?" in shell.enter("\\d t")
     assert "system.local" in shell.enter("SELECT now();")
     assert "\nSELECT now();\nHISTORY 2\n" in shell.enter("HISTORY 2")
-    assert re.search(r"snapshot dropped-[\s\S]*--undo\s+ks_\w+\.t\n", shell.enter("DROP TABLE t;"))
+    assert re.search(r"snapshot dropped-[\s\S]*messina restore .*ks_\w+\.t\n", shell.enter("DROP TABLE t;"))
     assert "snapshot" not in shell.enter("DROP TABLE IF EXISTS t;")
     features = cql(address, "--format", "csv", "-e", "SELECT * FROM system.unsupported_features").stdout
     assert "Schema files" in features and "](" not in features and "`" not in features

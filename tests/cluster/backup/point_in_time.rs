@@ -198,13 +198,13 @@ async fn a_replacement_brings_deleted_rows_back_resumes_and_can_be_taken_back() 
 
     // The helper adds the host and the port by itself.
     let port = node.api("GET", "/v2/config/api_port").await.unwrap().1;
-    let (start, flags) = summary.split_once(" --snapshot ").expect(&summary);
+    let (start, flags) = summary.split_once(" k.t --at ").expect(&summary);
     assert!(start.contains("run: messina restore --host "), "{summary}");
     assert!(
         start.ends_with(&format!(" --port {}", port.trim())),
         "{summary}"
     );
-    let way_back = format!("restore --snapshot {} --yes", flags.lines().next().unwrap());
+    let way_back = format!("restore k.t --at {} --yes", flags.lines().next().unwrap());
     messina(&node, &way_back).await.unwrap();
     assert_eq!(count(&node, "k.t").await, 37);
 

@@ -194,7 +194,7 @@ Data and logs are in {path}, and {fate}.
   Commands  messina cql {address}:{cql}
             messina changes --host {address}:{cql} {table}
             messina nodetool {rest} status
-            messina restore {rest} --undo {table}
+            messina restore {rest} {table}
 
 NODE lists the nodes. NODE KILL 1, NODE RESTART 1 and NODE ADD change them. EXIT ends the demo.
 "

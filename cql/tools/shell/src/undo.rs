@@ -45,7 +45,7 @@ fn command(host: &str, rest_port: Option<u16>, name: &str) -> String {
     let mut words = vec!["messina restore".to_owned()];
     words.extend((host != "127.0.0.1").then(|| format!("--host {host}")));
     words.extend(rest_port.map(|port| format!("--port {port}")));
-    words.push(format!("--undo {name}"));
+    words.push(name.to_owned());
     words.join(" ")
 }
 

@@ -134,7 +134,7 @@ checks! {
         "run at least three nodes, and raise the replication factor with ALTER KEYSPACE";
     BACKUP_SCHEDULE = "backup-schedule", WARNING,
         "the cluster has no backup schedule that is running",
-        "set or resume one with `messina backup schedule`";
+        "set one with `messina backup set`, or resume it with `messina backup schedule resume`";
     MASTER_KEY = "master-key", CRITICAL,
         "the next start of the node would lack a master key",
         "see docs/operations/encryption.md#a-lost-master-key";

@@ -369,7 +369,7 @@ fn check_unique_indexes(
         .filter(|_| consent.undoes)
     {
         Some(tag) => format!(
-            "run `messina restore --snapshot {tag} --only {name} --merge` with the same connection flags as now"
+            "run `messina restore {name} --at {tag} --merge` with the same connection flags as now"
         ),
         None => "repeat this command".to_owned(),
     };

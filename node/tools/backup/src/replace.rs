@@ -74,7 +74,7 @@ pub(crate) async fn ways_back(
         cluster.progress.note(&note);
         Some(format!(
             "\nThe snapshot `{tag}` has {name} as it was before it was emptied. To take the replacement back, add the same credentials \
-             and TLS flags as now, and run: messina restore {address_flags} --snapshot {tag} --only {name} --replace"
+             and TLS flags as now, and run: messina restore {address_flags} {name} --at {tag} --replace"
         ))
     };
     let tables = plan.live.catalog.tables.iter();

@@ -47,7 +47,7 @@ fn replace_command() -> Command {
             option(
                 "keep",
                 "COUNT",
-                "How many backups stay; default: all, or those of --keep-for",
+                "How many backups stay; N stands for N intervals, so extra backups shorten nothing; default: all, or those of --keep-for",
             )
             .value_parser(value_parser!(u32).range(1..)),
             option(

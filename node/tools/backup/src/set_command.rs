@@ -32,7 +32,7 @@ pub(crate) fn command() -> Command {
             option(
                 "keep",
                 "DURATION",
-                "How far back a restore can go, such as 30d, a number of backups, or `all`; at first: all",
+                "How far back a restore can go, such as 30d, or `all`; a number N stands for N intervals; at first: all",
             )
             .conflicts_with("keep-for"),
             option("keep-for", "DURATION", "As --keep").hide(true),
@@ -75,7 +75,7 @@ fn retention(keep: &str) -> Result<(Option<u32>, Option<String>), String> {
     {
         Ok((None, Some(keep.to_owned())))
     } else {
-        Err("--keep takes a duration such as 30d, a number of backups, or `all`".to_owned())
+        Err("--keep takes a duration such as 30d, a number of intervals, or `all`".to_owned())
     }
 }
 

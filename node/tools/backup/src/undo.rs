@@ -335,7 +335,7 @@ impl Records {
                 .iter()
                 .filter(|(_, one)| !last.tables.contains(&one.incarnation));
             let hint = earlier.next_back().map(|(_, one)| {
-            format!("\nFor an earlier statement, name its table, or its snapshot: the newest is --snapshot {}", one.tag)
+            format!("\nFor an earlier statement, name its table, or its snapshot: the newest is `messina restore {scope} --at {}`", one.tag)
         });
             format!(
                 "cannot undo the last DROP or TRUNCATE in `{scope}`, {statement}.\n{why}{}\nNothing was changed.",
@@ -362,7 +362,7 @@ impl Records {
             .is_some_and(|until| last.at <= until)
         {
             return Err(refuse(&format!(
-                "The nodes do not know whether a later statement has followed. To load its rows anyway, use --snapshot {} --merge.",
+                "The nodes do not know whether a later statement has followed. To load its rows anyway, run `messina restore {scope} --at {} --merge`.",
                 first.tag
             )));
         }
@@ -379,7 +379,7 @@ impl Records {
         };
         if wanted.is_subset(&undone) {
             return Err(refuse(&format!(
-                "It is already undone. Loading its rows again could bring deleted ones back; for that, use --snapshot {} --merge.",
+                "It is already undone. Loading its rows again could bring deleted ones back; for that, run `messina restore {scope} --at {} --merge`.",
                 first.tag
             )));
         }
