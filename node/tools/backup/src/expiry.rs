@@ -65,9 +65,8 @@ pub(crate) fn check(
     let name = saved.full_name();
     if ttl_column(saved).is_none_or(|(own, _)| own != column) {
         return Err(format!(
-            "{name} would delete restored rows by its TTL column `{}`, which they do not bring along; \
+            "{name} would delete restored rows by its TTL column `{column}`, which they do not bring along; \
              use another name with --as, or first run: {}",
-            column,
             set_ttl(saved, "NULL")
         ));
     }

@@ -37,7 +37,7 @@ fn to_chosen((id, scheduled): &Listed) -> Chosen {
 struct Contents {
     /// The tables that it was taken of, unless release 0.5 or an earlier one has taken it.
     selection: Option<Selection>,
-    /// Whether it has each name of `--only`, and not just tables that lack rows.
+    /// Whether it has each name of `--only`. If they lack rows, it is the nodes that go back, and report a partial restore.
     has_names: bool,
     /// The tables that it has with all their tokens.
     tables: Vec<SavedTable>,
@@ -53,11 +53,10 @@ impl Contents {
         let has_names = catalog.select(&asked.only).is_ok();
         let mut tables = catalog.tables;
         tables.retain(|table| asked.includes(table));
-        let count = tables.len();
         tables.retain(is_whole);
         Self {
             selection,
-            has_names: has_names && (count == 0 || !tables.is_empty()),
+            has_names,
             tables,
         }
     }
@@ -222,7 +221,7 @@ pub(crate) async fn choose_backup(
     };
     if at > 0 {
         cluster.warn(&format!(
-            "the newest backup, {}, lacks rows or tables of {}, so an older one is restored",
+            "the newest backup, {}, lacks some of {}, so an older one is restored",
             newest.0,
             asked.only.0.join(", ")
         ));
