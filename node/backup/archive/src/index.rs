@@ -212,6 +212,14 @@ impl Index {
         found.map(|(key, value)| (key.1, value.0))
     }
 
+    /// The time from which on [`Self::schema_change_at`] gives the same as at `time`, which is never later.
+    #[must_use]
+    pub fn schema_since(&self, time: i64) -> i64 {
+        let mut documents = self.documents.iter();
+        let found = documents.rfind(|(key, value)| key.0 == Document::Schema && value.0 <= time);
+        found.map_or(i64::MIN, |(_, value)| value.0)
+    }
+
     /// The schema that was in effect at a time, as `node_snapshot::decode_archived_schema` reads it.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use node_backup_format::restore::Failure;
 use node_backup_format::{BackupId, Backups, Damage};
 use node_cluster::ClusterState;
-use node_cluster::backups::{BackupJob, BackupState, LaggingTable, RestoreCheck};
+use node_cluster::backups::{BackupJob, BackupState, LaggingTable, RestoreCheck, RestoreGap};
 use node_env::{ColdCollect as _, ColdSort as _};
 use node_repository::Error;
 use node_snapshot::Id;
@@ -13,6 +13,8 @@ use node_snapshot::Id;
 use crate::context::Node;
 use crate::marker::read_marker;
 use crate::restorable::{RestorableTimes, TableTime, restorable_times};
+use crate::restorable_gaps::summarize;
+use crate::restore_bases::DAMAGED;
 use crate::retention;
 use crate::whole_backups::backup_times;
 
@@ -22,8 +24,6 @@ pub(crate) const LAG_MILLIS: i64 = 120_000;
 /// A check names so many tables, each with so many bytes of its reason. All nodes get it again and again.
 const NAMED_MAX: usize = 100;
 const REASON_BYTES_MAX: usize = 512;
-
-const DAMAGED: &str = "a verification has found damage, and no later backup has this table";
 
 /// Since when each table without a restorable time has had none, by its keyspace and name.
 pub(crate) type Waiting = BTreeMap<(String, String), i64>;
@@ -109,14 +109,18 @@ pub(crate) async fn run(
     check_marker(node, &backups).await?;
     check.deleted_backups = Box::pin(retention::update(node, &backups, state)).await?;
     let cluster = node.service.states.load();
-    let mut times = if state.timeline.is_some() {
-        Box::pin(restorable_times(&backups, &cluster)).await?
+    let damage = Damage::load(&backups).await?;
+    let times = if state.timeline.is_some() {
+        let before = damage.map(|damage| damage.before);
+        Box::pin(restorable_times(&backups, &cluster, before)).await?
     } else {
-        Box::pin(backup_times(&backups, &cluster)).await?
+        let mut times = Box::pin(backup_times(&backups, &cluster)).await?;
+        if let Some(damage) = damage {
+            without_damage(&mut times, first_intact(&backups, &damage).await?);
+        }
+        times
     };
-    if let Some(damage) = Damage::load(&backups).await? {
-        without_damage(&mut times, first_intact(&backups, &damage).await?);
-    }
+    check.gaps = gaps_of(&times);
     let mut saved = Some(BTreeSet::new());
     if times.tables.iter().any(|table| table.latest.is_none()) {
         saved = saved_tables(&backups, &good.id).await?;
@@ -202,6 +206,21 @@ fn without_damage(times: &mut RestorableTimes, intact: Option<(i64, i64)>) {
     }
 }
 
+/// The gaps of each table up to its last time. One that has none may not lag yet, so it lacks the times of the others.
+fn gaps_of(times: &RestorableTimes) -> Vec<RestoreGap> {
+    let last = times.tables.iter().filter_map(|table| table.latest).max();
+    let mut gaps = Vec::new();
+    for (table, span) in times.tables.iter().zip(&times.spans) {
+        if let Some((first, last)) = times.earliest.zip(table.latest.or(last)) {
+            for (gap, why) in span.gaps_in((first, last.saturating_add(1))) {
+                let name = format!("{}.{}", table.keyspace, table.table);
+                gaps.push((name, gap, shortened(&why)));
+            }
+        }
+    }
+    summarize(gaps)
+}
+
 fn judge(
     check: &mut RestoreCheck,
     times: &RestorableTimes,
@@ -271,6 +290,7 @@ mod tests {
         RestorableTimes {
             earliest: Some(1),
             tables: tables.collect(),
+            spans: Vec::new(),
         }
     }
 

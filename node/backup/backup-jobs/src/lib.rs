@@ -29,6 +29,7 @@ mod plan;
 mod progress;
 mod range_reader;
 mod restorable;
+mod restorable_gaps;
 mod restore;
 mod restore_bases;
 mod restore_error;

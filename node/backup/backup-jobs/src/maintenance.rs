@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use node_archive::{Index, SKEW_MICROS, archiving_hosts};
-use node_backup_format::{BackupId, Damage, Kept, Verified, expire, verify_earlier_documents};
+use node_backup_format::{
+    BackupId, Damage, Kept, Root, Verified, expire, verify_earlier_documents,
+};
 use node_cluster::backups::{BackupChange, BackupState, JobResult};
 use node_env::ColdFromIter as _;
+use node_repository::Error;
 use node_snapshot::Id;
 use system_tables::Timestamp;
 
@@ -70,18 +73,38 @@ fn findings(reports: Vec<Report>) -> Result<Verified, Stop> {
     Ok(all)
 }
 
+/// A document that cannot be read is a finding, or the restore check would not learn that other objects are unverified.
+fn unless_bad<T>(read: Result<T, Error>, all: &mut Verified) -> Result<Option<T>, Error> {
+    match read {
+        Err(error) if error.fault.is_of_object() => {
+            all.absorb(Verified::of_bad_object(error));
+            Ok(None)
+        }
+        read => read.map(Some),
+    }
+}
+
 /// Verifies the last good backup, and then those before it and the archive.
 pub(crate) async fn verify(
     leader: &Leader<'_>,
     state: &BackupState,
     id: BackupId,
 ) -> Result<JobResult, Stop> {
-    let root = leader.backups.root(id).await?;
-    leader.backups.schema(id).await?;
-    let hosts = root.nodes.iter().map(|node| node.host).collect();
-    let all = findings(spread(leader, hosts, |hosts| Work::Verify(id, hosts)).await?)?;
+    let mut all = Verified::default();
+    let root = unless_bad(leader.backups.root(id).await, &mut all)?;
+    unless_bad(leader.backups.schema(id).await, &mut all)?;
+    if let Some(root) = &root {
+        let hosts = root.nodes.iter().map(|node| node.host).collect();
+        let reports = spread(leader, hosts, |hosts| Work::Verify(id, hosts)).await?;
+        all.absorb(findings(reports)?);
+    }
     let now = || leader.node.env.clock.request_time().0;
-    if all.bad_objects > 0 {
+    let is_whole = root.as_ref().is_some_and(Root::is_whole);
+    let Some(root) = root.filter(|_| all.bad_objects == 0) else {
+        // The next backup builds on earlier ones for what this one lacks, so it must know their bad objects too.
+        if !is_whole {
+            drop(Box::pin(verify_earlier(leader, id)).await);
+        }
         // Without their names, even known objects count against this backup.
         let unnamed = Verified {
             examples: Vec::new(),
@@ -93,7 +116,7 @@ pub(crate) async fn verify(
             all.bad_objects,
             first_few(all.examples, "; ")
         )));
-    }
+    };
     tracing::info!(%id, bytes = all.bytes, "verified a scheduled backup");
     let earlier = verify_earlier(leader, id).await?;
     let archive = verify_archive(leader, state).await?;

@@ -1,21 +1,26 @@
-//! The last time to which a restore of each table would succeed.
+//! The first and the last time to which a restore of each table would succeed.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::time::Duration;
 
 use node_archive::Index;
 use node_backup_format::Backups;
 use node_backup_format::restore::Failure;
 use node_cluster::ClusterState;
+use node_env::{Deadline, Stopwatch};
 use node_snapshot::{Catalog, Id, SavedTable};
 
+use crate::restorable_gaps::{BEING_RESTORED, TableSpan, add_timeline};
 use crate::restore_bases::{BaseBackups, LastTime};
 use crate::restore_error::failure;
 use crate::restore_time::read_schema;
 
 const NO_BASE: &str = "no backup was taken while writes were archived";
-const BEING_RESTORED: &str = "a restore is loading its rows";
 const NO_WRITES: &str = "the nodes have not archived the writes that follow a backup";
+
+/// The search for gaps begins no request after so long, or a long span would keep the last times from being checked.
+const GAPS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a location can restore. Times are microseconds since 1970.
 pub(crate) struct RestorableTimes {
@@ -23,6 +28,8 @@ pub(crate) struct RestorableTimes {
     pub earliest: Option<i64>,
     /// One for each user table of the cluster.
     pub tables: Vec<TableTime>,
+    /// One for each of those, if writes are archived.
+    pub spans: Vec<TableSpan>,
 }
 
 pub(crate) struct TableTime {
@@ -35,21 +42,24 @@ pub(crate) struct TableTime {
 }
 
 /// Plans a restore of each table to its latest time. It lists the objects of the base backups that those restores would take,
-/// and of the first one.
+/// of the first one, and of those that end a gap. No backup counts that began before `damaged_before`.
 pub(crate) async fn restorable_times(
     backups: &Backups,
     state: &ClusterState,
+    damaged_before: Option<i64>,
 ) -> Result<RestorableTimes, Failure> {
     let (catalog, mut all) = (Catalog::of_schema(state), BaseBackups::default());
     let tables = Vec::from_iter(&catalog.tables);
     all.read_roots(backups, None).await?;
+    all.damaged_before = damaged_before;
     let mut times = Vec::from_iter(tables.iter().map(|table| TableTime {
         keyspace: table.keyspace.clone(),
         table: table.name.clone(),
         latest: None,
         reason: None,
     }));
-    let mut earliest = None::<i64>;
+    let (mut earliest, mut time_left) = (None::<i64>, GAPS_TIMEOUT);
+    let mut spans = vec![TableSpan::default(); tables.len()];
     for timeline in all.timelines_by_age() {
         let loading = Box::pin(Index::load(&backups.repository, timeline));
         let index = loading.await.map_err(failure)?;
@@ -67,6 +77,13 @@ pub(crate) async fn restorable_times(
         }
         let first = first_time(backups, &mut all, &index, &tables).await?;
         earliest = earliest.into_iter().chain(first).min();
+        let (own, watch) = ((timeline, &index), Stopwatch::start());
+        let deadline = Deadline::after(time_left);
+        Box::pin(add_timeline(
+            backups, &mut all, own, &tables, &mut spans, deadline,
+        ))
+        .await?;
+        time_left = time_left.saturating_sub(watch.elapsed());
     }
     let reason = if all.bases.is_empty() {
         NO_BASE
@@ -79,6 +96,7 @@ pub(crate) async fn restorable_times(
     Ok(RestorableTimes {
         earliest,
         tables: times,
+        spans,
     })
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use node_archive::{Base, Index, Interval, LATEST, Losses, Scope, Span, import_end};
 use node_backup_format::restore::{Failure, time_text};
-use node_backup_format::{BackupId, Backups, Root, lost_tables};
+use node_backup_format::{BackupId, Backups, Damage, Root, lost_tables};
 use node_env::ColdFromIter as _;
 use node_snapshot::{Id, SavedTable};
 
@@ -14,6 +14,9 @@ use crate::restore_error::{failure, is_bad_object};
 
 /// Nodes that are well have archived a write after so many microseconds.
 pub(crate) const LAG_MICROS: i64 = 60_000_000;
+
+pub(crate) const DAMAGED: &str =
+    "a verification has found damage, and no later backup has this table";
 
 /// The errors of the tables whose objects are gone from a backup, or the error of its schema.
 type Lost = Result<BTreeMap<Id, String>, String>;
@@ -26,6 +29,8 @@ pub(crate) struct BaseBackups {
     pub(crate) bases: Vec<Base>,
     /// Of those whose objects were listed.
     lost: BTreeMap<BackupId, Lost>,
+    /// Those that began before this time do not count, because their restores may meet a damaged object.
+    pub(crate) damaged_before: Option<i64>,
 }
 
 /// The last time of one table in a timeline.
@@ -53,6 +58,15 @@ pub(crate) fn missing_rows(root: &Root, table: &SavedTable) -> Option<String> {
     let id = root.id;
     (!root.has_whole(table.id))
         .then(|| format!("backup {id} lacks the rows of tablets that had no readable replica"))
+}
+
+/// What the last verification has recorded for [`BaseBackups::damaged_before`]. A restore can do without a bad record.
+pub(crate) async fn damaged_before(backups: &Backups) -> Result<Option<i64>, Failure> {
+    match Box::pin(Damage::load(backups)).await {
+        Ok(damage) => Ok(damage.map(|damage| damage.before)),
+        Err(error) if error.fault.is_of_object() => Ok(None),
+        Err(error) => Err(failure(error)),
+    }
 }
 
 /// A line for each cause, with its tables.
@@ -119,6 +133,12 @@ impl BaseBackups {
         Ok(!is_intact)
     }
 
+    /// Whether [`Self::finds_loss`] has looked at a base.
+    pub(crate) fn is_listed(&self, position: usize) -> bool {
+        let root = self.roots.get(position);
+        root.is_some_and(|root| self.lost.contains_key(&root.id))
+    }
+
     /// The newest comes first.
     pub(crate) fn timelines_by_age(&self) -> Vec<Id> {
         let mut seen = BTreeSet::new();
@@ -133,6 +153,9 @@ impl BaseBackups {
     }
 
     fn lost_rows(&self, root: &Root, table: &SavedTable) -> Option<String> {
+        if self.damaged_before.is_some_and(|time| root.began_at < time) {
+            return Some(DAMAGED.to_owned());
+        }
         let why = match self.lost.get(&root.id)? {
             Ok(tables) => tables.get(&table.id)?,
             Err(why) => why,
@@ -186,7 +209,7 @@ impl BaseBackups {
     }
 
     /// Why a restore of a table at `time` from a base is impossible, or may lack writes at QUORUM.
-    fn obstacle(
+    pub(crate) fn obstacle(
         &self,
         index: &Index,
         position: usize,

@@ -8,7 +8,7 @@ use node_backup_format::{Backups, Root};
 use node_snapshot::{Catalog, Id, Names, SavedTable, decode_archived_schema};
 
 use crate::context::Node;
-use crate::restore_bases::{BaseBackups, LAG_MICROS, cause_lines, scope_of};
+use crate::restore_bases::{BaseBackups, LAG_MICROS, cause_lines, damaged_before, scope_of};
 use crate::restore_error::failure;
 
 const LAG_PAUSE: Duration = Duration::from_secs(2);
@@ -224,19 +224,27 @@ fn warnings_of(losses: Losses, lossy_tables: &str) -> Vec<String> {
     warnings
 }
 
-/// Waits for a time within the last minute, and passes over the backups whose objects are gone.
+/// Waits for a time within the last minute, and passes over the backups whose objects are gone. A backup that may have
+/// damaged ones comes last.
 pub(crate) async fn choose_time(
     node: &Node,
     backups: &Backups,
     wanted: &Wanted,
     time: i64,
 ) -> Result<Choice, Failure> {
-    let mut all = BaseBackups::default();
+    let (mut all, damage) = (BaseBackups::default(), damaged_before(backups).await?);
     let way = loop {
         let age = node.env.clock.newest_time().0.saturating_sub(time);
         let is_recent = (0..LAG_MICROS).contains(&age);
         all.read_roots(backups, wanted.backup).await?;
-        let found = find_way(backups, &all, wanted, time).await?;
+        all.damaged_before = damage;
+        let found = loop {
+            let found = find_way(backups, &all, wanted, time).await?;
+            if found.as_ref().is_ok_and(|way| !way.is_lossy) || all.damaged_before.take().is_none()
+            {
+                break found;
+            }
+        };
         match found {
             Ok(way) if way.is_complete || !is_recent => {
                 if !all.finds_loss(backups, way.position).await? {

@@ -96,5 +96,9 @@ pub(crate) async fn backup_times(
             Ok(_) | Err(_) => {}
         }
     }
-    Ok(RestorableTimes { earliest, tables })
+    Ok(RestorableTimes {
+        earliest,
+        tables,
+        spans: Vec::new(),
+    })
 }

@@ -34,7 +34,7 @@ pub use change::{
     BackupChange, BackupError, JobResult, Step, dropped_table_rows, recovery_rows,
     restored_table_rows,
 };
-pub use check::{LaggingTable, RestoreCheck};
+pub use check::{LaggingTable, RestoreCheck, RestoreGap};
 pub use due::Due;
 pub use marker::Marker;
 pub use missing::missing_rows_warning;

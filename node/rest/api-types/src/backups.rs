@@ -114,6 +114,24 @@ pub struct BackupCheck {
     pub lagging_count: usize,
     /// How many backups were deleted although the schedule keeps them.
     pub deleted_backups: usize,
+    /// Up to 16 gaps, oldest first.
+    #[serde(default)]
+    pub gaps: Vec<BackupGap>,
+}
+
+/// Times after the first restorable one to which some tables cannot be restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupGap {
+    /// The first time.
+    pub from: i64,
+    /// The last time.
+    pub until: i64,
+    /// Up to 8 of the tables, each as `KEYSPACE.TABLE`.
+    pub tables: Vec<String>,
+    /// How many tables have the gap, with those.
+    pub table_count: usize,
+    /// The cause, which may name the location.
+    pub reason: String,
 }
 
 /// A table whose last restorable time is older than the schedule explains.

@@ -27,8 +27,8 @@ mod views;
 
 pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict, TabletsLacking};
 pub use backups::{
-    BackupCheck, BackupLag, BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest,
-    BackupSettings, SavedBackup,
+    BackupCheck, BackupGap, BackupLag, BackupOutcome, BackupRun, BackupSchedule,
+    BackupScheduleRequest, BackupSettings, SavedBackup,
 };
 pub use credentials::{Credentials, TOKEN_DIGITS};
 pub use encryption::{EncryptionStatus, UnencryptedData};

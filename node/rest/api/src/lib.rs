@@ -42,17 +42,17 @@ pub use axum::Router;
 pub use guard::{AuditEntry, AuthError, Guard};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
 pub use node_api_types::{
-    ANY_TABLE, Availability, BackupCheck, BackupLag, BackupOutcome, BackupRun, BackupSchedule,
-    BackupScheduleRequest, BackupSettings, ClusterSnapshotChange, ClusterSnapshotTable,
-    ClusterSnapshots, Compaction, CompactionRecord, CompactionStatus, Credentials, DataAtRisk,
-    DataProblem, DeadNode, Downgrade, DryRun, EmptiedRange, EncryptionStatus, HealingNode,
-    ImportedRoles, Lack, ListedPartition, ListedTransaction, LostTablet, Maintenance,
-    NodeSelection, NodeUpgrade, Operation, Progress, QueryCell, QueryColumn, QueryError,
-    QueryRequest, QueryResult, RecoveryNode, RecoveryStatus, Removal, RepairId, RepairRequest,
-    RepairTablets, RoleImport, SavedBackup, SelfHealing, SnapshotRequest, SnapshotTable, Stakes,
-    StopRequest, StopVerdict, Stream, StreamTotals, TOKEN_DIGITS, TableAtRisk, TabletsLacking,
-    Task, TaskModule, TaskState, TopologyStatus, UnencryptedData, UpgradeStage, UpgradeStatus,
-    ViewBuildStatus, ViewCheckResult, checklist, reports,
+    ANY_TABLE, Availability, BackupCheck, BackupGap, BackupLag, BackupOutcome, BackupRun,
+    BackupSchedule, BackupScheduleRequest, BackupSettings, ClusterSnapshotChange,
+    ClusterSnapshotTable, ClusterSnapshots, Compaction, CompactionRecord, CompactionStatus,
+    Credentials, DataAtRisk, DataProblem, DeadNode, Downgrade, DryRun, EmptiedRange,
+    EncryptionStatus, HealingNode, ImportedRoles, Lack, ListedPartition, ListedTransaction,
+    LostTablet, Maintenance, NodeSelection, NodeUpgrade, Operation, Progress, QueryCell,
+    QueryColumn, QueryError, QueryRequest, QueryResult, RecoveryNode, RecoveryStatus, Removal,
+    RepairId, RepairRequest, RepairTablets, RoleImport, SavedBackup, SelfHealing, SnapshotRequest,
+    SnapshotTable, Stakes, StopRequest, StopVerdict, Stream, StreamTotals, TOKEN_DIGITS,
+    TableAtRisk, TabletsLacking, Task, TaskModule, TaskState, TopologyStatus, UnencryptedData,
+    UpgradeStage, UpgradeStatus, ViewBuildStatus, ViewCheckResult, checklist, reports,
 };
 pub use queries::{QueryApi, RoleSession};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};

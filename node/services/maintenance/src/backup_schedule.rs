@@ -2,7 +2,7 @@
 
 use cql_types::WriteTime;
 use node_api::{
-    AdminError, BackupCheck, BackupLag, BackupOutcome, BackupRun, BackupSchedule,
+    AdminError, BackupCheck, BackupGap, BackupLag, BackupOutcome, BackupRun, BackupSchedule,
     BackupScheduleRequest, BackupSettings, SavedBackup,
 };
 use node_cluster::ClusterState;
@@ -40,6 +40,13 @@ fn check_response(check: &RestoreCheck, now: i64) -> BackupCheck {
         latest: one.latest,
         reason: one.reason.clone(),
     });
+    let gaps = check.gaps.iter().map(|one| BackupGap {
+        from: one.from,
+        until: one.until,
+        tables: one.tables.clone(),
+        table_count: one.table_count,
+        reason: one.reason.clone(),
+    });
     BackupCheck {
         checked_at: check.checked_at,
         overdue: check.has_expired(now),
@@ -51,6 +58,7 @@ fn check_response(check: &RestoreCheck, now: i64) -> BackupCheck {
         lagging: lagging.collect(),
         lagging_count: check.lagging_count,
         deleted_backups: check.deleted_backups,
+        gaps: gaps.collect(),
     }
 }
 

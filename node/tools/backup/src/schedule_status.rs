@@ -1,7 +1,7 @@
 //! The schedule of backups as a text for the operator. Pure.
 
 use node_archive::span_time;
-use node_nodetool::remote::{BackupCheck, BackupOutcome, BackupSchedule, size};
+use node_nodetool::remote::{BackupCheck, BackupGap, BackupOutcome, BackupSchedule, size};
 
 /// A time in milliseconds since 1970, as in `2026-12-27T09:30:00Z`.
 fn time(millis: i64) -> String {
@@ -67,6 +67,16 @@ fn restorable(check: &BackupCheck) -> String {
     }
 }
 
+fn gap_line(gap: &BackupGap) -> String {
+    let mut tables = gap.tables.join(", ");
+    let more = gap.table_count.saturating_sub(gap.tables.len());
+    if more > 0 {
+        tables += &format!(" and {more} more");
+    }
+    let (from, until) = (exact_time(gap.from), exact_time(gap.until));
+    format!("{from} to {until}, for {tables}: {}", gap.reason)
+}
+
 /// The rows on the last restore check.
 fn check_rows(check: Option<&BackupCheck>) -> Vec<(&'static str, Option<String>)> {
     let Some(check) = check else {
@@ -79,6 +89,7 @@ fn check_rows(check: Option<&BackupCheck>) -> Vec<(&'static str, Option<String>)
         ("Restorable from", check.earliest.map(exact_time)),
         ("Restorable until", Some(restorable(check))),
     ];
+    rows.extend(check.gaps.iter().map(|gap| ("Gap", Some(gap_line(gap)))));
     for lag in &check.lagging {
         let until = lag.latest.map_or_else(
             || "has no restorable time".to_owned(),
@@ -206,6 +217,13 @@ mod tests {
                 reason: Some("a gap".to_owned()),
             }],
             lagging_count: 3,
+            gaps: vec![BackupGap {
+                from: 1_100,
+                until: 1_200,
+                tables: vec!["k.u".to_owned()],
+                table_count: 5,
+                reason: "no schema".to_owned(),
+            }],
             ..BackupCheck::default()
         });
         for expected in [
@@ -213,6 +231,7 @@ mod tests {
             "k.t is restorable until",
             "a gap",
             "and 2 more",
+            "01.100Z to 1970-01-01T00:00:01.200Z, for k.u and 4 more: no schema",
         ] {
             assert!(text.contains(expected), "{text}");
         }

@@ -8,8 +8,8 @@ use cql_types::escape_controls;
 use http::Method;
 use node_api_types::ViewCheckResult;
 pub use node_api_types::{
-    BackupCheck, BackupLag, BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest,
-    BackupSettings, SavedBackup,
+    BackupCheck, BackupGap, BackupLag, BackupOutcome, BackupRun, BackupSchedule,
+    BackupScheduleRequest, BackupSettings, SavedBackup,
 };
 use node_env::Stopwatch;
 

@@ -1,0 +1,241 @@
+//! The times between the first and the last restorable one at which a restore of a table would fail.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use node_archive::Index;
+use node_backup_format::Backups;
+use node_backup_format::restore::Failure;
+use node_cluster::backups::RestoreGap;
+use node_env::{ColdSort as _, Deadline};
+use node_snapshot::{Id, SavedTable};
+
+use crate::restore_bases::BaseBackups;
+use crate::restore_time::read_schema;
+
+pub(crate) const BEING_RESTORED: &str = "a restore is loading its rows";
+const NOT_COVERED: &str = "no backup that can be read is followed by the writes of these times";
+const UNCHECKED: &str = "these times may be restorable, but the check ran out of time before it had read their backups and schemas";
+const SEVERAL: &str = "several gaps lie in these times; a restore of one of them says why";
+
+/// A check has so many gaps, and each names so many tables. All nodes get it again and again.
+const GAPS_MAX: usize = 16;
+const NAMED_MAX: usize = 8;
+
+/// The first time and the one after the last, in microseconds since 1970.
+type Times = (i64, i64);
+
+const ALL_TIMES: Times = (i64::MIN, i64::MAX);
+
+/// The times at which a restore of one table would succeed, over all timelines.
+#[derive(Clone, Default)]
+pub(crate) struct TableSpan {
+    /// The times of the bases whose objects were listed.
+    covered: Vec<Times>,
+    /// Where those end, and why.
+    ends: Vec<(i64, String)>,
+    /// The times that their schema rules out, and why.
+    excepted: Vec<(Times, String)>,
+}
+
+/// The parts of some times that lie in none of `covered`.
+fn uncovered(covered: &[Times], (mut next, end): Times) -> Vec<Times> {
+    let (mut covered, mut parts) = (covered.to_vec(), Vec::new());
+    covered.cold_sort_by_key(|one| one.0);
+    for (from, until) in covered.into_iter().chain([(end, end)]) {
+        if next < from.min(end) {
+            parts.push((next, from.min(end)));
+        }
+        next = next.max(until);
+    }
+    parts
+}
+
+impl TableSpan {
+    /// Those of some times that it lacks, each with the reason.
+    pub(crate) fn gaps_in(&self, times: Times) -> Vec<(Times, String)> {
+        let mut gaps = Vec::new();
+        for gap in uncovered(&self.covered, times) {
+            let earlier = self.ends.iter().filter(|end| end.0 <= gap.0);
+            let last = earlier.max_by_key(|end| end.0);
+            let why = last.map_or(NOT_COVERED, |end| end.1.as_str());
+            gaps.push((gap, why.to_owned()));
+        }
+        for ((from, until), why) in &self.excepted {
+            let gap = (times.0.max(*from), times.1.min(*until));
+            if gap.0 < gap.1 {
+                gaps.push((gap, why.clone()));
+            }
+        }
+        gaps
+    }
+
+    /// The schemas are read from the newest on, so times join those of the last call from below.
+    fn except(&mut self, times: Times, why: &str) {
+        match self.excepted.last_mut() {
+            Some((last, same)) if last.0 == times.1 && same.as_str() == why => last.0 = times.0,
+            Some(_) | None => self.excepted.push((times, why.to_owned())),
+        }
+    }
+}
+
+/// The span of a table in one timeline, and the oldest base that would add to it if its objects were listed.
+fn listed_span(
+    all: &BaseBackups,
+    (timeline, index): (Id, &Index),
+    table: &SavedTable,
+) -> (TableSpan, Option<usize>) {
+    let (mut span, mut unlisted) = (TableSpan::default(), Vec::new());
+    for one in all.span_of(index, &[table], false).intervals {
+        if all.is_listed(one.base) {
+            span.covered.push((one.from, one.until));
+        } else {
+            unlisted.push(one);
+        }
+    }
+    let mut wanted = None;
+    for (from, until) in uncovered(&span.covered, ALL_TIMES) {
+        let mut others = unlisted.iter();
+        let other = others.find(|one| one.from < until && from < one.until);
+        wanted = wanted.or(other.map(|one| one.base));
+        let why = other.map(|_| UNCHECKED.to_owned()).or_else(|| {
+            let position = all.newest_base(timeline, from)?;
+            all.obstacle(index, position, from, table)
+        });
+        let why = why.unwrap_or_else(|| NOT_COVERED.to_owned());
+        span.ends.push((from, why));
+    }
+    (span, wanted)
+}
+
+/// Adds a timeline to the spans of the tables. What is not read by the deadline counts as a gap.
+///
+/// A restore passes over a base that has lost objects, so one intact base is enough for a time. While the archive is complete,
+/// the first one has all times, and no other is listed.
+pub(crate) async fn add_timeline(
+    backups: &Backups,
+    all: &mut BaseBackups,
+    (timeline, index): (Id, &Index),
+    tables: &[&SavedTable],
+    spans: &mut [TableSpan],
+    deadline: Deadline,
+) -> Result<(), Failure> {
+    let found = loop {
+        let found = all.for_each_table(index, tables, |table| {
+            listed_span(all, (timeline, index), table)
+        });
+        let wanted = found.iter().filter_map(|one| one.1).min();
+        let Some(position) = wanted.filter(|_| !deadline.has_passed()) else {
+            break found;
+        };
+        all.finds_loss(backups, position).await?;
+    };
+    let covered = found.iter().flat_map(|one| &one.0.covered);
+    let first = covered.map(|times| times.0).min();
+    for (span, (more, _)) in spans.iter_mut().zip(found) {
+        span.covered.extend(more.covered);
+        span.ends.extend(more.ends);
+    }
+    let (Some(first), mut until) = (first, index.end()) else {
+        return Ok(());
+    };
+    // The newest times matter most, so the deadline costs the oldest.
+    while first < until {
+        if deadline.has_passed() {
+            for span in spans.iter_mut() {
+                span.except((first, until), UNCHECKED);
+            }
+            break;
+        }
+        let last = until.saturating_sub(1);
+        let from = index.schema_since(last).max(first);
+        match read_schema(backups, index, last).await? {
+            Ok((catalog, _)) => {
+                let marked = catalog.tables.iter().filter(|one| one.restore.is_some());
+                let marked = Vec::from_iter(marked.map(|one| one.id));
+                for (span, table) in spans.iter_mut().zip(tables) {
+                    if marked.contains(&table.id) {
+                        span.except((from, until), BEING_RESTORED);
+                    }
+                }
+            }
+            Err(why) => {
+                for span in spans.iter_mut() {
+                    span.except((from, until), &why);
+                }
+            }
+        }
+        until = from;
+    }
+    Ok(())
+}
+
+/// The gaps of the tables, each after the full name of its table, as a check reports them. They grow to whole milliseconds, and
+/// the oldest are joined if there are too many, so no time of a gap is ever left out.
+pub(crate) fn summarize(gaps: Vec<(String, Times, String)>) -> Vec<RestoreGap> {
+    let mut alike = BTreeMap::<(i64, i64, String), BTreeSet<String>>::new();
+    for (table, (from, until), why) in gaps {
+        let (from, until) = (from.div_euclid(1_000), until.saturating_add(998));
+        let key = (from, until.div_euclid(1_000), why);
+        alike.entry(key).or_default().insert(table);
+    }
+    while alike.len() > GAPS_MAX
+        && let Some(((from, until, _), mut tables)) = alike.pop_first()
+        && let Some(((_, next_until, _), more)) = alike.pop_first()
+    {
+        tables.extend(more);
+        let key = (from, until.max(next_until), SEVERAL.to_owned());
+        alike.entry(key).or_default().extend(tables);
+    }
+    let mut reported = Vec::new();
+    for ((from, until, reason), tables) in alike {
+        reported.push(RestoreGap {
+            from,
+            until,
+            table_count: tables.len(),
+            tables: tables.into_iter().take(NAMED_MAX).collect(),
+            reason,
+        });
+    }
+    reported
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_lies_between_two_bases_or_has_a_bad_schema() {
+        let mut span = TableSpan {
+            covered: vec![(50, 90), (10, 20), (15, 30)],
+            ends: vec![(30, "lost writes".to_owned())],
+            excepted: Vec::new(),
+        };
+        span.except((70, 200), "no schema");
+        span.except((60, 70), "no schema");
+        let expected = [
+            ((5, 10), NOT_COVERED),
+            ((30, 50), "lost writes"),
+            ((60, 80), "no schema"),
+        ];
+        let expected = expected.map(|(times, why)| (times, why.to_owned()));
+        assert_eq!(span.gaps_in((5, 80)), expected);
+        assert!(span.gaps_in((10, 30)).is_empty());
+    }
+
+    #[test]
+    fn too_many_gaps_are_joined_and_none_is_left_out() {
+        let mut gaps = Vec::new();
+        for second in 0..40_i64 {
+            let times = (second * 1_000_000 + 500, second * 1_000_000 + 1_002);
+            for table in 0..10 {
+                gaps.push((format!("k.t{table}"), times, "why".to_owned()));
+            }
+        }
+        let reported = summarize(gaps);
+        assert_eq!(reported.len(), GAPS_MAX);
+        let (first, last) = (reported.first().unwrap(), reported.last().unwrap());
+        assert_eq!((first.from, first.until), (0, 24_002));
+        assert_eq!((last.from, last.until), (39_000, 39_002));
+        assert_eq!((last.tables.len(), last.table_count), (NAMED_MAX, 10));
+    }
+}
