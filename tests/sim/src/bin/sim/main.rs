@@ -39,6 +39,7 @@ mod recovery;
 mod register;
 mod remedies;
 mod repair;
+mod restorable;
 mod roles;
 mod rules;
 mod scale;
@@ -179,6 +180,9 @@ const CDC: &str = "cdc";
 /// Restores to random times, after a journalled load under faults.
 const POINT_IN_TIME: &str = "point-in-time";
 
+/// Restores to the times that the status calls restorable, after the location, keys or nodes were lost.
+const RESTORABLE: &str = "restorable";
+
 /// One node, with what only an engine with operands and compaction groups does.
 const STORAGE: &str = "storage";
 
@@ -247,6 +251,11 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         let played = on_large_stack(|| point_in_time::run(&plan, config));
         return played.map_err(|why| report(why, format!("# {plan:?}")));
     }
+    if workload == RESTORABLE {
+        let plan = restorable::Plan::of(*seed);
+        let played = on_large_stack(|| restorable::run(&plan, config));
+        return played.map_err(|why| report(why, format!("# {plan:?}")));
+    }
     if workload == BAD_BLOCKS {
         let plan = bad_blocks::Plan::of(*seed);
         let played = on_large_stack(|| bad_blocks::run(&plan, config));
@@ -305,6 +314,7 @@ fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iter
     (first..first.saturating_add(count.saturating_mul(SKIPPED_MAX)))
         .filter(move |seed| match workload {
             POINT_IN_TIME => point_in_time::Plan::of(*seed).has_all(words),
+            RESTORABLE => restorable::Plan::of(*seed).has_all(words),
             BAD_BLOCKS => bad_blocks::Plan::of(*seed).has_all(words),
             _ => plan_of(workload, *seed).is_none_or(|plan| plan.has_all(words)),
         })
@@ -332,13 +342,13 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn; mostly 3 for `transactions` and the feeds]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions`, `point-in-time` and `bad-blocks` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, BAD_BLOCKS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, BAD_BLOCKS, STORAGE]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions`, `point-in-time`, `restorable` and `bad-blocks` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, RESTORABLE, BAD_BLOCKS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, RESTORABLE, BAD_BLOCKS, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
-        arg!(--damage [STATE] "Whether bits flip, blocks tear and reads fail; `bad-blocks` always has that [default: on for a quarter of the seeds; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),
-        arg!(--stalls [STATE] "Whether further clients stop reading or sending; `point-in-time`, `bad-blocks` and `storage` ignore it [default: on for a quarter of the seeds without damage; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),
+        arg!(--damage [STATE] "Whether bits flip, blocks tear and reads fail; `bad-blocks` always has that, and `restorable` never [default: on for a quarter of the seeds; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),
+        arg!(--stalls [STATE] "Whether further clients stop reading or sending; `point-in-time`, `restorable`, `bad-blocks` and `storage` ignore it [default: on for a quarter of the seeds without damage; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
-        arg!(--with <WORDS> "Run only those seeds of `operations`, `operations-transactions`, `point-in-time` or `bad-blocks` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary(), bad_blocks::Plan::vocabulary()].concat()),
+        arg!(--with <WORDS> "Run only those seeds of `operations`, `operations-transactions`, `point-in-time`, `restorable` or `bad-blocks` whose plans have all of these comma-separated words").value_delimiter(',').value_parser([Plan::vocabulary(), point_in_time::Plan::vocabulary(), restorable::Plan::vocabulary(), bad_blocks::Plan::vocabulary()].concat()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report the first seed that detects it"),
     ]).subcommand(scale::command()).get_matches();
@@ -401,7 +411,9 @@ fn main() -> ExitCode {
                     forced.map_or(config.fast_paths, |name| fast_paths::named(name));
                 *counts.entry(fast_paths::SEEDS_WITHOUT).or_default() +=
                     u64::from(!config.fast_paths.is_enabled());
-                choose_extra_faults(&mut config, &arguments, &mut counts);
+                if workload != RESTORABLE {
+                    choose_extra_faults(&mut config, &arguments, &mut counts);
+                }
                 match run(workload, &config) {
                     Ok(more) => add(&mut counts, more),
                     Err(why) => {

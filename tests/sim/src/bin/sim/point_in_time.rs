@@ -6,13 +6,13 @@
 //!                                            └─► journal, in true time ─────────┴─► what each restore must and may have
 //! ```
 
-mod checks;
-mod clients;
-mod command;
-mod events;
-mod journal;
-mod location;
-mod plan;
+pub(crate) mod checks;
+pub(crate) mod clients;
+pub(crate) mod command;
+pub(crate) mod events;
+pub(crate) mod journal;
+pub(crate) mod location;
+pub(crate) mod plan;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -31,12 +31,15 @@ use crate::{damage, remedies};
 use checks::Restores;
 #[cfg(test)]
 pub(crate) use checks::{DUE, EXCLUDED, REFUSED, RESTORED};
-use clients::{Clients, until_all_serve};
+use clients::{Clients, replication, until_all_serve};
 use journal::Journal;
 pub(crate) use plan::Plan;
 use plan::{Event, Target};
 
 const TIMES: usize = 3;
+
+/// It has the master key of the backups.
+pub(crate) const KEY_FILE: &str = "/keys/backups";
 
 /// The destruction of a cluster loses no older writes.
 const LOST_MICROS_MAX: i64 = 60_000_000;
@@ -46,17 +49,17 @@ const SPAN_TIMEOUT: Duration = Duration::from_secs(600);
 const SPAN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the machines of both clusters share.
-struct Site<'a> {
+pub(crate) struct Site<'a> {
     plan: &'a Plan,
     config: &'a ScenarioConfig,
     /// It has the true time.
-    clock: Arc<SimClock>,
-    stores: SimStores,
-    machines: TaskGroup,
+    pub(crate) clock: Arc<SimClock>,
+    pub(crate) stores: SimStores,
+    pub(crate) machines: TaskGroup,
 }
 
 impl Site<'_> {
-    fn set_up(&self, mut machine: Machine) -> Machine {
+    pub(crate) fn set_up(&self, mut machine: Machine) -> Machine {
         let (plan, config) = (self.plan, self.config);
         (machine.bugs, machine.fast_paths) = (config.bugs, config.fast_paths);
         machine.choose_engine(config.engines);
@@ -64,7 +67,7 @@ impl Site<'_> {
         machine.options.backup_stores = Some(Arc::new(self.stores.client()));
         if plan.is_encrypted {
             machine.choose_keyring(plan.seed);
-            let path = write_key(&machine, "/keys/backups");
+            let path = write_key(&machine, KEY_FILE);
             machine.options.config.options.backup_encryption_key_file = Some(path);
         }
         if config.has_damage {
@@ -82,7 +85,7 @@ impl Site<'_> {
         machine
     }
 
-    async fn start_cluster(&self, seed: u64, nodes: u8) -> Rc<World> {
+    pub(crate) async fn start_cluster(&self, seed: u64, nodes: u8) -> Rc<World> {
         let variant = Variant {
             loses_nodes: true,
             has_damage: self.config.has_damage,
@@ -101,7 +104,7 @@ impl Site<'_> {
         let set_up = |machine: Machine| self.set_up(machine);
         let operator = Operator::new(world, &self.machines, &set_up);
         let clients = Clients::new(world, journal, rng.fork("clients"));
-        clients.create_schema(plan.has_view).await;
+        clients.create_schema(&replication(3), plan.has_view).await;
         let playing = async {
             sleep(Duration::from_secs(3)).await;
             location::set_schedule(world, plan.interval_seconds).await;
@@ -199,6 +202,15 @@ impl Site<'_> {
 
 /// Gives what has happened, or the first thing that went wrong.
 pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String> {
+    run_at_site(plan, config, async |site: &Site<'_>| site.drive().await)
+}
+
+/// As [`run`], for any scenario of clusters that share a location.
+pub(crate) fn run_at_site(
+    plan: &Plan,
+    config: &ScenarioConfig,
+    drive: impl AsyncFnOnce(&Site<'_>) -> Counts,
+) -> Result<Counts, String> {
     catch_violation(|| {
         node_env::simulation::runtime(plan.seed).block_on(async {
             let clock = Arc::new(SimClock::follow_tokio(SimClock::START_MICROS));
@@ -212,7 +224,7 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
             tokio::select! {
                 biased;
                 _ = site.machines.panicked() => Counts::new(),
-                counts = Box::pin(site.drive()) => counts,
+                counts = Box::pin(drive(&site)) => counts,
             }
         })
     })

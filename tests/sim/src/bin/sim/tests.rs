@@ -400,9 +400,32 @@ fn a_restore_has_the_writes_before_its_time_and_none_after_it() {
     });
 }
 
+#[test]
+fn a_time_that_the_status_calls_restorable_is_restored() {
+    let words = restorable::Plan::vocabulary().into_iter();
+    let seeds = words.map(|word| first_seed_with(RESTORABLE, word).unwrap());
+    let mut counts = Counts::new();
+    for seed in BTreeSet::from_iter(seeds) {
+        add(&mut counts, counts_of(RESTORABLE, seed));
+    }
+    let restored = count(&counts, point_in_time::RESTORED);
+    assert!(
+        restored > 0 && count(&counts, point_in_time::DUE) > restored,
+        "{counts:?}"
+    );
+}
+
+#[test]
+fn the_status_has_gaps_between_restorable_times() {
+    let words = ["deleted-writes"];
+    let runs = seeds_of(RESTORABLE, 0, 30, &words).map(|seed| (RESTORABLE, seed));
+    assert_covers(runs, |counts, _| count(counts, restorable::WITH_GAPS) > 0);
+}
+
 #[rstest]
 #[case::procedure(OPERATIONS, first_seed_with(OPERATIONS, "restore").unwrap())]
 #[case::point_in_time(POINT_IN_TIME, 0)]
+#[case::restorable(RESTORABLE, 0)]
 #[case::damage(BAD_BLOCKS, first_seed_with(BAD_BLOCKS, "dead-replica").unwrap())]
 fn a_seed_of_restores_replays(#[case] workload: &'static str, #[case] seed: u64) {
     let again = run(workload, &config_of(workload, seed));

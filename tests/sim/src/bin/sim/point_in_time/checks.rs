@@ -94,8 +94,21 @@ impl Restores<'_> {
                 return false;
             }
         };
+        self.compare(time, output.as_deref(), names, &TABLES).await;
+        true
+    }
+
+    /// Compares the restored tables with the journal, and drops their keyspaces. Without an output, the restore may have warned.
+    pub(crate) async fn compare(
+        &self,
+        time: i64,
+        output: Option<&str>,
+        names: &[(&str, &str)],
+        tables: &[Table],
+    ) {
+        let (world, at) = (self.world, time_text(time));
         until_all_serve(world).await;
-        let lacks = |word: &str| output.as_ref().is_some_and(|text| !text.contains(word));
+        let lacks = |word: &str| output.is_some_and(|text| !text.contains(word));
         let is_complete = lacks("Warning: ");
         if !is_complete {
             world.count("restores with a warning");
@@ -104,7 +117,7 @@ impl Restores<'_> {
         let checks_view = self.plan.has_view && lacks("lacks the restored rows");
         for &(keyspace, copy) in names {
             let mut all = BTreeSet::new();
-            for table in TABLES.into_iter().filter(|table| table.0 == keyspace) {
+            for &table in tables.iter().filter(|table| table.0 == keyspace) {
                 if table == COUNTERS {
                     self.check_counters(copy, restored).await;
                     continue;
@@ -119,12 +132,11 @@ impl Restores<'_> {
                 }
                 all.extend(rows);
             }
-            if keyspace == PLAIN.0 {
+            if keyspace == PLAIN.0 && tables.contains(&PLAIN) && tables.contains(&RECREATED) {
                 self.check_failed_batches(&all, restored);
             }
             insist(world, One, &format!("DROP KEYSPACE IF EXISTS {copy}")).await;
         }
-        true
     }
 
     fn check_failed_batches(&self, rows: &BTreeSet<usize>, restored: Restored) {

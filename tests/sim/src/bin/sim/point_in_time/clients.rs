@@ -105,12 +105,11 @@ impl<'a> Clients<'a> {
         }
     }
 
-    pub(crate) async fn create_schema(&self, has_view: bool) {
+    pub(crate) async fn create_schema(&self, map: &str, has_view: bool) {
         let keyspaces = [
             ("k", " AND tablets = {'initial': 1}"),
             ("s", strong::KEYSPACE_OPTIONS),
         ];
-        let map = replication(3);
         let mut statements = Vec::from(keyspaces.map(|(name, options)| {
             format!("CREATE KEYSPACE IF NOT EXISTS {name} WITH replication = {map}{options}")
         }));

@@ -21,8 +21,8 @@ const POLL: Duration = Duration::from_millis(100);
 /// The first time, the one after the last, and which writes a restore has.
 pub(crate) type Interval = (i64, i64, Coverage);
 
-pub(crate) async fn set_schedule(world: &World, interval_seconds: u32) {
-    let schedule = Schedule {
+pub(crate) fn schedule(interval_seconds: u32) -> Schedule {
+    Schedule {
         location: backups::Location {
             url: URL.to_owned(),
             ..backups::Location::default()
@@ -32,7 +32,11 @@ pub(crate) async fn set_schedule(world: &World, interval_seconds: u32) {
         keep_seconds: None,
         verify_seconds: None,
         archives_writes: true,
-    };
+    }
+}
+
+pub(crate) async fn set_schedule(world: &World, interval_seconds: u32) {
+    let schedule = schedule(interval_seconds);
     let node = world.host(0).shared().unwrap();
     let (change, now) = (BackupChange::Set(schedule), node.env.clock.request_time());
     node.group0.change_backups(change, now).await.unwrap();
