@@ -297,7 +297,7 @@ async fn dispatch(
         "viewbuildstatus" => views::build_status(node, given).await,
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,
         _ if is_in(&cidr_groups::commands()) => cidr_groups::run(node, name, given).await,
-        _ if is_in(&node::commands()) => node::run(node, name, given).await,
+        _ if is_in(&node::commands()) => node::run(node, name, given, console).await,
         _ if is_in(&compaction::commands()) => compaction::run(node, name, given).await,
         _ if is_in(&snapshots::commands()) => snapshots::run(node, name, given, console).await,
         _ if is_in(&logging::commands()) => logging::run(node, name, given).await,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::arguments::flag;
 use crate::client::{Client, Message};
 use crate::output::{Output, table};
-use crate::progress::size;
+use crate::progress::{Console, size};
 
 const NATIVE_TRANSPORT: &str = "/storage_service/native_transport";
 
@@ -51,6 +51,7 @@ pub(crate) async fn run(
     node: &Client<'_>,
     name: &str,
     given: &ArgMatches,
+    console: Console<'_>,
 ) -> Result<Output, String> {
     match name {
         "info" => info(node, given.get_flag("tokens")).await,
@@ -72,10 +73,12 @@ pub(crate) async fn run(
             let body = node.request(Method::GET, &format!("/{name}")).await?;
             let json = Client::parse::<Value>(&body)?;
             let age = json.get("restorable_age_seconds").and_then(Value::as_u64);
-            let age = age.filter(|_| name == "health");
-            let mut lines = vec![Client::parse::<Message>(&body)?.message];
-            lines.extend(age.map(|age| format!("The last restorable time is {age} s old")));
-            Ok(Output::new(lines, json))
+            // Scripts compare the output with `ok`, so this goes to standard error.
+            if let Some(age) = age.filter(|_| name == "health") {
+                (console.write)(&format!("The last restorable time is {age} s old.\n"));
+            }
+            let message = Client::parse::<Message>(&body)?.message;
+            Ok(Output::new([message], json))
         }
         "clientstats" if given.get_flag("all") => connections(node).await,
         "clientstats" => {
