@@ -463,3 +463,21 @@ fn prunes_leave_the_kept_backups_whole_also_beside_a_backup() {
         });
     }
 }
+
+#[test]
+fn a_backup_reuses_nothing_of_one_whose_root_is_gone() {
+    run(1, async {
+        let (cluster, location) = (Cluster::start(1).await, Location::new(URL));
+        let first = cluster.first_backup(schedule()).await;
+        for name in cluster.stores.contents(&location).keys() {
+            if name.contains("format-2/backups/") {
+                cluster.stores.set(&location, name, None);
+            }
+        }
+        let second = cluster.next_backup(&first).await;
+        for node in &second.nodes {
+            assert_eq!(node.uploaded.new_bytes, node.uploaded.bytes);
+        }
+        cluster.expect_rows(&second, ROWS).await;
+    });
+}

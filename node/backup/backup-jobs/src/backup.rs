@@ -424,10 +424,13 @@ async fn choose_bases(
 }
 
 async fn upload_node(leader: &Leader<'_>, draft: &Draft, node: &Taken) -> UploadResult {
+    // Without its root, the last good backup would pass for an unfinished one, although no verification can read it.
+    let good = leader.node.backup_state().and_then(|state| state.last_good);
+    let good = good.and_then(|good| BackupId::parse(&good.id));
     let order = UploadOrder {
         backup: draft.root.id,
         tag: draft.tag.clone(),
-        newest: draft.newest,
+        newest: draft.newest.max(good.filter(|id| *id < draft.root.id)),
         base: node.base,
     };
     match leader.order(node.host, Work::Upload(order)).await? {

@@ -53,7 +53,7 @@ pub(crate) enum Work {
 pub(crate) struct UploadOrder {
     pub(crate) backup: BackupId,
     pub(crate) tag: String,
-    /// The newest complete backup. No prune deletes what was written after it.
+    /// The newest backup that was completed, even if its root is gone. No prune deletes what was written after it.
     pub(crate) newest: Option<BackupId>,
     /// A complete backup that has this node, and that stays until the new one has ended.
     pub(crate) base: Option<BackupId>,
