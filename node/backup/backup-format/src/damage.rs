@@ -25,10 +25,17 @@ impl Damage {
     /// The damage after a verification. Each finding comes with the time from which on no backup needs its objects.
     ///
     /// Bad objects that are all `known` keep their time, or each verification would find them in the way of the newest backup.
+    /// Only a few have names here, so archived writes go by their own times.
     #[must_use]
     pub fn after(known: Option<&Self>, findings: &[(i64, &Verified)]) -> Option<Self> {
         let (mut before, mut examples) = (None::<i64>, Vec::new());
         for &(time, found) in findings.iter().filter(|one| one.1.bad_objects > 0) {
+            let is_dated = found.dated_objects == found.bad_objects;
+            let time = if is_dated {
+                time.min(found.needless_from)
+            } else {
+                time
+            };
             let same = known.filter(|known| {
                 found.bad_objects <= found.examples.len() as u64
                     && (found.examples.iter()).all(|one| known.examples.contains(one))
@@ -74,5 +81,22 @@ mod tests {
         let next = |found: &Verified| Some(Damage::after(Some(&first), &[(9, found)])?.before);
         let found = [bad("a"), bad("b"), Verified::default()];
         assert_eq!(found.each_ref().map(next), [Some(3), Some(9), None]);
+    }
+
+    #[test]
+    fn many_bad_archived_writes_count_against_no_later_backup() {
+        let mut found = Verified::default();
+        for time in 1..=20_i64 {
+            let error = Error::new(Fault::Damaged, "writes");
+            found.absorb(Verified::of_bad_writes(error, time));
+        }
+        let first = Damage::after(None, &[(30, &found)]).unwrap();
+        let next = |found: &Verified| Damage::after(Some(&first), &[(90, found)]).unwrap().before;
+        assert_eq!((first.before, next(&found)), (20, 20));
+        found.absorb(Verified::of_bad_object(Error::new(
+            Fault::Damaged,
+            "of release 0.5",
+        )));
+        assert_eq!(next(&found), 90);
     }
 }

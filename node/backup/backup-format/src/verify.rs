@@ -27,6 +27,12 @@ pub struct Verified {
     pub bad_objects: u64,
     /// The errors of the first of them.
     pub examples: Vec<String>,
+    /// How many of them have archived writes of a known time. Release 0.5 reports no times.
+    #[serde(default)]
+    pub dated_objects: u64,
+    /// No backup that begins at this time or later needs any of those, in microseconds.
+    #[serde(default)]
+    pub needless_from: i64,
 }
 
 impl Verified {
@@ -34,6 +40,8 @@ impl Verified {
     pub fn absorb(&mut self, other: Self) {
         self.bytes += other.bytes;
         self.bad_objects += other.bad_objects;
+        self.dated_objects += other.dated_objects;
+        self.needless_from = self.needless_from.max(other.needless_from);
         self.examples.extend(other.examples);
         self.examples.truncate(EXAMPLES_MAX);
     }
@@ -42,9 +50,19 @@ impl Verified {
     #[must_use]
     pub fn of_bad_object(error: Error) -> Self {
         Self {
-            bytes: 0,
             bad_objects: 1,
             examples: vec![error.message],
+            ..Self::default()
+        }
+    }
+
+    /// The same of an object of the archive, which no backup needs that begins at `needless_from` or later.
+    #[must_use]
+    pub fn of_bad_writes(error: Error, needless_from: i64) -> Self {
+        Self {
+            dated_objects: 1,
+            needless_from,
+            ..Self::of_bad_object(error)
         }
     }
 

@@ -119,8 +119,10 @@ pub(crate) async fn verify(
     };
     tracing::info!(%id, bytes = all.bytes, "verified a scheduled backup");
     let earlier = verify_earlier(leader, id).await?;
-    let archive = verify_archive(leader, state).await?;
-    record_damage(leader, &[(root.began_at, &earlier), (now(), &archive)]).await;
+    let (mut archive, writes) = verify_archive(leader, state).await?;
+    // The restore check reads the documents itself, and rules out only their times.
+    record_damage(leader, &[(root.began_at, &earlier), (now(), &writes)]).await;
+    archive.absorb(writes);
     let findings = [
         ("earlier backups have", earlier),
         ("the archive has", archive),
@@ -156,7 +158,11 @@ async fn verify_earlier(leader: &Leader<'_>, id: BackupId) -> Result<Verified, S
     Ok(all)
 }
 
-async fn verify_archive(leader: &Leader<'_>, state: &BackupState) -> Result<Verified, Stop> {
+/// The findings about its documents, and those about its writes.
+async fn verify_archive(
+    leader: &Leader<'_>,
+    state: &BackupState,
+) -> Result<(Verified, Verified), Stop> {
     let (repository, mut all) = (&leader.backups.repository, Verified::default());
     let timelines = node_archive::timelines(repository).await?;
     let hosts = Vec::from_iter(archiving_hosts(repository, &timelines).await?);
@@ -181,8 +187,7 @@ async fn verify_archive(leader: &Leader<'_>, state: &BackupState) -> Result<Veri
     if let Some(timeline) = to_end {
         change(leader.node, BackupChange::EndTimeline(timeline)).await?;
     }
-    all.absorb(writes);
-    Ok(all)
+    Ok((all, writes))
 }
 
 /// When the snapshots of a backup began, and in which timeline.

@@ -219,13 +219,14 @@ async fn verify_archive(
     progress: &Progress<'_>,
 ) -> Result<Verified, Error> {
     let all = RefCell::new(Verified::default());
-    let on_read = |result: Result<u64, Error>| match result {
+    let on_read = |result: Result<u64, (Error, i64)>| match result {
         Ok(bytes) => {
             all.borrow_mut().bytes += bytes;
             progress.charge_download(bytes)
         }
-        Err(error) => {
-            all.borrow_mut().absorb(Verified::of_bad_object(error));
+        Err((error, time)) => {
+            all.borrow_mut()
+                .absorb(Verified::of_bad_writes(error, time));
             Duration::ZERO
         }
     };
