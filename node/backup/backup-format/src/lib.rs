@@ -41,7 +41,7 @@ pub use manifest::{
 };
 pub use names::draft_folder;
 pub use pins::{PIN_SECONDS, follow, pin, unpin, unpin_all};
-pub use presence::lost_tables;
+pub use presence::{LostTables, lost_tables};
 pub use prune::{Kept, Swept, expirable, expire, sweep};
 pub use retention::Retention;
 pub use verify::{Verified, verify, verify_earlier, verify_earlier_documents};

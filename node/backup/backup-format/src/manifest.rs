@@ -1,5 +1,7 @@
 //! The documents of a backup. Field names are file format.
 
+use std::collections::BTreeMap;
+
 use node_snapshot::{Catalog, FormatError, Id, decode_document};
 use serde::{Deserialize, Serialize};
 
@@ -148,6 +150,9 @@ pub struct SavedSchema {
     pub roles: Vec<String>,
     /// The keyspaces and tables, without ranges.
     pub catalog: Catalog,
+    /// The fewest replicas that a tablet of each table had, saved or not. A backup of release 0.5 lacks this.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub replicas: BTreeMap<Id, usize>,
 }
 
 /// The manifest of one node.

@@ -1,10 +1,10 @@
 //! Finds the tables that a backup cannot restore, from its manifests and from listings of its data objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, stream};
 use node_repository::{Error, Fault, StorageClass};
-use node_snapshot::{Id, SavedRange, covers};
+use node_snapshot::{Id, SavedRange, covers, may_lose_quorum_writes};
 
 use crate::backup_id::BackupId;
 use crate::backups::Backups;
@@ -87,12 +87,40 @@ async fn check_node(backups: &Backups, id: BackupId, node: &SavedNode) -> Result
     }
 }
 
-/// The tables with rows that cannot be read from any replica, each with the first error. It reads no data object.
+/// The tables of which a backup has too few replicas that can be read.
+#[derive(Default)]
+pub struct LostTables {
+    /// Those with rows that cannot be read from any replica, each with the first error.
+    pub unreadable: BTreeMap<Id, String>,
+    /// Those that have all tokens, but some in so few replicas that writes at QUORUM may be missing.
+    pub lacking_quorum: BTreeSet<Id>,
+}
+
+/// The fewest of these ranges that have any one token.
+fn fewest_replicas(ranges: &[SavedRange]) -> usize {
+    // How many ranges begin at a token, and how many have ended just before it.
+    let mut changes = BTreeMap::from([(i64::MIN, (0_usize, 0_usize))]);
+    for range in ranges.iter().filter(|range| range.first <= range.last) {
+        changes.entry(range.first).or_default().0 += 1;
+        if let Some(next) = range.last.checked_add(1) {
+            changes.entry(next).or_default().1 += 1;
+        }
+    }
+    let (mut open, mut fewest) = (0_usize, usize::MAX);
+    for (begun, ended) in changes.into_values() {
+        open = open + begun - ended;
+        fewest = fewest.min(open);
+    }
+    fewest
+}
+
+/// Finds what a restore of a backup would lack. It reads no data object.
 ///
 /// # Errors
 /// The location fails, or the schema of the backup cannot be read.
-pub async fn lost_tables(backups: &Backups, root: &Root) -> Result<BTreeMap<Id, String>, Error> {
-    let tables = backups.schema(root.id).await?.catalog.tables;
+pub async fn lost_tables(backups: &Backups, root: &Root) -> Result<LostTables, Error> {
+    let schema = backups.schema(root.id).await?;
+    let (tables, replicas) = (schema.catalog.tables, schema.replicas);
     let mut intact = BTreeMap::<Id, Vec<SavedRange>>::new();
     intact.extend(tables.into_iter().map(|table| (table.id, Vec::new())));
     let mut nodes = stream::iter(&root.nodes)
@@ -114,19 +142,45 @@ pub async fn lost_tables(backups: &Backups, root: &Root) -> Result<BTreeMap<Id, 
             }
         }
     }
-    for ranges in intact.values_mut() {
+    let mut lost = LostTables::default();
+    for (table, ranges) in &mut intact {
         ranges.sort_unstable_by_key(|range| range.first);
+        let (left, all) = (
+            fewest_replicas(ranges),
+            replicas.get(table).copied().unwrap_or(0),
+        );
+        if left > 0 && may_lose_quorum_writes(all.saturating_sub(left), all) {
+            lost.lacking_quorum.insert(*table);
+        }
     }
-    let mut lost = BTreeMap::new();
     for (why, bad) in damage {
         for (first, last) in bad.into_iter().filter(|(first, last)| first <= last) {
             for (&table, ranges) in intact.range(first.0..=last.0) {
                 let from = first.max((table, i64::MIN)).1;
                 if !covers(ranges.iter(), from, last.min((table, i64::MAX)).1) {
-                    lost.entry(table).or_insert_with(|| why.clone());
+                    lost.unreadable.entry(table).or_insert_with(|| why.clone());
                 }
             }
         }
     }
     Ok(lost)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_token_with_the_fewest_replicas_counts() {
+        let ranges = [(i64::MIN, -1), (0, i64::MAX), (i64::MIN, 5), (6, i64::MAX)];
+        let ranges = ranges.map(|(first, last)| SavedRange {
+            host: Id(1),
+            first,
+            last,
+            space: 0,
+            chunks: None,
+        });
+        let found = [0, 1, 2, 3, 4].map(|count| fewest_replicas(ranges.split_at(count).0));
+        assert_eq!(found, [0, 0, 1, 1, 2]);
+    }
 }

@@ -116,6 +116,7 @@ impl Fixture {
         let schema = SavedSchema {
             roles: Vec::new(),
             catalog: Catalog::default(),
+            replicas: std::collections::BTreeMap::new(),
         };
         self.backups.commit(&root, &schema).await.unwrap();
         (node, name)

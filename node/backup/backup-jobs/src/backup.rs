@@ -240,6 +240,7 @@ async fn take_snapshots(
     let schema = SavedSchema {
         roles: live.roles,
         catalog: live.catalog,
+        replicas: BTreeMap::new(),
     };
     let mut draft = Draft {
         tag,

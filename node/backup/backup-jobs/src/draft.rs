@@ -215,6 +215,10 @@ impl Draft {
         root.missing = missing;
         root.nodes.cold_sort_by_key(|node| node.host);
         for table in &mut schema.catalog.tables {
+            let tablets = table.ranges.chunk_by(|one, next| one.first == next.first);
+            if let Some(fewest) = tablets.map(<[SavedRange]>::len).min() {
+                schema.replicas.insert(table.id, fewest);
+            }
             table.ranges = Vec::new();
         }
         Ok((root, schema))

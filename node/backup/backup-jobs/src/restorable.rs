@@ -51,7 +51,7 @@ pub(crate) async fn restorable_times(
     let (catalog, mut all) = (Catalog::of_schema(state), BaseBackups::default());
     let tables = Vec::from_iter(&catalog.tables);
     all.read_roots(backups, None).await?;
-    all.damaged_before = damaged_before;
+    (all.damaged_before, all.needs_quorum) = (damaged_before, true);
     let mut times = Vec::from_iter(tables.iter().map(|table| TableTime {
         keyspace: table.keyspace.clone(),
         table: table.name.clone(),

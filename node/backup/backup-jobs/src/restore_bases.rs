@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use node_archive::{Base, Index, Interval, LATEST, Losses, Scope, Span, import_end};
 use node_backup_format::restore::{Failure, time_text};
-use node_backup_format::{BackupId, Backups, Damage, Root, lost_tables};
+use node_backup_format::{BackupId, Backups, Damage, LostTables, Root, lost_tables};
 use node_env::ColdFromIter as _;
 use node_snapshot::{Id, SavedTable};
 
@@ -18,8 +18,8 @@ pub(crate) const LAG_MICROS: i64 = 60_000_000;
 pub(crate) const DAMAGED: &str =
     "a verification has found damage, and no later backup has this table";
 
-/// The errors of the tables whose objects are gone from a backup, or the error of its schema.
-type Lost = Result<BTreeMap<Id, String>, String>;
+/// The tables whose objects are gone from a backup, or the error of its schema.
+type Lost = Result<LostTables, String>;
 
 /// The backups that archived writes can complete. A position stands for a root and its base.
 #[derive(Default)]
@@ -31,6 +31,8 @@ pub(crate) struct BaseBackups {
     lost: BTreeMap<BackupId, Lost>,
     /// Those that began before this time do not count, because their restores may meet a damaged object.
     pub(crate) damaged_before: Option<i64>,
+    /// Whether a base counts for a table only if it has enough replicas for all writes at QUORUM.
+    pub(crate) needs_quorum: bool,
 }
 
 /// The last time of one table in a timeline.
@@ -58,6 +60,13 @@ pub(crate) fn missing_rows(root: &Root, table: &SavedTable) -> Option<String> {
     let id = root.id;
     (!root.has_whole(table.id))
         .then(|| format!("backup {id} lacks the rows of tablets that had no readable replica"))
+}
+
+/// The reason for a table of [`LostTables::lacking_quorum`].
+pub(crate) fn lacks_quorum(id: BackupId) -> String {
+    format!(
+        "backup {id} has lost or left out most replicas of a tablet, so even writes at QUORUM may be missing"
+    )
 }
 
 /// What the last verification has recorded for [`BaseBackups::damaged_before`]. A restore can do without a bad record.
@@ -128,9 +137,18 @@ impl BaseBackups {
             Err(error) if error.fault.is_of_object() => Err(error.message),
             Err(error) => return Err(failure(error)),
         };
-        let is_intact = lost.as_ref().is_ok_and(BTreeMap::is_empty);
+        let is_intact = (lost.as_ref())
+            .is_ok_and(|lost| lost.unreadable.is_empty() && lost.lacking_quorum.is_empty());
         self.lost.insert(root.id, lost);
         Ok(!is_intact)
+    }
+
+    /// Lets the bases count that may be damaged or lack writes at QUORUM. Returns whether that may add any.
+    pub(crate) fn accept_doubtful(&mut self) -> bool {
+        let mut listed = self.lost.values().flatten();
+        let is_short = listed.any(|lost| !lost.lacking_quorum.is_empty());
+        let needed_quorum = std::mem::take(&mut self.needs_quorum);
+        self.damaged_before.take().is_some() || (needed_quorum && is_short)
     }
 
     /// Whether [`Self::finds_loss`] has looked at a base.
@@ -157,7 +175,10 @@ impl BaseBackups {
             return Some(DAMAGED.to_owned());
         }
         let why = match self.lost.get(&root.id)? {
-            Ok(tables) => tables.get(&table.id)?,
+            Ok(lost) if self.needs_quorum && lost.lacking_quorum.contains(&table.id) => {
+                return Some(lacks_quorum(root.id));
+            }
+            Ok(lost) => lost.unreadable.get(&table.id)?,
             Err(why) => why,
         };
         Some(format!("backup {} cannot be read: {why}", root.id))

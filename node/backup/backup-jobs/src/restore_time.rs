@@ -225,7 +225,7 @@ fn warnings_of(losses: Losses, lossy_tables: &str) -> Vec<String> {
 }
 
 /// Waits for a time within the last minute, and passes over the backups whose objects are gone. A backup that may have
-/// damaged ones comes last.
+/// damaged ones, or has too few replicas for the writes at QUORUM, comes last.
 pub(crate) async fn choose_time(
     node: &Node,
     backups: &Backups,
@@ -237,11 +237,10 @@ pub(crate) async fn choose_time(
         let age = node.env.clock.newest_time().0.saturating_sub(time);
         let is_recent = (0..LAG_MICROS).contains(&age);
         all.read_roots(backups, wanted.backup).await?;
-        all.damaged_before = damage;
+        (all.damaged_before, all.needs_quorum) = (damage, true);
         let found = loop {
             let found = find_way(backups, &all, wanted, time).await?;
-            if found.as_ref().is_ok_and(|way| !way.is_lossy) || all.damaged_before.take().is_none()
-            {
+            if found.as_ref().is_ok_and(|way| !way.is_lossy) || !all.accept_doubtful() {
                 break found;
             }
         };

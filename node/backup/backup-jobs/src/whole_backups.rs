@@ -9,6 +9,7 @@ use node_repository::Error;
 use node_snapshot::{Catalog, Id};
 
 use crate::restorable::{RestorableTimes, TableTime};
+use crate::restore_bases::lacks_quorum;
 
 /// When the snapshots of a backup began, and for each table that it knows, why it cannot restore that.
 type Contents = (i64, BTreeMap<Id, Option<String>>);
@@ -22,8 +23,10 @@ async fn read_contents(backups: &Backups, id: BackupId) -> Result<Contents, Erro
             Some(format!("backup {id} has no replica of some of its tokens"))
         } else if table.restore.is_some() {
             Some(format!("it was being restored during backup {id}"))
+        } else if lost.lacking_quorum.contains(&table.id) {
+            Some(lacks_quorum(id))
         } else {
-            lost.remove(&table.id)
+            lost.unreadable.remove(&table.id)
         };
         (table.id, fault)
     });

@@ -140,3 +140,32 @@ fn damage_that_a_verification_finds_counts_until_the_backup_that_it_causes() {
         until_checked(&cluster, |check| is_well(check) && is_after(check)).await;
     });
 }
+
+#[test]
+fn a_backup_with_one_readable_replica_of_three_gives_no_time() {
+    run(1, async {
+        let (cluster, location) = (Cluster::start(1).await, Location::new(URL));
+        cluster.first_backup(schedule()).await;
+        cluster.change(BackupChange::Pause).await;
+        for lagging in [0, 1] {
+            // The first node that still has objects loses them.
+            let objects = cluster.data_objects();
+            let (folder, _) = objects.keys().next().unwrap().split_once("/data/").unwrap();
+            for name in objects.keys() {
+                if name.starts_with(folder) {
+                    cluster.stores.set(&location, name, None);
+                }
+            }
+            let now = cluster.members[0].node.shared.env.clock.request_time();
+            until_checked(&cluster, |check| {
+                check.checked_at > now.millis() + 10_000 && check.lagging_count == lagging
+            })
+            .await;
+        }
+        until_checked(&cluster, |check| {
+            let mut reasons = check.lagging.iter().flat_map(|one| &one.reason);
+            check.latest.is_none() && reasons.any(|why| why.contains("QUORUM"))
+        })
+        .await;
+    });
+}
