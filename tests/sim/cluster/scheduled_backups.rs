@@ -16,11 +16,12 @@ use node_backup_format::{BackupId, Backups, ExtentReader, Root, expire, sweep, v
 use node_backup_jobs::RangeReader;
 use node_cluster::backups::{self, BackupChange, BackupJob, BackupPhase, BackupState, Schedule};
 use node_env::files::Crash;
+use node_env::injection::Action;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Deadline, Rng as _, SeededRng, SimMachine};
 use node_repository::{Access, Location, SimFaults, SimStores};
 use node_rpc::simulation::SimNetwork;
-use node_snapshot::{Chunk, Id};
+use node_snapshot::{Chunk, Id, Names, Take};
 use test_seeds::by_length;
 use tokio::time::sleep;
 
@@ -479,5 +480,33 @@ fn a_backup_reuses_nothing_of_one_whose_root_is_gone() {
             assert_eq!(node.uploaded.new_bytes, node.uploaded.bytes);
         }
         cluster.expect_rows(&second, ROWS).await;
+    });
+}
+
+#[test]
+fn a_table_that_changes_during_a_checkpoint_costs_the_node_no_other() {
+    run(1, async {
+        let cluster = Cluster::start(1).await;
+        let member = &cluster.members[0];
+        let create = "CREATE TABLE k.busy (p int PRIMARY KEY)";
+        member.request(All, create).await.unwrap();
+        let delay = Action::Delay(Duration::from_secs(30));
+        member.inject("snapshot_before_write", delay);
+        let take = Take {
+            tag: "busy".to_owned(),
+            names: Names::default(),
+            ttl: 0,
+            skip_flush: false,
+        };
+        let alter = async {
+            sleep(Duration::from_secs(5)).await;
+            let statement = "ALTER TABLE k.busy ADD v int";
+            member.request(All, statement).await.unwrap();
+        };
+        let taking = Box::pin(member.node.shared.backups().take_unchanged(take));
+        let (taken, ()) = futures_util::future::join(taking, Box::pin(alter)).await;
+        let manifest = taken.unwrap();
+        let names = manifest.catalog.tables.iter().map(|one| one.name.as_str());
+        assert_eq!(Vec::from_iter(names), ["t"]);
     });
 }

@@ -44,8 +44,8 @@ pub(crate) async fn take(node: &Node, tag: &str) -> Result<Report, StepError> {
         ttl: TTL_SECONDS,
         skip_flush: false,
     };
-    // The node may have taken it before a restart.
-    let manifest = Box::pin(service.take(take, true)).await?;
+    // The node may have taken it before a restart. The leader finds the tables that it lacks.
+    let manifest = Box::pin(service.take_unchanged(take)).await?;
     let ended_at = clock.request_time().max(clock.newest_time()).0;
     Ok(Report::Snapshot(
         began_at.min(manifest.created_at),

@@ -220,7 +220,7 @@ impl BackupService {
             }
             Step::Cut(_) => return Err(StepError::Permanent("it was not routed".to_owned())),
             Step::CutRound(round) => respond(Box::pin(self.rounds().take(round)).await),
-            Step::Take(take) => respond(&*self.take_snapshot(take, true, timeout).await?),
+            Step::Take(take) => respond(&*self.take_snapshot(take, true, false, timeout).await?),
             Step::ReadJournal(names) => respond(snapshots.journal.read(&names)),
             Step::Record(record) => self.record_restore(record, timeout).await?,
             Step::Job(order) => respond(self.pass_to_jobs(order).await?),
@@ -469,7 +469,17 @@ impl BackupService {
     /// # Cancel safety
     /// Safe: there is a whole snapshot, or none.
     pub async fn take(&self, take: Take, may_exist: bool) -> Result<Arc<Manifest>, StepError> {
-        self.take_snapshot(take, may_exist, StallTimeout(None))
+        self.take_snapshot(take, may_exist, false, StallTimeout(None))
+            .await
+    }
+
+    /// Takes a snapshot without the tables that change meanwhile, or returns the one that has the tag. The caller must compare
+    /// its tables with those that it needs.
+    ///
+    /// # Errors
+    /// As [`Self::take`], or all tables have changed.
+    pub async fn take_unchanged(&self, take: Take) -> Result<Arc<Manifest>, StepError> {
+        self.take_snapshot(take, true, true, StallTimeout(None))
             .await
     }
 
@@ -493,10 +503,11 @@ impl BackupService {
         &self,
         take: Take,
         may_exist: bool,
+        omits_changed: bool,
         timeout: StallTimeout,
     ) -> Result<Arc<Manifest>, StepError> {
         let cut = self.cuts.find(&take.tag);
-        let taken = Box::pin(self.flush_and_write(take, may_exist, timeout)).await;
+        let taken = Box::pin(self.flush_and_write(take, may_exist, omits_changed, timeout)).await;
         // A snapshot that has failed, or was there already, has left the flushes held.
         if let Some(cut) = cut {
             cut.hold.end();
@@ -508,6 +519,7 @@ impl BackupService {
         &self,
         take: Take,
         may_exist: bool,
+        omits_changed: bool,
         timeout: StallTimeout,
     ) -> Result<Arc<Manifest>, StepError> {
         let (
@@ -572,6 +584,7 @@ impl BackupService {
                     catalog,
                     is_encrypted: false,
                 },
+                omits_changed,
                 on_fixed,
             )
         };

@@ -6,7 +6,7 @@ use cql_types::TableId;
 use node_cluster::ClusterState;
 use node_env::Published;
 
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, SavedTable};
 use crate::disk_space::check_disk;
 use crate::error::StepError;
 use crate::manifest::{Content, Manifest};
@@ -14,13 +14,16 @@ use crate::reader::read_engine;
 use crate::store::{SYNC_SNAPSHOT, Snapshots};
 
 /// Writes the data and the manifest, or leaves nothing. It calls `on_fixed` once no later flush can change the rows. Blocks.
+///
+/// A table that changes meanwhile fails it, unless it `omits_changed` tables and has others.
 pub(crate) fn write_snapshot(
     snapshots: &Snapshots,
     states: &Published<ClusterState>,
     mut manifest: Manifest,
+    omits_changed: bool,
     on_fixed: impl FnOnce(&Catalog),
 ) -> Result<Arc<Manifest>, StepError> {
-    if let Err(error) = write_data(snapshots, states, &mut manifest, on_fixed)
+    if let Err(error) = write_data(snapshots, states, &mut manifest, omits_changed, on_fixed)
         .and_then(|()| Ok(snapshots.save(&manifest)?))
     {
         snapshots.remove(&manifest.tag)?;
@@ -40,6 +43,7 @@ fn write_data(
     snapshots: &Snapshots,
     states: &Published<ClusterState>,
     manifest: &mut Manifest,
+    omits_changed: bool,
     on_fixed: impl FnOnce(&Catalog),
 ) -> Result<(), StepError> {
     let (storage, files, directory) = (
@@ -65,11 +69,11 @@ fn write_data(
                 .filter_map(|space| storage.disk_bytes(space))
                 .sum();
         }
-        return check_unchanged(snapshots, &states.load(), manifest);
+        return check_unchanged(snapshots, &states.load(), manifest, omits_changed);
     }
     let rows = storage.engine().snapshot();
     on_fixed(&manifest.catalog);
-    check_unchanged(snapshots, &states.load(), manifest)?;
+    check_unchanged(snapshots, &states.load(), manifest, omits_changed)?;
     for table in &mut manifest.catalog.tables {
         for range in &mut table.ranges {
             let (mut chunks, mut next) = (Vec::new(), Some(None));
@@ -93,13 +97,14 @@ fn write_data(
 fn check_unchanged(
     snapshots: &Snapshots,
     state: &ClusterState,
-    manifest: &Manifest,
+    manifest: &mut Manifest,
+    omits_changed: bool,
 ) -> Result<(), StepError> {
     let dead = snapshots.storage.dead_ranges();
-    for table in &manifest.catalog.tables {
+    let has_changed = |table: &SavedTable| {
         let now = state.schema.table_by_id(TableId(table.id.uuid()));
         let mut ranges = table.ranges.iter().map(|range| range.stored());
-        if now.is_none_or(|now| now.version != table.version.uuid())
+        now.is_none_or(|now| now.version != table.version.uuid())
             || ranges.any(|range| {
                 dead.iter().any(|dead| {
                     dead.space == range.space
@@ -107,12 +112,17 @@ fn check_unchanged(
                         && range.first <= dead.last
                 })
             })
-        {
-            return Err(StepError::Transient(format!(
-                "the schema or the tablets of {} changed during the snapshot; try again",
-                table.full_name()
-            )));
-        }
+    };
+    let tables = &mut manifest.catalog.tables;
+    let changed = tables.iter().find(|&table| has_changed(table));
+    let Some(name) = changed.map(SavedTable::full_name) else {
+        return Ok(());
+    };
+    tables.retain(|table| !has_changed(table));
+    if omits_changed && !tables.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    Err(StepError::Transient(format!(
+        "the schema or the tablets of {name} changed during the snapshot; try again"
+    )))
 }
