@@ -120,7 +120,7 @@ pub(crate) async fn run(
         }
         times
     };
-    check.gaps = gaps_of(&times);
+    check.gaps = gaps_of(&times, now);
     let mut saved = Some(BTreeSet::new());
     if times.tables.iter().any(|table| table.latest.is_none()) {
         saved = saved_tables(&backups, &good.id).await?;
@@ -207,18 +207,20 @@ fn without_damage(times: &mut RestorableTimes, intact: Option<(i64, i64)>) {
 }
 
 /// The gaps of each table up to its last time. One that has none may not lag yet, so it lacks the times of the others.
-fn gaps_of(times: &RestorableTimes) -> Vec<RestoreGap> {
+fn gaps_of(times: &RestorableTimes, now: i64) -> Vec<RestoreGap> {
     let last = times.tables.iter().filter_map(|table| table.latest).max();
     let mut gaps = Vec::new();
     for (table, span) in times.tables.iter().zip(&times.spans) {
         if let Some((first, last)) = times.earliest.zip(table.latest.or(last)) {
             for (gap, why) in span.gaps_in((first, last.saturating_add(1))) {
                 let name = format!("{}.{}", table.keyspace, table.table);
-                gaps.push((name, gap, shortened(&why)));
+                // A table without any time is reported once it lags.
+                let is_loss = table.latest.is_some() && span.is_loss(gap, &why);
+                gaps.push((name, gap, shortened(&why), is_loss));
             }
         }
     }
-    summarize(gaps)
+    summarize(gaps, now)
 }
 
 fn judge(

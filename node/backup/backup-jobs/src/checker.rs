@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use node_cluster::backups::{BackupChange, BackupJob, BackupState, RestoreCheck};
+use node_cluster::backups::{BackupChange, BackupJob, BackupState, RestoreCheck, RestoreGap};
 use node_env::{Deadline, Stopwatch};
 use node_snapshot::{Id, Step, call_node};
 use tokio::time::sleep;
@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use crate::check::{self, LAG_MILLIS, Unchecked, Waiting, can_be_saved};
 use crate::context::Node;
 use crate::leader::change;
+use crate::restorable_gaps::keep_found_times;
 use crate::retention::forget_kept;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -45,6 +46,8 @@ struct Checker {
     /// No job brings the next check forward to before this.
     soonest: Deadline,
     waiting: Waiting,
+    /// Those of the last check that had any time, even if a later one has failed.
+    gaps: Vec<RestoreGap>,
     heal_pause: Duration,
     next_heal: Deadline,
 }
@@ -67,6 +70,7 @@ async fn run_checks(node: &Node) {
             next: now,
             soonest: now,
             waiting: Waiting::new(),
+            gaps: Vec::new(),
             heal_pause: HEAL_PAUSE,
             next_heal: now,
         };
@@ -149,6 +153,7 @@ impl Checker {
         self.next = self.next.or_earlier(soon);
         if new.is_none_or(|new| new.marker.lineage != old.marker.lineage) {
             self.waiting.clear();
+            self.gaps.clear();
             node.service.restore_check.publish(None);
             if old.may_write() {
                 // A record that stays only makes a prune ask once too often.
@@ -191,6 +196,13 @@ impl Checker {
         (self.next, self.soonest) = (Deadline::after(pause), Deadline::after(short_pause));
         let lasts = i64::try_from((took * 3 + pause + GRACE).as_millis());
         found.expires_at = now.saturating_add(lasts.unwrap_or(i64::MAX));
+        // The last check may be that of another leader.
+        let last = node.service.restore_check.load();
+        let last = Option::as_ref(&last).filter(|last| last.lineage == found.lineage);
+        if let Some(last) = last.filter(|last| last.earliest.is_some()) {
+            self.gaps.clone_from(&last.gaps);
+        }
+        keep_found_times(&mut found.gaps, &self.gaps);
         node.service.restore_check.publish(Some(found));
         if !self.next_heal.has_passed() {
             return;

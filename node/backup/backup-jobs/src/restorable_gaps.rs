@@ -6,10 +6,10 @@ use node_archive::Index;
 use node_backup_format::Backups;
 use node_backup_format::restore::Failure;
 use node_cluster::backups::RestoreGap;
-use node_env::{ColdSort as _, Deadline};
+use node_env::{ColdFromIter as _, ColdSort as _, Deadline};
 use node_snapshot::{Id, SavedTable};
 
-use crate::restore_bases::BaseBackups;
+use crate::restore_bases::{BaseBackups, LOADED_ROWS};
 use crate::restore_time::read_schema;
 
 pub(crate) const BEING_RESTORED: &str = "a restore is loading its rows";
@@ -35,6 +35,8 @@ pub(crate) struct TableSpan {
     ends: Vec<(i64, String)>,
     /// The times that their schema rules out, and why.
     excepted: Vec<(Times, String)>,
+    /// The first time whose schema has the table, or cannot be read.
+    exists_from: Option<i64>,
 }
 
 /// The parts of some times that lie in none of `covered`.
@@ -67,6 +69,18 @@ impl TableSpan {
             }
         }
         gaps
+    }
+
+    /// Whether a result of [`Self::gaps_in`] has times that were to be restorable, and are known not to be.
+    pub(crate) fn is_loss(&self, (_, until): Times, why: &str) -> bool {
+        let is_explained = [BEING_RESTORED, LOADED_ROWS, UNCHECKED]
+            .into_iter()
+            .any(|text| why.starts_with(text));
+        !is_explained && self.exists_from.is_some_and(|from| from < until)
+    }
+
+    fn note_existence(&mut self, time: i64) {
+        self.exists_from = Some(self.exists_from.map_or(time, |from| from.min(time)));
     }
 
     /// The schemas are read from the newest on, so times join those of the last call from below.
@@ -152,7 +166,11 @@ pub(crate) async fn add_timeline(
             Ok((catalog, _)) => {
                 let marked = catalog.tables.iter().filter(|one| one.restore.is_some());
                 let marked = Vec::from_iter(marked.map(|one| one.id));
+                let existing = BTreeSet::cold_from_iter(catalog.tables.iter().map(|one| one.id));
                 for (span, table) in spans.iter_mut().zip(tables) {
+                    if existing.contains(&table.id) {
+                        span.note_existence(from);
+                    }
                     if marked.contains(&table.id) {
                         span.except((from, until), BEING_RESTORED);
                     }
@@ -160,6 +178,7 @@ pub(crate) async fn add_timeline(
             }
             Err(why) => {
                 for span in spans.iter_mut() {
+                    span.note_existence(from);
                     span.except((from, until), &why);
                 }
             }
@@ -169,34 +188,49 @@ pub(crate) async fn add_timeline(
     Ok(())
 }
 
-/// The gaps of the tables, each after the full name of its table, as a check reports them. They grow to whole milliseconds, and
-/// the oldest are joined if there are too many, so no time of a gap is ever left out.
-pub(crate) fn summarize(gaps: Vec<(String, Times, String)>) -> Vec<RestoreGap> {
-    let mut alike = BTreeMap::<(i64, i64, String), BTreeSet<String>>::new();
-    for (table, (from, until), why) in gaps {
+/// The gaps of the tables, each between the full name of its table and whether it is a loss, as a check at `now` reports them.
+/// They grow to whole milliseconds, and the oldest are joined if there are too many, so no time of a gap is ever left out.
+pub(crate) fn summarize(gaps: Vec<(String, Times, String, bool)>, now: i64) -> Vec<RestoreGap> {
+    let mut alike = BTreeMap::<(i64, i64, String), (BTreeSet<String>, bool)>::new();
+    for (table, (from, until), why, is_loss) in gaps {
         let (from, until) = (from.div_euclid(1_000), until.saturating_add(998));
         let key = (from, until.div_euclid(1_000), why);
-        alike.entry(key).or_default().insert(table);
+        let entry = alike.entry(key).or_default();
+        entry.0.insert(table);
+        entry.1 |= is_loss;
     }
     while alike.len() > GAPS_MAX
-        && let Some(((from, until, _), mut tables)) = alike.pop_first()
-        && let Some(((_, next_until, _), more)) = alike.pop_first()
+        && let Some(((from, until, _), (tables, is_loss))) = alike.pop_first()
+        && let Some(((_, next_until, _), (more, is_next_loss))) = alike.pop_first()
     {
-        tables.extend(more);
         let key = (from, until.max(next_until), SEVERAL.to_owned());
-        alike.entry(key).or_default().extend(tables);
+        let entry = alike.entry(key).or_default();
+        entry.0.extend(tables.into_iter().chain(more));
+        entry.1 |= is_loss || is_next_loss;
     }
     let mut reported = Vec::new();
-    for ((from, until, reason), tables) in alike {
+    for ((from, until, reason), (tables, is_loss)) in alike {
         reported.push(RestoreGap {
             from,
             until,
             table_count: tables.len(),
             tables: tables.into_iter().take(NAMED_MAX).collect(),
             reason,
+            found_at: is_loss.then_some(now),
         });
     }
     reported
+}
+
+/// Gives each loss that an earlier check had found the time of that. A prune moves the beginning of a gap, but not its end.
+pub(crate) fn keep_found_times(gaps: &mut [RestoreGap], earlier: &[RestoreGap]) {
+    for gap in gaps.iter_mut().filter(|gap| gap.found_at.is_some()) {
+        let until = gap.until;
+        let same = earlier
+            .iter()
+            .filter(|old| (old.from..=old.until).contains(&until));
+        gap.found_at = same.filter_map(|old| old.found_at).max().or(gap.found_at);
+    }
 }
 
 #[cfg(test)]
@@ -209,6 +243,7 @@ mod tests {
             covered: vec![(50, 90), (10, 20), (15, 30)],
             ends: vec![(30, "lost writes".to_owned())],
             excepted: Vec::new(),
+            exists_from: None,
         };
         span.except((70, 200), "no schema");
         span.except((60, 70), "no schema");
@@ -228,14 +263,35 @@ mod tests {
         for second in 0..40_i64 {
             let times = (second * 1_000_000 + 500, second * 1_000_000 + 1_002);
             for table in 0..10 {
-                gaps.push((format!("k.t{table}"), times, "why".to_owned()));
+                gaps.push((format!("k.t{table}"), times, "why".to_owned(), second == 0));
             }
         }
-        let reported = summarize(gaps);
+        let reported = summarize(gaps, 7);
         assert_eq!(reported.len(), GAPS_MAX);
         let (first, last) = (reported.first().unwrap(), reported.last().unwrap());
         assert_eq!((first.from, first.until), (0, 24_002));
         assert_eq!((last.from, last.until), (39_000, 39_002));
         assert_eq!((last.tables.len(), last.table_count), (NAMED_MAX, 10));
+        assert_eq!((first.found_at, last.found_at), (Some(7), None));
+    }
+
+    #[test]
+    fn a_restore_or_the_creation_of_a_table_is_no_loss() {
+        let mut span = TableSpan::default();
+        span.note_existence(50);
+        assert!(span.is_loss((40, 60), NOT_COVERED) && !span.is_loss((40, 50), NOT_COVERED));
+        for why in [BEING_RESTORED, LOADED_ROWS, UNCHECKED] {
+            assert!(!span.is_loss((60, 70), why));
+        }
+    }
+
+    #[test]
+    fn a_loss_is_found_only_once() {
+        let loss = |times: Times| ("k.t".to_owned(), times, "why".to_owned(), true);
+        let earlier = summarize(vec![loss((1_000, 5_000))], 7);
+        let mut gaps = summarize(vec![loss((2_000, 5_000)), loss((8_000, 9_000))], 9);
+        keep_found_times(&mut gaps, &earlier);
+        let found = Vec::from_iter(gaps.iter().map(|gap| gap.found_at));
+        assert_eq!(found, [Some(7), Some(9)]);
     }
 }

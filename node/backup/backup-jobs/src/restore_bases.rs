@@ -18,6 +18,8 @@ pub(crate) const LAG_MICROS: i64 = 60_000_000;
 pub(crate) const DAMAGED: &str =
     "a verification has found damage, and no later backup has this table";
 
+pub(crate) const LOADED_ROWS: &str = "a restore has loaded rows";
+
 /// The tables whose objects are gone from a backup, or the error of its schema.
 type Lost = Result<LostTables, String>;
 
@@ -258,7 +260,7 @@ impl BaseBackups {
         let imported = import_end(index, base, &scope);
         if imported < i64::MAX && imported <= time {
             return Some(format!(
-                "a restore has loaded rows at {}, and later times need a new backup",
+                "{LOADED_ROWS} at {}, and later times need a new backup",
                 time_text(imported)
             ));
         }

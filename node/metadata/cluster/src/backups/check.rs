@@ -45,6 +45,10 @@ pub struct RestoreGap {
     pub table_count: usize,
     /// The cause, which may name the location.
     pub reason: String,
+    /// When a check first found it, unless it is no loss: a restore or the creation of its tables explains it, or its times
+    /// were not checked.
+    #[serde(default)]
+    pub found_at: Option<i64>,
 }
 
 /// A table whose last restorable time is older than the schedule explains.

@@ -13,6 +13,9 @@ use crate::health::words;
 /// A node waits so many seconds for its first check.
 const FIRST_CHECK_SECONDS: u64 = 600;
 
+/// No backup closes a gap, so health reports one only until the next backup, and for at most so many seconds.
+const GAP_SECONDS: u64 = 86_400;
+
 const DETAILS: &str = "`messina backup status` has the details";
 
 /// What a node knows of the checks of its schedule. Times are in milliseconds.
@@ -21,6 +24,8 @@ struct Known {
     now: i64,
     /// When the location was set.
     set_at: i64,
+    /// When the last good backup began, if there is one.
+    backup_at: Option<i64>,
     /// Whether the node should have heard of a check by now.
     expects_check: bool,
 }
@@ -34,6 +39,7 @@ impl Known {
             check: check.filter(|check| check.lineage == state.marker.lineage),
             now: node.env.clock.request_time().millis(),
             set_at: state.set_at.0,
+            backup_at: state.last_good.as_ref().map(|good| good.snapshot_time.0),
             expects_check: false,
         };
         let uptime = node.env.clock.monotonic().saturating_sub(node.started);
@@ -86,12 +92,30 @@ impl Known {
         })
     }
 
+    /// The latest gap that is news.
+    fn new_gap(&self) -> Option<String> {
+        let is_news =
+            |time: i64| Some(time) > self.backup_at && self.age_of(Some(time)) < GAP_SECONDS;
+        let mut gaps = self.check.as_ref()?.gaps.iter();
+        let gap = gaps.rfind(|gap| gap.found_at.is_some_and(is_news))?;
+        let tables = words::some_tables(gap.tables.iter().cloned(), gap.table_count);
+        Some(format!(
+            "The restorable span of {tables} has a gap from {} to {} ago: `messina backup status` says why; put back any deleted files, or accept it with `messina backup now`, since this notice ends with the next backup or after a day",
+            self.ago(gap.from),
+            self.ago(gap.until)
+        ))
+    }
+
     fn problems(&self) -> Vec<String> {
         let deleted = self.check.as_ref().map_or(0, |check| check.deleted_backups);
         let cut = (deleted > 0).then(|| format!(
             "The restorable span was cut: `messina backup prune` or something else has deleted {deleted} of the backups that the schedule keeps; stop that, or set a shorter retention"
         ));
-        self.doubt().into_iter().chain(cut).collect()
+        self.doubt()
+            .into_iter()
+            .chain(cut)
+            .chain(self.new_gap())
+            .collect()
     }
 }
 
@@ -105,6 +129,8 @@ pub(super) fn metrics(node: &MonitorContext) -> Vec<Metric> {
     let check = known.and_then(|known| known.check.as_ref());
     let latest = check.and_then(|check| check.latest);
     let seconds = |time: Option<i64>| time.map_or(0_u64, |time| time.unsigned_abs() / 1_000);
+    let gaps = check.into_iter().flat_map(|check| &check.gaps);
+    let losses = gaps.filter(|gap| gap.found_at.is_some()).count() as u64;
     metrics! {
         /// Age of the last time that all tables can be restored to, or the time since the location was set if none is known.
         Gauge "messina_backup_restorable_age_seconds" = known.map_or(0_u64, |known| known.age_of(latest)),
@@ -118,6 +144,8 @@ pub(super) fn metrics(node: &MonitorContext) -> Vec<Metric> {
         Gauge "messina_backup_lagging_tables" = check.map_or(0_u64, |check| check.lagging_count as u64),
         /// Backups that were deleted although the schedule keeps them.
         Gauge "messina_backup_deleted_early" = check.map_or(0_u64, |check| check.deleted_backups as u64),
+        /// Gaps in the restorable span that neither a restore nor the creation of a table explains; at most 16.
+        Gauge "messina_backup_restorable_gaps" = losses,
     }
 }
 
@@ -154,7 +182,7 @@ pub(crate) fn lag_series(keyspace: &str, table: &str, has_time: bool, age_s: u64
 #[cfg(test)]
 mod tests {
     use node_cluster::HexId;
-    use node_cluster::backups::LaggingTable;
+    use node_cluster::backups::{LaggingTable, RestoreGap};
 
     use super::*;
 
@@ -163,6 +191,7 @@ mod tests {
             check,
             now: 610_000,
             set_at: 0,
+            backup_at: Some(500_000),
             expects_check: true,
         };
         known.problems().join("\n")
@@ -204,5 +233,29 @@ mod tests {
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn a_lost_time_is_a_problem_until_the_next_backup() {
+        let with_gap = |found_at: Option<i64>| {
+            let gap = RestoreGap {
+                from: 10_000,
+                until: 310_000,
+                tables: vec!["k.t".to_owned()],
+                table_count: 1,
+                reason: "s3://private".to_owned(),
+                found_at,
+            };
+            problems(Some(RestoreCheck {
+                expires_at: 900_000,
+                gaps: vec![gap],
+                ..RestoreCheck::empty(HexId(1), 600_000)
+            }))
+        };
+        let text = with_gap(Some(600_000));
+        assert!(
+            text.contains("k.t has a gap from 10 min to 5 min ago") && !text.contains("private")
+        );
+        assert_eq!([None, Some(400_000)].map(with_gap), ["", ""]);
     }
 }
