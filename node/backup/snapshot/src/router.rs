@@ -163,6 +163,21 @@ fn may_leave_out(
     })
 }
 
+/// The command of release 0.5 would import below views that count as built. Group 0 refuses its marker, but other changes come
+/// before that. It asks each existing table for data before its first change, so a refusal of that step leaves all as it was.
+fn check_no_views(state: &ClusterState, table: Id) -> Result<(), StepError> {
+    let table = state.schema.table_by_id(TableId(table.uuid()));
+    match table.filter(|table| !table.views().is_empty()) {
+        Some(table) if state.feature_enabled(ClusterFeature::RestoreRecords) => {
+            Err(StepError::Permanent(format!(
+                "{}.{} has views or indexes that this command cannot keep right; use the `messina` program of the cluster's release",
+                table.keyspace, table.name
+            )))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
 fn value_of(response: Bytes) -> Result<Box<RawValue>, StepError> {
     Message::decode(response)?.value
 }
@@ -216,6 +231,11 @@ impl Router<'_> {
             return Err(StepError::Permanent(
                 "some nodes run a release without backups; finish the upgrade first".to_owned(),
             ));
+        }
+        if let Step::HasData(table) = step
+            && !self.limits.awaits_rebuilds
+        {
+            check_no_views(&state, table)?;
         }
         if let Step::Cut(step) = &step {
             return Box::pin(self.cut(step)).await;

@@ -109,6 +109,9 @@ pub struct Limits {
     /// Whether the command encrypts the rows that it stores, or stores none. Otherwise a node with a key exports no backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stores_no_plaintext: bool,
+    /// As in [`Step::Execute`], for the steps before a restore's first change. The command of release 0.5 lacks it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_rebuilds: bool,
 }
 
 /// Why a node with a key hands out no backup. The command recognizes this text.

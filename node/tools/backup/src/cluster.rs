@@ -221,6 +221,7 @@ impl<'c> Cluster<'c> {
         Limits {
             stall_seconds: Some(self.stall_seconds),
             stores_no_plaintext: self.stores_no_plaintext,
+            awaits_rebuilds: true,
             without: self.absent().into_iter().collect(),
             full: Some(self.full.borrow().iter().copied().collect()),
         }

@@ -3,7 +3,9 @@
 use cql_types::Consistency::One;
 use cql_types::ShardId;
 use node_rpc::Peers;
-use node_snapshot::{Id, Message, Request, RestoreMarker, Step, StepError, route};
+use node_snapshot::{
+    Id, LimitedRequest, Limits, Message, Request, RestoreMarker, Step, StepError, route,
+};
 
 use super::super::Member;
 use super::availability::{monitor, serve};
@@ -35,6 +37,24 @@ pub(super) async fn set_comment(
     let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
     let response = route(shared.backups(), &peers, request.encode()).await;
     let response = Message::<Result<Vec<String>, StepError>>::decode(response).unwrap();
+    response.value
+}
+
+/// Asks whether `k.t` has data, as a restore does before its first change.
+pub(super) async fn has_data(member: &Member, awaits_rebuilds: bool) -> Result<bool, StepError> {
+    let table = member.state().schema.table("k", "t").unwrap().id;
+    let request = LimitedRequest {
+        hosts: Vec::new(),
+        step: Step::HasData(table.0.into()),
+        limits: Limits {
+            awaits_rebuilds,
+            ..Limits::default()
+        },
+    };
+    let shared = &member.node.shared;
+    let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
+    let response = route(shared.backups(), &peers, request.encode(&[])).await;
+    let response = Message::<Result<bool, StepError>>::decode(response).unwrap();
     response.value
 }
 

@@ -30,6 +30,7 @@ async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::By
     let limits = Limits {
         full: None,
         stores_no_plaintext: true,
+        awaits_rebuilds: true,
         stall_seconds: None,
         without: (member.node.shared.liveness.down.load().iter())
             .map(|host| host.0.into())
@@ -315,6 +316,7 @@ fn a_node_that_was_full_loses_its_replica_only_if_it_still_is(
         let limits = Limits {
             full: Some(full.clone()),
             stores_no_plaintext: true,
+            awaits_rebuilds: true,
             stall_seconds: None,
             without: full,
         };

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::super::super::Member;
 use super::super::super::view_check::await_builds;
 use super::super::availability::{monitor, serve};
-use super::super::restore_records::{mark_restoring, set_comment};
+use super::super::restore_records::{has_data, mark_restoring, set_comment};
 use super::super::strong_times::import_rows;
 use super::super::{Cluster, SECOND, TABLE, all_keys};
 use super::{DUPLICATE, UNIQUE, VIEW, assert_exact, assert_refused, cluster_with, set};
@@ -101,8 +101,12 @@ fn the_command_of_release_0_5_imports_below_no_view_and_meets_no_build_that_wait
         for comment in [marker.as_str(), ""] {
             set_comment(node, comment, false).await.unwrap();
         }
+        has_data(node, false).await.unwrap();
         node.run(One, UNIQUE).await;
         await_builds(&cluster.members).await;
+        has_data(node, true).await.unwrap();
+        let error = has_data(node, false).await.unwrap_err();
+        assert!(error.to_string().contains("has views"), "{error}");
         let error = set_comment(node, &marker, false).await.unwrap_err();
         assert!(error.to_string().contains("has views"), "{error}");
         assert_eq!(rebuild(node, true), None);
