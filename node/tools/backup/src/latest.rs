@@ -14,20 +14,28 @@ use crate::dispatch::{NodeLocation, no_names};
 use crate::node_source::ask_for_plan;
 use crate::session::Session;
 
+/// Begins a word of the record that is a loss. No name of a table has a space.
+const LOSS: &str = "loss ";
+
+/// The record has so many characters of a loss, whose text may name thousands of tables.
+const LOSS_CHARS_MAX: usize = 2_000;
+
 /// What `--at latest` stands for.
 pub(crate) struct Latest {
     /// In microseconds.
     time: i64,
     /// The ID of its record, which stands for the tables that the command line chooses, and their new names.
     record: Id,
+    /// Which writes that time lacks. The plan of the time itself does not tell a later run.
+    losses: Vec<String>,
 }
 
-/// The time of an earlier run that has not ended.
-async fn unfinished_time(
+/// The record of an earlier run that has not ended.
+async fn unfinished(
     cluster: &Cluster<'_>,
     record: Id,
     targets: &Names,
-) -> Result<Option<i64>, String> {
+) -> Result<Option<Latest>, String> {
     let mut live = cluster.describe(targets).await?;
     let tables = live.catalog.tables.iter();
     let marked = tables.filter(|table| table.restore.is_some());
@@ -41,13 +49,38 @@ async fn unfinished_time(
     let Some(Phase::Creating(words)) = session.phase() else {
         return Ok(None);
     };
-    Ok(match words.split_first() {
-        Some((time, own)) if own.iter().any(|name| marked.contains(name)) => time.parse().ok(),
-        Some(_) | None => None,
-    })
+    Ok(Latest::from_words(record, words, &marked))
 }
 
 impl Latest {
+    /// Nodes do not interpret the texts of a phase, so they can have the time before the names, and the losses after them.
+    fn words(&self, targets: Vec<String>) -> Vec<String> {
+        let mut words = vec![self.time.to_string()];
+        words.extend(targets);
+        for loss in &self.losses {
+            let start = String::from_iter(loss.chars().take(LOSS_CHARS_MAX));
+            let rest = if start.len() < loss.len() { "..." } else { "" };
+            words.push(format!("{LOSS}{start}{rest}"));
+        }
+        words
+    }
+
+    /// `None` unless one of the recorded tables is `marked`.
+    fn from_words(record: Id, words: &[String], marked: &BTreeSet<String>) -> Option<Self> {
+        let (time, own) = words.split_first()?;
+        let (time, is_open) = (
+            time.parse::<i64>().ok()?,
+            own.iter().any(|name| marked.contains(name)),
+        );
+        let losses = own.iter().filter_map(|word| word.strip_prefix(LOSS));
+        let losses = Vec::from_iter(losses.map(str::to_owned));
+        is_open.then_some(Self {
+            time,
+            record,
+            losses,
+        })
+    }
+
     /// Replaces [`node_archive::LATEST`] in `wanted` with the state that it stands for. `rename` is the value of `--as`.
     /// There is no time if a backup is the last state. The texts say which writes that state lacks.
     pub(crate) async fn resolve(
@@ -61,14 +94,15 @@ impl Latest {
         let record = Id::checksum(text.as_bytes());
         let targets =
             rename.map_or_else(|| wanted.only.clone(), |name| Names(vec![name.to_owned()]));
-        if let Some(time) = unfinished_time(cluster, record, &targets).await? {
+        if let Some(earlier) = unfinished(cluster, record, &targets).await? {
             cluster.progress.note(&format!(
                 "an interrupted run has chosen the time, so this is --at {}",
-                time_text(time)
+                time_text(earlier.time)
             ));
-            wanted.at = Some(time);
+            wanted.at = Some(earlier.time);
             wanted.backup = wanted.backup.filter(|_| wanted.is_named);
-            return Ok((Some(Self { time, record }), Vec::new()));
+            let losses = earlier.losses.clone();
+            return Ok((Some(earlier), losses));
         }
         let mut plan = ask_for_plan(cluster, location, wanted.clone()).await?;
         let Some(Task::Plan(state)) = plan.tasks.first() else {
@@ -87,7 +121,12 @@ impl Latest {
                 plan.backup
             ),
         });
-        Ok((wanted.at.map(|time| Self { time, record }), plan.warnings))
+        let latest = wanted.at.map(|time| Self {
+            time,
+            record,
+            losses: plan.warnings.clone(),
+        });
+        Ok((latest, plan.warnings))
     }
 
     /// `targets` are the tables that get the rows.
@@ -98,9 +137,7 @@ impl Latest {
         targets: Vec<String>,
     ) -> Result<(), String> {
         let mut session = Session::with_id(cluster, self.record, no_names(), live).await?;
-        // Nodes do not interpret the texts of this phase, so it can have the time before the names.
-        let mut words = vec![self.time.to_string()];
-        words.extend(targets);
+        let words = self.words(targets);
         session.record(cluster, Phase::Creating(words)).await
     }
 
@@ -112,5 +149,28 @@ impl Latest {
     ) -> Result<(), String> {
         let mut session = Session::with_id(cluster, self.record, no_names(), live).await?;
         session.record(cluster, Phase::Ended(Vec::new())).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resumed_run_gets_the_time_and_the_losses_of_the_first() {
+        let first = Latest {
+            time: 7,
+            record: Id(1),
+            losses: vec!["k.t lags".to_owned(), "x".repeat(2 * LOSS_CHARS_MAX)],
+        };
+        let words = first.words(vec!["k.t".to_owned()]);
+        let resumed =
+            |name: &str| Latest::from_words(Id(1), &words, &BTreeSet::from([name.to_owned()]));
+        assert!(resumed("k.u").is_none());
+        let second = resumed("k.t").unwrap();
+        assert_eq!(second.time, 7);
+        let cut = format!("{}...", "x".repeat(LOSS_CHARS_MAX));
+        assert_eq!(second.losses, ["k.t lags", cut.as_str()]);
+        assert_eq!(second.words(vec!["k.t".to_owned()]), words);
     }
 }
