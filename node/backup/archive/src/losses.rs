@@ -19,6 +19,8 @@ pub struct Losses {
     pub quorum: Option<(i64, Vec<Gap>)>,
     /// The data centers whose writes at LOCAL_QUORUM may be missing, unless they had reached another one.
     pub data_centers: BTreeSet<String>,
+    /// The first time at which that holds for one of them.
+    pub local_quorum_from: Option<i64>,
     /// Whether most nodes were missing at once, so that changes of the schema and the roles may be missing too.
     pub lacks_majority: bool,
     /// The addresses of all nodes whose writes are missing.
@@ -103,6 +105,9 @@ impl Losses {
             if risk.has_quorum_writes {
                 losses.quorum = Some((at, open.into_iter().cloned().collect()));
                 break;
+            }
+            if !risk.data_centers.is_empty() {
+                losses.local_quorum_from.get_or_insert(at);
             }
             let data_centers = risk.data_centers.into_iter();
             losses.data_centers.extend(data_centers.map(str::to_owned));

@@ -135,6 +135,21 @@ impl Span {
             })
     }
 
+    /// The last time from `earliest` to `time` that lacks no write at LOCAL_QUORUM, with the base backup of `time`.
+    #[must_use]
+    pub fn last_with_local_quorum(
+        &self,
+        index: &Index,
+        bases: &[Base],
+        scope: &Scope,
+        (earliest, time): (i64, i64),
+    ) -> Option<i64> {
+        let base = bases.get(self.choose(time, bases)?.base)?;
+        let lost = Losses::of(index, base, time, scope).local_quorum_from;
+        let last = lost.map_or(time, |from| from.saturating_sub(1));
+        (last >= earliest.max(base.end)).then_some(last)
+    }
+
     /// The restorable times without overlaps, for display: the first time, the one after the last, and what the way that
     /// [`Self::choose`] takes has.
     #[must_use]

@@ -319,12 +319,14 @@ async fn is_own_archive(
     Ok(found.contains(&own) || all.bases.iter().any(|base| base.timeline == own))
 }
 
-/// The last time of the chosen tables in a timeline, and lines with those that lag.
+/// The last time of the chosen tables in a timeline, and lines with those that lag. Writes go on until `written_until`, or
+/// else until the archive ends.
 async fn latest_in(
     backups: &Backups,
     all: &BaseBackups,
     wanted: &Wanted,
     (timeline, index): (Id, &Index),
+    written_until: i64,
 ) -> Result<(Option<i64>, String), Failure> {
     let catalog = match read_schema(backups, index, LATEST).await? {
         Ok((catalog, _)) => catalog,
@@ -335,12 +337,19 @@ async fn latest_in(
     };
     let tables = chosen(&catalog, wanted);
     let each = all.last_times(index, timeline, &tables);
-    let mut last = last_time(&all.span_of(index, &tables, wanted.allows_missing_writes));
+    let span = all.span_of(index, &tables, wanted.allows_missing_writes);
+    let mut last = last_time(&span);
     if wanted.allows_missing_writes {
         // The tables that keep up must not lose the writes that only the slower of their nodes have.
         let times = each.iter().filter_map(|one| Some(one.found?.0));
         let current = times.filter(|time| index.end().saturating_sub(*time) <= SPREAD_MICROS);
         last = last.map(|last| current.fold(last, i64::min));
+    } else if let Some(time) = last {
+        // Nodes upload at different moments, so the last seconds of a lost cluster usually lack a data center.
+        let earliest = index.end().max(written_until).saturating_sub(LAG_MICROS);
+        let whole =
+            span.last_with_local_quorum(index, &all.bases, &scope_of(&tables), (earliest, time));
+        last = whole.or(last);
     }
     let reasons = tables.into_iter().zip(each);
     let causes = reasons.filter_map(|(table, one)| Some((table, one.reason?)));
@@ -383,12 +392,15 @@ pub(crate) async fn choose_latest(
     // This comes before the listings, which may take long.
     let now = node.env.clock.newest_time().0;
     all.read_roots(backups, wanted.backup).await?;
+    let is_live = wanted.backup.is_none() && is_own_archive(node, backups, &all).await?;
+    let written_until = if is_live { now } else { i64::MIN };
     let (mut latest, mut with_names, mut newest) = (None::<i64>, None::<i64>, None);
     for timeline in all.timelines_by_age() {
         let index = Index::load(&backups.repository, timeline)
             .await
             .map_err(failure)?;
-        let (last, causes) = latest_in(backups, &all, wanted, (timeline, &index)).await?;
+        let (last, causes) =
+            latest_in(backups, &all, wanted, (timeline, &index), written_until).await?;
         latest = latest.max(last);
         if let Some(time) = last.filter(|_| wanted.is_last && with_names < last) {
             let found = last_with_names(backups, &index, &wanted.only, time).await?;
@@ -424,7 +436,7 @@ pub(crate) async fn choose_latest(
             time_text(archive_end)
         );
         (why, ALLOW_REMEDY)
-    } else if late(now) && wanted.backup.is_none() && is_own_archive(node, backups, &all).await? {
+    } else if late(written_until) {
         let why = "this cluster has taken writes since, or could have".to_owned();
         (
             why,

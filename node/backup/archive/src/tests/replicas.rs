@@ -76,6 +76,23 @@ fn a_data_center_that_is_down_costs_only_its_own_local_quorum_writes() {
     let losses = |name: &str| Losses::of(&index, &base(40, 50), 300 * SECOND, &scope(name, 9));
     assert!(losses("both").data_centers.iter().eq(["west"]));
     assert!(losses("east").data_centers.is_empty() && losses("east").lacks_majority);
+
+    let last = |name: &str, earliest: i64| {
+        let (bases, scope) = ([base(40, 50)], scope(name, 9));
+        let span = Span::of(std::slice::from_ref(&index), &bases, &scope);
+        span.last_with_local_quorum(&index, &bases, &scope, (earliest * SECOND, 300 * SECOND))
+    };
+    assert_eq!(last("east", 240), Some(300 * SECOND));
+    assert_eq!(last("both", 240), None);
+    let west = Span::of(
+        std::slice::from_ref(&index),
+        &[base(40, 50)],
+        &scope("west", 9),
+    );
+    assert_eq!(
+        last("both", 90),
+        Some(west.intervals.last().unwrap().until - 1)
+    );
 }
 
 #[test]
