@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cql_types::escape_controls;
 use node_env::Deadline;
 use node_nodetool::remote::{
     BackupOutcome, BackupRun, BackupSchedule, BackupScheduleRequest, size,
@@ -97,7 +98,7 @@ fn report(
     let good = schedule.last_good.as_ref();
     let Some(good) = good.filter(|_| outcome.error.is_none()) else {
         let id = outcome.backup_id.as_deref().unwrap_or_default();
-        let why = outcome.error.as_deref().unwrap_or("no reason is known");
+        let why = escape_controls(outcome.error.as_deref().unwrap_or("no reason is known"));
         let next = if schedule.paused {
             "The schedule is paused, so the nodes do not try again."
         } else {
@@ -116,7 +117,7 @@ fn report(
     };
     print(&saved);
     Err(Failure {
-        text: format!("the backup has a warning: {warning}"),
+        text: format!("the backup has a warning: {}", escape_controls(warning)),
         exit_code: 2,
     })
 }
@@ -152,7 +153,7 @@ pub(crate) async fn run(cluster: &Cluster<'_>, print: fn(&str)) -> Result<String
             return report(&now, outcome, print);
         }
         if let Some(why) = &now.suspension {
-            return Err(format!("the schedule was suspended: {why}").into());
+            return Err(format!("the schedule was suspended: {}", escape_controls(why)).into());
         }
         if let Some(run) = &now.running {
             follower

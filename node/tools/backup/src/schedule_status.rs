@@ -1,5 +1,6 @@
 //! The schedule of backups as a text for the operator. Pure.
 
+use cql_types::escape_controls;
 use node_archive::span_time;
 use node_nodetool::remote::{BackupCheck, BackupGap, BackupOutcome, BackupSchedule, size};
 
@@ -37,10 +38,10 @@ fn state(schedule: &BackupSchedule) -> String {
 fn retention(schedule: &BackupSchedule) -> String {
     match (schedule.keep, schedule.keep_for_seconds.map(duration)) {
         (None, None) => "all backups".to_owned(),
-        (Some(count), None) => format!("the newest {count}, and for as many intervals"),
+        (Some(count), None) => format!("the newest {count}"),
         (None, Some(age)) => format!("for {age}"),
         (Some(count), Some(age)) => {
-            format!("for {age}, and at least the newest {count} and for as many intervals")
+            format!("for {age}, and at least the newest {count}")
         }
     }
 }
@@ -174,6 +175,12 @@ pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
         ("State", Some(state(schedule))),
         ("Interval", Some(duration(schedule.interval_seconds))),
         ("Keeps", Some(retention(schedule))),
+        (
+            "Also keeps",
+            schedule
+                .keep
+                .map(|count| format!("all backups of the last {count} intervals")),
+        ),
         ("Verifies", Some(verification)),
         ("Point-in-time", Some(point_in_time)),
         ("Requested", schedule.requested_at.map(time)),
@@ -190,7 +197,7 @@ pub(crate) fn describe(schedule: Option<&BackupSchedule>) -> String {
     let lines = rows
         .into_iter()
         .chain(check_rows(schedule.last_check.as_ref()))
-        .filter_map(|(name, value)| Some(format!("{name:<17}  {}", value?)));
+        .filter_map(|(name, value)| Some(format!("{name:<17}  {}", escape_controls(&value?))));
     Vec::from_iter(lines).join("\n")
 }
 
@@ -246,6 +253,16 @@ mod tests {
     }
 
     #[test]
+    fn a_count_keeps_the_line_of_release_0_5() {
+        let text = describe(Some(&BackupSchedule {
+            keep: Some(7),
+            ..BackupSchedule::default()
+        }));
+        assert!(text.contains("Keeps              the newest 7\n"), "{text}");
+        assert!(text.contains("the last 7 intervals"), "{text}");
+    }
+
+    #[test]
     fn a_new_schedule_says_that_its_times_begin_with_the_first_backup() {
         let text = describe(Some(&BackupSchedule {
             timeline: Some("1".to_owned()),
@@ -264,7 +281,7 @@ mod tests {
             backup_id: None,
             started_at: 0,
             ended_at: 61_000,
-            error: Some("a cause".to_owned()),
+            error: Some("a cause\nState".to_owned()),
             failures,
         };
         let text = describe(Some(&BackupSchedule {
@@ -280,7 +297,7 @@ mod tests {
             "Keeps              for 90s\n",
             "resume --take-over",
             "failed at 1970-01-01T00:01:01Z, 2 times in a row: a cause",
-            "was intact, but a cause",
+            "was intact, but a cause\\nState",
         ] {
             assert!(text.contains(expected), "{text}");
         }
