@@ -168,11 +168,18 @@ async fn list_verify_and_prune_take_both_formats() {
     let planned = says(&node, &format!("{prune} --dry-run"), "would delete:").await;
     assert!(planned.contains("cuts its span"), "{planned}");
     says(&node, &list, &before).await;
-    let pruned = says(&node, &prune, "Deleted 1 of 2 backups").await;
-    assert!(
-        pruned.contains(before.split(' ').next().unwrap()),
-        "{pruned}"
-    );
+    let output = Command::new(program())
+        .env_clear()
+        .args(prune.split(' '))
+        .output()
+        .unwrap();
+    let [pruned, gone] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    assert!(output.status.success(), "{gone}");
+    assert!(pruned.contains("Deleted 1 of 2 backups"), "{pruned}");
+    let oldest = before.split(' ').next().unwrap();
+    assert!(!pruned.contains(oldest), "{pruned}");
+    assert!(gone.contains(oldest) && !gone.contains("\\n"), "{gone}");
     assert!(pruned.contains("scheduled backups"), "{pruned}");
     let listed = says(&node, &list, "1 table").await;
     let lines = Vec::from_iter(listed.lines());

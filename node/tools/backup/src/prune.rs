@@ -117,13 +117,24 @@ fn describe(of_command: &[String], loss: &Loss) -> Option<String> {
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
+/// A note would escape the line breaks.
+fn note_lines(progress: &ProgressBar, text: &str) {
+    for line in text.lines() {
+        progress.note(line);
+    }
+}
+
 /// A script is not asked, also if it was started from a terminal and only its output goes elsewhere.
 fn confirm(progress: &ProgressBar, going: &str) -> Result<(), String> {
     let (input, mut answer) = (std::io::stdin(), String::new());
-    if !input.is_terminal() || !std::io::stderr().is_terminal() {
+    if !input.is_terminal() || !std::io::stdout().is_terminal() || !std::io::stderr().is_terminal()
+    {
         return Ok(());
     }
-    progress.note(&format!("This deletes:\n{going}\nType `yes` to go on."));
+    note_lines(
+        progress,
+        &format!("This deletes:\n{going}\nType `yes` to go on."),
+    );
     let read = input.read_line(&mut answer);
     if read.is_ok() && answer.trim().eq_ignore_ascii_case("yes") {
         Ok(())
@@ -169,9 +180,10 @@ pub(crate) async fn run(
         confirm(progress, going)?;
     }
     let prune = maintenance::prune(&repository, &scheduled, keep, despite_incomplete, progress);
-    let mut summary = heartbeat::alone(&repository, progress, IfUnwritable::GoOn, prune).await?;
+    let summary = heartbeat::alone(&repository, progress, IfUnwritable::GoOn, prune).await?;
     if let Some(going) = going {
-        summary += &format!("\nThese are gone:\n{going}");
+        // Scripts of release 0.5 expect only the summary on standard output.
+        note_lines(progress, &format!("These are gone:\n{going}"));
     }
     Ok(summary)
 }
