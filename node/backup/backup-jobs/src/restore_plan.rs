@@ -51,7 +51,12 @@ async fn plan_backup(backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure
         match earlier_with_whole(backups, id, &partial).await? {
             Some(earlier) if may_go_back => root = earlier,
             earlier => {
-                let hint = earlier.map(|earlier| format!("; --id {} has them whole", earlier.id));
+                let hint = earlier.map(|earlier| {
+                    format!(
+                        "; `restore --from LOCATION --at {}` has them whole",
+                        earlier.id
+                    )
+                });
                 return Err(Failure::Final(format!(
                     "backup {id} cannot restore all tables:{lines}\n{ALLOW_REMEDY}{}",
                     hint.unwrap_or_default()
@@ -120,7 +125,7 @@ async fn plan_latest(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<
         && let Some(id) = later_backup(backups, &ids, time.saturating_add(1)).await?
     {
         return Err(Failure::Final(format!(
-            "backup {id} is later than the last restorable time; restore it with --id instead of --at, or pass --at {last}"
+            "backup {id} is later than the last restorable time; restore it with `restore --from LOCATION --at {id}`, or pass --at {last}"
         )));
     }
     let at_end = Wanted {
@@ -290,7 +295,7 @@ async fn plan_base(
         if table.restore.is_some() && (wanted.at.is_some() || !wanted.is_named) {
             return Err(Failure::Final(format!(
                 "{name} was being restored at the time of that state, and had only a part of its rows; \
-                 choose another time with --at or another backup with --id, or leave it out with --except"
+                 choose another time or backup with `restore --from LOCATION --at TIME|ID`, or leave it out with --except"
             )));
         }
         // The rows of a table that was created or truncated since the backup are all in the archive.

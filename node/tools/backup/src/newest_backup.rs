@@ -166,12 +166,12 @@ impl Search<'_> {
                 let tables = first_few(&lacked);
                 if may_go_back && contents.can_replace(newer, self.asked) {
                     self.cluster.warn(&format!(
-                        "the newer backup {id} was taken without {tables}, so backup {other} is restored; --id {id} takes the newer one"
+                        "the newer backup {id} was taken without {tables}, so backup {other} is restored; `restore --from LOCATION --at {id}` takes the newer one"
                     ));
                     return Some(listed);
                 }
                 warning.get_or_insert(format!(
-                    "backup {id} lacks {tables}, which the older backup {other} has; --id {other} takes that one"
+                    "backup {id} lacks {tables}, which the older backup {other} has; `restore --from LOCATION --at {other}` takes that one"
                 ));
             }
             if contents.is_known_to_cover(self.asked) || (warning.is_some() && !may_go_back) {

@@ -11,7 +11,7 @@ use node_snapshot::Id;
 /// Nodes upload at different moments, so a chain that ends so shortly before the latest one is not behind.
 const UPLOAD_LAG_MICROS: i64 = 60_000_000;
 
-const AFTER_RESTORE: &str = "not restorable for a table that a restore has loaded; for others, try `restore --at TIME --only NAMES --dry-run`";
+const AFTER_RESTORE: &str = "not restorable for a table that a restore has loaded; for others, try `restore NAME --from LOCATION --at TIME --dry-run`";
 
 fn gap_line(gap: &Gap) -> String {
     let times = match (gap.from, gap.until) {

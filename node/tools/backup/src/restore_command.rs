@@ -119,7 +119,7 @@ pub(crate) fn command() -> Command {
             ),
             flag(
                 "roles",
-                "Restore roles, permissions and service levels despite --only, --as or --replace",
+                "Restore roles, permissions and service levels despite NAME, --as or --replace",
             )
             .conflicts_with_all(["snapshot", "undo"]),
             flag(

@@ -71,8 +71,8 @@ pub(crate) fn rename(catalog: &mut Catalog, name: &str) -> Result<(), String> {
     let only = catalog.keyspaces.pop_first().filter(|_| {
         catalog.keyspaces.is_empty() && (new_table.is_none() || catalog.tables.len() == 1)
     });
-    let (old_keyspace, mut saved) =
-        only.ok_or("--as renames one keyspace or one table; choose it with --only")?;
+    let (old_keyspace, mut saved) = only
+        .ok_or("--as renames one keyspace or one table; name it, as in `restore NAME --as NEW`")?;
     let (old, new) = (quoted(&old_keyspace), quoted(keyspace));
     let mut is_renamed = replace_name(&mut saved.create, "CREATE KEYSPACE", &old, &new);
     for function in &mut saved.functions {
