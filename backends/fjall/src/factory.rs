@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use backend::directory::DatabaseDirectory;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
-use backend_lsm::BlockCache;
 use backend_lsm::salvage::Losses;
+use backend_lsm::{BlockCache, long_values};
 
 use crate::checkpoint::is_checkpoint;
 use crate::database::Opener;
@@ -48,10 +48,12 @@ pub(crate) fn open_engine(
     hooks: Arc<dyn GcHooks>,
 ) -> Result<FjallEngine, Error> {
     let folder = Arc::new(DatabaseDirectory::open(&options.directory)?);
+    // A worker would begin to merge at once.
+    let has_long_values = long_values::are_marked_in(folder.path());
     let opener = Opener {
         cache: Arc::new(BlockCache::new(options.cache_bytes)),
         hooks,
-        has_worker: (!is_checkpoint(folder.path())).into(),
+        has_worker: (!has_long_values && !is_checkpoint(folder.path())).into(),
         losses: Losses::read(folder.path())?,
         sequence_floor: 0.into(),
     };

@@ -99,7 +99,7 @@ impl FjallState {
             maintenance: Mutex::default(),
             install: Mutex::default(),
             wakes_worker: Mutex::default(),
-            in_place: InPlace::new(Arc::clone(&opener.hooks), BLOCK_BYTES),
+            in_place: InPlace::new(folder.path(), Arc::clone(&opener.hooks), BLOCK_BYTES),
             opener,
             tree_stats: Mutex::default(),
             measuring: Mutex::default(),
@@ -303,7 +303,7 @@ impl FjallState {
         self.opener.has_worker.load(Ordering::Acquire)
     }
 
-    /// Once there are any, there are until the engine is closed.
+    /// Once it is true, it stays so.
     pub(crate) fn has_long_values(&self) -> Result<bool, Error> {
         let map = self.map()?;
         Ok(self.in_place.long_values().are_in(&map.keyspace.tree))

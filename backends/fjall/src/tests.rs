@@ -230,3 +230,28 @@ fn long_values_end_the_worker_beside_a_reader_and_after_an_aborted_ingest() {
     drop(engine);
     assert_eq!(open().get(&KEY).unwrap().unwrap(), value(6));
 }
+
+#[test]
+fn one_long_value_among_short_ones_keeps_the_worker_off_after_a_restart() {
+    let folder = TempDir::new().unwrap();
+    let open = || open_engine(&OpenOptions::new(folder.path()), Arc::new(KeepAll)).unwrap();
+    let (engine, long) = (open(), vec![0; LONG_BYTES + 1]);
+    let mut ingest = engine.ingest().unwrap();
+    for key in (0..KEYS).map(u32::to_be_bytes) {
+        ingest.put(&key, &value(0)).unwrap();
+    }
+    ingest.put(b"long", &long).unwrap();
+    ingest.finish().unwrap();
+    engine.close().unwrap();
+    drop(engine);
+
+    let engine = open();
+    assert!(!engine.state.has_worker() && engine.state.has_long_values().unwrap());
+    for version in 1..7 {
+        put_version(&engine, version);
+    }
+    while engine.compact(CompactionGoal::Due).unwrap() != Progress::Idle {}
+    assert!(!engine.state.has_worker() && engine.stats().runs < 4);
+    assert_eq!(engine.get(&KEY).unwrap().unwrap(), value(6));
+    assert!(engine.get(b"long").unwrap().unwrap() == long);
+}

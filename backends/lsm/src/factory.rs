@@ -81,6 +81,7 @@ impl LsmFactory {
         let directory = Arc::new(Directory::open(&options.directory)?);
         let discards = Discards::default();
         let in_place = InPlace::with(
+            &directory.path,
             Arc::clone(&hooks),
             discards.clone(),
             self.block_bytes,

@@ -23,6 +23,7 @@ mod rewrite;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -89,10 +90,11 @@ pub struct InPlace {
 }
 
 impl InPlace {
-    /// For a tree with the default options of the levelled strategy.
+    /// For a tree with the default options of the levelled strategy, in the engine that has `directory`.
     #[must_use]
-    pub fn new(hooks: Arc<dyn GcHooks>, block_bytes: u32) -> Self {
+    pub fn new(directory: &Path, hooks: Arc<dyn GcHooks>, block_bytes: u32) -> Self {
         Self::with(
+            directory,
             hooks,
             Discards::default(),
             block_bytes,
@@ -101,6 +103,7 @@ impl InPlace {
     }
 
     pub(crate) fn with(
+        directory: &Path,
         hooks: Arc<dyn GcHooks>,
         discards: Discards,
         block_bytes: u32,
@@ -115,7 +118,7 @@ impl InPlace {
             outgrown: Mutex::default(),
             is_stalled: AtomicBool::new(false),
             suggestions: Arc::default(),
-            long_values: LongValues::new(),
+            long_values: LongValues::new(directory),
         }
     }
 

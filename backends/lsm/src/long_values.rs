@@ -3,7 +3,8 @@
 //! The tree's own merge holds the current block of each run, and the index of its output keeps up to a
 //! hundred more alive through their keys. So a tree with long values is [merged here](crate::in_place).
 
-use std::fs::File;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -18,17 +19,28 @@ const MEAN_BLOCK_BYTES: u64 = LONG_BYTES as u64 / 4;
 /// Shorter stored blocks are those of ordinary rows, whose files need not be opened.
 const MEAN_STORED_BYTES_MIN: u64 = 8 << 10;
 
-/// What an engine knows of its long values. It forgets them only when it is closed.
+/// An empty file in the directory of a database that has had a long value. A table does not tell its longest block.
+const MARKER_FILE: &str = "long_values";
+
+/// Whether the database in a directory is known to have had a long value.
+#[must_use]
+pub fn are_marked_in(directory: &Path) -> bool {
+    fs::metadata(directory.join(MARKER_FILE)).is_ok()
+}
+
+/// What an engine knows of its long values.
 pub struct LongValues {
+    directory: PathBuf,
     are_present: AtomicBool,
     inspection: Once,
     turn: Mutex<()>,
 }
 
 impl LongValues {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(directory: &Path) -> Self {
         Self {
-            are_present: AtomicBool::new(false),
+            directory: directory.to_owned(),
+            are_present: AtomicBool::new(are_marked_in(directory)),
             inspection: Once::new(),
             turn: Mutex::new(()),
         }
@@ -40,20 +52,27 @@ impl LongValues {
     #[must_use]
     pub fn turn_for(&self, bytes: usize) -> Option<MutexGuard<'_, ()>> {
         (bytes > LONG_BYTES).then(|| {
-            self.are_present.store(true, Ordering::Release);
+            self.note();
             self.turn.lock()
         })
     }
 
-    /// Whether one was written, or the files that the first call has found had many.
+    /// Whether one was ever written, or the files that the first call has found had many.
     #[must_use]
     pub fn are_in(&self, tree: &AnyTree) -> bool {
         self.inspection.call_once(|| {
             if tree.current_version().iter_tables().any(has_many) {
-                self.are_present.store(true, Ordering::Release);
+                self.note();
             }
         });
         self.are_present.load(Ordering::Acquire)
+    }
+
+    fn note(&self) {
+        if !self.are_present.swap(true, Ordering::AcqRel) {
+            // No write may fail for this: without the file, merges after the next start only take more memory.
+            drop(File::create(self.directory.join(MARKER_FILE)));
+        }
     }
 }
 
