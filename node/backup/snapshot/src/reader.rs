@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use backend::Snapshot;
 use cql_types::{TableId, Token};
-use node_storage::{ExportCursor, SmallRows, export_snapshot};
+use node_storage::{ExportCursor, SmallRows, Storage};
 
 use crate::catalog::SavedRange;
 use crate::chunk::{CHUNK_BYTES, Chunk};
@@ -59,11 +59,16 @@ pub fn read_chunk(
     cursor: Option<Cursor>,
 ) -> Result<Read, StepError> {
     let (range, tag) = (find_range(manifest, table, first)?, &manifest.tag);
+    let storage = &snapshots.storage;
     let read = match manifest.content {
-        Content::Kept => read_engine(snapshots.storage.engine().snapshot(), table, range, cursor),
-        Content::Checkpoint => {
-            read_engine(snapshots.checkpoint(tag)?.snapshot(), table, range, cursor)
-        }
+        Content::Kept => read_engine(storage, &storage.engine().snapshot(), table, range, cursor),
+        Content::Checkpoint => read_engine(
+            storage,
+            &snapshots.checkpoint(tag)?.snapshot(),
+            table,
+            range,
+            cursor,
+        ),
         Content::Export => read_file(snapshots, tag, range, cursor),
     };
     // A snapshot that was cleared meanwhile may have returned anything.
@@ -72,7 +77,8 @@ pub fn read_chunk(
 }
 
 pub(crate) fn read_engine(
-    rows: Arc<dyn Snapshot>,
+    storage: &Storage,
+    rows: &Arc<dyn Snapshot>,
     table: Id,
     range: &SavedRange,
     cursor: Option<Cursor>,
@@ -86,7 +92,7 @@ pub(crate) fn read_engine(
         },
         Some(Cursor::File(_)) => return Err(foreign_cursor()),
     };
-    let rows = export_snapshot(
+    let rows = storage.export_from(
         rows,
         TableId(table.uuid()),
         range.stored(),

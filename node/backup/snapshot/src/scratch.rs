@@ -123,7 +123,7 @@ impl Scratch {
     ) -> Result<(Option<Chunk>, Option<Cursor>), StepError> {
         let rows = self.open.lock().rows.clone();
         let rows = rows.ok_or(backend::Error::IngestFailed)?;
-        read_engine(rows, table, &self.range, cursor)
+        read_engine(&self.snapshots.storage, &rows, table, &self.range, cursor)
     }
 }
 

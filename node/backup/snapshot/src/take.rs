@@ -78,7 +78,7 @@ fn write_data(
         for range in &mut table.ranges {
             let (mut chunks, mut next) = (Vec::new(), Some(None));
             while let Some(cursor) = next {
-                let (chunk, after) = read_engine(Arc::clone(&rows), table.id, range, cursor)?;
+                let (chunk, after) = read_engine(storage, &rows, table.id, range, cursor)?;
                 next = after.map(Some);
                 let Some(chunk) = chunk else { continue };
                 check_disk(snapshots, chunk.info.bytes.into()).map_err(StepError::Permanent)?;

@@ -16,7 +16,7 @@ use node_paxos::{ProposerId, state_row};
 use node_replica::{Fence, WriteBatch, WriteError};
 use node_storage::{
     ExportCursor, RepairChunk, RepairRead, RepairSnapshot, SmallRows, SpaceRange, StorageError,
-    TombstoneHold, export_snapshot,
+    TombstoneHold,
 };
 use serde_bytes::ByteBuf;
 
@@ -324,10 +324,11 @@ impl LocalSession {
             );
         }
         let (snapshot, table) = (self.snapshot(), self.table);
+        let storage = self.node.storage.clone();
         let scan = move || {
             let export = |from: &ExportCursor, bytes| {
-                export_snapshot(
-                    snapshot.rows(),
+                storage.export_from(
+                    &snapshot.rows(),
                     table,
                     range.companion(),
                     from,

@@ -118,7 +118,7 @@ pub use metrics::request_samples::{RequestRates, RequestSamples};
 pub use metrics::stats::{LogCounters, NodeCounters, ShardCounters};
 pub use metrics::table_activity::{LocalOperations, TableActivity};
 pub use options::{LOCAL_SEGMENT_BYTES, Reserve, StorageOptions};
-pub use read::export::{ExportChunk, ExportCursor, SmallRows, export_snapshot};
+pub use read::export::{ExportChunk, ExportCursor, SmallRows};
 pub use read::{BareRow, ReadOutput, keys_of_single_rows};
 pub use space::SpaceRange;
 pub use spaces::repair_marks::{RepairMark, fuzz_repair_marks};

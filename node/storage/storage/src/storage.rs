@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use backend::{CompactionGoal, Engine, Factory};
+use backend::{CompactionGoal, Engine, Factory, Snapshot};
 use cql_mutation::Mutation;
 use cql_schema::Table;
 use cql_types::{ShardId, Space, TableId, Token, WriteTime};
@@ -25,7 +25,7 @@ use crate::metrics::stats::{NodeCounters, engine_metrics};
 use crate::metrics::table_activity::TableActivity;
 use crate::node::Node;
 use crate::options::StorageOptions;
-use crate::read::export::{ExportChunk, ExportCursor, SmallRows, export};
+use crate::read::export::{ExportChunk, ExportCursor, SmallRows, export_snapshot};
 use crate::read::long_reads::in_turn;
 use crate::space::SpaceRange;
 use crate::spaces::rules::{SpaceOptions, key_bounds};
@@ -409,8 +409,25 @@ impl Storage {
         bytes: usize,
         small_rows: SmallRows,
     ) -> Result<ExportChunk, StorageError> {
+        let rows = self.node.engine.snapshot();
+        self.export_from(&rows, table, range, from, bytes, small_rows)
+    }
+
+    /// As [`Self::export`], from a snapshot of any engine. Blocks.
+    ///
+    /// # Errors
+    /// The engine's; an entry is damaged.
+    pub fn export_from(
+        &self,
+        rows: &Arc<dyn Snapshot>,
+        table: TableId,
+        range: SpaceRange,
+        from: &ExportCursor,
+        bytes: usize,
+        small_rows: SmallRows,
+    ) -> Result<ExportChunk, StorageError> {
         in_turn(&self.node.env.memory, || {
-            export(&*self.node.engine, table, range, from, bytes, small_rows)
+            export_snapshot(Arc::clone(rows), table, range, from, bytes, small_rows)
         })
     }
 

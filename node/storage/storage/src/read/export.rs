@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use backend::{Engine, Snapshot};
+use backend::Snapshot;
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef};
 use cql_types::{Space, TableId, Token};
 use node_env::spawn::MinimumShare;
@@ -82,22 +82,7 @@ struct Export<'r> {
 }
 
 /// Reads about `bytes` from `from` to the end of the range, and at least one entry.
-pub(crate) fn export(
-    engine: &dyn Engine,
-    table: TableId,
-    range: SpaceRange,
-    from: &ExportCursor,
-    bytes: usize,
-    small_rows: SmallRows,
-) -> Result<ExportChunk, StorageError> {
-    export_snapshot(engine.snapshot(), table, range, from, bytes, small_rows)
-}
-
-/// As [`Storage::export`](crate::Storage::export), from a snapshot of any engine. Blocks.
-///
-/// # Errors
-/// The engine's; an entry is damaged.
-pub fn export_snapshot(
+pub(crate) fn export_snapshot(
     snapshot: Arc<dyn Snapshot>,
     table: TableId,
     range: SpaceRange,

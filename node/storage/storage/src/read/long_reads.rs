@@ -1,4 +1,4 @@
-//! Lets the blocking reads of repairs and streams take turns for [long blocks](long_blocks).
+//! Lets the blocking reads of repairs, streams and backups take turns for [long blocks](long_blocks).
 //!
 //! They share the permits of flushes, so the copies that all of these make do not grow with their number.
 

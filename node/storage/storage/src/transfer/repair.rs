@@ -132,7 +132,7 @@ impl RepairSnapshot {
         })
     }
 
-    /// For [`export_snapshot`](crate::export_snapshot).
+    /// For [`Storage::export_from`](crate::Storage::export_from).
     #[must_use]
     pub fn rows(&self) -> Arc<dyn backend::Snapshot> {
         Arc::clone(&self.rows)
