@@ -43,6 +43,7 @@ pub(crate) mod received_files;
 pub(crate) mod shadow;
 pub(crate) mod sink;
 pub(crate) mod stored_metadata;
+mod turn;
 
 pub(crate) use copy::CopiedRows;
 use gc_notes::GcNotes;

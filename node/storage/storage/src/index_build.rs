@@ -18,9 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend::Direction;
+use backend::{Direction, long_blocks};
 use cql_types::{Space, Token};
-use node_env::{CpuWatch, Spawn, Throttle};
+use node_env::{CpuWatch, FlushPermit, Spawn, Throttle};
 use parking_lot::Mutex;
 
 use self::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
@@ -346,6 +346,8 @@ pub(crate) struct SliceJob {
     builder: Arc<IndexBuilder>,
     plan: SlicePlan,
     slice: Option<Slice>,
+    /// Held while a slice with long blocks reads. Its worker runs no other job meanwhile.
+    permit: Option<FlushPermit>,
     /// Builds and sweeps draw on the budget for background work.
     throttled: Option<(Throttle, CpuWatch)>,
 }
@@ -360,24 +362,39 @@ impl SliceJob {
             builder,
             plan,
             slice: None,
+            permit: None,
             throttled,
         }
     }
 
     fn try_step(&mut self, context: &FlushContext) -> Result<Step, StorageError> {
-        match &mut self.slice {
-            Some(slice) => slice.step(context),
-            None => {
+        let Some(slice) = &mut self.slice else {
+            self.slice = Some(self.builder.begin(&self.plan, context)?);
+            return Ok(Step::More);
+        };
+        if slice.is_read() {
+            self.permit = None;
+            return slice.step(context);
+        }
+        if self.permit.is_some() {
+            return slice.step(context);
+        }
+        match long_blocks::refusing(|| slice.step(context)) {
+            Err(error) if error.is_would_block() => {
+                // The slice has written nothing yet, so it begins again.
+                self.slice = None;
                 self.slice = Some(self.builder.begin(&self.plan, context)?);
+                self.permit = Some(context.memory.flush_permit());
                 Ok(Step::More)
             }
+            stepped => stepped,
         }
     }
 }
 
 impl FlushJob for SliceJob {
     fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError> {
-        // The worker flushes between the steps of a slice.
+        // Only the steps count as the time of a slice.
         if let Some((_, watch)) = &mut self.throttled {
             watch.resume();
         }

@@ -68,7 +68,7 @@ pub(super) struct LargeRows {
     pending: VecDeque<PendingRow>,
     open: Option<OpenRow>,
     /// It is held from the first large row to the end of the partition. A job that has begun waits for no other.
-    permit: Option<FlushPermit>,
+    permit: Option<Arc<FlushPermit>>,
 }
 
 struct PendingRow {
@@ -119,7 +119,7 @@ impl LargeRows {
         sink: &mut Sink,
     ) -> Result<RowBuf, StorageError> {
         if self.permit.is_none() {
-            self.permit = Some(sink.memory.flush_permit());
+            self.permit = Some(sink.turn.permit());
         }
         let (old, new) = (older.unwrap_or(NOTHING), newer.as_ref());
         let mut head = merge_heads(old, new);

@@ -304,7 +304,7 @@ impl OpenPartition {
         shadowing: &mut WorkBudget,
     ) -> Result<Reached, StorageError> {
         loop {
-            let entry = match self.walk.peek(&sink.reader) {
+            let entry = match self.walk.peek(&sink.reader, &mut sink.turn) {
                 Ok(Some(entry)) => entry,
                 Ok(None) => return Ok(Reached::Goal),
                 Err(error) if error.is_damage() => {

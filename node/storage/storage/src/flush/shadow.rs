@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use backend::{Direction, Entry};
+use backend::{Direction, Entry, long_blocks};
 use cql_mutation::{
     Deletion, RangeTombstone, RangeTombstones, RowBuf, RowRef, Shadowed, Slice, shadow,
 };
+use node_env::FlushPermit;
 
 use super::range_cursor::RangeCursor;
 use super::sink::Sink;
+use super::turn::Turn;
 use crate::error::StorageError;
 use crate::layout::key::{Kind, PartitionPrefix, STATIC_ROW};
 use crate::layout::long_keys::{KeyScan, Reader};
@@ -18,11 +20,16 @@ use crate::layout::parts::StoredParts;
 pub(crate) struct ShadowWalk {
     prefix: PartitionPrefix,
     ranges: RangeCursor,
+    first_stage: Stage,
     stage: Stage,
     /// Keys before it are left out.
     from: Vec<u8>,
     scan: Option<KeyScan>,
     peeked: Option<Entry>,
+    /// The last key that was found, if any.
+    last: Vec<u8>,
+    /// Held from the first long block on.
+    permit: Option<Arc<FlushPermit>>,
 }
 
 /// What a walk scans next.
@@ -37,17 +44,21 @@ enum Stage {
 
 impl ShadowWalk {
     pub(crate) fn of_ranges(prefix: &PartitionPrefix, ranges: Arc<RangeTombstones>) -> Self {
+        let stage = if ranges.is_empty() {
+            Stage::Done
+        } else {
+            Stage::Rows
+        };
         Self {
             prefix: prefix.clone(),
-            stage: if ranges.is_empty() {
-                Stage::Done
-            } else {
-                Stage::Rows
-            },
+            first_stage: stage,
+            stage,
             ranges: RangeCursor::new(ranges),
             from: Vec::new(),
             scan: None,
             peeked: None,
+            last: Vec::new(),
+            permit: None,
         }
     }
 
@@ -60,7 +71,7 @@ impl ShadowWalk {
         };
         let mut walk = Self::of_ranges(prefix, Arc::new(range.into()));
         if *slice == Slice::all() {
-            walk.stage = Stage::Partition;
+            (walk.first_stage, walk.stage) = (Stage::Partition, Stage::Partition);
         }
         walk
     }
@@ -71,11 +82,39 @@ impl ShadowWalk {
         self
     }
 
-    pub(crate) fn peek(&mut self, reader: &Reader) -> Result<Option<&Entry>, StorageError> {
+    /// At its first long block, it waits for the permit of the job.
+    pub(crate) fn peek(
+        &mut self,
+        reader: &Reader,
+        turn: &mut Turn,
+    ) -> Result<Option<&Entry>, StorageError> {
+        if self.permit.is_none() {
+            match long_blocks::refusing(|| self.find_next(reader)) {
+                Err(error) if error.is_would_block() => self.resume_behind_last(),
+                found => return found.map(|()| self.peeked.as_ref()),
+            }
+            self.permit = Some(turn.permit());
+        }
+        self.find_next(reader)?;
+        Ok(self.peeked.as_ref())
+    }
+
+    /// A scan cannot go on after an error.
+    fn resume_behind_last(&mut self) {
+        (self.stage, self.scan) = (self.first_stage, None);
+        self.ranges.rewind();
+        if !self.last.is_empty() {
+            self.from = [&self.last[..], &[0]].concat();
+        }
+    }
+
+    fn find_next(&mut self, reader: &Reader) -> Result<(), StorageError> {
         while self.peeked.is_none() {
             if let Some(scan) = &mut self.scan
                 && let Some(entry) = scan.next()?
             {
+                self.last.clear();
+                self.last.extend_from_slice(&entry.0);
                 self.peeked = Some(entry);
                 break;
             }
@@ -97,7 +136,7 @@ impl ShadowWalk {
                     continue;
                 }
                 (Stage::Parts, Some(range)) => self.prefix.parts_between(range.start, range.end),
-                (Stage::Parts, None) | (Stage::Done, _) => return Ok(None),
+                (Stage::Parts, None) | (Stage::Done, _) => break,
             };
             self.ranges.advance();
             if end > self.from {
@@ -105,7 +144,7 @@ impl ShadowWalk {
                 self.scan = Some(reader.scan(start, end, Direction::Forward)?);
             }
         }
-        Ok(self.peeked.as_ref())
+        Ok(())
     }
 
     pub(crate) fn take(&mut self) -> Option<Entry> {

@@ -14,11 +14,12 @@ use backend::{Engine, Ingest, ReadOptions};
 use bytes::Bytes;
 use cql_mutation::{Deletion, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, merge, purge, shadow};
 use cql_types::{Space, WriteTime};
-use node_env::{MemoryBudget, injected_bug};
+use node_env::injected_bug;
 
 use super::FlushContext;
 use super::hidden::HiddenEntries;
 use super::stored_metadata::NumberChange;
+use super::turn::Turn;
 use crate::engine::operands::rule::OperandRule;
 use crate::error::StorageError;
 use crate::index::flush::PostingsBuffer;
@@ -47,7 +48,7 @@ pub(crate) struct Sink {
     engine: Arc<dyn Engine>,
     /// Begun with the first entry.
     writer: Option<Writer>,
-    pub(super) memory: MemoryBudget,
+    pub(crate) turn: Turn,
     row_cache: Arc<RowCache>,
     pub(super) changed: ChangedKeys,
     pub(crate) postings: PostingsBuffer,
@@ -156,7 +157,7 @@ impl Sink {
             operands,
             engine: Arc::clone(&context.engine),
             writer: None,
-            memory: context.memory.clone(),
+            turn: Turn::new(context.memory.clone()),
             row_cache: Arc::clone(&context.row_cache),
             changed: ChangedKeys::default(),
             postings,

@@ -86,6 +86,11 @@ impl Slice {
         }
     }
 
+    /// Whether only its ingest is left.
+    pub(super) fn is_read(&self) -> bool {
+        self.tasks.is_empty()
+    }
+
     pub(super) fn step(&mut self, context: &FlushContext) -> Result<Step, StorageError> {
         let indexes = Arc::clone(&self.indexes);
         let task = self.tasks.front().and_then(|&(id, locked)| {

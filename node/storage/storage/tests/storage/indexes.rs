@@ -4,10 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backend::long_blocks::LONG_BYTES;
 use backend_memory::EngineKind;
 use cql_mutation::{
-    Comparison, Mutation, Operator, PageLimit, PartitionUpdate, Partitions, Predicate, ReadCommand,
-    ReadResult, RowBuilder,
+    CellRef, Comparison, Mutation, Operator, PageLimit, PartitionUpdate, Partitions, Predicate,
+    ReadCommand, ReadResult, RowBuilder,
 };
 use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::files::{Access, read_all as read_file};
@@ -106,6 +107,22 @@ fn only_the_rows_of_the_answer_are_read() {
             }
         });
     }
+}
+
+#[test]
+fn a_build_that_meets_a_long_block_indexes_every_row() {
+    run(async {
+        let (mut world, mut instance) = filled_in(World::on(EngineKind::Sstable, 1), 1, ROWS).await;
+        let (table, mut row) = (&instance.table, RowBuilder::new());
+        let cell = CellRef::live(WriteTime(1), b"");
+        row.element(number(table, "set"), &vec![b'a'; LONG_BYTES + 1], cell);
+        let update = PartitionUpdate::of_row(clustering(table, 8, 0), row.take());
+        let long = Mutation::new(table, key(8, 0), update);
+        instance.storage.import(vec![(SPACE, long)]).await.unwrap();
+        create_indexes(&mut world, &mut instance);
+        await_builds(&instance).await;
+        assert_eq!(find_seven(&instance).await, (30, 30));
+    });
 }
 
 #[test]

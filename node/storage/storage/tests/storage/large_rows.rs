@@ -9,7 +9,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use backend::Direction;
-use backend_memory::Operation;
+use backend::long_blocks::LONG_BYTES;
+use backend_memory::{EngineKind, Operation};
 use bytes::Bytes;
 use cql_mutation::{
     CellRef, ClusteringKey, ColumnRef, ColumnSet, Deletion, Mutation, PARTITION_START,
@@ -570,6 +571,47 @@ fn a_value_that_an_older_version_stored_whole_is_divided_when_its_part_is_writte
 }
 
 #[test]
+fn the_removal_of_deleted_rows_goes_on_behind_a_long_block() {
+    run(async {
+        let mut world = World::on(EngineKind::Sstable, 1);
+        (world.table, world.part_bytes) = (maps(), PART_BYTES);
+        let instance = world.boot(1).await.unwrap();
+        let mut update = PartitionUpdateBuilder::new();
+        for ck in 0..600 {
+            let bytes = if ck % 200 == 100 { LONG_BYTES + 1 } else { 200 };
+            let mut row = RowBuilder::new();
+            row.element(MAP, &vec![1; bytes], CellRef::live(WriteTime(1), b""));
+            update.row(ClusteringKey::new(&clustering(ck)), row.take());
+        }
+        import(&instance, update.finish()).await;
+        let long_entries = || {
+            let entries = stored(&instance).into_iter();
+            entries
+                .filter(|(_, value)| value.len() > LONG_BYTES)
+                .count()
+        };
+        let before = long_entries();
+        assert!(before >= 3);
+
+        let mut update = PartitionUpdateBuilder::new();
+        for (first, last) in [(0, 199), (250, 399)] {
+            update.delete_range(RangeTombstone {
+                start: bound(first, BoundKind::StartInclusive),
+                end: bound(last, BoundKind::EndInclusive),
+                deletion: deletion(&instance, 2),
+            });
+        }
+        import(&instance, update.finish()).await;
+        assert_eq!(long_entries(), before / 3);
+
+        let mut update = PartitionUpdateBuilder::new();
+        update.delete_partition(deletion(&instance, 3));
+        import(&instance, update.finish()).await;
+        assert!(stored(&instance).len() <= 1);
+    });
+}
+
+#[test]
 fn a_damaged_piece_costs_its_value() {
     let mut damaged_pieces = 0;
     for seed in 0..8 {
@@ -593,7 +635,7 @@ fn a_damaged_piece_costs_its_value() {
             }
             // An SSTable knows only the range of a lost block's keys, so older pieces in that range are refused too.
             let mut expected = 1;
-            if world.engine == backend_memory::EngineKind::Sstable {
+            if world.engine == EngineKind::Sstable {
                 instance.storage.compact().await.unwrap();
                 let engine = instance.storage.engine();
                 assert_eq!(engine.damage().lost.len(), 1, "seed {seed}");

@@ -101,7 +101,7 @@ impl PartitionGc {
         batch: &mut WorkBudget,
     ) -> Result<GcProgress, StorageError> {
         let mut step_budget = WorkBudget::STEP;
-        while let Some(row) = self.rows.peek(&sink.reader)? {
+        while let Some(row) = self.rows.peek(&sink.reader, &mut sink.turn)? {
             if self.share.is_spent() {
                 self.cursor.position = row.0.to_vec();
                 return Ok(GcProgress::Again);
