@@ -191,6 +191,7 @@ impl BackupService {
         Ok(())
     }
 
+    // One thing: the table of steps.
     pub(crate) async fn take_step(
         &self,
         step: Step,

@@ -96,13 +96,11 @@ pub use commitlog::{
     CapturedFrames, LogError, LogOptions, LogPosition, Positions, SYNC_LOG_DIRECTORY,
     SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS, SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
 };
-pub use conversion::files::{
-    SNAPSHOT_ENGINE_EXTENSION, SNAPSHOTS_DIRECTORY, read_known_engine_name,
-};
+pub use conversion::files::{SNAPSHOT_ENGINE_EXTENSION, read_known_engine_name};
 pub use conversion::{ConversionError, ConversionProgress, ConversionStage, Converted, convert};
 pub use cql_mutation::PART_BYTES;
 pub use disk::directories::copies::fuzz_format_files;
-pub use disk::directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
+pub use disk::directories::{SNAPSHOTS_DIRECTORY, SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use disk::keyring_file::{KeyringError, KeyringFile};
 pub use disk::{DiskSpace, DiskState, DiskStatus};
 pub use engine::compression::codec::fuzz_compression;

@@ -15,8 +15,8 @@ use crate::schema::{dependent_statements, has_raft_groups, is_unique_index};
 pub(crate) type Failures = BTreeMap<String, String>;
 
 const VIOLATED: &str = "restored rows violate it: they have the same value, or one with a TTL. It refuses writes to its columns until you \
-    delete those rows or set their values to null, and is then built by itself. To find them, run: \
-    SELECT violation FROM system.messina_view_builds";
+    delete those rows or set their values to null, and is then built by itself. The column `violation` of \
+    system.messina_view_builds names them";
 
 fn names(saved: &Catalog) -> Names {
     Names(saved.tables.iter().map(SavedTable::full_name).collect())

@@ -110,13 +110,8 @@ pub(crate) async fn run(
     })
 }
 
-async fn restore(
-    cluster: &Cluster<'_>,
-    mut source: Source,
-    options: &RestoreOptions<'_>,
-) -> Result<String, String> {
-    source.is_replacement = options.replaces.is_some();
-    let saved_names = names(&source);
+/// Applies `--as` and `--replication`.
+fn rename_and_place(source: &mut Source, options: &RestoreOptions<'_>) -> Result<(), String> {
     if let Some(name) = options.rename {
         schema::rename(&mut source.catalog, name)?;
     }
@@ -124,6 +119,17 @@ async fn restore(
         let mut keyspaces = source.catalog.keyspaces.values_mut();
         keyspaces.try_for_each(|keyspace| schema::set_replication(keyspace, map))?;
     }
+    Ok(())
+}
+
+async fn restore(
+    cluster: &Cluster<'_>,
+    mut source: Source,
+    options: &RestoreOptions<'_>,
+) -> Result<String, String> {
+    source.is_replacement = options.replaces.is_some();
+    let saved_names = names(&source);
+    rename_and_place(&mut source, options)?;
     let is_undo =
         (source.is_automatic || options.undoes.is_some()) && names(&source) == saved_names;
     let undone = source.catalog.tables.iter().filter(|_| is_undo);

@@ -11,6 +11,7 @@ use bytes::BytesMut;
 use cql_protocol::ErrorBody;
 use cql_schema::{Change, CreateIndex, Schema, Table, is_staging_name};
 use cql_types::HostId;
+use node_auth::Login;
 use node_coordinator::{Coordinator, TablePause};
 use node_group0::recovery::Markers;
 use node_group0::{Author, ChangeOutcome, Group0Error, Group0Handle};
@@ -109,13 +110,7 @@ impl DdlExecutor {
         if coordinator.clock().is_outvoted() {
             return Err(failure::clock(node_coordinator::ClockOutvoted));
         }
-        if let Group0Statement::Schema(Change::CreateTable(create)) = &statement
-            && is_staging_name(&create.name)
-        {
-            return Err(failure::invalid(
-                "only `messina restore --missing-rows` creates a staging table; name a table with letters, digits and underscores",
-            ));
-        }
+        refuse_staging_table(&statement)?;
         let is_about_access = matches!(statement, Group0Statement::Access(_));
         let build = NewBuild::of(&statement, login.as_ref());
         // A step of a recovery, which changes only this node.
@@ -135,19 +130,7 @@ impl DdlExecutor {
                 {
                     create.class.get_or_insert_with(|| "sai".to_owned());
                 }
-                let author = Author {
-                    login,
-                    guardrails: Arc::clone(&self.clients.policy.load().guardrails),
-                    counters: Arc::clone(&self.clients.guardrail_counters),
-                    downtimes: self.downtimes(),
-                    supports_table_options: coordinator
-                        .local_shards()
-                        .replica()
-                        .store()
-                        .supports_table_options(),
-                    is_restore: false,
-                    repairs_views: false,
-                };
+                let author = self.author(login);
                 log.follow(self.change_schema(change, author, description))
                     .await
                     .map_err(failed)?
@@ -206,6 +189,19 @@ impl DdlExecutor {
         Ok(outcome)
     }
 
+    fn author(&self, login: Option<Login>) -> Author {
+        let store = self.coordinator.local_shards().replica().store();
+        Author {
+            login,
+            guardrails: Arc::clone(&self.clients.policy.load().guardrails),
+            counters: Arc::clone(&self.clients.guardrail_counters),
+            downtimes: self.downtimes(),
+            supports_table_options: store.supports_table_options(),
+            is_restore: false,
+            repairs_views: false,
+        }
+    }
+
     /// For how long nodes have been down. Without a leader this node may be the one that is cut off, and cannot tell.
     fn downtimes(&self) -> BTreeMap<HostId, Duration> {
         let mut downtimes = self.coordinator.hints().downtimes();
@@ -259,4 +255,15 @@ fn dropped_tables(change: &Change, schema: &Schema) -> Vec<Arc<Table>> {
         | Change::AlterView(_) => None,
     };
     table.into_iter().cloned().collect()
+}
+
+fn refuse_staging_table(statement: &Group0Statement) -> Result<(), ErrorBody> {
+    if let Group0Statement::Schema(Change::CreateTable(create)) = statement
+        && is_staging_name(&create.name)
+    {
+        return Err(failure::invalid(
+            "only `messina restore --missing-rows` creates a staging table; name a table with letters, digits and underscores",
+        ));
+    }
+    Ok(())
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use node_env::files::{read_optional, replace_file};
 use node_env::{FileError, FileErrorKind, Files, SyncPoint};
 
+use crate::disk::directories::SNAPSHOTS_DIRECTORY;
 use crate::disk::directories::copies::differ_in_one_bit;
 use crate::error::StorageError;
 use crate::options::StorageOptions;
@@ -21,9 +22,6 @@ const ORIGINAL: &str = "engine.old";
 
 /// No engine has a file of this name.
 const ABSENT: &str = "conversion.absent";
-
-/// The folder of snapshots in the data directory.
-pub const SNAPSHOTS_DIRECTORY: &str = "snapshots";
 
 /// A file with the tag of a snapshot and this extension names the engine that wrote it, if the node was converted since.
 pub const SNAPSHOT_ENGINE_EXTENSION: &str = "engine";

@@ -33,6 +33,9 @@ use crate::disk::LOG_RESERVE_FILE;
 use crate::error::StorageError;
 use crate::options::StorageOptions;
 
+/// The folder of snapshots in the data directory.
+pub const SNAPSHOTS_DIRECTORY: &str = "snapshots";
+
 /// The folders that a node makes for itself.
 pub const SYNC_DIRECTORY: SyncPoint = SyncPoint("storage.directory");
 /// The content of the format file, before it gets its name.

@@ -53,7 +53,7 @@ pub(crate) fn find(files: &dyn Files, options: &StorageOptions) -> Result<Vec<Pa
     let (data, logs) = (&options.directory, &options.log_directory);
     let counted = [
         options.engine_directory(),
-        data.join(crate::SNAPSHOTS_DIRECTORY),
+        data.join(super::directories::SNAPSHOTS_DIRECTORY),
     ];
     // A former node that had a keyring has encrypted its files, in forms that only its own parts could tell.
     let mut encrypted_former = Vec::new();
