@@ -538,7 +538,9 @@ impl Node {
             .unwrap_or_else(|error| panic!("cannot start {name}: {error}"))
     }
 
-    fn tool_command(&self, name: &str, arguments: &[&str]) -> Command {
+    /// The command line of [`Node::tool`], for a test that needs both of its outputs.
+    #[must_use]
+    pub fn tool_command(&self, name: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command
             .env_clear()

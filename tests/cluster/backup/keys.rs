@@ -139,10 +139,9 @@ async fn lose_and_replace_key(option: &str) {
     std::fs::remove_file(&own).unwrap();
     let status = node.nodetool(&["encryptionstatus"]).await.unwrap();
     let (_, health) = node.api("GET", "/health").await.unwrap();
-    let checklist = node
-        .nodetool(&["checklist"])
-        .await
-        .unwrap_or_else(|text| text);
+    // It exits with 1, and has its findings on standard output.
+    let checklist = node.tool_command("nodetool", &["checklist"]).output();
+    let checklist = String::from_utf8(checklist.unwrap().stdout).unwrap();
     let refusal = node.nodetool(&stop).await.unwrap_err();
     for text in [health, status, checklist, refusal] {
         let words = Vec::from_iter(text.split_whitespace()).join(" ");

@@ -483,7 +483,8 @@ fn a_verification_reports_a_bad_archive_and_replaces_its_documents() {
         let location = Location::new(LOCATION);
         for part in ["/schema/", "-writes"] {
             let mut names = server.contents(&location).into_keys();
-            let name = names.find(|name| name.starts_with("archive/") && name.contains(part));
+            // A backup begins with documents of its own, so only the last are in effect.
+            let name = names.rfind(|name| name.starts_with("archive/") && name.contains(part));
             server.set(&location, &name.unwrap(), Some("bad".into()));
         }
         let verifying = Schedule {

@@ -19,7 +19,10 @@ const fn marker(id: u128, done: usize) -> RestoreMarker {
 
 /// Three nodes with the table `k.r`.
 fn with_table(features: &'static [&'static str]) -> World {
-    let mut world = cluster(&[features; 3]);
+    let mut world = cluster(&[OLD; 3]);
+    for id in 1..=3 {
+        restart(&mut world, id, features);
+    }
     let created = change(&mut world, 1, create_table("k.r", "int"));
     assert_eq!(created, Fate::Done);
     world
