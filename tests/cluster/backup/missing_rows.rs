@@ -186,9 +186,9 @@ async fn writes_between_the_read_and_the_write_stay() {
     };
     let line = "restore k.u --at good --missing-rows --yes";
     let (result, ()) = tokio::join!(messina(node, line), writing);
-    let error = result.unwrap_err();
-    assert!(error.contains("k.u WHERE p = 0 AND c = 3"), "{error}");
-    assert!(error.contains("Wrote back 1 row from"), "{error}");
+    let summary = result.unwrap();
+    assert!(summary.contains("Wrote back 1 row from"), "{summary}");
+    assert!(summary.contains("Left 3 rows alone"), "{summary}");
     let expected = [
         r#"{"p": 0, "c": 1, "v": "new", "w": null}"#,
         r#"{"p": 0, "c": 2, "v": "new", "w": null}"#,

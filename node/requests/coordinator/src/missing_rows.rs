@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{
-    Cell, ClusteringKey, Column, ColumnSet, Condition, ConditionalResult, ConditionalUpdate,
-    Mutation, PageLimit, PartitionUpdate, PartitionUpdateBuilder, Partitions, ReadCommand, Row,
-    RowBuf, RowBuilder, RowName, RowRef, RowTest, Slice, Slices, Statics, flat_row, rewrite_cells,
+    Cell, CellRef, CellValue, ClusteringKey, Column, ColumnRef, ColumnSet, Condition,
+    ConditionalResult, ConditionalUpdate, Deletion, Mutation, PageLimit, PartitionUpdate,
+    PartitionUpdateBuilder, Partitions, ReadCommand, Row, RowBuf, RowBuilder, RowName, RowRef,
+    RowTest, Slice, Slices, Statics, flat_row, rewrite_cells,
 };
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{Consistency, HostId, PartitionKey, Seconds, WriteTime};
@@ -74,6 +75,25 @@ struct Stored {
     update: PartitionUpdate,
     /// Each replica, and whether it has responded.
     replicas: Vec<(HostId, bool)>,
+}
+
+impl Stored {
+    /// A row, and the deletion of its range or partition.
+    fn row_named(&self, name: &RowName) -> (Option<RowBuf>, Option<Deletion>) {
+        let update = &self.update;
+        match name {
+            Some(key) => (Some(flat_row(update, key)), update.deletion_at(key)),
+            None => (update.static_row.clone(), update.deletion),
+        }
+    }
+
+    /// Whether a client has deleted a row, or set a column of it to null, since a time.
+    fn is_deleted_since(&self, name: &RowName, since: WriteTime) -> bool {
+        let (row, covering) = self.row_named(name);
+        let mut deletions = row.map_or_else(Vec::new, |row| deletions_in(row.as_ref()));
+        deletions.extend(covering);
+        deletions.iter().any(|one| is_made_after(*one, since))
+    }
 }
 
 impl PartitionRestore<'_> {
@@ -328,16 +348,13 @@ impl PartitionRestore<'_> {
     }
 
     fn time_row(&self, stored: &Stored, name: &RowName, saved: Row) -> Result<RowBuf, Insertion> {
-        let (table, now, update) = (self.table, self.now(), &stored.update);
-        let (found, covering) = match name {
-            Some(key) => (Some(flat_row(update, key)), update.deletion_at(key)),
-            None => (update.static_row.clone(), update.deletion),
-        };
+        let (table, now) = (self.table, self.now());
+        let (found, covering) = stored.row_named(name);
         let found = found.as_ref().map(RowBuf::as_ref);
         let found = found.filter(|row| !row.is_empty());
         let deletion = covering.max(found.and_then(RowRef::deletion));
         if found.is_some_and(|row| is_visible(table, row, now))
-            || deletion.is_some_and(|one| one.deleted_at > self.began.seconds())
+            || stored.is_deleted_since(name, self.began)
         {
             return Err(Insertion::LeftAlone);
         }
@@ -484,18 +501,27 @@ impl PartitionRestore<'_> {
         } else if !is_strong {
             existing = self.existing_rows(&keys).await.map_err(CasError::Read)?;
         }
+        let is_found = |name: &RowName| {
+            let key = name.as_ref();
+            is_strong || key.map_or(has_static_row, |key| existing.contains(key))
+        };
+        let stored = if rows.iter().all(|(name, _)| is_found(name)) {
+            None
+        } else {
+            let reading = Box::pin(self.read_stored(&keys));
+            Some(reading.await.map_err(CasError::Read)?)
+        };
         let now = self.now();
         for (name, row) in rows {
-            let is_found = name
-                .as_ref()
-                .map_or(has_static_row, |key| existing.contains(key));
-            let insertion = if is_strong || is_found {
+            let is_deleted = |stored: &Stored| stored.is_deleted_since(name, self.began);
+            let insertion = if is_found(name) {
                 let time = row.as_ref().max_timestamp().map(WriteTime::seconds);
                 Insertion::Written {
                     is_in_the_future: time > Some(now.after(1)),
                 }
-            } else if row.as_ref().is_live(now) {
-                let why = "it was written, but a deletion that has arrived meanwhile hides it";
+            } else if row.as_ref().is_live(now) && !stored.as_ref().is_some_and(is_deleted) {
+                let why =
+                    "it was written, but an older deletion that has arrived meanwhile hides it";
                 Insertion::Refused(why.to_owned())
             } else {
                 Insertion::LeftAlone
@@ -508,6 +534,35 @@ impl PartitionRestore<'_> {
 
 fn clustering_keys<T>(rows: &[(RowName, T)]) -> Vec<ClusteringKey> {
     rows.iter().filter_map(|(name, _)| name.clone()).collect()
+}
+
+/// The tombstones of a row, of its columns and of their elements.
+fn deletions_in(row: RowRef<'_>) -> Vec<Deletion> {
+    let of_cell = |cell: CellRef<'_>| match cell.value {
+        CellValue::Tombstone { deleted_at } => Some(Deletion {
+            timestamp: cell.timestamp,
+            deleted_at,
+        }),
+        CellValue::Live(_) | CellValue::Expired => None,
+    };
+    let mut deletions = Vec::from_iter(row.deletion());
+    for (_, column) in row.cells() {
+        match column {
+            ColumnRef::Simple(cell) => deletions.extend(of_cell(cell)),
+            ColumnRef::Complex(complex) => {
+                deletions.extend(complex.deletion);
+                deletions.extend(complex.elements().filter_map(|(_, cell)| of_cell(cell)));
+            }
+        }
+    }
+    deletions
+}
+
+/// A tombstone knows only the second in which it was made. Within that its timestamp decides, unless that is of another time.
+fn is_made_after(deletion: Deletion, time: WriteTime) -> bool {
+    let micros = deletion.timestamp.0.saturating_sub(time.0);
+    deletion.deleted_at > time.seconds()
+        || (deletion.deleted_at == time.seconds() && (1..1_000_000).contains(&micros))
 }
 
 /// A data center in which the replicas that have not responded are a local quorum.
@@ -593,7 +648,7 @@ fn retimed(
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{CellRef, Liveness};
+    use cql_mutation::Liveness;
 
     use super::*;
 
@@ -608,6 +663,35 @@ mod tests {
         assert_eq!(floor(None, Some(99)), Some(99));
         assert_eq!(floor(None, None), Some(i64::MIN));
         assert_eq!(floor(Some(i64::MAX), None), None);
+    }
+
+    #[test]
+    fn a_deletion_in_the_second_of_the_start_is_dated_by_its_timestamp() {
+        let is_later = |timestamp, second| {
+            let deletion = Deletion {
+                timestamp: WriteTime(timestamp),
+                deleted_at: Seconds(second),
+            };
+            is_made_after(deletion, WriteTime(7_500_000))
+        };
+        assert!(is_later(7_600_000, 7));
+        assert!(is_later(1, 8));
+        assert!(!is_later(7_400_000, 7));
+        assert!(!is_later(7_600_000, 6));
+        assert!(!is_later(i64::MAX, 7));
+    }
+
+    #[test]
+    fn a_null_that_is_written_after_the_start_counts_as_a_deletion() {
+        let null = CellRef::tombstone(WriteTime(8_000_000), Seconds(8));
+        let update = PartitionUpdate {
+            static_row: Some(RowBuilder::new().cell(ColumnNumber(0), null).take()),
+            ..PartitionUpdate::default()
+        };
+        let replicas = Vec::new();
+        let stored = Stored { update, replicas };
+        assert!(stored.is_deleted_since(&None, WriteTime(7_000_000)));
+        assert!(!stored.is_deleted_since(&None, WriteTime(9_000_000)));
     }
 
     #[test]
