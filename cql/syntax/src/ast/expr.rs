@@ -203,6 +203,13 @@ impl Expr {
             || self.max_of_parts(Self::has_column) == Some(true)
     }
 
+    /// Whether it calls a function anywhere.
+    #[must_use]
+    pub fn has_function_call(&self) -> bool {
+        matches!(self.kind, ExprKind::Call { .. })
+            || self.max_of_parts(Self::has_function_call) == Some(true)
+    }
+
     /// Whether its outermost operator is `+` or `-`, without parentheses around it.
     #[must_use]
     pub fn is_sum(&self) -> bool {

@@ -70,6 +70,10 @@ fn literals(text: &str, count: usize) -> Result<Vec<String>, String> {
     if values.len() != count {
         return Err(format!("it needs {count} values, and has {}", values.len()));
     }
+    // The key is bound without a clock, so `currentDate()` would name a partition of 1970.
+    if values.iter().any(Expr::has_function_call) {
+        return Err("it calls a function".to_owned());
+    }
     let text_of = |value: &Expr| value.span.text(&statement).to_owned();
     Ok(values.iter().map(text_of).collect())
 }
@@ -113,6 +117,13 @@ mod tests {
         assert_eq!(literals("(1, 2)", 1).unwrap(), ["(1, 2)"]);
         for text in ["", "1, 2", "1), (2", "1) USING TTL 5 --", "'open"] {
             assert!(literals(text, 1).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_function_is_no_literal() {
+        for text in ["currentDate()", "currentDate() - 1d", "(1, now())"] {
+            assert_eq!(literals(text, 1).unwrap_err(), "it calls a function");
         }
     }
 }
