@@ -38,6 +38,7 @@ const SCHEMA: &str = "
     ATTACH SERVICE LEVEL slow TO staff
     ADD IDENTITY 'spiffe://a' TO ROLE boss
     GRANT SELECT ON TABLE k.t TO staff
+    GRANT UNMASK ON TABLE k.v TO staff
     GRANT MODIFY ON ALL TABLES IN KEYSPACE k TO boss
     GRANT CREATE ON ALL KEYSPACES TO boss";
 

@@ -145,6 +145,9 @@ pub struct Dependent {
     /// Whether it is a unique index that restored rows violate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_violated: bool,
+    /// GRANT statements for a view.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub grants: Vec<String>,
 }
 
 /// A tablet replica, or the part of it that lies in one space.
@@ -284,7 +287,7 @@ impl Catalog {
                     .unwrap_or_default()
             };
             for table in keyspace.tables.values().filter(|one| is_listed(one, names)) {
-                catalog.tables.push(SavedTable {
+                let mut saved = SavedTable {
                     grants: grants_on(Some(table.name.to_string())),
                     ranges: state
                         .tablets
@@ -292,7 +295,11 @@ impl Catalog {
                         .map(|map| ranges(state, table, map))
                         .unwrap_or_default(),
                     ..SavedTable::of(state, keyspace, table)
-                });
+                };
+                for one in saved.dependents.iter_mut().filter(|one| one.view.is_some()) {
+                    one.grants = grants_on(one.view.clone());
+                }
+                catalog.tables.push(saved);
             }
             let (create, annotations) = split_annotations(describe_keyspace_only(keyspace));
             let saved = SavedKeyspace {
@@ -427,6 +434,7 @@ impl SavedTable {
             is_building: view.is_some_and(|view| !state.is_view_built(view.id)),
             is_violated: view.and_then(|view| state.view_rebuild(view.id))
                 == Some(ViewRebuild::Violated),
+            grants: Vec::new(),
         };
         let indexes = table.indexes().iter().map(|index| {
             dependent(

@@ -9,7 +9,9 @@ use node_snapshot::{Catalog, Dependent, Description, Names, SavedTable, Step, St
 
 use crate::builds::{await_builds, effect};
 use crate::cluster::{Cluster, down};
-use crate::schema::{dependent_statements, has_raft_groups, is_unique_index};
+use crate::schema::{
+    dependent_statements, has_raft_groups, is_unique_index, restore_access, warn_of_skipped_grant,
+};
 
 /// Why views and indexes are missing or wrong, by `KEYSPACE.NAME`.
 pub(crate) type Failures = BTreeMap<String, String>;
@@ -70,6 +72,40 @@ pub(crate) async fn restore(
         !stalled.contains_key(&format!("{}.{}", table.keyspace, dependent.name))
     };
     repair(cluster, &loaded, can_repair, failures).await
+}
+
+fn dependent_in<'c>(catalog: &'c Catalog, table: &SavedTable, name: &str) -> Option<&'c Dependent> {
+    let table = catalog.table(&table.keyspace, &table.name)?;
+    table.dependents.iter().find(|one| one.name == name)
+}
+
+/// Grants the saved permissions on views, which exist only after the load. Those of `except` keep the ones that they have.
+pub(crate) async fn grant_on_views(
+    cluster: &Cluster<'_>,
+    saved: &Catalog,
+    except: Option<&Catalog>,
+) -> Result<(), String> {
+    let mut dependents = saved.tables.iter().flat_map(|table| &table.dependents);
+    if dependents.all(|one| one.grants.is_empty()) {
+        return Ok(());
+    }
+    let (live, mut statements) = (cluster.describe(&names(saved)).await?, Vec::new());
+    for table in &saved.tables {
+        for view in &table.dependents {
+            let Some(own) = dependent_in(&live.catalog, table, &view.name) else {
+                continue;
+            };
+            let is_kept = except.is_some_and(|all| dependent_in(all, table, &view.name).is_some());
+            for grant in view.grants.iter().filter(|one| !own.grants.contains(one)) {
+                if is_kept {
+                    warn_of_skipped_grant(cluster, grant);
+                } else {
+                    statements.push(grant);
+                }
+            }
+        }
+    }
+    restore_access(cluster, statements, &live).await
 }
 
 /// Finds the failures of a run that was interrupted after its load again, because they were only in its memory.

@@ -187,6 +187,10 @@ async fn restore(
             }
             load(cluster, &source, options.import_bytes).await?;
             dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
+            if options.restores_roles || options.grants_on_created {
+                let except = (!options.restores_roles).then_some(&plan.live.catalog);
+                dependents::grant_on_views(cluster, &source.catalog, except).await?;
+            }
         } else {
             dependents::resume(cluster, &source.catalog, replaces, &mut failures).await?;
         }

@@ -120,6 +120,7 @@ pub(crate) fn rename(catalog: &mut Catalog, name: &str) -> Result<(), String> {
                 )
             };
             dependent.name = own;
+            dependent.grants.clear();
         }
         (table.keyspace, table.name, table.grants) = (keyspace.to_owned(), name, Vec::new());
     }
@@ -364,10 +365,14 @@ pub(crate) fn warn_of_missing_grants(cluster: &Cluster<'_>, saved: &Catalog, liv
         .into_iter()
         .filter(|grant| !granted.contains(grant))
     {
-        cluster.warn(&format!(
-            "skipped `{grant}`: what already exists keeps its permissions"
-        ));
+        warn_of_skipped_grant(cluster, grant);
     }
+}
+
+pub(crate) fn warn_of_skipped_grant(cluster: &Cluster<'_>, grant: &str) {
+    cluster.warn(&format!(
+        "skipped `{grant}`: what already exists keeps its permissions"
+    ));
 }
 
 /// Runs the statements that do not hold yet. One that conflicts with the cluster's own roles only warns.
