@@ -74,12 +74,30 @@ async fn without_archived_writes_the_newest_backup_is_the_last_state() {
     says(&node, "backup now", "Saved backup").await;
     says(&node, "restore k.t --as k.copy", "Restored backup").await;
     assert_eq!(count(&node, "k.copy").await, 40);
-    refused(
-        &node,
-        "restore k.t --at 2027-03-01T14:04",
-        "needs a time zone",
-    )
-    .await;
+    refused(&node, "restore k.t", "pass --missing-rows").await;
+    // The likelier cause comes first.
+    for (flag, cause, other) in [
+        (
+            "--at 2027-03-01T14:04",
+            "needs a time zone",
+            "If a snapshot is meant",
+        ),
+        (
+            "--at monday",
+            "no node has the snapshot",
+            "If a time is meant",
+        ),
+        (
+            "--from /absent",
+            "backup_allowed_locations",
+            "Only if you have saved",
+        ),
+    ] {
+        let line = format!("restore k.t {flag}");
+        let error = messina(&node, &line).await.unwrap_err();
+        let first = error.split_once(other).map(|(first, _)| first);
+        assert!(first.is_some_and(|first| first.contains(cause)), "{error}");
+    }
     says(&node, "backup set --off", "no backup schedule").await;
 }
 

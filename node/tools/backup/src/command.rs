@@ -22,7 +22,7 @@ use crate::{location, maintenance, prune, restore_command, schedule_command};
 
 fn with_common_arguments(command: Command) -> Command {
     with_connection_arguments(command)
-        .after_help("S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.\nThe manual's reference page \"Backup commands\" has further commands and flags.")
+        .after_help("For the backups of a schedule, the nodes use their own S3 credentials and keys.\nOtherwise the command takes AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.\nThe manual's reference page \"Backup commands\" has further commands and flags.")
         .args([
             option("only", "NAMES", "KEYSPACE or KEYSPACE.TABLE, separated by commas; default: all").value_delimiter(',').action(ArgAction::Append).hide(true),
             option("except", "NAMES", "Keyspaces, tables, views, indexes or functions to leave out, separated by commas").value_delimiter(',').action(ArgAction::Append),

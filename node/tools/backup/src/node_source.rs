@@ -19,9 +19,9 @@ use crate::dispatch::{Dispatch, NodeLocation, Reader, Work, no_names, restore_st
 const PLAN_WAIT_MILLIS: u32 = 2_000;
 const PIN_INTERVAL: Duration = Duration::from_secs(3_600);
 
-const REMEDY: &str = "The nodes read a scheduled backup themselves, so --key-file and the command's credentials do not help. Give the \
-                      nodes credentials and keys for it, or mount a directory on them under the same path, name it in their \
-                      option backup_allowed_locations, and restart them.";
+const REMEDY: &str = "Check the name of the location. The nodes read a scheduled backup themselves, so --key-file and the command's \
+                      credentials do not help. For S3 they need the option backup_credentials_file, and for a directory a mount \
+                      under the same path and the option backup_allowed_locations.";
 
 /// Has the node that is asked choose what a restore reads.
 pub(crate) async fn ask_for_plan(

@@ -221,9 +221,10 @@ impl Plan {
             "merge into a table that has data; newer writes and deletions win, but rows that were truncated, or whose tombstones are purged, return"
         } else {
             let remedy = if saved.has_counters() {
-                "counters cannot be merged, so use another name with --as, or leave it out with --except; --replace discards its rows"
+                "counters cannot be merged, so pass --replace to discard its rows, --as to restore a copy, or --except to leave it out"
             } else {
-                "truncate it, use another name with --as, add to it with --merge, or leave it out with --except; --replace discards its rows"
+                "pass --missing-rows to write back the rows that were deleted since the time of --at, --replace to discard its rows, \
+                 --as to restore a copy, --merge to add to it, or --except to leave it out"
             };
             return Err(format!("{name} has rows or tombstones; {remedy}"));
         };

@@ -279,12 +279,19 @@ async fn open_backup(
         Ok(opened) => return Ok(opened),
         Err(why) => why,
     };
-    match own_error {
-        Some(own) if !location::is_only_for_nodes(target, &own).await => Err(format!(
-            "{own}\nIn case it has scheduled backups, the cluster was asked too: {why}"
-        )),
-        Some(_) | None => Err(why),
-    }
+    let Some(own) = own_error else {
+        return Err(why);
+    };
+    Err(if location::is_only_for_nodes(target, &own).await {
+        why
+    } else if text(given, "from").is_some() {
+        // The manual gives the location and its credentials only to the nodes, so their error is the one that matters.
+        format!(
+            "{why}\nOnly if you have saved the backup with `messina backup LOCATION`, the command must read it itself, and cannot: {own}"
+        )
+    } else {
+        format!("{own}\nIn case it has scheduled backups, the cluster was asked too: {why}")
+    })
 }
 
 /// Finds the source among the cluster's snapshots and the backups of its schedule.
@@ -300,6 +307,9 @@ async fn open_own(
         State::Snapshot(tag, why_no_time) => {
             let found = snapshots::by_tag(cluster, &live.members, tag, &selection.only).await;
             let found = found.map_err(|why| match why_no_time {
+                Some(other) if tag.contains(':') => {
+                    format!("{other}\nIf a snapshot is meant: {why}")
+                }
                 Some(other) => format!("{why}\nIf a time is meant: {other}"),
                 None => why,
             })?;

@@ -89,7 +89,19 @@ pub(crate) fn short_commands() -> [Command; 3] {
                 .value_name("NAME")
                 .help("KEYSPACE or KEYSPACE.TABLE; default: all"),
         );
-    [set_command::command(), run_command("now"), status]
+    // A command's own flag takes the place of a global one, so these keep the help from offering what `check_flags` refuses.
+    let values = |names: [&'static str; 2]| names.map(|name| option(name, "VALUE", "").hide(true));
+    let of_location = |command: Command| {
+        command
+            .args(values(["endpoint", "region"]))
+            .arg(flag("virtual-hosted", "").hide(true))
+    };
+    let (now, status) = (of_location(run_command("now")), of_location(status));
+    [set_command::command(), now, status].map(|command| {
+        command
+            .args(values(["key-file", "key-command"]))
+            .arg(flag("instance-credentials", "").hide(true))
+    })
 }
 
 pub(crate) fn command() -> Command {

@@ -24,7 +24,7 @@ const CHANGES: [&str; 11] = [
 pub(crate) fn command() -> Command {
     Command::new("set")
         .about("Let the nodes back up and archive their writes, or change the named settings")
-        .after_help("The nodes use their own S3 credentials and keys.")
+        .after_help("Each node needs the option backup_credentials_file for S3, or backup_allowed_locations for a directory.\nThe nodes encrypt with the keys of their option backup_encryption_key_file.")
         .args([
             location().help(
                 "s3://BUCKET/PREFIX, or the absolute path of a directory that all nodes share; default: as it is",
@@ -36,7 +36,7 @@ pub(crate) fn command() -> Command {
             )
             .conflicts_with("keep-for"),
             option("keep-for", "DURATION", "As --keep").hide(true),
-            option("interval", "DURATION", "The time between backups; at first: 1d"),
+            option("interval", "DURATION", "The time between backups, such as 12h; at first: 1d"),
             option(
                 "verify-interval",
                 "DURATION",
@@ -71,11 +71,15 @@ fn retention(keep: &str) -> Result<(Option<u32>, Option<String>), String> {
         Ok((None, None))
     } else if let Ok(count) = keep.parse::<u32>() {
         Ok((Some(count), None))
-    } else if keep.starts_with(|c: char| c.is_ascii_digit()) && keep.ends_with(char::is_alphabetic)
+    } else if let Some(number) = keep.strip_suffix(['s', 'm', 'h', 'd'])
+        && number.trim().parse::<u32>().is_ok()
     {
         Ok((None, Some(keep.to_owned())))
     } else {
-        Err("--keep takes a duration such as 30d, a number of intervals, or `all`".to_owned())
+        Err(
+            "--keep takes a duration such as 12h or 30d, a number of intervals, or `all`"
+                .to_owned(),
+        )
     }
 }
 

@@ -113,7 +113,7 @@ async fn manifests(
     let found = Vec::from_iter(found.into_iter().filter_map(|(_, manifest)| manifest));
     if found.is_empty() {
         return Err(format!(
-            "no node has the snapshot `{tag}`; see `nodetool listsnapshots`"
+            "no node has the snapshot `{tag}`; `messina backup status` lists the snapshots"
         ));
     }
     Ok(found)

@@ -44,6 +44,24 @@ fn each_command_with_a_location_takes_its_region() {
 }
 
 #[test]
+fn the_help_of_a_command_has_no_flag_that_it_refuses() {
+    let parse_words = |words: &[&str]| {
+        let line = ["messina", "backup"].iter().chain(words);
+        parse(&Vec::from_iter(line.map(OsString::from)), |_| false)
+    };
+    for command in schedule_command::SHORT_NAMES {
+        let help = parse_words(&[command, "--help"]).unwrap_err().to_string();
+        assert!(help.contains("--host"), "{help}");
+        assert!(!help.contains("--key-file"), "{help}");
+        assert_eq!(help.contains("--endpoint"), command == "set", "{help}");
+        // The refusal, which has the reason, needs the flag in the matches of `backup`.
+        let given = parse_words(&[command, "--key-file", "key"]).unwrap();
+        let backup = given.subcommand_matches("backup").unwrap();
+        assert_eq!(text(backup, "key-file"), Some("key"));
+    }
+}
+
+#[test]
 fn a_word_is_a_command_unless_its_directory_holds_backups() {
     for (line, names) in [
         ("backup now", "backup now"),
@@ -145,6 +163,8 @@ fn set_archives_by_default_and_changes_only_the_named_settings() {
     for (line, why) in [
         ("--keep 3", "name a location"),
         ("/b --keep forever", "--keep takes"),
+        ("/b --keep 30days", "--keep takes"),
+        ("/b --keep 4w", "--keep takes"),
         ("/b --off", "takes no location"),
     ] {
         assert!(set(line, None).unwrap_err().contains(why), "{line}");
