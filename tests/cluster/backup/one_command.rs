@@ -62,6 +62,46 @@ async fn a_drop_a_bad_deployment_and_a_lost_cluster_take_one_command_each() {
 }
 
 #[tokio::test]
+async fn restored_tables_that_no_backup_has_hold_back_no_other() {
+    let (_folder, location) = folder();
+    let node = with_rows(&[ALLOWED, &location]).await;
+    cql(&node, "CREATE TABLE k.other (p int PRIMARY KEY)").await;
+    says(&node, &format!("backup set {location}"), "active").await;
+    says(&node, "backup now", "Saved backup").await;
+    // The first upload after the backup may be still to come.
+    says(
+        &node,
+        "restore k.t --at latest --as k.c --dry-run",
+        "Dry run",
+    )
+    .await;
+    messina(&node, "backup schedule pause").await.unwrap();
+    let before = archived_time(&node, &location).await;
+    cql(&node, "INSERT INTO k.t (p) VALUES (40)").await;
+    for flags in ["--as k.trial", "--replace --yes"] {
+        let line = format!("restore k.t --at {before} {flags}");
+        says(&node, &line, "Restored").await;
+    }
+    cql(&node, "INSERT INTO k.other (p) VALUES (1)").await;
+    let line = format!("restore k.other --at {} --as k.c --dry-run", now().await);
+    says(&node, &line, "Dry run").await;
+    drop(node);
+
+    let new = single(&[ALLOWED, &location]).await;
+    let line = format!("restore --from {location}");
+    let dry_run = format!("{line} --dry-run");
+    let plan = says(&new, &dry_run, "k.trial: no earlier state").await;
+    assert!(plan.contains("`messina restore k.t --from"), "{plan}");
+    refused(&new, &line, "it is partial").await;
+    assert_eq!(count(&new, "k.other").await, 1);
+    let line = |name: &str| format!("restore {name} --from {location}");
+    refused(&new, &line("k.trial"), "no earlier state").await;
+    says(&new, &line("k.t --dry-run"), "this goes back to 20").await;
+    refused(&new, &line("k.t"), "it is partial").await;
+    assert_eq!(count(&new, "k.t").await, 41);
+}
+
+#[tokio::test]
 async fn without_archived_writes_the_newest_backup_is_the_last_state() {
     let (_folder, location) = folder();
     let node = with_rows(&[ALLOWED, &location]).await;
@@ -160,6 +200,7 @@ async fn a_new_cluster_finds_a_table_that_was_dropped_before_the_loss() {
     let line = |names: &str| format!("restore {names} --from {location}");
     refused(&new, &line("k.t,k.gone"), "last existed at 20").await;
     refused(&new, &line("k.never"), "no user table").await;
+    refused(&new, &line("k.never"), "`messina backup status`").await;
     says(&new, &line("k.gone"), "with the writes up to").await;
     assert_eq!(count(&new, "k.gone").await, 1);
 }

@@ -38,6 +38,7 @@ mod restore_list;
 mod restore_plan;
 mod restore_read;
 mod restore_time;
+mod restore_unsaved;
 mod retention;
 mod scheduler;
 mod schema_check;

@@ -122,6 +122,7 @@ async fn plan_latest(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<
     let last = time_text(time);
     // The archive may have been switched off or have failed long ago.
     if wanted.backup.is_none()
+        && !end.is_before_restore
         && let Some(id) = later_backup(backups, &ids, time.saturating_add(1)).await?
     {
         return Err(Failure::Final(format!(
@@ -130,6 +131,7 @@ async fn plan_latest(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<
     }
     let at_end = Wanted {
         at: Some(time),
+        except: [wanted.except.clone(), end.left_out].concat(),
         ..wanted.clone()
     };
     Ok(referral(backup, at_end, warning))
@@ -206,7 +208,7 @@ async fn plan_last(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Pl
         Ok(_) => found.is_some() && end.with_names.is_none_or(|time| time < began),
         Err(_) => end.at <= ended,
     };
-    if is_backup_last {
+    if is_backup_last && !end.is_before_restore {
         let age = node.env.clock.newest_time().0.saturating_sub(ended);
         let keeps_up = end.latest.is_ok_and(|(time, warning)| {
             warning.is_none() && ended.saturating_sub(time) <= LAG_MICROS
@@ -232,6 +234,7 @@ async fn plan_last(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Pl
         )));
     }
     state.at = Some(time);
+    state.except.extend(end.left_out);
     let mut plan = referral(id, state, loss);
     plan.warnings.extend(gone);
     Ok(plan)

@@ -10,6 +10,7 @@ use node_snapshot::{Catalog, Id, Names, SavedTable, decode_archived_schema};
 use crate::context::Node;
 use crate::restore_bases::{BaseBackups, LAG_MICROS, cause_lines, damaged_before, scope_of};
 use crate::restore_error::failure;
+use crate::restore_unsaved::Unsaved;
 
 const LAG_PAUSE: Duration = Duration::from_secs(2);
 
@@ -54,6 +55,12 @@ pub(crate) struct ArchiveEnd {
     pub(crate) latest: Result<(i64, Option<String>), String>,
     /// With [`Wanted::is_last`], the last time up to that one at which the names existed.
     pub(crate) with_names: Option<i64>,
+    /// The chosen tables that this time lacks, because they are [`Unsaved`].
+    pub(crate) left_out: Vec<String>,
+    /// Whether all chosen tables are, so that the time is the one before their restores.
+    pub(crate) is_before_restore: bool,
+    /// Whether this cluster has just taken a backup, and is about to upload the writes that follow it.
+    awaits_upload: bool,
 }
 
 /// A way to restore a time, as one listing shows it.
@@ -382,11 +389,59 @@ async fn last_with_names(
     Ok(None)
 }
 
-/// Finds the time of `--at latest`.
+/// The chosen tables of a timeline that are [`Unsaved`], and whether no other is chosen.
+async fn unsaved_in(
+    backups: &Backups,
+    all: &BaseBackups,
+    wanted: &Wanted,
+    (timeline, index): (Id, &Index),
+) -> Result<(Unsaved, bool), Failure> {
+    let Ok((catalog, _)) = read_schema(backups, index, LATEST).await? else {
+        return Ok((Unsaved::default(), false));
+    };
+    let tables = chosen(&catalog, wanted);
+    let count = tables.len();
+    let unsaved = Unsaved::find(backups, all, (timeline, index), tables).await?;
+    let is_all = count > 0 && unsaved.names().len() == count;
+    Ok((unsaved, is_all))
+}
+
+/// The last state if all chosen tables are [`Unsaved`].
+fn before_restores(unsaved: &Unsaved, location: &str, at: i64) -> ArchiveEnd {
+    let (time, why) = (unsaved.time_before(), unsaved.describe(location));
+    let latest = time.map(|time| {
+        let loss = format!("this goes back to {}, because {why}", time_text(time));
+        (time, Some(loss))
+    });
+    ArchiveEnd {
+        at,
+        latest: latest.ok_or_else(|| format!("{location} cannot restore this, because {why}")),
+        with_names: time,
+        left_out: Vec::new(),
+        is_before_restore: true,
+        awaits_upload: false,
+    }
+}
+
+/// Finds the time of `--at latest`. Within a minute of a backup, it waits for the writes that follow that.
 pub(crate) async fn choose_latest(
     node: &Node,
     backups: &Backups,
     wanted: &Wanted,
+) -> Result<ArchiveEnd, Failure> {
+    loop {
+        let end = Box::pin(find_end(node, backups, wanted.clone())).await?;
+        if !end.awaits_upload {
+            return Ok(end);
+        }
+        tokio::time::sleep(LAG_PAUSE).await;
+    }
+}
+
+async fn find_end(
+    node: &Node,
+    backups: &Backups,
+    mut wanted: Wanted,
 ) -> Result<ArchiveEnd, Failure> {
     let (name, mut all) = (backups.repository.name(), BaseBackups::default());
     // This comes before the listings, which may take long.
@@ -395,12 +450,21 @@ pub(crate) async fn choose_latest(
     let is_live = wanted.backup.is_none() && is_own_archive(node, backups, &all).await?;
     let written_until = if is_live { now } else { i64::MIN };
     let (mut latest, mut with_names, mut newest) = (None::<i64>, None::<i64>, None);
+    let mut unsaved = Unsaved::default();
     for timeline in all.timelines_by_age() {
         let index = Index::load(&backups.repository, timeline)
             .await
             .map_err(failure)?;
+        if newest.is_none() {
+            let (found, is_all) = unsaved_in(backups, &all, &wanted, (timeline, &index)).await?;
+            if is_all {
+                return Ok(before_restores(&found, name, index.end()));
+            }
+            wanted.except.extend(found.names());
+            unsaved = found;
+        }
         let (last, causes) =
-            latest_in(backups, &all, wanted, (timeline, &index), written_until).await?;
+            latest_in(backups, &all, &wanted, (timeline, &index), written_until).await?;
         latest = latest.max(last);
         if let Some(time) = last.filter(|_| wanted.is_last && with_names < last) {
             let found = last_with_names(backups, &index, &wanted.only, time).await?;
@@ -409,10 +473,26 @@ pub(crate) async fn choose_latest(
         newest.get_or_insert((index.end(), causes));
     }
     let at = newest.as_ref().map_or(i64::MIN, |(end, _)| *end);
-    let answer = |latest| ArchiveEnd {
+    let awaits_upload = all.bases.last().is_some_and(|base| {
+        // The default state is the backup itself while no write after it is archived.
+        is_live
+            && (0..LAG_MICROS).contains(&now.saturating_sub(base.end))
+            && at.saturating_sub(base.end) <= SPREAD_MICROS
+            && latest.is_none_or(|time| time < base.end)
+            && (!wanted.is_last || (latest.is_none() && at > base.end))
+    });
+    let omission = (!unsaved.names().is_empty())
+        .then(|| format!("tables are left out, because {}", unsaved.describe(name)));
+    let answer = |latest: Result<(i64, Option<String>), String>| ArchiveEnd {
         at,
-        latest,
+        latest: latest.map(|(time, lag)| {
+            let losses = lag.into_iter().chain(omission.clone());
+            (time, losses.reduce(|all, one| format!("{all}\n{one}")))
+        }),
         with_names,
+        left_out: unsaved.names(),
+        is_before_restore: false,
+        awaits_upload,
     };
     let other_way = if wanted.is_last {
         "--at ID restores a backup alone"

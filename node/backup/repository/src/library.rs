@@ -48,7 +48,9 @@ pub(crate) fn failure(error: &object_store::Error) -> Error {
     }
     if let Some(why) = cause::<S3Error>(error) {
         return if why.is_missing_bucket() {
-            Error::refused("the bucket does not exist; create it first")
+            Error::refused(
+                "the bucket does not exist; check its name, or create it if it is for new backups",
+            )
         } else if why.is_archived() {
             Error::new(Fault::Archived, why.to_string())
         } else if why.is_transient() || why.has_expired() {

@@ -17,6 +17,9 @@ use crate::session::Session;
 /// Begins a word of the record that is a loss. No name of a table has a space.
 const LOSS: &str = "loss ";
 
+/// Begins a word that is a table which the time leaves out.
+const EXCEPT: &str = "except ";
+
 /// The record has so many characters of a loss, whose text may name thousands of tables.
 const LOSS_CHARS_MAX: usize = 2_000;
 
@@ -28,6 +31,8 @@ pub(crate) struct Latest {
     record: Id,
     /// Which writes that time lacks. The plan of the time itself does not tell a later run.
     losses: Vec<String>,
+    /// The tables that it leaves out, also those that the node has added to `--except`.
+    except: Vec<String>,
 }
 
 /// The record of an earlier run that has not ended.
@@ -57,6 +62,7 @@ impl Latest {
     fn words(&self, targets: Vec<String>) -> Vec<String> {
         let mut words = vec![self.time.to_string()];
         words.extend(targets);
+        words.extend(self.except.iter().map(|name| format!("{EXCEPT}{name}")));
         for loss in &self.losses {
             let start = String::from_iter(loss.chars().take(LOSS_CHARS_MAX));
             let rest = if start.len() < loss.len() { "..." } else { "" };
@@ -74,10 +80,13 @@ impl Latest {
         );
         let losses = own.iter().filter_map(|word| word.strip_prefix(LOSS));
         let losses = Vec::from_iter(losses.map(str::to_owned));
+        let except = own.iter().filter_map(|word| word.strip_prefix(EXCEPT));
+        let except = Vec::from_iter(except.map(str::to_owned));
         is_open.then_some(Self {
             time,
             record,
             losses,
+            except,
         })
     }
 
@@ -100,6 +109,7 @@ impl Latest {
                 time_text(earlier.time)
             ));
             wanted.at = Some(earlier.time);
+            wanted.except.extend(earlier.except.iter().cloned());
             wanted.backup = wanted.backup.filter(|_| wanted.is_named);
             let losses = earlier.losses.clone();
             return Ok((Some(earlier), losses));
@@ -109,6 +119,7 @@ impl Latest {
             return Err("the node has not named the latest time".to_owned());
         };
         (wanted.backup, wanted.at) = (state.backup, state.at);
+        wanted.except.clone_from(&state.except);
         if !plan.is_partial {
             for warning in plan.warnings.drain(..) {
                 cluster.warn(&warning);
@@ -125,6 +136,7 @@ impl Latest {
             time,
             record,
             losses: plan.warnings.clone(),
+            except: wanted.except.clone(),
         });
         Ok((latest, plan.warnings))
     }
@@ -162,6 +174,7 @@ mod tests {
             time: 7,
             record: Id(1),
             losses: vec!["k.t lags".to_owned(), "x".repeat(2 * LOSS_CHARS_MAX)],
+            except: vec!["k.u".to_owned()],
         };
         let words = first.words(vec!["k.t".to_owned()]);
         let resumed =
@@ -169,6 +182,7 @@ mod tests {
         assert!(resumed("k.u").is_none());
         let second = resumed("k.t").unwrap();
         assert_eq!(second.time, 7);
+        assert_eq!(second.except, ["k.u"]);
         let cut = format!("{}...", "x".repeat(LOSS_CHARS_MAX));
         assert_eq!(second.losses, ["k.t lags", cut.as_str()]);
         assert_eq!(second.words(vec!["k.t".to_owned()]), words);

@@ -64,6 +64,9 @@ fn restorable(check: &BackupCheck) -> String {
         _ if check.error.is_some() => "unknown, because the last check has failed".to_owned(),
         Some(latest) => format!("{}, {age} s ago", exact_time(latest)),
         None if check.lagging_count > 0 => "no time has all tables".to_owned(),
+        None if check.earliest.is_some() => {
+            "no time has all tables yet, because one was just created or restored".to_owned()
+        }
         None => "no time yet".to_owned(),
     }
 }
@@ -206,6 +209,14 @@ mod tests {
     use node_nodetool::remote::BackupLag;
 
     use super::*;
+
+    #[test]
+    fn a_check_with_a_first_time_does_not_deny_all_times() {
+        let mut check = BackupCheck::default();
+        assert_eq!(restorable(&check), "no time yet");
+        check.earliest = Some(1_000);
+        assert!(restorable(&check).contains("just created or restored"));
+    }
 
     #[test]
     fn a_check_shows_its_age_and_the_tables_that_lag_and_a_failed_one_no_time() {

@@ -144,7 +144,20 @@ impl Source {
         selection: &Selection,
     ) -> Result<Self, String> {
         let (at, until) = (wanted.at, wanted.at.map(time_text));
+        let left_out = wanted.except.clone();
         let plan = ask_for_plan(cluster, &location, wanted).await?;
+        plan.catalog.clone().select(&selection.only).map_err(|why| {
+            format!("{why}\nCheck the name. `messina backup status` lists the backups and each DROP, with the values for --at")
+        })?;
+        // The latest time may leave out more tables than the command line does.
+        let mut except = selection.except.clone();
+        let chosen = plan.catalog.tables.iter().filter(|table| {
+            selection.only.has(&table.keyspace, Some(&table.name)) && !selection.excepts(table)
+        });
+        let names = chosen.map(SavedTable::full_name);
+        except.extend(names.filter(|name| left_out.contains(name)));
+        let only = selection.only.clone();
+        let selection = &Selection { only, except };
         let name = match until {
             Some(time) => format!("backup {} with the writes up to {time}", plan.backup),
             None => format!("backup {}", plan.backup),
