@@ -80,6 +80,15 @@ async fn snapshot_entries(
     Ok(by_tag.into_iter().map(entry).collect())
 }
 
+/// The end of the first base in microseconds, unless the last check has found that only later times are restorable.
+fn first_time(schedule: &BackupSchedule, first_base: i64) -> i64 {
+    let check = schedule.last_check.as_ref();
+    let earliest = check.and_then(|check| check.earliest);
+    earliest.map_or(first_base, |millis| {
+        first_base.max(millis.saturating_mul(1_000))
+    })
+}
+
 /// The span from the first base to the time that a restore of the latest state would take now.
 async fn span(
     cluster: &Cluster<'_>,
@@ -107,7 +116,7 @@ async fn span(
                 .map(|text| format!("\nWarning: {text}"));
             format!(
                 "The archived writes span {}.{}",
-                span_period(first, time.saturating_add(1)),
+                span_period(first_time(schedule, first), time.saturating_add(1)),
                 String::from_iter(warnings)
             )
         }
@@ -188,5 +197,27 @@ pub(crate) async fn run(
             print(&lines.join("\n"));
             Err(why)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_nodetool::remote::BackupCheck;
+
+    use super::*;
+
+    #[test]
+    fn the_span_begins_no_earlier_than_the_check_has_found() {
+        let first = |earliest| {
+            let schedule = BackupSchedule {
+                last_check: Some(BackupCheck {
+                    earliest,
+                    ..BackupCheck::default()
+                }),
+                ..BackupSchedule::default()
+            };
+            first_time(&schedule, 5_000)
+        };
+        assert_eq!([None, Some(4), Some(9)].map(first), [5_000, 5_000, 9_000]);
     }
 }
