@@ -24,7 +24,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// The same after a job, and while something is wrong.
 const SHORT_PAUSE_FACTOR: u32 = 5;
 
-/// The archive has passed the end of a backup after this time.
+/// The archive has passed the end of a backup, or the start of a node, after this time.
 const ARCHIVE_DELAY: Duration = Duration::from_secs(20);
 
 const TIMEOUT: Duration = Duration::from_secs(1_800);
@@ -64,11 +64,22 @@ pub(crate) async fn run(node: &Node) {
 async fn run_checks(node: &Node) {
     loop {
         sleep(INTERVAL).await;
+        if !node.leads_group0() {
+            continue;
+        }
+        // After all nodes were down, the archive ends at their stop until they upload again, and every table would lag.
+        let has_archive = (node.backup_state())
+            .is_some_and(|state| state.timeline.is_some() && state.last_good.is_some());
         let now = Deadline::after(Duration::ZERO);
+        let first = if has_archive {
+            Deadline::after(ARCHIVE_DELAY)
+        } else {
+            now
+        };
         let mut checker = Checker {
             seen: None,
-            next: now,
-            soonest: now,
+            next: first,
+            soonest: first,
             waiting: Waiting::new(),
             gaps: Vec::new(),
             heal_pause: HEAL_PAUSE,
