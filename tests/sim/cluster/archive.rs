@@ -1,5 +1,6 @@
 //! The archive of writes has what was acknowledged before a time and nothing begun after it, across crashes and outages.
 
+mod checks;
 mod restores;
 mod transactions;
 

@@ -206,12 +206,13 @@ fn without_damage(times: &mut RestorableTimes, intact: Option<(i64, i64)>) {
     }
 }
 
-/// The gaps of each table up to its last time. One that has none may not lag yet, so it lacks the times of the others.
+/// The gaps of each table from the oldest base up to its last time. One that has none may not lag yet, so it lacks the times of the others.
 fn gaps_of(times: &RestorableTimes, now: i64) -> Vec<RestoreGap> {
     let last = times.tables.iter().filter_map(|table| table.latest).max();
+    let first = (times.earliest).map(|time| times.oldest_base.map_or(time, |base| base.min(time)));
     let mut gaps = Vec::new();
     for (table, span) in times.tables.iter().zip(&times.spans) {
-        if let Some((first, last)) = times.earliest.zip(table.latest.or(last)) {
+        if let Some((first, last)) = first.zip(table.latest.or(last)) {
             for (gap, why) in span.gaps_in((first, last.saturating_add(1))) {
                 let name = format!("{}.{}", table.keyspace, table.table);
                 // A table without any time is reported once it lags.
@@ -291,6 +292,7 @@ mod tests {
         });
         RestorableTimes {
             earliest: Some(1),
+            oldest_base: None,
             tables: tables.collect(),
             spans: Vec::new(),
         }

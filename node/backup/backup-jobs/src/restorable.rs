@@ -26,6 +26,8 @@ const GAPS_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct RestorableTimes {
     /// The first time that any table can be restored to.
     pub earliest: Option<i64>,
+    /// The end of the oldest base backup. It is earlier than that time if the span has lost its beginning.
+    pub oldest_base: Option<i64>,
     /// One for each user table of the cluster.
     pub tables: Vec<TableTime>,
     /// One for each of those, if writes are archived.
@@ -93,8 +95,15 @@ pub(crate) async fn restorable_times(
     for time in times.iter_mut().filter(|time| time.latest.is_none()) {
         time.reason.get_or_insert_with(|| reason.to_owned());
     }
+    // A prune deletes roots first, so what it has taken meanwhile is no loss. A verification reports its damage itself.
+    let ids = backups.ids().await.map_err(failure)?;
+    let kept = all.roots.iter().filter(|root| {
+        ids.binary_search(&root.id).is_ok()
+            && damaged_before.is_none_or(|time| time <= root.began_at)
+    });
     Ok(RestorableTimes {
         earliest,
+        oldest_base: kept.map(|root| root.ended_at).min(),
         tables: times,
         spans,
     })

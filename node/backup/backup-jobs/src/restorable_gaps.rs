@@ -1,4 +1,4 @@
-//! The times between the first and the last restorable one at which a restore of a table would fail.
+//! The times between the oldest base backup and the last restorable time at which a restore of a table would fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,14 +106,15 @@ fn listed_span(
             unlisted.push(one);
         }
     }
-    let mut wanted = None;
+    let own = all.bases.iter().filter(|base| base.timeline == timeline);
+    let (first_end, mut wanted) = (own.map(|base| base.end).min(), None);
     for (from, until) in uncovered(&span.covered, ALL_TIMES) {
         let mut others = unlisted.iter();
         let other = others.find(|one| one.from < until && from < one.until);
         wanted = wanted.or(other.map(|one| one.base));
         let why = other.map(|_| UNCHECKED.to_owned()).or_else(|| {
-            let position = all.newest_base(timeline, from)?;
-            all.obstacle(index, position, from, table)
+            let time = from.max(first_end?);
+            all.obstacle(index, all.newest_base(timeline, time)?, time, table)
         });
         let why = why.unwrap_or_else(|| NOT_COVERED.to_owned());
         span.ends.push((from, why));
@@ -161,7 +162,8 @@ pub(crate) async fn add_timeline(
             break;
         }
         let last = until.saturating_sub(1);
-        let from = index.schema_since(last).max(first);
+        let since = index.schema_since(last);
+        let from = since.max(first);
         match read_schema(backups, index, last).await? {
             Ok((catalog, _)) => {
                 let marked = catalog.tables.iter().filter(|one| one.restore.is_some());
@@ -169,7 +171,7 @@ pub(crate) async fn add_timeline(
                 let existing = BTreeSet::cold_from_iter(catalog.tables.iter().map(|one| one.id));
                 for (span, table) in spans.iter_mut().zip(tables) {
                     if existing.contains(&table.id) {
-                        span.note_existence(from);
+                        span.note_existence(since);
                     }
                     if marked.contains(&table.id) {
                         span.except((from, until), BEING_RESTORED);

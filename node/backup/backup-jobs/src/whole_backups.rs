@@ -101,6 +101,7 @@ pub(crate) async fn backup_times(
     }
     Ok(RestorableTimes {
         earliest,
+        oldest_base: None,
         tables,
         spans: Vec::new(),
     })

@@ -119,7 +119,7 @@ pub struct BackupCheck {
     pub gaps: Vec<BackupGap>,
 }
 
-/// Times after the first restorable one to which some tables cannot be restored.
+/// Times after the oldest base backup to which some tables cannot be restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupGap {
     /// The first time.

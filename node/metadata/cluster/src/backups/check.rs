@@ -32,7 +32,7 @@ pub struct RestoreCheck {
     pub gaps: Vec<RestoreGap>,
 }
 
-/// Times after the first restorable one to which some tables cannot be restored.
+/// Times after the oldest base backup to which some tables cannot be restored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreGap {
     /// The first time.
