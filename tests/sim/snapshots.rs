@@ -64,6 +64,31 @@ fn is_kept(seed: u64, syncs: bool) -> bool {
 }
 
 #[test]
+fn a_running_node_rewrites_a_damaged_manifest() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        machine.options.config.options.auto_snapshot = true;
+        let node = machine.boot(1).await.unwrap();
+        let mut client = node.connect(0).await.unwrap();
+        for statement in [
+            "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+            "CREATE TABLE k.t (p int PRIMARY KEY)",
+            "DROP TABLE k.t",
+        ] {
+            client.query(statement).await.unwrap();
+        }
+        sleep(SECOND).await;
+        let tags = node.shared.snapshots.tags_with_prefix("dropped-");
+        let path = format!("/node/snapshots/{}.manifest", tags[0]);
+        assert!(machine.sim.files.flip(Path::new(&path), 40, 1));
+        sleep(610 * SECOND).await;
+        machine.crash(Some(node), Crash::Power { seed: 1 }, 1).await;
+        let node = machine.boot(1).await.unwrap();
+        assert_eq!(node.shared.snapshots.tags_with_prefix(""), tags);
+    });
+}
+
+#[test]
 fn an_automatic_snapshot_survives_a_power_loss_and_frees_its_space_in_time() {
     assert!(crate::seeds(4).all(|seed| is_kept(seed, true)));
     test_seeds::search("snapshots without their sync", |seed| {

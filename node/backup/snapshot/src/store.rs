@@ -13,7 +13,9 @@ use cql_types::Space;
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all, remove_optional, replace_file};
-use node_env::{ColdSort as _, Env, FileError, FileErrorKind, Published, SyncPoint, offload};
+use node_env::{
+    ColdSort as _, Env, FileError, FileErrorKind, Published, Stopwatch, SyncPoint, offload,
+};
 use node_storage::{
     LostRange, SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_known_engine_name,
 };
@@ -39,6 +41,9 @@ const PURPOSE: &str = "snapshot";
 const FILE_BYTES_MAX: u64 = 288 << 20;
 const CHECKPOINT_CACHE_BYTES: u64 = 4 << 20;
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the stored manifests are read, since a damaged one would stop the next start.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(600);
 
 /// An open checkpoint holds memory and file descriptors.
 const CHECKPOINT_IDLE: Duration = Duration::from_secs(60);
@@ -126,7 +131,8 @@ impl Snapshots {
                     "{why}; to start without this snapshot, delete the file"
                 ))
             };
-            let stored = this.read_stored(&path)?;
+            let stored = this.read_stored(&path);
+            let stored = stored.map_err(|error| unreadable(error.to_string()))?;
             if !encryption::is_encrypted(&stored) {
                 this.plain_manifests.lock().insert(tag.to_owned());
             }
@@ -325,6 +331,26 @@ impl Snapshots {
         self.write_manifest(&newest)
     }
 
+    /// Writes the manifests that cannot be read again, from memory. Blocks.
+    fn rewrite_damaged_manifests(&self) {
+        for tag in self.tags_with_prefix("") {
+            let _alone = self.saving.lock();
+            let is_damaged = match self.read_file(&self.path(&tag, "manifest")) {
+                Ok(bytes) => decode_document::<Manifest>(&bytes).is_err(),
+                Err(error) => error.kind != FileErrorKind::NotFound,
+            };
+            if let Some(manifest) = self.get(&tag).filter(|_| is_damaged) {
+                let error = self.write_manifest(&manifest).err();
+                let error = error.map(|error| error.to_string());
+                tracing::warn!(
+                    tag,
+                    error,
+                    "the manifest of a snapshot is damaged; rewriting it"
+                );
+            }
+        }
+    }
+
     /// Retries on a full disk would use up the floor of the reserve, which statements need.
     async fn save_stale_journal(self: &Arc<Self>) {
         if self.journal.is_stale() && !self.storage.disk().is_full() {
@@ -488,7 +514,7 @@ impl Snapshots {
     }
 
     /// Clears snapshots whose time is over, and the oldest automatic ones if there are too many. Saves the journal if that
-    /// has failed. Never ends.
+    /// has failed, and manifests that are damaged. Never ends.
     ///
     /// # Cancel safety
     /// Safe.
@@ -497,13 +523,19 @@ impl Snapshots {
     }
 
     async fn expire_periodically(self: Arc<Self>) {
-        let mut changes = self.kept.subscribe();
+        let (mut changes, mut verified) = (self.kept.subscribe(), Stopwatch::start());
         loop {
             while self.manifests.lock().is_empty() {
                 changes.changed().await;
             }
             tokio::time::sleep(EXPIRY_INTERVAL).await;
             self.save_stale_journal().await;
+            if verified.elapsed() >= VERIFY_INTERVAL {
+                let this = Arc::clone(&self);
+                let verify = move || this.rewrite_damaged_manifests();
+                let _is_repeated = offload(&self.env.spawn, "verify manifests", verify).await;
+                verified = Stopwatch::start();
+            }
             if let Some(mut open) = self.open.try_lock() {
                 // An upload holds its engine, and with it the lock of the directory.
                 open.retain(|_, one| {

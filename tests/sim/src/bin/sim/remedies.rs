@@ -8,12 +8,13 @@
 //! A seed fails if a node neither heals in time nor names a remedy that ends its damage.
 
 use std::cell::Cell;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use node_env::{Rng as _, SeededRng};
+use node_env::{Files as _, Rng as _, SeededRng};
 use node_snapshot::Names;
 use node_storage::Storage;
 use tokio::time::{Instant, sleep, timeout};
@@ -160,6 +161,13 @@ pub(crate) fn remedy_in(message: &str) -> Option<Remedy> {
     }
 }
 
+/// The manifest of a snapshot that a refused start tells the operator to delete.
+fn unreadable_manifest(message: &str) -> Option<&str> {
+    let (cause, _) = message.split_once("; to start without this snapshot, delete the file")?;
+    let mut words = cause.split([' ', ':']);
+    words.find(|word| word.ends_with(".manifest"))
+}
+
 /// What a message tells the operator to try before the replacement that it names.
 fn milder_remedy_in(message: &str) -> Option<Remedy> {
     if message.contains("restart or replace") {
@@ -257,6 +265,17 @@ impl<'a> Case<'a> {
                     "{address} does not start again, and its health had not said so: {why}"
                 );
                 return self.replace(why, rng).await;
+            }
+            if let Some(path) = unreadable_manifest(why) {
+                tracing::info!(node = %address, path, "operator: deleting a manifest");
+                let files = damage::disk_of(&self.host).files;
+                // The machine may be down, and then the next look tries again.
+                if files.remove(Path::new(path)).is_ok() {
+                    let exits = Vec::new();
+                    self.host.set_damage(Some(HostDamage { exits, ..known }));
+                    self.is_remedied = true;
+                    return false;
+                }
             }
             assert!(
                 known.exits.len() < EXITS_MAX,

@@ -518,11 +518,12 @@ impl World {
     /// Does what the refusal of a join asks for, if faults have put the clocks apart. Returns whether it has.
     fn synchronize_clocks(&self, refusal: &str) -> bool {
         let hosts = self.hosts();
-        // A procedure that sets a clock wrong also corrects it.
-        if !refusal.contains("synchronize the clocks and restart it")
-            || hosts.iter().any(|host| host.has_wrong_clock.get())
-        {
+        if !refusal.contains("synchronize the clocks and restart it") {
             return false;
+        }
+        // A procedure that sets a clock wrong also corrects it. Only while a node is missing can the others fail to outvote it.
+        if hosts.iter().any(|host| host.has_wrong_clock.get()) {
+            return !self.replacements_for_damage.is_zero();
         }
         // The group 0 tables may have the latest time already, so no clock goes back.
         let times = Vec::from_iter(hosts.iter().map(|host| host.clock.wall_micros()));
