@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::keys::key_file;
 use super::mock_s3::{KEYS, LOCATION, MockS3};
 use super::schedule::says;
-use super::{cql, files, refused, with_rows};
+use super::{cql, files, refused, until, with_rows};
 
 /// No part of it repeats, so compression leaves it whole.
 const MARKER: &str = "zq7Mark3rk9xW2";
@@ -78,7 +78,13 @@ async fn in_directory(is_encrypted: bool) {
         refused(&node, &format!("backup list {location}"), "no key is set").await;
     }
     let list = format!("backup list {target}");
-    says(&node, &list, "Z  all writes").await;
+    // The object with the marker may have been sealed before the backup ended.
+    until(async || {
+        says(&node, &list, "Restorable")
+            .await
+            .contains("Z  all writes")
+    })
+    .await;
     let prune = format!("backup prune {target} --keep 1");
     says(&node, &prune, "of archived writes").await;
     says(&node, &list, "Z  all writes").await;

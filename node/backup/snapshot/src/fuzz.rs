@@ -72,7 +72,7 @@ mod tests {
     const STEPS: [&str; 13] = [
         r#"{"MissingRows":{"Scan":[{"staging":"ID","table":"ID","version":"ID","truncation":1,"was_emptied":false,"began":2,"writes":true},[["ID",{"first":1,"last":2,"key":[3],"resume":null}]]]}}"#,
         r#"{"Restoring":[["k.t"],[["ID",{"done":1,"total":2}]]]}"#,
-        r#"{"Checked":{"lineage":"ID","checked_at":1,"expires_at":2,"error":null,"earliest":3,"latest":4,"lagging":[{"keyspace":"k","table":"t","latest":4,"reason":"r"}],"lagging_count":1,"deleted_backups":0,"gaps":[{"from":3,"until":4,"tables":["k.t"],"table_count":1,"reason":"r"}]}}"#,
+        r#"{"Checked":{"lineage":"ID","checked_at":1,"expires_at":2,"error":null,"earliest":3,"latest":4,"lagging":[{"keyspace":"k","table":"t","latest":4,"reason":"r"}],"lagging_count":1,"deleted_backups":0,"gaps":[{"from":3,"until":4,"tables":["k.t"],"table_count":1,"reason":"r","found_at":null}]}}"#,
         r#"{"BackingUp":{"run":"ID","state":"Running","ranges":{"done":1,"total":2}}}"#,
         r#"{"ReadJournal":["k"]}"#,
         r#"{"Record":{"id":"ID","serial":1,"phase":{"Creating":["k"]}}}"#,

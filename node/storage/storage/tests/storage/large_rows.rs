@@ -607,7 +607,9 @@ fn the_removal_of_deleted_rows_goes_on_behind_a_long_block() {
         let mut update = PartitionUpdateBuilder::new();
         update.delete_partition(deletion(&instance, 3));
         import(&instance, update.finish()).await;
-        assert!(stored(&instance).len() <= 1);
+        // Only tombstones remain.
+        let left = (long_entries(), stored(&instance).len());
+        assert!(left.0 == 0 && left.1 < 10, "{left:?}");
     });
 }
 
