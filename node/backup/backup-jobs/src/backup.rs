@@ -275,7 +275,7 @@ struct JobSender<'s> {
     /// The attempts during which a table has changed.
     changes: u32,
     planned: Option<Planned>,
-    /// Of the members of all attempts.
+    /// The addresses of the members of all attempts.
     addresses: BTreeMap<Id, String>,
     /// The nodes that were down at the beginning of any attempt.
     down: Failures,

@@ -46,7 +46,7 @@ struct Checker {
     /// No job brings the next check forward to before this.
     soonest: Deadline,
     waiting: Waiting,
-    /// Those of the last check that had any time, even if a later one has failed.
+    /// The gaps of the last check that had any time, even if a later one has failed.
     gaps: Vec<RestoreGap>,
     heal_pause: Duration,
     next_heal: Deadline,

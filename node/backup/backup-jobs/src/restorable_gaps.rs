@@ -53,7 +53,7 @@ fn uncovered(covered: &[Times], (mut next, end): Times) -> Vec<Times> {
 }
 
 impl TableSpan {
-    /// Those of some times that it lacks, each with the reason.
+    /// The parts of some times that it lacks, each with the reason.
     pub(crate) fn gaps_in(&self, times: Times) -> Vec<(Times, String)> {
         let mut gaps = Vec::new();
         for gap in uncovered(&self.covered, times) {

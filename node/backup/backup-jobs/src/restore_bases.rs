@@ -29,7 +29,7 @@ pub(crate) struct BaseBackups {
     /// The oldest comes first.
     pub(crate) roots: Vec<Root>,
     pub(crate) bases: Vec<Base>,
-    /// Of those whose objects were listed.
+    /// What is lost of each backup whose objects were listed.
     lost: BTreeMap<BackupId, Lost>,
     /// Those that began before this time do not count, because their restores may meet a damaged object.
     pub(crate) damaged_before: Option<i64>,
