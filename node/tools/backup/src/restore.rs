@@ -140,11 +140,9 @@ async fn restore(
     };
     report.introduce(&source, options);
     if names(&source) != saved_names {
-        let mut warnings = masks::warnings(cluster, &saved_names, &source.catalog).await?;
-        warnings.extend(expiry::prepare_copy(cluster, &mut source, options.removes_ttls).await);
-        for warning in warnings {
-            report.say(format!("warning: {warning}"));
-        }
+        let masks = masks::warnings(cluster, &saved_names, &source.catalog).await?;
+        let ttls = expiry::prepare_copy(cluster, &mut source, options.removes_ttls).await;
+        report.warn_of(masks.into_iter().chain(ttls));
     }
     let live = cluster.describe(&keyspaces(&source)).await?;
     let mut announcing = pin!(cluster.announce_restore(&live.members, Names(names(&source))));
@@ -260,6 +258,12 @@ struct Report<'r> {
 }
 
 impl Report<'_> {
+    fn warn_of(&mut self, warnings: impl Iterator<Item = String>) {
+        for warning in warnings {
+            self.say(format!("warning: {warning}"));
+        }
+    }
+
     fn introduce(&mut self, source: &Source, options: &RestoreOptions<'_>) {
         self.say(match &options.undoes {
             Some(statement) => format!("undoing {statement}, from {}", source.name),
