@@ -35,19 +35,17 @@ async fn repeat(node: &Node, times: usize, statement: &str, values: &[&[u8]]) {
     }
 }
 
-fn peak_resident_mib(node: &Node) -> usize {
+/// A size from the status of the process, such as `VmHWM:`.
+fn status_mib(node: &Node, name: &str) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
-    let mut words = status
-        .split_whitespace()
-        .skip_while(|word| *word != "VmHWM:");
+    let mut words = status.split_whitespace().skip_while(|word| *word != name);
     words.nth(1).unwrap().parse::<usize>().unwrap() >> 10
 }
 
-fn assert_within_budget(node: &Node) {
-    let peak = peak_resident_mib(node);
+fn assert_within_budget(peak_mib: usize) {
     assert!(
-        peak <= MEMORY_MIB + OVERHEAD_MIB,
-        "{peak} MiB were resident"
+        peak_mib <= MEMORY_MIB + OVERHEAD_MIB,
+        "{peak_mib} MiB were resident"
     );
 }
 
@@ -92,7 +90,7 @@ async fn large_writes_and_reads_at_once_stay_within_the_budget() {
     join_all(clients.map(|(times, statement, values)| repeat(&node, *times, statement, values)))
         .await;
 
-    assert_within_budget(&node);
+    assert_within_budget(status_mib(&node, "VmHWM:"));
 }
 
 /// Eight clients write rows with one element that does not compress, and read them.
@@ -116,7 +114,8 @@ async fn long_set_elements_stay_within_the_budget(engine: &str) {
         }
     });
     join_all(clients).await;
-    assert_within_budget(node);
+    // This load leaves no cache to give way to the code, of which a test build has far more than a release.
+    assert_within_budget(status_mib(node, "VmHWM:") - status_mib(node, "RssFile:"));
 }
 
 #[tokio::test]
