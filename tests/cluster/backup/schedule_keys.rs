@@ -78,16 +78,16 @@ async fn in_directory(is_encrypted: bool) {
         refused(&node, &format!("backup list {location}"), "no key is set").await;
     }
     let list = format!("backup list {target}");
-    // The object with the marker may have been sealed before the backup ended.
-    until(async || {
+    let has_span = async || {
         says(&node, &list, "Restorable")
             .await
             .contains("Z  all writes")
-    })
-    .await;
+    };
+    until(has_span).await;
     let prune = format!("backup prune {target} --keep 1");
     says(&node, &prune, "of archived writes").await;
-    says(&node, &list, "Z  all writes").await;
+    // The uploads so far may all have been sealed before the second backup ended.
+    until(has_span).await;
     says(&node, &format!("backup verify {target}"), "is intact").await;
 }
 
