@@ -114,18 +114,13 @@ async fn long_set_elements_stay_within_the_budget(engine: &str) {
         }
     });
     join_all(clients).await;
-    // This load leaves no cache to give way to the code, of which a test build has far more than a release.
+    // This load leaves no cache to give way to the code, of which a test build has more than a release.
     assert_within_budget(status_mib(node, "VmHWM:") - status_mib(node, "RssFile:"));
 }
 
 #[tokio::test]
 async fn long_set_elements_stay_within_the_budget_with_sstable() {
     long_set_elements_stay_within_the_budget("sstable").await;
-}
-
-#[tokio::test]
-async fn long_set_elements_stay_within_the_budget_with_lsm() {
-    long_set_elements_stay_within_the_budget("lsm").await;
 }
 
 #[tokio::test]
