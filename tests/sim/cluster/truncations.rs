@@ -39,6 +39,21 @@ fn a_write_that_reaches_a_replica_late_does_not_outlive_a_truncation() {
 }
 
 #[test]
+fn a_sole_voter_waits_until_the_other_replica_has_truncated() {
+    run(1, async {
+        let (_network, members) = cluster_of(2, 1, &[TABLE]).await;
+        for (truncating, other) in [(&members[0], &members[1]), (&members[1], &members[0])] {
+            truncating.insert(All, "k.t", 1).await.unwrap();
+            let delay = Action::Delay(Duration::from_millis(300));
+            other.inject("rpc_receive_group0", delay);
+            truncating.request(One, "TRUNCATE k.t").await.unwrap();
+            assert_eq!(other.keys("k.t").await, [0; 0]);
+            other.end_injections();
+        }
+    });
+}
+
+#[test]
 fn a_replica_that_hears_of_a_truncation_late_repairs_nobody() {
     run(1, async {
         let (network, members) = cluster(1, &[TABLE]).await;

@@ -322,12 +322,8 @@ impl PendingChanges {
         let outcome = std::mem::take(&mut prepared.outcome);
         if is_local {
             let outcome = if cx.machine.has_peers() {
-                self.defer_if_captured(
-                    &change,
-                    outcome,
-                    prepared.new_state_id,
-                    cx.machine.applied() + 1,
-                )
+                let index = cx.machine.applied() + 1;
+                self.defer(&change, outcome, prepared.new_state_id, index)
             } else {
                 Some(outcome)
             };
@@ -369,31 +365,26 @@ impl PendingChanges {
         submitted: Submitted,
         index: u64,
     ) -> Option<ChangeOutcome> {
-        let ChangeKind::Truncate(table) = change.request.kind else {
-            return self.defer_if_captured(
-                change,
-                submitted.outcome,
-                submitted.new_state_id,
-                index,
-            );
-        };
-        self.truncate = Some(PendingTruncate {
-            table,
-            index,
-            request: submitted.new_state_id,
-            deadline: change.deadline,
-        });
-        None
+        self.defer(change, submitted.outcome, submitted.new_state_id, index)
     }
 
-    /// Gives the outcome back, unless it must wait until all writes to a table are captured.
-    fn defer_if_captured(
+    /// Gives the outcome back, unless it must wait until all nodes know of a truncation, or capture the writes to a table.
+    fn defer(
         &mut self,
         change: &Change,
         outcome: ChangeOutcome,
         request: Uuid,
         index: u64,
     ) -> Option<ChangeOutcome> {
+        if let ChangeKind::Truncate(table) = change.request.kind {
+            self.truncate = Some(PendingTruncate {
+                table,
+                index,
+                request,
+                deadline: change.deadline,
+            });
+            return None;
+        }
         let Some(table) = outcome.captured else {
             return Some(outcome);
         };
