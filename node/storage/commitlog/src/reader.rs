@@ -99,7 +99,7 @@ pub enum ReplayError {
     /// A frame writes to a table that was never defined, as far as the node's own tables say.
     #[error(
         "frame {sequence} of commit log {log} writes to table {table}, whose schema was lost with the end of \
-         the commit log of the system tables: restore data and commit logs from a backup, or start once with \
+         the commit log of the system tables: restore data and commit logs from a backup, replace this node, or start once with \
          --start-without-commitlog {log} to skip the rows of such tables, in one list with any logs that you \
          already name; the files of the log are kept"
     )]
