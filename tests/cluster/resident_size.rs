@@ -127,3 +127,8 @@ async fn long_set_elements_stay_within_the_budget_with_sstable() {
 async fn long_set_elements_stay_within_the_budget_with_fjall() {
     long_set_elements_stay_within_the_budget("fjall").await;
 }
+
+#[tokio::test]
+async fn long_set_elements_stay_within_the_budget_with_lsm() {
+    long_set_elements_stay_within_the_budget("lsm").await;
+}

@@ -6,8 +6,10 @@ use std::sync::{Arc, OnceLock};
 use backend::Error;
 use backend::directory::{cached_files, create_durably, sync_directory};
 use backend::suggestions::Suggestions;
-use lsm_tree::config::{BlockSizePolicy, PinningPolicy};
-use lsm_tree::{AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter};
+use lsm_tree::config::{BlockSizePolicy, CompressionPolicy, PinningPolicy};
+use lsm_tree::{
+    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, SequenceNumberCounter,
+};
 use parking_lot::Mutex;
 
 use crate::compaction_filter::Filters;
@@ -15,6 +17,14 @@ use crate::directory::Directory;
 use crate::error::translate;
 use crate::losses::Losses;
 use crate::table::BlockCache;
+
+/// The newest files are not compressed, as in `fjall`. They are few and soon merged, and compression would hold one more
+/// copy of a long value in each flush, merge and read. The last entry applies to all further levels.
+const COMPRESSION_BY_LEVEL: [CompressionType; 3] = [
+    CompressionType::None,
+    CompressionType::None,
+    CompressionType::Lz4,
+];
 
 /// A tree and the directory it lives in; the directory is free when both are gone.
 pub(crate) struct OpenTree {
@@ -87,6 +97,7 @@ impl Opener {
             .use_cache(self.tree_cache.clone())
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(cached_files()))))
             .data_block_size_policy(BlockSizePolicy::all(self.block_bytes))
+            .data_block_compression_policy(CompressionPolicy::new(COMPRESSION_BY_LEVEL))
             .index_block_partitioning_policy(PinningPolicy::all(true))
             .filter_block_partitioning_policy(PinningPolicy::all(true))
             .index_block_pinning_policy(PinningPolicy::disabled())
