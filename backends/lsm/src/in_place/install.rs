@@ -42,7 +42,7 @@ pub struct Replacement {
 /// Where new tables go.
 #[derive(Clone, Copy)]
 enum Place {
-    /// That of the first old table. They were written from this version of the tree.
+    /// The place of the first old table. The new tables were written from this version of the tree.
     OfOld { version: u64 },
     /// A level below the first, which ingests do not change.
     Level(u8),

@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, stream};
 use node_env::Deadline;
 use tokio::sync::{Notify, mpsc};
 
-/// So many tasks may be in the queue.
+/// The queue holds at most this many tasks.
 pub(crate) const QUEUED_MAX: usize = 128;
 
 /// This includes the tasks that have ended, whose results stay until their leases end.

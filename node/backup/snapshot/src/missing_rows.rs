@@ -37,7 +37,7 @@ pub struct RowComparison {
     pub table: Id,
     /// The version of its definition when the command began.
     pub version: Id,
-    /// Its last truncation then.
+    /// The table's last truncation when the command began.
     pub truncation: i64,
     /// Whether it was truncated, or dropped and created again, since the saved state.
     #[serde(default)]

@@ -97,7 +97,7 @@ impl Stored {
 }
 
 impl PartitionRestore<'_> {
-    /// Those of these rows that exist.
+    /// Returns those of the given rows that exist.
     ///
     /// # Errors
     /// Too few replicas respond.

@@ -139,7 +139,7 @@ pub struct BackupGap {
 pub struct BackupLag {
     /// `KEYSPACE.TABLE`.
     pub table: String,
-    /// Its last restorable time, if it has any.
+    /// The last restorable time of the table, if it has any.
     pub latest: Option<i64>,
     /// The cause.
     pub reason: Option<String>,

@@ -18,7 +18,7 @@ use crate::{listing, schedule_status};
 /// A line names so many tables of a snapshot.
 const TABLES_MAX: usize = 3;
 
-/// Its time in microseconds, the value of `--at` for it, and what it is.
+/// An entry has its time in microseconds, the value of `--at` for it, and what it is.
 type Entry = (i64, String, String);
 
 fn backup_entry(backup: &Listed) -> Entry {

@@ -56,9 +56,9 @@ pub struct RestoreGap {
 pub struct LaggingTable {
     /// The name of its keyspace.
     pub keyspace: String,
-    /// Its name.
+    /// The name of the table.
     pub table: String,
-    /// Its last restorable time, if it has any.
+    /// The last restorable time of the table, if it has any.
     pub latest: Option<i64>,
     /// The cause, which may name the location.
     pub reason: Option<String>,
