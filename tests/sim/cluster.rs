@@ -15,6 +15,7 @@ mod counters;
 mod diagnostics;
 mod elastic;
 mod explicit_table_ids;
+mod founding;
 mod full_disk;
 mod hanging_replica;
 mod health;

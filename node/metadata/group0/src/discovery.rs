@@ -9,6 +9,9 @@
 //! A node that is asked learns of the node that asks. So two nodes that know of each other, directly or not, never
 //! create two clusters: each would have to hear from the other first.
 //! Nobody creates one while a node has a seed name without an address, since that seed cannot be asked.
+//!
+//! The node that creates the cluster refuses requests until its group is durable. A crash before that gives it a new host id,
+//! so nobody may have begun to join it. The others cannot decide without its response, and ask again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -33,9 +36,11 @@ pub struct Discovery {
     member: Option<HostId>,
     /// This node has one, or creates one: it says so before it takes part, or another would create a second.
     is_member: bool,
+    /// Whether this run has decided to create the cluster.
+    is_founder: bool,
     /// Only a new node with `wait_for_init` has one.
     init: Option<InitState>,
-    /// The ID of this node's group 0.
+    /// The ID of this node's group 0, once that is durable.
     group: Option<Uuid>,
 }
 
@@ -118,6 +123,7 @@ impl Discovery {
             resolving: BTreeSet::new(),
             member: None,
             is_member: false,
+            is_founder: false,
             init: None,
             group: None,
         };
@@ -184,20 +190,27 @@ impl Discovery {
     /// Responds to a request from that address. A node that belongs to a cluster says so.
     ///
     /// # Errors
-    /// It is no request.
+    /// It is no request, or this node creates a cluster that is not durable yet.
     pub fn handle_request(
         &mut self,
         from: SocketAddr,
         request: &[u8],
         is_member: bool,
-    ) -> Result<Vec<u8>, BadBody> {
-        let message: DiscoveryMessage = body::from_bytes(request)?;
+    ) -> Result<Vec<u8>, String> {
+        let message: DiscoveryMessage = body::from_bytes(request).map_err(|bad| bad.to_string())?;
+        if self.is_founder && self.group.is_none() && !is_member {
+            return Err("it is creating the cluster, and waits for its disk".to_owned());
+        }
         let is_member = is_member || self.is_member;
         if is_member {
             // Addresses that members passed on to each other would never be forgotten.
             self.learn([from]);
         } else if self.init.is_none() {
             self.learn(message.known.into_iter().chain([from]));
+            // A new node that has restarted has another host id, which may be the smallest now.
+            if let Some(known) = self.known.get_mut(&from) {
+                *known = known.filter(|host| host.0.as_u128() == message.host);
+            }
         }
         Ok(self.encode(is_member))
     }
@@ -227,7 +240,7 @@ impl Discovery {
         let mut others = self.known.values();
         let is_first = self.resolving.is_empty()
             && others.all(|host| host.is_some_and(|host| host > self.own.1));
-        self.is_member = is_first;
+        (self.is_member, self.is_founder) = (is_first, is_first);
         is_first.then_some(DiscoveryOutcome::CreateCluster)
     }
 
@@ -293,6 +306,7 @@ mod tests {
             let (_, request) = self.nodes[from].pending_requests();
             // Who creates a cluster belongs to it before the others can see it.
             let is_member = matches!(self.clusters[to], Some(DiscoveryOutcome::Join(_)));
+            self.nodes[to].set_group(self.clusters[to].map(|_| Uuid::from_u128(7)));
             let response = self.nodes[to].handle_request(address(from), &request, is_member);
             let handle_response = self.nodes[from].handle_response(address(to), &response.unwrap());
             handle_response.unwrap();
@@ -385,6 +399,41 @@ mod tests {
                 assert_eq!(world.nodes[0].decide(), outcome, "node {resolving}");
             }
         }
+    }
+
+    fn new_node(node: usize, host: u128, seed: usize) -> Discovery {
+        Discovery::new(
+            address(node),
+            HostId(Uuid::from_u128(host)),
+            [address(seed)],
+        )
+    }
+
+    #[test]
+    fn a_founder_responds_only_when_its_group_is_durable() {
+        let (mut founder, request) = (new_node(0, 2, 0), new_node(1, 1, 0).request());
+        assert_eq!(founder.decide(), Some(DiscoveryOutcome::CreateCluster));
+        let why = founder.handle_request(address(1), &request, false);
+        assert!(why.unwrap_err().contains("creating the cluster"));
+        founder.set_group(Some(Uuid::from_u128(7)));
+        let response = founder.handle_request(address(1), &request, false);
+        assert!(SeedStatus::decode(&response.unwrap()).unwrap().is_member);
+    }
+
+    #[test]
+    fn a_response_does_not_count_after_its_sender_has_restarted_with_another_host_id() {
+        let mut world = World {
+            nodes: vec![new_node(0, 2, 1), new_node(1, 3, 0)],
+            clusters: vec![None; 2],
+        };
+        world.ask(0, 1);
+        world.nodes[1] = new_node(1, 1, 0);
+        world.ask(1, 0);
+        assert_eq!(
+            world.nodes[1].decide(),
+            Some(DiscoveryOutcome::CreateCluster)
+        );
+        assert_eq!(world.nodes[0].decide(), None);
     }
 
     #[test]

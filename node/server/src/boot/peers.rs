@@ -227,7 +227,7 @@ impl ControlRpc {
                 responder.learn(known.members());
                 let response =
                     responder.handle_request(request.from.address, &request.body, is_member);
-                Reply::Now(response.map(Bytes::from).map_err(|bad| bad.to_string()))
+                Reply::Now(response.map(Bytes::from))
             });
         let (control, incoming) = mpsc::channel(CONNECTIONS_QUEUED_MAX);
         let serving = endpoint.serve_all(handlers, incoming);

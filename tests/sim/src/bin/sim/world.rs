@@ -594,7 +594,8 @@ impl World {
         if !rng.one_in(8) && !self.variant.has_damage {
             machine.options.storage.part_bytes = node_storage::PART_BYTES;
         }
-        let mut is_cut_short = false;
+        // A node can also die while the cluster is created.
+        let mut is_cut_short = self.newest.borrow().is_none() && rng.fork("first start").one_in(8);
         while self.has(host) {
             // Faults of the disk were meant for the run before.
             host.files.borrow().crash(Crash::Process);
