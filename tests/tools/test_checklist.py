@@ -41,13 +41,14 @@ def test_one_node_checks_the_whole_cluster(binary, start, connect):
         with connect(f"{asked.address}:{asked.port}", auth_provider=login) as session:
             done = run("--json")
             assert done.returncode == 2
-            assert findings(done) == {"default-password": both, "only-seed": [seed.address], "backup-schedule": both}
+            on_both = dict.fromkeys(["default-password", "cluster-id", "backup-schedule"], both)
+            assert findings(done) == on_both | {"only-seed": [seed.address]}
             assert "CRITICAL default-password on all 2 nodes" in run().stdout
 
             session.execute("ALTER ROLE cassandra WITH PASSWORD = 'another'")
             assert run("--ignore", "only-seed").returncode == 0
             assert run("--ignore", "only-seed", "--strict").returncode == 2
-            assert run("--ignore", "only-seed,backup-schedule", "--strict").returncode == 0
+            assert run("--ignore", "only-seed,cluster-id,backup-schedule", "--strict").returncode == 0
             assert "unknown check" in run("--ignore", "only-sed").stderr
 
             replication = {"class": "SimpleStrategy", "replication_factor": 2}

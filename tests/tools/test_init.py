@@ -107,6 +107,20 @@ def test_an_empty_seed_creates_no_cluster_while_a_member_calls_it(site, at):
     assert reason in site.init(at, 1, "--timeout", "0").end(1).text()
 
 
+def test_a_node_with_the_printed_cluster_id_joins_that_cluster_and_creates_none(site):
+    first = site.start("n0", 0, [0], wait_for_init=False)
+    site.await_cluster({0: first})
+    cluster_id = site.tool(0, "nodetool", "clusterid").end().text().strip()
+    first.expect(f"cluster_id={cluster_id}")
+    options = {"wait_for_init": False, "cluster_id": cluster_id}
+    site.await_cluster({0: first, 1: site.start("n1", 1, [0], **options)})
+    findings = json.loads(site.tool(1, "nodetool", "checklist", "--json", "--strict").end(2).text())["findings"]
+    assert [one["nodes"] for one in findings if one["check"] == "cluster-id"] == [[site.addresses[0]]]
+
+    site.start("empty", 2, [2], **options).expect(f"no seed that responds belongs to the cluster {cluster_id}")
+    site.init(2, 1).expect("remove cluster_id")
+
+
 def test_a_node_that_has_moved_is_ready_only_when_others_can_use_its_replicas(site):
     nodes = {at: site.start(f"n{at}", at, [0]) for at in range(2)}
     site.init(0, 1).end()

@@ -152,7 +152,7 @@ pub(crate) async fn boot_with(
     let start_recovery = |group0: &Group0Handle| {
         spawn_until_stopped(&tasks, "group 0 recovery", service.start(group0))
     };
-    let guard = guard.with_explicit_init(options.config.options.wait_for_init);
+    let guard = guard.with_explicit_init(options.config.options.waits_for_cluster());
     let is_member = guard.is_member;
     spawn_until_stopped(&tasks, "membership", guard.watch(&heartbeats))?;
     let seed = if is_member {

@@ -128,7 +128,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
 fn join_options(config: &Config) -> JoinOptions {
     let options = &config.options;
     JoinOptions {
-        waits: options.wait_for_init || options.node_name().is_some(),
+        waits: options.waits_for_cluster() || options.node_name().is_some(),
         num_tokens: if options.join_ring {
             options.num_tokens
         } else {

@@ -129,6 +129,9 @@ checks! {
     ONLY_SEED = "only-seed", CRITICAL,
         "this node is its own only seed, so it creates a second cluster if it starts with an empty directory",
         "list two or three nodes in seeds";
+    CLUSTER_ID = "cluster-id", WARNING,
+        "a node that starts with an empty directory could create a second cluster, or join another one of the same name",
+        "set cluster_id on all nodes to the ID that `messina nodetool clusterid` prints";
     REPLICATION = "replication", WARNING,
         "keyspaces have fewer than three replicas, so the loss of one node costs their quorum or their data",
         "run at least three nodes, and raise the replication factor with ALTER KEYSPACE";

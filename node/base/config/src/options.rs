@@ -261,6 +261,9 @@ options! {
     "Joining a cluster" {
         /// With `true`, a new node never creates a cluster by itself. It waits without a timeout until it can join the cluster of a seed, or until `nodetool init` creates one.
         wait_for_init: bool = false, AtStart;
+        /// ID of the cluster that this node belongs to, as `nodetool clusterid` prints it. Set it on all nodes once the cluster exists.
+        /// A new node then acts as with `wait_for_init`, but joins only that cluster, and refuses `nodetool init`. A member of another cluster does not start.
+        cluster_id: Option<String> = None, AtStart, default "none";
         /// Name of this installation of the cluster, the same on all nodes. With it, scheduled backups go on after all nodes have changed their addresses at once.
         /// Give a copy of the cluster another name, or none.
         deployment_name: Option<String> = None, AtStart, default "none";

@@ -81,7 +81,7 @@ pub use handshake::Hello;
 pub use lineage::{Generation, Lineage};
 pub use link_watch::LinkWatch;
 pub use listener::{IncomingConnection, ServerThreads};
-pub use membership::{Claims, LostGeneration, Membership, MisdirectedCall};
+pub use membership::{Claims, LostGeneration, Membership, MisdirectedCall, cluster_id_of};
 pub use network::{DetachedSocket, Listener, Network, Socket};
 pub use outbound::ResponseCallback;
 pub use peers::{Peer, Peers};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use cql_types::{HostId, Uuid};
+use cql_types::{HostId, Uuid, timeuuid_micros};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -14,6 +14,13 @@ use crate::lineage::{Generation, Lineage};
 
 /// A node inherits at most so many former groups.
 const INHERITED_GROUPS_MAX: usize = 16;
+
+/// The ID of a cluster that has had these groups: that of the first, which a recovery does not change.
+#[must_use]
+pub fn cluster_id_of(groups: &[Uuid]) -> Option<Uuid> {
+    let groups = groups.iter().copied();
+    groups.min_by_key(|group| (timeuuid_micros(group), *group))
+}
 
 /// The part of a hello that the endpoint fills in for each peer. Older versions send none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +103,20 @@ impl Membership {
     /// The id of this node's group 0.
     pub fn group(&self) -> Option<Uuid> {
         self.state.lock().group
+    }
+
+    /// The groups that this node's own has replaced, as far as it knows.
+    pub fn group_history(&self) -> Vec<Uuid> {
+        let state = self.state.lock();
+        let groups = state.former_groups.iter().chain(&state.inherited_groups);
+        groups.copied().map(Uuid::from_u128).collect()
+    }
+
+    /// The ID of this node's cluster, while it has a group.
+    pub fn cluster_id(&self) -> Option<Uuid> {
+        let mut groups = self.group_history();
+        groups.push(self.group()?);
+        cluster_id_of(&groups)
     }
 
     /// From now on, nodes of other groups are rejected.
@@ -476,6 +497,22 @@ mod tests {
             next.observe(&says(&next, 3, 2), &says(&later, 2, 3));
             assert_eq!(next.inherit_groups(), inherited);
         }
+    }
+
+    #[test]
+    fn a_cluster_keeps_its_id_over_recoveries() {
+        // The first bytes of a timeuuid are the lowest of its time.
+        let [first, second, third] = [
+            0xffff_ffff_0001_11f0_8000_0000_0000_0000,
+            0x0000_0001_0002_11f0_8000_0000_0000_0000,
+            0x0000_0000_0003_11f0_8000_0000_0000_0000,
+        ];
+        let (own, id) = (member(first), Some(Uuid::from_u128(first)));
+        assert_eq!(own.cluster_id(), id);
+        own.set_groups(Some(Uuid::from_u128(third)), vec![second], BTreeSet::new());
+        own.set_inherited_groups(vec![first]);
+        assert_eq!(own.cluster_id(), id);
+        assert_eq!(Membership::default().cluster_id(), None);
     }
 
     #[test]

@@ -42,6 +42,8 @@ pub struct Discovery {
     init: Option<InitState>,
     /// The ID of this node's group 0, once that is durable.
     group: Option<Uuid>,
+    /// The groups that it has replaced.
+    group_history: Vec<Uuid>,
 }
 
 /// How far a new node with `wait_for_init` is. The names are wire format.
@@ -51,12 +53,12 @@ pub enum InitState {
     Waiting,
     /// It checks whether it may create the cluster, or creates it.
     Creating,
-    /// It has found a cluster, in this run or an earlier one.
+    /// It has found a cluster, in this run or an earlier one, or `cluster_id` names one.
     Joining,
 }
 
 /// What a node says of itself in a response.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeedStatus {
     /// Who it is.
     pub host: HostId,
@@ -64,6 +66,8 @@ pub struct SeedStatus {
     pub is_member: bool,
     /// The ID of its group 0. Earlier releases name none.
     pub group: Option<Uuid>,
+    /// The groups that it has replaced. Release 0.5 names none.
+    pub group_history: Vec<Uuid>,
     /// Only a new node with `wait_for_init` has one.
     pub init: Option<InitState>,
 }
@@ -79,6 +83,11 @@ impl SeedStatus {
             host: HostId(Uuid::from_u128(message.host)),
             is_member: message.is_member,
             group: message.group.map(Uuid::from_u128),
+            group_history: message
+                .group_history
+                .into_iter()
+                .map(Uuid::from_u128)
+                .collect(),
             init: message.init,
         })
     }
@@ -104,6 +113,9 @@ struct DiscoveryMessage {
     init: Option<InitState>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     group: Option<u128>,
+    /// Release 0.5 ignores it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    group_history: Vec<u128>,
     /// Whether `known` lacks a seed of the sender. Release 0.4 ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_unresolved_seed: bool,
@@ -126,6 +138,7 @@ impl Discovery {
             is_founder: false,
             init: None,
             group: None,
+            group_history: Vec::new(),
         };
         discovery.learn(seeds);
         discovery
@@ -141,9 +154,9 @@ impl Discovery {
         self.init = Some(state);
     }
 
-    /// Sets the group that responses name.
-    pub fn set_group(&mut self, group: Option<Uuid>) {
-        self.group = group;
+    /// Sets the group that responses name, with those that it has replaced.
+    pub fn set_group(&mut self, group: Option<Uuid>, history: Vec<Uuid>) {
+        (self.group, self.group_history) = (group, history);
     }
 
     /// Sets whether a seed name of this node has no address. Meanwhile neither it nor a node that asks it creates a cluster.
@@ -277,6 +290,7 @@ impl Discovery {
                 .cold_collect(),
             init: self.init,
             group: self.group.map(|group| group.as_u128()),
+            group_history: self.group_history.iter().map(Uuid::as_u128).collect(),
             has_unresolved_seed: self.resolving.contains(&self.own.0),
         })
     }
@@ -306,7 +320,7 @@ mod tests {
             let (_, request) = self.nodes[from].pending_requests();
             // Who creates a cluster belongs to it before the others can see it.
             let is_member = matches!(self.clusters[to], Some(DiscoveryOutcome::Join(_)));
-            self.nodes[to].set_group(self.clusters[to].map(|_| Uuid::from_u128(7)));
+            self.nodes[to].set_group(self.clusters[to].map(|_| Uuid::from_u128(7)), Vec::new());
             let response = self.nodes[to].handle_request(address(from), &request, is_member);
             let handle_response = self.nodes[from].handle_response(address(to), &response.unwrap());
             handle_response.unwrap();
@@ -415,7 +429,7 @@ mod tests {
         assert_eq!(founder.decide(), Some(DiscoveryOutcome::CreateCluster));
         let why = founder.handle_request(address(1), &request, false);
         assert!(why.unwrap_err().contains("creating the cluster"));
-        founder.set_group(Some(Uuid::from_u128(7)));
+        founder.set_group(Some(Uuid::from_u128(7)), Vec::new());
         let response = founder.handle_request(address(1), &request, false);
         assert!(SeedStatus::decode(&response.unwrap()).unwrap().is_member);
     }

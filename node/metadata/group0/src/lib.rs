@@ -88,7 +88,9 @@ pub use error::{
 };
 pub use handle::Group0Handle;
 pub use lost_tables::{awaits_snapshot, snapshot_request};
-pub use membership::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
+pub use membership::{
+    MembershipStore, Refusal, cluster_ids, forces_older_copy, group_id, is_standalone,
+};
 pub use node_topology::{Force, HealingChange, NodeOperation, ReplicaLoss, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 pub use reports::{DeliveryStatus, HealingStatus, Reports};

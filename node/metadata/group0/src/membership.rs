@@ -36,6 +36,9 @@ const STANDALONE_KEY: &str = "standalone";
 /// The groups that were replaced before this node joined.
 const INHERITED_KEY: &str = "group0_inherited_groups";
 
+/// The `cluster_id` by which this node has joined. After a recovery it inherits that group only some time later.
+const JOINED_KEY: &str = "joined_cluster_id";
+
 /// A node whose disk takes longer to store a refusal ends without it.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -68,6 +71,27 @@ pub struct MembershipStore {
 /// The local tables are damaged.
 pub fn group_id(system_cache: &SystemTableCache) -> Result<Option<Uuid>, StartError> {
     Ok(stored_group(system_cache)?.map(|group| Uuid::from_u128(group.0)))
+}
+
+/// The IDs by which a node knows its cluster: those of its group and of the former ones. A new node has none.
+///
+/// # Errors
+/// The local tables are damaged.
+pub fn cluster_ids(system_cache: &SystemTableCache) -> Result<Vec<Uuid>, StartError> {
+    let Some(group) = group_id(system_cache)? else {
+        return Ok(Vec::new());
+    };
+    let regrouping = Markers::read(system_cache)?.regrouping;
+    let former = regrouping.iter().flat_map(|one| &one.former).map(|id| id.0);
+    let inherited: Option<Ids> = read(system_cache, INHERITED_KEY)?;
+    let mut ids = vec![group];
+    ids.extend(
+        former
+            .chain(inherited.unwrap_or_default().0)
+            .map(Uuid::from_u128),
+    );
+    ids.extend(read::<Uuid>(system_cache, JOINED_KEY)?);
+    Ok(ids)
 }
 
 /// Whether the operator has said that this node is a cluster of its own, whoever calls it.
@@ -196,6 +220,19 @@ impl MembershipStore {
     pub async fn save_inherited_groups(&mut self, groups: Vec<u128>) -> Result<(), StartError> {
         let at = self.env.clock.write_time();
         self.write_rows(std::iter::once(row(INHERITED_KEY, &Ids(groups), at)))
+            .await
+    }
+
+    /// Stores the ID of the cluster that this node is about to join.
+    ///
+    /// # Errors
+    /// The local tables cannot be written.
+    ///
+    /// # Cancel safety
+    /// As after an error.
+    pub async fn save_cluster_id(&mut self, id: Uuid) -> Result<(), StartError> {
+        let at = self.env.clock.write_time();
+        self.write_rows(std::iter::once(row(JOINED_KEY, &id, at)))
             .await
     }
 

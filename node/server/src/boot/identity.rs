@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use cql_protocol::Version;
-use cql_types::HostId;
+use cql_types::{HostId, Uuid};
 use node_cluster::{ClusterState, JoinOptions, LocalNode, StoredIdentity, SystemTableCache};
 use node_env::Env;
 use node_group0::Versions;
 use node_membership::former_node::FormerNode;
 use node_monitor::Program;
+use node_rpc::cluster_id_of;
 use node_topology::{name_owner, parse_tokens};
 
 use crate::error::{BootContext, BootError};
@@ -75,6 +76,7 @@ pub(super) fn identify(
     let persisted = StoredIdentity::read(system_cache).context("read the node's identity")?;
     if let Some(persisted) = &persisted {
         identity.check(persisted)?;
+        check_cluster_id(options, system_cache)?;
     } else if let Some(tokens) = &identity.join.initial_token {
         parse_tokens(tokens).context("use initial_token")?;
     }
@@ -104,6 +106,31 @@ pub(super) fn identify(
     }))
 }
 
+/// The option `cluster_id`.
+pub(super) fn expected_cluster(options: &NodeOptions) -> Option<Uuid> {
+    options.config.options.cluster_id().map(Uuid::from_u128)
+}
+
+/// Refuses the directory of a member of another cluster than the options name.
+fn check_cluster_id(
+    options: &NodeOptions,
+    system_cache: &SystemTableCache,
+) -> Result<(), BootError> {
+    let Some(expected) = expected_cluster(options) else {
+        return Ok(());
+    };
+    let ids = node_group0::cluster_ids(system_cache).context("read the node's identity")?;
+    let other = cluster_id_of(&ids).filter(|_| !ids.contains(&expected));
+    other.map_or(Ok(()), |id| {
+        Err(BootError {
+            action: "use the data directory",
+            why: format!(
+                "it belongs to the cluster with the ID {id}, but cluster_id is {expected}; correct cluster_id or use another workdir"
+            ),
+        })
+    })
+}
+
 /// Passes on the member that discovery has found for a new node; refuses to found a cluster with options that presume one.
 pub(super) fn check_seed(
     seed: Option<HostId>,
@@ -125,12 +152,12 @@ pub(super) fn check_seed(
 }
 
 /// Makes room for a new node if the directory's has left. That needs both options: the name keeps the
-/// new node from joining unasked, and `wait_for_init` keeps it from creating a cluster.
+/// new node from joining unasked, and `wait_for_init` or `cluster_id` keeps it from creating a cluster.
 pub(super) fn succeed_former_node(
     env: &Env,
     options: &NodeOptions,
 ) -> Result<Option<FormerNode>, BootError> {
-    if options.identity.join.name.is_none() || !options.config.options.wait_for_init {
+    if options.identity.join.name.is_none() || !options.config.options.waits_for_cluster() {
         return Ok(None);
     }
     let former = FormerNode::new(&env.files, &options.storage);

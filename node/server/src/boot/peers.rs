@@ -13,11 +13,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_protocol::Events;
-use cql_types::{HostId, ShardId, length_usize};
+use cql_types::{HostId, ShardId, Uuid, length_usize};
 use node_cluster::{ClusterState, LocalNode, StoredIdentity};
 use node_config::{InternodeCompression, ServerEncryption};
 use node_env::{ColdCollect as _, Env, Published, Rng as _, TaskGroup, injected_bug};
-use node_group0::{Discovery, Outbox, PeerTransport, Versions};
+use node_group0::{Discovery, MembershipStore, Outbox, PeerTransport, Versions};
 use node_liveness::Liveness;
 use node_membership::address_book::AddressBook;
 use node_membership::clocks::readings::encode_time;
@@ -35,7 +35,7 @@ use node_tls::NodeTls;
 use tokio::sync::mpsc;
 
 use super::group0::check_not_ended;
-use super::identity::check_seed;
+use super::identity::{check_seed, expected_cluster};
 use super::open::Opened;
 use crate::certificates::watch;
 use crate::error::{BootContext as _, BootError};
@@ -147,6 +147,7 @@ pub(super) struct ControlRpc {
     heartbeats: Rc<Heartbeats>,
     discovery: Rc<RefCell<Discovery>>,
     seeds: Rc<SeedResolver>,
+    cluster_id: Option<Uuid>,
     inbox: mpsc::Receiver<(HostId, Bytes)>,
     pub(super) member: MemberSlot,
 }
@@ -223,7 +224,7 @@ impl ControlRpc {
                 let is_member = state.topology.is_member(local.host_id);
                 known.note(&request.from);
                 let mut responder = responder.borrow_mut();
-                responder.set_group(own.membership().group());
+                responder.set_group(own.membership().group(), own.membership().group_history());
                 responder.learn(known.members());
                 let response =
                     responder.handle_request(request.from.address, &request.body, is_member);
@@ -244,6 +245,7 @@ impl ControlRpc {
             heartbeats,
             discovery,
             seeds: Rc::new(SeedResolver::start(&options.config, storage_port, env)),
+            cluster_id: expected_cluster(options),
             inbox,
             member,
         })
@@ -285,7 +287,7 @@ impl ControlRpc {
     ) -> Result<Option<HostId>, BootError> {
         let (client, startup) = (self.discovery_client(), &*options.startup);
         let join = &options.identity.join;
-        let seed = if options.config.options.wait_for_init {
+        let seed = if options.config.options.waits_for_cluster() {
             let stored = StoredIdentity::read(&opened.system_cache);
             let has_begun_join = stored.context("read the node's identity")?.is_some();
             let may_create = check_seed(None, join).map(drop).map_err(|error| error.why);
@@ -304,6 +306,13 @@ impl ControlRpc {
             found.await.context("discover the cluster")?
         };
         startup.set_wait(None);
+        if let Some(id) = self.cluster_id {
+            let mut store = MembershipStore::new(&opened.store, env);
+            store
+                .save_cluster_id(id)
+                .await
+                .context("store the cluster ID")?;
+        }
         check_seed(seed, join)
     }
 
@@ -314,6 +323,7 @@ impl ControlRpc {
             address_book: Rc::clone(&self.address_book),
             discovery: Rc::clone(&self.discovery),
             seeds: Rc::clone(&self.seeds),
+            cluster_id: self.cluster_id,
         }
     }
 

@@ -108,11 +108,16 @@ impl DirectoryGuard {
 
     async fn check(mut self, book: &AddressBook) {
         let mut states = book.published.subscribe();
-        let mut announced = None;
+        let (mut announced, mut logged) = (None, None);
         loop {
             self.announce_group(states.load(), book);
             self.announce_members(states.load(), &mut announced);
             self.inherit_groups().await;
+            if let Some(id) = self.endpoint.membership().cluster_id()
+                && logged.replace(id) != Some(id)
+            {
+                tracing::info!(target: LOGGER, cluster_id = %id, "this node belongs to a cluster");
+            }
             if let Some(refusal) = self.refusal(states.load()) {
                 return self.store.refuse(refusal).await;
             }

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_types::HostId;
+use cql_types::{HostId, Uuid};
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_api::Startup;
@@ -63,6 +63,8 @@ pub struct DiscoveryClient {
     pub discovery: Rc<RefCell<Discovery>>,
     /// Where the seeds are.
     pub seeds: Rc<SeedResolver>,
+    /// The only cluster that this node may join.
+    pub cluster_id: Option<Uuid>,
 }
 
 impl DiscoveryClient {
@@ -187,7 +189,7 @@ impl DiscoveryClient {
         if !self.seeds.has_names() {
             return;
         }
-        let found = BTreeMap::cold_from_iter(self.survey().await.members().unwrap_or_default());
+        let found = BTreeMap::cold_from_iter(self.survey().await.members(None).unwrap_or_default());
         for member in members {
             if let Some(address) = member.host_id.and_then(|host| found.get(&host)) {
                 member.address = *address;
@@ -205,7 +207,11 @@ impl DiscoveryClient {
         let mut next = Deadline::after(JOIN_SEARCH_PERIOD);
         while is_waiting() {
             if next.has_passed() {
-                let members = self.survey().await.members().unwrap_or_default();
+                let members = self
+                    .survey()
+                    .await
+                    .members(self.cluster_id)
+                    .unwrap_or_default();
                 contacts.publish(Vec::from_iter(members.iter().map(|(host, _)| *host)));
                 self.address_book.advertised.borrow_mut().extend(members);
                 next = Deadline::after(JOIN_SEARCH_PERIOD);

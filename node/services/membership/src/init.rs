@@ -1,4 +1,5 @@
 //! The start of a new node with `wait_for_init`: it joins the cluster of its seeds, or creates one at an operator's request.
+//! With `cluster_id` it joins only that cluster, and creates none.
 //!
 //! It asks only the addresses that its seeds have now. A caller or an address of an earlier round may be of another cluster.
 //! It may also be of this node's own, whose seeds have all lost their directories, so a member that calls prevents a new cluster.
@@ -63,7 +64,12 @@ async fn await_init_or_member(
     has_begun_join: bool,
     may_create: Result<(), String>,
 ) -> Option<HostId> {
-    let (idle, may_create) = if has_begun_join {
+    let (idle, may_create) = if let Some(id) = client.cluster_id {
+        let why = format!(
+            "cluster_id says that this node belongs to the cluster {id}; start the members of that cluster, or remove cluster_id if all are lost"
+        );
+        (InitState::Joining, Err(why))
+    } else if has_begun_join {
         let why = "this node has begun to join a cluster; start the members of that cluster, or empty the workdir of this node if all are lost";
         (InitState::Joining, Err(why.to_owned()))
     } else {
@@ -85,14 +91,15 @@ async fn await_init_or_member(
                  or choose another cluster_name for a new one"
             )
         });
-        let why = match survey.members() {
+        let why = match survey.members(client.cluster_id) {
             Ok(members) => {
                 if let Some(&(member, _)) = members.first() {
                     set_state(InitState::Joining);
                     client.address_book.advertised.borrow_mut().extend(members);
                     return Some(member);
                 }
-                existing.clone().unwrap_or_else(|| format!(
+                let absence = client.cluster_id.map(|id| survey.describe_absence(id));
+                absence.or_else(|| existing.clone()).unwrap_or_else(|| format!(
                     "no seed that responds belongs to a cluster ({}); start its members, or run `messina nodetool init` if the cluster is new",
                     survey.describe()
                 ))
@@ -113,7 +120,7 @@ async fn await_init_or_member(
         }
         if next_warning.has_passed() {
             next_warning = Deadline::after(WARNING_PERIOD);
-            tracing::warn!(target: LOGGER, why, "waiting for a cluster, because wait_for_init is set");
+            tracing::warn!(target: LOGGER, why, "waiting for a cluster, because wait_for_init or cluster_id is set");
         }
         startup.set_wait(Some(format!("waiting for a cluster: {why}")));
         let pause = ROUND_PAUSE + PAUSE_PER_SEED * cql_types::length_u32(survey.responses.len());

@@ -16,7 +16,7 @@ use crate::output::{Output, table};
 use crate::progress::size;
 use crate::table_stats;
 
-pub(crate) fn commands() -> [Command; 6] {
+pub(crate) fn commands() -> [Command; 7] {
     let required = |name| Arg::new(name).required(true);
     let resolve = || {
         flag(
@@ -31,6 +31,7 @@ pub(crate) fn commands() -> [Command; 6] {
             .args([Arg::new("keyspace"), Arg::new("table"), resolve()]),
         Command::new("gossipinfo").about("Print this node's view of every node").arg(resolve()),
         Command::new("describecluster").about("Print the cluster name, Raft leader and schema versions"),
+        Command::new("clusterid").about("Print the ID of the cluster, for the option cluster_id"),
         Command::new("ring")
             .about("Print the tokens of all nodes, or each replica of a table's tablets with the tablet's last token")
             .args([Arg::new("keyspace"), Arg::new("table"), resolve()]),
@@ -77,6 +78,7 @@ pub(crate) async fn run(
             )
         }
         "describecluster" => describe_cluster(node).await?,
+        "clusterid" => cluster_id(node).await?,
         "ring" if table.is_empty() => {
             let tokens = tokens(node).await?;
             Output::new(
@@ -376,6 +378,12 @@ fn gossip_info(node: &EndpointState, names: &HostNames) -> Vec<String> {
             .into_iter()
             .chain(fields),
     )
+}
+
+async fn cluster_id(node: &Client<'_>) -> Result<Output, String> {
+    let id: Option<String> = node.get("/storage_service/cluster_id").await?;
+    let id = id.ok_or("this node has no group 0; finish the recovery, or ask another node")?;
+    Ok(Output::new([id.clone()], id))
 }
 
 async fn describe_cluster(node: &Client<'_>) -> Result<Output, String> {

@@ -24,7 +24,7 @@ impl Config {
         let own = self.own_hosts().map(|(_, host)| host);
         let seeds = self.options.seeds.0.iter().map(|seed| &seed.host);
         // Such a node need not know whether it is its own seed, so a slow name server does not delay its probes.
-        let seeds = seeds.filter(|_| !self.options.wait_for_init);
+        let seeds = seeds.filter(|_| !self.options.waits_for_cluster());
         own.chain(seeds).filter_map(Host::name)
     }
 

@@ -13,7 +13,7 @@ fn given(value: Option<&String>) -> Option<&str> {
         .filter(|text| !text.is_empty())
 }
 
-fn is_host_id(text: &str) -> bool {
+fn is_uuid(text: &str) -> bool {
     text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
         && text.chars().all(|c| c == '-' || c.is_ascii_hexdigit())
 }
@@ -31,7 +31,7 @@ fn is_valid_name(text: &str) -> bool {
     text.len() <= 253
         && text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(is_allowed)
-        && !is_host_id(text)
+        && !is_uuid(text)
         && address(text).is_none()
 }
 
@@ -65,6 +65,19 @@ impl Options {
         given(self.node_name.as_ref())
     }
 
+    /// The ID of the only cluster that this node may belong to.
+    #[must_use]
+    pub fn cluster_id(&self) -> Option<u128> {
+        let digits = given(self.cluster_id.as_ref())?.replace('-', "");
+        u128::from_str_radix(&digits, 16).ok()
+    }
+
+    /// Whether a new node never creates a cluster by itself.
+    #[must_use]
+    pub fn waits_for_cluster(&self) -> bool {
+        self.wait_for_init || self.cluster_id().is_some()
+    }
+
     /// The tokens that a new node asks for, as they were written.
     #[must_use]
     pub fn initial_token(&self) -> Option<&str> {
@@ -93,6 +106,12 @@ impl Options {
                 "expected up to 253 letters, digits, dots, hyphens and underscores that begin with a letter or digit, and are no IP address or host ID".to_owned(),
             ));
         }
+        if given(self.cluster_id.as_ref()).is_some_and(|text| !is_uuid(text)) {
+            problems.push((
+                "cluster_id",
+                "expected the UUID that `messina nodetool clusterid` prints; leave it out until the cluster exists".to_owned(),
+            ));
+        }
         if self.num_tokens == 0 && self.join_ring {
             problems.push((
                 "num_tokens",
@@ -109,7 +128,7 @@ impl Options {
         for (option, text) in self.replace_options() {
             let hint = match first {
                 Some(first) if first != option => format!("conflicts with {first}; set only one of them"),
-                _ if option == BY_HOST_ID && !is_host_id(text) => {
+                _ if option == BY_HOST_ID && !is_uuid(text) => {
                     "expected a host ID, as `messina nodetool status` prints it; for an address, set replace_address_first_boot".to_owned()
                 }
                 _ if option != BY_HOST_ID && address(text).is_none() => format!("expected an IP address; for a host ID, set {BY_HOST_ID}"),
@@ -119,7 +138,7 @@ impl Options {
             problems.push((option, hint));
         }
         let mut ignored = self.ignore_dead_nodes_for_replace.0.iter();
-        if let Some(text) = ignored.find(|text| !is_host_id(text) && address(text).is_none()) {
+        if let Some(text) = ignored.find(|text| !is_uuid(text) && address(text).is_none()) {
             problems.push((
                 "ignore_dead_nodes_for_replace",
                 format!("`{text}` is neither a host ID nor an IP address"),

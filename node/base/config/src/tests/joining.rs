@@ -43,6 +43,7 @@ fn a_dead_node_is_named_by_id_or_address(#[case] file: &str, #[case] expected: O
     "cannot take over replicas"
 )]
 #[case("replace_node_first_boot: 10.0.0.2", "expected a host ID")]
+#[case("cluster_id: production", "nodetool clusterid")]
 #[case("replace_address: db2", "expected an IP address")]
 #[case(
     "replace_address: 10.0.0.2\nreplace_address_first_boot: 10.0.0.3",
@@ -53,6 +54,21 @@ fn a_dead_node_is_named_by_id_or_address(#[case] file: &str, #[case] expected: O
 fn contradictions_are_refused(#[case] file: &str, #[case] expected: &str) {
     let error = problem(file, &[], &[]);
     assert!(error.contains(expected), "{error}");
+}
+
+#[test]
+fn a_cluster_id_makes_a_node_wait_unless_it_is_blank() {
+    let with_id = config("", &[], &["--cluster-id", HOST]).options;
+    assert_eq!(
+        with_id.cluster_id(),
+        Some(0x1111_1111_2222_4333_8444_5555_5555_5555)
+    );
+    assert!(with_id.waits_for_cluster());
+    assert!(
+        !config("cluster_id: ''", &[], &[])
+            .options
+            .waits_for_cluster()
+    );
 }
 
 #[test]

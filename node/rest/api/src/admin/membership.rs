@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use cql_types::{HostId, ShardId, Token};
+use cql_types::{HostId, ShardId, Token, Uuid};
 use futures_util::future::BoxFuture;
 use node_api_types::{DataAtRisk, DryRun, LostTablet, SelfHealing, Stakes};
 
@@ -45,6 +45,9 @@ pub trait MembershipApi {
     /// # Errors
     /// [`AdminError::Rejected`] for an unknown node.
     fn data_at_risk(&self, dead: &[String]) -> Result<DataAtRisk, AdminError>;
+
+    /// The ID of the cluster. A node whose group was deleted for a recovery has none.
+    fn cluster_id(&self) -> Option<Uuid>;
 
     /// Self-healing as this node sees it.
     fn self_healing(&self) -> SelfHealing;

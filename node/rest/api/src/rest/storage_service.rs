@@ -45,6 +45,11 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Handler::Sync(|services, _| identity(services, |node| node.cluster_name)),
     ).unprotected(),
     Endpoint::get(
+        "/storage_service/cluster_id",
+        "the ID of the cluster, for the option `cluster_id`; null on a node whose group was deleted for a recovery",
+        Handler::Sync(|services, _| json(services.admin().membership().cluster_id().map(|id| id.to_string()))),
+    ).unprotected(),
+    Endpoint::get(
         "/storage_service/partitioner_name",
         "the name of the partitioner",
         Handler::Sync(|services, _| identity(services, |node| node.partitioner)),

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use cql_types::Uuid;
 use futures_util::future::BoxFuture;
 use node_api::{
     AdminError, DataAtRisk, DryRun, LostTablet, MembershipApi, SelfHealing, Stakes, TabletMove,
@@ -55,6 +56,10 @@ impl MembershipApi for MembershipAdmin {
 
     fn data_at_risk(&self, dead: &[String]) -> Result<DataAtRisk, AdminError> {
         data_at_risk::report(&self.data_at_risk, dead)
+    }
+
+    fn cluster_id(&self) -> Option<Uuid> {
+        self.endpoint.membership().cluster_id()
     }
 
     fn self_healing(&self) -> SelfHealing {

@@ -93,7 +93,7 @@ impl SeedResolver {
         let socket = |address: &IpAddr| SocketAddr::new(*address, port);
         if !self.config.is_own(&seed.host) {
             // The seed may listen on the other stack, where release 0.4 found it by its first record.
-            let is_one_other_node = !has_own && !self.config.options.wait_for_init;
+            let is_one_other_node = !has_own && !self.config.options.waits_for_cluster();
             let first = first.as_ref().filter(|_| is_one_other_node);
             let first = first.or(addresses.first()).map(socket);
             found.firsts.extend(first);

@@ -8,9 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use cql_types::HostId;
+use cql_types::{HostId, Uuid};
 use node_env::ColdFromIter as _;
 use node_group0::{InitState, SeedStatus};
+use node_rpc::cluster_id_of;
 
 /// A message names at most so many seeds.
 const NAMED_MAX: usize = 5;
@@ -26,9 +27,17 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    /// The members of the cluster, or why it is unclear which cluster that is.
-    pub(crate) fn members(&self) -> Result<Vec<(HostId, SocketAddr)>, String> {
-        let members = self.responses.iter().filter(|(_, seed)| seed.is_member);
+    /// The members of the cluster, or why it is unclear which cluster that is. With a `cluster_id`, no other one counts.
+    pub(crate) fn members(
+        &self,
+        cluster_id: Option<Uuid>,
+    ) -> Result<Vec<(HostId, SocketAddr)>, String> {
+        let is_wanted =
+            |seed: &SeedStatus| cluster_id.is_none_or(|id| groups_of(seed).contains(&id));
+        let members = self
+            .responses
+            .iter()
+            .filter(|(_, seed)| seed.is_member && is_wanted(seed));
         let groups = members
             .clone()
             .filter_map(|(address, seed)| Some((seed.group?, address)));
@@ -43,6 +52,21 @@ impl Survey {
             .collect())
     }
 
+    /// Why a node waits that has found no member of the cluster with this ID.
+    pub(crate) fn describe_absence(&self, cluster_id: Uuid) -> String {
+        let others = self.responses.iter().filter_map(|(address, seed)| {
+            let id = cluster_id_of(&groups_of(seed))?;
+            Some(format!("node {address} belongs to the cluster {id}"))
+        });
+        let mut parts = Vec::from_iter(others.take(NAMED_MAX));
+        parts.push(self.describe());
+        format!(
+            "no seed that responds belongs to the cluster {cluster_id}, which cluster_id names ({}); \
+             start its members and add one to the seeds, or correct cluster_id",
+            parts.join("; ")
+        )
+    }
+
     /// Says why this node must not create a cluster that is to have `nodes` seeds.
     pub(crate) fn check_init(&self, nodes: usize) -> Result<(), String> {
         for (address, seed) in &self.responses {
@@ -51,7 +75,8 @@ impl Survey {
                 (true, _) => "belongs to a cluster",
                 (false, Some(InitState::Creating)) => "is handling another init request",
                 (false, Some(InitState::Joining)) => {
-                    "has begun to join a cluster; start the members of that cluster, or empty the workdir of that node if all are lost"
+                    "has begun to join a cluster, or has a cluster_id; start the members of that cluster. \
+                     If all are lost, empty the workdir of that node, and remove its cluster_id"
                 }
                 (false, None) => "may create a cluster by itself; set wait_for_init on it",
             };
@@ -86,9 +111,13 @@ impl Survey {
     }
 }
 
+/// Each group that a cluster has had identifies it.
+fn groups_of(seed: &SeedStatus) -> Vec<Uuid> {
+    Vec::from_iter(seed.group.iter().chain(&seed.group_history).copied())
+}
+
 #[cfg(test)]
 mod tests {
-    use cql_types::Uuid;
     use node_env::{Rng as _, SeededRng};
 
     use super::*;
@@ -102,13 +131,14 @@ mod tests {
             host: HostId(Uuid::from_u128(node as u128)),
             is_member: false,
             group: None,
+            group_history: Vec::new(),
             init: Some(InitState::Waiting),
         }
     }
 
     fn survey(seeds: &[SeedStatus]) -> Survey {
         Survey {
-            responses: (0..).map(address).zip(seeds.iter().copied()).collect(),
+            responses: (0..).map(address).zip(seeds.iter().cloned()).collect(),
             failures: Vec::new(),
             has_own: true,
         }
@@ -152,12 +182,40 @@ mod tests {
         };
         assert_eq!(
             survey(&[member(1, 7), member(2, 7), empty(3)])
-                .members()
+                .members(None)
                 .unwrap()
                 .len(),
             2
         );
-        survey(&[member(1, 7), member(2, 8)]).members().unwrap_err();
+        survey(&[member(1, 7), member(2, 8)])
+            .members(None)
+            .unwrap_err();
+    }
+
+    #[test]
+    fn a_node_with_a_cluster_id_joins_only_that_cluster_also_after_a_recovery() {
+        let id = Uuid::from_u128;
+        let member = |node, group, former: &[u128]| SeedStatus {
+            is_member: true,
+            group: Some(id(group)),
+            group_history: former.iter().copied().map(id).collect(),
+            ..empty(node)
+        };
+        let unnamed = SeedStatus {
+            is_member: true,
+            ..empty(3)
+        };
+        let seeds = survey(&[member(1, 6, &[]), member(2, 8, &[7]), unnamed]);
+        for wanted in [7, 8] {
+            assert_eq!(
+                seeds.members(Some(id(wanted))),
+                Ok(vec![(HostId(id(2)), address(1))])
+            );
+        }
+        assert_eq!(seeds.members(Some(id(9))), Ok(Vec::new()));
+        let why = seeds.describe_absence(id(9));
+        let expected = format!("node {} belongs to the cluster {}", address(1), id(7));
+        assert!(why.contains(&expected), "{why}");
     }
 
     #[test]
@@ -180,7 +238,7 @@ mod tests {
                         round
                             .responses
                             .entry(address(other))
-                            .or_insert(nodes[other]);
+                            .or_insert_with(|| nodes[other].clone());
                     }
                     Some(round) => {
                         nodes[node].is_member = round.check_init(count).is_ok();

@@ -61,7 +61,7 @@ pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
     let mut members = state.topology.nodes.iter();
     let has_peers =
         members.any(|(host, one)| *host != state.local.host_id && one.accepts_tablets());
-    let may_found = config.is_own_only_seed() && !config.options.wait_for_init;
+    let may_found = config.is_own_only_seed() && !config.options.waits_for_cluster();
     let of_state = [
         (checks::DEFAULT_PASSWORD, default_password == Ok(true)),
         (checks::ROLES_IGNORED, !logins.is_on() && access.has_roles()),
@@ -74,6 +74,10 @@ pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
             logins.is_on() && !access.has_local_superuser(logins.certificates.is_some()),
         ),
         (checks::ONLY_SEED, has_peers && may_found),
+        (
+            checks::CLUSTER_ID,
+            has_peers && config.options.cluster_id().is_none(),
+        ),
         (checks::BACKUP_SCHEDULE, !has_backups),
         (checks::UPGRADE_HELD, upgrade::is_held(node)),
     ];

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use cql_types::Uuid;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use node_api::{
@@ -47,6 +48,10 @@ impl MembershipApi for FakeNode {
 
     fn data_at_risk(&self, _: &[String]) -> Result<DataAtRisk, AdminError> {
         Ok(DataAtRisk::default())
+    }
+
+    fn cluster_id(&self) -> Option<Uuid> {
+        Some(Uuid::from_u128(0x8e14_e760_7fa8_11eb_bc66_0000_0000_0001))
     }
 
     fn self_healing(&self) -> SelfHealing {
