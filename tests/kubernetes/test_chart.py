@@ -94,6 +94,14 @@ def test_the_hold_is_a_variable_because_the_previous_release_refuses_the_flag():
         assert arguments(held[name]) == arguments(free[name])
 
 
+def test_a_cluster_id_reaches_the_nodes_and_turns_off_the_creation():
+    cluster_id = "8e14e760-7fa8-11eb-bc66-000000000001"
+    new, known = render(), render(f"clusterId: {cluster_id}")
+    for name in ["StatefulSet/messina-rack1", "Job/messina-resize"]:
+        assert variables(known[name]) == variables(new[name]) | {"MESSINA_CLUSTER_ID": cluster_id}
+    assert [variables(one["Job/messina-init"])["INITIALIZE"] for one in (new, known)] == ["true", "false"]
+
+
 def test_the_check_gets_the_arguments_and_option_variables_of_a_node():
     secret = {"secretKeyRef": {"name": "ldap", "key": "password"}}
     extra = [
@@ -263,6 +271,8 @@ def test_options_keep_their_text_and_numbers():
         ("podLabels: {app.kubernetes.io/name: a}", "selects its pods"),
         ("resources: {limits: {cpu: null}}", "options.smp"),
         ("options: {wait_for_init: false}", "the chart controls"),
+        ("clusterId: production", "/clusterId"),
+        ("options: {cluster_id: a}", "use clusterId"),
         ("holdUpgrade: 'false'", "/holdUpgrade"),
         ("options: {hold_upgrade: true}", "use holdUpgrade"),
         ("extraEnv: [{name: MESSINA_HOLD_UPGRADE, value: 'true'}]", "use holdUpgrade"),

@@ -25,6 +25,9 @@ racks:
 
 # The installation creates a cluster if all nodes are empty. With Argo CD or `helm template`, set this to false afterwards.
 initialize: true
+# After the installation, set this to what `messina nodetool clusterid` prints. An empty pod then joins only that cluster,
+# and nothing creates a new one.
+clusterId: ""
 # With addresses or DNS names here, the nodes join that cluster, and none is created.
 externalSeeds: []
 # This accepts fewer than three nodes, and the outage that each restart causes at a replication factor below 3.

@@ -42,7 +42,11 @@ securityContext:
 - name: POD_IP
   valueFrom:
     fieldRef: {fieldPath: status.podIP}
-{{- /* Release 0.5 refuses this option as a flag, but only warns of the variable. */}}
+{{- /* Release 0.5 refuses these options as flags, but only warns of the variables. */}}
+{{- with .Values.clusterId }}
+- name: MESSINA_CLUSTER_ID
+  value: {{ quote . }}
+{{- end }}
 {{- if .Values.holdUpgrade }}
 - name: MESSINA_HOLD_UPGRADE
   value: "true"

@@ -32,6 +32,7 @@
 {{- range list "replace_node_first_boot" "replace_address_first_boot" "replace_address" "initial_token" -}}
   {{- $_ := set $refused . "it is meant for one node, and all pods would get it" -}}
 {{- end -}}
+{{- $_ := set $refused "cluster_id" "use clusterId, which also suits an image of release 0.5" -}}
 {{- $_ := set $refused "hold_upgrade" "use holdUpgrade, which also suits an image of release 0.5" -}}
 {{- range $option, $_ := .Values.options -}}
   {{- with get $refused $option -}}
