@@ -17,7 +17,7 @@ const KINDS: [&str; 7] = [
 ];
 
 /// Options of other kinds that hold only names. The encryption options are printed from paths and flags, without passwords.
-const NAMES: [&str; 21] = [
+const NAMES: [&str; 22] = [
     "api_encryption_options",
     "api_host_names",
     "audit",
@@ -26,6 +26,7 @@ const NAMES: [&str; 21] = [
     "audit_tables",
     "backend",
     "client_encryption_options",
+    "cluster_id",
     "cluster_name",
     "dc",
     "partitioner",
