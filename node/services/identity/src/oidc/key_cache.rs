@@ -10,8 +10,8 @@ use tokio::time::{sleep_until, timeout};
 use super::error::TokenError;
 use super::key_set::{KeySet, NO_USABLE_KEY};
 
-/// Unknown keys cause at most one load in this time.
-const COOLDOWN: Duration = Duration::from_secs(5);
+/// Unknown keys cause at most one load in this time. It leaves most of a login's wait for the load itself.
+const COOLDOWN: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const LOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -29,7 +29,6 @@ struct State {
     /// The keys of the last load that succeeded, and the end of their use.
     keys: Option<(Arc<KeySet>, Deadline)>,
     failure: Option<String>,
-    cooldown: Option<Deadline>,
 }
 
 impl State {
@@ -86,9 +85,8 @@ impl KeyCache {
             result => return result,
         };
         self.wanted.notify_one();
-        let may_load = state.cooldown.is_none_or(Deadline::has_passed);
         let permit = self.waiting.try_acquire();
-        if !may_load || permit.is_err() || timeout(LOGIN_WAIT, changes.changed()).await.is_err() {
+        if permit.is_err() || timeout(LOGIN_WAIT, changes.changed()).await.is_err() {
             return Err(failure);
         }
         let state = changes.borrow().clone();
@@ -108,7 +106,7 @@ impl KeyCache {
             };
             let loaded = timeout(LOAD_TIMEOUT, load()).await.unwrap_or_else(late);
             let cooldown = Deadline::after(COOLDOWN.min(self.interval));
-            self.publish(issuer, loaded, cooldown);
+            self.publish(issuer, loaded);
             let pause = if self.is_failing() {
                 RETRY_INTERVAL.min(self.interval)
             } else {
@@ -119,8 +117,9 @@ impl KeyCache {
         }
     }
 
-    fn publish(&self, issuer: &str, loaded: Result<KeySet, String>, cooldown: Deadline) {
+    fn publish(&self, issuer: &str, loaded: Result<KeySet, String>) {
         let old = self.state.borrow().clone();
+        let is_first = old.keys.is_none() && old.failure.is_none();
         let (failure, keys) = match loaded {
             // An empty set replaces the old one too, because the issuer may have withdrawn its only key.
             Ok(keys) => (
@@ -129,7 +128,7 @@ impl KeyCache {
             ),
             Err(why) => (Some(why), old.keys),
         };
-        if failure != old.failure || old.cooldown.is_none() {
+        if failure != old.failure || is_first {
             match &failure {
                 Some(why) => {
                     tracing::warn!(issuer, why, "failed to load the keys of an OIDC issuer")
@@ -137,10 +136,6 @@ impl KeyCache {
                 None => tracing::info!(issuer, "loaded the keys of an OIDC issuer"),
             }
         }
-        self.state.send_replace(State {
-            keys,
-            failure,
-            cooldown: Some(cooldown),
-        });
+        self.state.send_replace(State { keys, failure });
     }
 }

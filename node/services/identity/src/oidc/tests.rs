@@ -315,10 +315,26 @@ async fn a_new_key_works_at_once_and_a_withdrawn_one_ends() {
 async fn unknown_keys_cause_few_loads() {
     Rotation::run(async |issuer| {
         issuer.publish(&[0]);
+        let stopwatch = Stopwatch::start();
         for id in 1..30 {
-            assert!(issuer.failure_after(1, id).await.is_some());
+            let logins = join_all((0..8).map(|_| issuer.failure_after(0, id))).await;
+            assert!(logins.iter().all(Option::is_some));
         }
-        assert_eq!(issuer.loads.get(), 6);
+        assert!(u64::from(issuer.loads.get()) <= stopwatch.elapsed().as_secs() + 1);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_with_a_withdrawn_key_are_no_outage_and_hold_up_no_new_key() {
+    Rotation::run(async |issuer| {
+        issuer.publish(&[2]);
+        for pause in [0, 0, 1, 1, 0, 2] {
+            let failure = issuer.failure_after(pause, 1).await;
+            assert_eq!(failure, Some(TokenError::UnknownKey));
+        }
+        issuer.publish(&[2, 3]);
+        assert_eq!(issuer.failure_after(0, 3).await, None);
     })
     .await;
 }
