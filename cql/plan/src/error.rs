@@ -127,6 +127,9 @@ pub enum PlanErrorKind {
     Protocol,
 }
 
+/// What an error says in place of a cause that was computed from a value which the client may not see.
+pub(crate) const HIDDEN_CAUSE: &str = "the cause is hidden, since it could show a masked value";
+
 /// How much of the statement a message repeats.
 const SHOWN_CHARS: usize = 40;
 
@@ -157,6 +160,25 @@ impl PlanError {
             .with_code(DiagnosticCode::Unsupported)
             .at(span)
             .help("SELECT * FROM system.unsupported_features lists what is missing")
+    }
+
+    /// The failure of a condition on the clear values of masked columns. Any text may quote them, so only names and codes stay.
+    #[cold]
+    pub(crate) fn without_cause(self) -> Self {
+        let message = match &self.kind {
+            PlanErrorKind::Calculation(call) => {
+                format!("a condition failed in {}: {HIDDEN_CAUSE}", call.name)
+            }
+            PlanErrorKind::Syntax
+            | PlanErrorKind::Invalid
+            | PlanErrorKind::Unauthorized
+            | PlanErrorKind::Protocol => format!("a condition failed: {HIDDEN_CAUSE}"),
+        };
+        Self {
+            message,
+            help: Some("a role with UNMASK is told the cause".to_owned()),
+            ..self
+        }
     }
 
     /// With another code.

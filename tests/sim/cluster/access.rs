@@ -1,5 +1,7 @@
 //! Roles and service levels on several nodes, and what a connection is refused.
 
+mod rights;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;

@@ -15,7 +15,7 @@ use cql_schema::{Keyspace, Signature, UserAggregate, UserFunction};
 use cql_types::CqlType;
 
 use crate::code::{Code, Source};
-use crate::error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
+use crate::error::{DiagnosticCode, FailedCall, HIDDEN_CAUSE, PlanError, PlanErrorKind};
 use crate::expr::meter::Meter;
 use crate::expr::term::{Row, Term};
 use crate::expr::values::{BindContext, BindValues};
@@ -289,7 +289,7 @@ impl<C> UserCall<C> {
             argument_types: function.signature().argument_types,
         };
         let cause = match self.callee {
-            Callee::Mask(_) => &"the cause is hidden, since it could show a masked value",
+            Callee::Mask(_) => &HIDDEN_CAUSE,
             Callee::Function(_) | Callee::Aggregate(_) => cause,
         };
         let types = call.argument_types.join(", ");

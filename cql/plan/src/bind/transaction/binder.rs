@@ -107,12 +107,12 @@ impl TransactionPlan {
         for term in timeouts.flatten() {
             keys.timeout = keys.timeout.max(timeout(term, values, ctx)?);
         }
-        let masked = self.reads().filter(|read| sees_masks(&read.table));
+        let masked = self.tables().filter(|table| sees_masks(table));
         let bound = BoundTransaction {
             plan: Arc::clone(self),
             values: OwnedValues::copy(values),
             ctx: *ctx,
-            masked: masked.map(|read| read.table.id).collect(),
+            masked: masked.map(|table| table.id).collect(),
             lets,
             selected,
             independent: binder.independent,

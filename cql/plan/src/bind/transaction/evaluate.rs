@@ -8,7 +8,7 @@ use cql_types::{Bound, CqlType, PartitionKey, TableId, compare, length_usize};
 
 use super::calls::WithCalls;
 use super::references::WithReferences;
-use crate::bind::cells::PriorCells;
+use crate::bind::cells::{Disclosure, PriorCells};
 use crate::bind::read::operator as filter_operator;
 use crate::bind::row_sink::RowSink;
 use crate::error::PlanError;
@@ -91,6 +91,12 @@ fn item<T>(items: &[T], index: usize) -> &T {
 }
 
 impl BoundTransaction {
+    /// Whether its client gets masked values from a table.
+    #[must_use]
+    pub fn shows_masks(&self, table: TableId) -> bool {
+        self.masked.contains(&table)
+    }
+
     /// Writes the result to `sink`, and returns the mutations; there are none if a condition does not hold. `found` has the result of
     /// each of the [reads](crate::TransactionKeys::reads).
     ///
@@ -107,9 +113,18 @@ impl BoundTransaction {
             &mut Meter::unpaused(),
             &mut WithCalls::new(values, Clause::Condition),
         );
+        // Apart from the masks themselves, only conditions compute with values that the client may not see.
+        let failed = |error: PlanError| {
+            let mut hidden = self.plan.tested_masks();
+            if hidden.any(|(table, _)| self.shows_masks(table.id)) {
+                error.without_cause()
+            } else {
+                error
+            }
+        };
         let mut is_applied = true;
         for condition in &self.plan.conditions {
-            is_applied = is_applied && self.holds(condition, tested, meter)?;
+            is_applied = is_applied && self.holds(condition, tested, meter).map_err(failed)?;
         }
         match &self.plan.result {
             TransactionResult::Void => {}
@@ -327,10 +342,13 @@ impl BoundTransaction {
                 read.map(|read| item(found, read)),
             );
             budget.spend(rows.map_or(0, ReadResult::byte_count), 1)?;
-            let (ctx, prior) = (
+            let (ctx, mut prior) = (
                 self.ctx.of_statement(*statement)?,
                 PriorCells::of_transaction(rows),
             );
+            if self.shows_masks(plan.table().id) {
+                prior.disclosure = Disclosure::Limited;
+            }
             written.add(plan.mutation(key.clone(), values, &ctx, &prior)?)?;
         }
         Ok(written.mutations)

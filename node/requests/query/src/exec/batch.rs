@@ -300,6 +300,7 @@ impl BatchBinder {
                 caller.admit_to_conditional_batch(plan, &statement.text)?;
                 self.writing.reply.is_masked |=
                     plan.is_conditional() && caller.sees_masks(plan.table());
+                self.writing.reply.hides_lengths |= caller.sees_masks(plan.table());
                 binder.add(plan, &values, context)
             }
             None => plan.bind(&values, context, writes),

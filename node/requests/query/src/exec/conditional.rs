@@ -295,6 +295,9 @@ impl ConditionalReply {
             CasError::Unknown { .. } => self.shared.counters.lwt_unknown.add(1),
             CasError::Timeout { .. } => self.shared.counters.lwt_timeouts.add(1),
             CasError::Commit(_) => self.shared.counters.lwt_applied.add(1),
+            CasError::Refused(cause) if self.reply.hides_lengths && cause.is_about_list() => {
+                return failure::invalid("List index out of bound");
+            }
             CasError::Refused(_) | CasError::Read(_) => {}
         }
         failure::cas(error, self.serial, self.reply.options.level)

@@ -34,6 +34,8 @@ pub(crate) struct WriteReply {
     pub(super) is_counter: bool,
     /// Whether the result of a condition shows masks instead of values.
     pub(super) is_masked: bool,
+    /// Whether a conditional write has a table of which the client sees masks, so that its errors give no length of a list.
+    pub(super) hides_lengths: bool,
     /// Whether a logged batch begins as a transaction.
     pub(super) is_transaction: bool,
     /// Where these are counted.
@@ -52,6 +54,7 @@ impl WriteReply {
             bypasses_guardrails: false,
             is_counter: false,
             is_masked: false,
+            hides_lengths: false,
             is_transaction: false,
             counters: None,
         }

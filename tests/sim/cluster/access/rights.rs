@@ -1,0 +1,64 @@
+//! What a role learns from errors and from requests that wait, and what the audit log keeps of its statements.
+
+use messina_sim::machine::Client;
+
+use super::cluster;
+use crate::machine::run;
+
+/// A table with masks and a feed, which `ann` may read and write.
+async fn create_cards(admin: &mut Client) {
+    for statement in [
+        "CREATE TABLE k.cards (p int PRIMARY KEY, card text MASKED WITH DEFAULT, l list<int> MASKED WITH DEFAULT, v int) \
+         WITH transactional_mode = 'full' AND cdc = {'enabled': true}",
+        "GRANT SELECT ON k.cards TO ann",
+        "GRANT MODIFY ON k.cards TO ann",
+    ] {
+        admin.query(statement).await.unwrap();
+    }
+}
+
+#[test]
+fn no_error_quotes_a_masked_value_or_its_length() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let node = &members[0].node;
+        let mut admin = node.connect(0).await.unwrap();
+        create_cards(&mut admin).await;
+        for statement in [
+            "INSERT INTO k.cards (p, card, l) VALUES (1, '4111-1', [1, 2, 3])",
+            "CREATE FUNCTION k.number(s text) CALLED ON NULL INPUT RETURNS bigint LANGUAGE java AS 'return Long.parseLong(s);'",
+            "GRANT EXECUTE ON ALL FUNCTIONS TO ann",
+            "GRANT SELECT_MASKED ON k.cards TO ann",
+        ] {
+            admin.query(statement).await.unwrap();
+        }
+        let mut ann = node.log_in(0, "ann").await.unwrap();
+        let testing = |term: &str| {
+            format!(
+                "BEGIN TRANSACTION LET r = (SELECT card FROM k.cards WHERE p = 1); \
+                 IF {term} > 0 THEN UPDATE k.cards SET v = 1 WHERE p = 1; END IF COMMIT TRANSACTION"
+            )
+        };
+        let delete = "DELETE l[7] FROM k.cards WHERE p = 1";
+        let other = "DELETE FROM k.cards WHERE p = 2";
+        for (statement, secret) in [
+            (testing("k.number(r.card)"), "4111"),
+            (testing("blob_as_int(text_as_blob(r.card))"), "(6)"),
+            (
+                format!("BEGIN TRANSACTION {delete}; COMMIT TRANSACTION"),
+                "size 3",
+            ),
+            (format!("{delete} IF EXISTS"), "size 3"),
+            (
+                format!("BEGIN BATCH {delete} IF EXISTS; {other}; APPLY BATCH"),
+                "size 3",
+            ),
+        ] {
+            let clear = admin.query(&statement).await.unwrap_err();
+            let hidden = ann.query(&statement).await.unwrap_err();
+            assert!(clear.to_string().contains(secret), "{clear}");
+            assert!(!hidden.to_string().contains(secret), "{hidden}");
+            assert_eq!(hidden.code(), clear.code(), "{statement}");
+        }
+    });
+}
