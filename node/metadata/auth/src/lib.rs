@@ -15,6 +15,7 @@
 
 mod access;
 mod change;
+mod checked;
 mod cidr_groups;
 mod describe;
 mod error;
@@ -37,6 +38,7 @@ mod version;
 
 pub use access::Access;
 pub use change::AccessChange;
+pub use checked::{CheckedResource, needs_superuser};
 pub use cidr_groups::{CidrGroup, CidrGroups};
 pub use describe::{DescribedGrant, describe_grants, describe_roles, operator_login};
 pub use error::{AccessError, Unauthorized};

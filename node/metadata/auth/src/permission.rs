@@ -93,6 +93,16 @@ impl Resource {
         Self::Table(Arc::clone(&table.keyspace), governing_name(table))
     }
 
+    /// The table on which a role needs a permission in order to use it on `table`. A view is read with that of its base table.
+    pub(crate) fn guarding(permission: Permission, table: &Table) -> Self {
+        match table.view.as_ref().and_then(|view| view.materialized()) {
+            Some(view) if matches!(permission, Select) => {
+                Self::Table(Arc::clone(&table.keyspace), Arc::clone(&view.base_name))
+            }
+            Some(_) | None => Self::governing(table),
+        }
+    }
+
     pub(crate) fn function(keyspace: &str, signature: Signature) -> Self {
         Self::Function(keyspace.into(), Arc::new(signature))
     }

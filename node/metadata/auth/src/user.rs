@@ -161,13 +161,7 @@ impl User {
             Modify if table.is_superuser_writable() => {
                 self.check_superuser("write to system tables")?
             }
-            Select if let Some(view) = table.view.as_ref().and_then(|view| view.materialized()) => {
-                self.check(
-                    Select,
-                    &Resource::Table(Arc::clone(&table.keyspace), Arc::clone(&view.base_name)),
-                )?
-            }
-            _ => self.check(permission, &Resource::governing(table))?,
+            _ => self.check(permission, &Resource::guarding(permission, table))?,
         }
         for slot in &self.recent {
             newest = slot.replace(newest);
@@ -310,11 +304,23 @@ pub fn check_schema_change(
     change: &Change,
     schema: &Schema,
 ) -> Result<(), AccessError> {
+    user.check_login()?;
+    visit_permissions(change, schema, &|permission, resource| {
+        user.check(permission, resource)
+    })
+}
+
+/// Calls `check` with each permission that a change of the schema needs.
+pub(crate) fn visit_permissions(
+    change: &Change,
+    schema: &Schema,
+    check: &dyn Fn(Permission, &Resource) -> Result<(), AccessError>,
+) -> Result<(), AccessError> {
     let (keyspace, name) = change.subject();
     let (home, own) = (schema.keyspace(keyspace), name.unwrap_or_default());
     // An index or view is part of its base table. If it is missing there is nothing to protect.
     let alter_base =
-        |base: Option<&Table>| base.map_or(Ok(()), |base| user.check(Alter, &Resource::from(base)));
+        |base: Option<&Table>| base.map_or(Ok(()), |base| check(Alter, &Resource::from(base)));
     let all_tables = Resource::AllTables(keyspace.into());
     let table = match schema.table(keyspace, own) {
         Some(table) => Resource::governing(table),
@@ -322,17 +328,17 @@ pub fn check_schema_change(
     };
     let define_function = |signature, or_replace| {
         if or_replace && signature::exists(schema, keyspace, &signature) {
-            user.check(Alter, &Resource::function(keyspace, signature))
+            check(Alter, &Resource::function(keyspace, signature))
         } else {
-            user.check(Create, &Resource::FunctionsIn(keyspace.into()))
+            check(Create, &Resource::FunctionsIn(keyspace.into()))
         }
     };
     match change {
-        Change::CreateKeyspace(_) => user.check(Create, &Resource::AllKeyspaces),
-        Change::AlterKeyspace(_) => user.check(Alter, &Resource::Keyspace(keyspace.into())),
-        Change::DropKeyspace(_) => user.check(Drop, &Resource::Keyspace(keyspace.into())),
-        Change::CreateTable(_) | Change::CreateType(_) => user.check(Create, &all_tables),
-        Change::AlterTable(_) | Change::CreateIndex(_) => user.check(Alter, &table),
+        Change::CreateKeyspace(_) => check(Create, &Resource::AllKeyspaces),
+        Change::AlterKeyspace(_) => check(Alter, &Resource::Keyspace(keyspace.into())),
+        Change::DropKeyspace(_) => check(Drop, &Resource::Keyspace(keyspace.into())),
+        Change::CreateTable(_) | Change::CreateType(_) => check(Create, &all_tables),
+        Change::AlterTable(_) | Change::CreateIndex(_) => check(Alter, &table),
         Change::DropIndex(_) => alter_base(
             home.and_then(|home| home.index(own))
                 .map(|(base, _)| &**base),
@@ -343,8 +349,8 @@ pub fn check_schema_change(
         Change::AlterView(_) | Change::DropView(_) => {
             alter_base(schema.table(keyspace, own).map(|view| schema.base_of(view)))
         }
-        Change::DropTable(_) => user.check(Drop, &table),
-        Change::AlterType(_) => user.check(Alter, &all_tables),
+        Change::DropTable(_) => check(Drop, &table),
+        Change::AlterType(_) => check(Alter, &all_tables),
         Change::CreateFunction(create) => {
             let types = create.arguments.iter().map(|(_, ty)| ty);
             define_function(
@@ -370,23 +376,25 @@ pub fn check_schema_change(
                 .into_iter()
                 .filter_map(|(name, types)| Some((name?, types)));
             parts.try_for_each(|(name, types)| {
-                user.check_execute(keyspace, &signature::from_statement(keyspace, name, types)?)
+                let signature = signature::from_statement(keyspace, name, types)?;
+                check(
+                    Permission::Execute,
+                    &Resource::function(keyspace, signature),
+                )
             })
         }
         Change::DropFunction(drop) | Change::DropAggregate(drop) => {
             let is_aggregate = matches!(change, Change::DropAggregate(_));
             match home.map_or(Ok(None), |home| home.signature_to_drop(drop, is_aggregate))? {
-                Some(signature) => user.check(Drop, &Resource::function(keyspace, signature)),
-                None => user.check_login(),
+                Some(signature) => check(Drop, &Resource::function(keyspace, signature)),
+                None => Ok(()),
             }
         }
-        Change::DropType(_) => user.check(Drop, &all_tables),
+        Change::DropType(_) => check(Drop, &all_tables),
         Change::Annotate(set) => match set.target {
-            AnnotationTarget::Keyspace => user.check(Alter, &Resource::Keyspace(keyspace.into())),
-            AnnotationTarget::Table(_) | AnnotationTarget::Column(..) => user.check(Alter, &table),
-            AnnotationTarget::Type(_) | AnnotationTarget::Field(..) => {
-                user.check(Alter, &all_tables)
-            }
+            AnnotationTarget::Keyspace => check(Alter, &Resource::Keyspace(keyspace.into())),
+            AnnotationTarget::Table(_) | AnnotationTarget::Column(..) => check(Alter, &table),
+            AnnotationTarget::Type(_) | AnnotationTarget::Field(..) => check(Alter, &all_tables),
         },
     }
 }

@@ -3,11 +3,15 @@
 //! Statements are recorded where they are authorized, on whichever thread; the records leave with the outcome, before the response.
 //! If the client goes away first they leave without it, so hanging up hides nothing.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use cql_schema::{Change, Schema, Table};
+use cql_syntax::Permission;
 use cql_types::Consistency;
+use node_auth::{CheckedResource, needs_superuser};
 use node_coordinator::{AuditRecord, Coordinator};
 use parking_lot::Mutex;
 
@@ -19,6 +23,48 @@ pub const ANONYMOUS: &str = "anonymous";
 
 /// Beyond so many records of a batch there is one more only for another table.
 const RECORDS_MAX: usize = 256;
+
+/// One thing that authorization has looked at.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Check<'s> {
+    Table(Permission, &'s Table),
+    Change(&'s Change),
+    Keyspace(&'s str),
+}
+
+impl Check<'_> {
+    fn is_for_superusers(self) -> bool {
+        matches!(self, Self::Table(permission, table) if needs_superuser(permission, table))
+    }
+
+    fn resource(self, schema: &Schema) -> CheckedResource {
+        match self {
+            Self::Table(permission, table) => CheckedResource::of_table(permission, table, schema),
+            Self::Change(change) => CheckedResource::of_change(change, schema),
+            Self::Keyspace(keyspace) => CheckedResource {
+                keyspace: keyspace.into(),
+                names: Vec::new(),
+                needs_superuser: false,
+            },
+        }
+    }
+}
+
+/// The checks of one statement. The default keeps none, so that a request without an audit allocates nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Checks<'s>(Option<Vec<Check<'s>>>);
+
+impl<'s> Checks<'s> {
+    pub(crate) fn kept_if(is_audited: bool) -> Self {
+        Self(is_audited.then(Vec::new))
+    }
+
+    pub(crate) fn note_check(&mut self, check: Check<'s>) {
+        if let Some(checks) = &mut self.0 {
+            checks.push(check);
+        }
+    }
+}
 
 /// The records of a request so far.
 #[derive(Debug)]
@@ -42,6 +88,8 @@ impl AuditTrail {
         sent: Option<&str>,
         level: Option<Consistency>,
         is_denied: bool,
+        checks: &Checks<'_>,
+        schema: &Schema,
     ) {
         let also_reads = matches!(&statement.kind, StatementKind::Transaction(one) if one.plan.reads().next().is_some());
         let category = match statement.kind.category() {
@@ -51,24 +99,43 @@ impl AuditTrail {
             category if is_denied && !self.wants(category) => "AUTH",
             category => category,
         };
-        if self.wants(category) {
-            // An attempt is of interest wherever it aims.
-            let subjects = statement.kind.subjects().into_iter();
-            for (keyspace, table) in
-                subjects.filter(|(keyspace, table)| is_denied || self.covers(*keyspace, *table))
+        let checks = checks.0.as_deref().unwrap_or_default();
+        let is_privileged = checks.iter().any(|check| check.is_for_superusers());
+        let is_admin = is_privileged && level.is_some() && self.wants("ADMIN");
+        if !is_admin && !self.wants(category) {
+            return;
+        }
+        let shown = if is_privileged {
+            Some(without_hashes(sent.unwrap_or(&statement.text)))
+        } else {
+            sent.map(described)
+        };
+        let text = || shown.as_deref().unwrap_or_else(|| statement.redacted());
+        if checks.is_empty() {
+            self.record(category, text(), level, None, None);
+        }
+        for resource in BTreeSet::from_iter(checks.iter().map(|check| check.resource(schema))) {
+            let category = if is_admin && resource.needs_superuser {
+                "ADMIN"
+            } else {
+                category
+            };
+            // An attempt is of interest wherever it aims, and so is administration.
+            let ignores_filter = is_denied || resource.needs_superuser || category == "ADMIN";
+            let keyspace = &*resource.keyspace;
+            let names = resource.names.iter().map(|name| Some(&**name));
+            let mut names = names.chain(resource.names.is_empty().then_some(None));
+            if self.wants(category)
+                && let Some(name) =
+                    names.find(|name| ignores_filter || self.covers(keyspace, *name))
             {
-                let sent = sent.map(described);
-                let text = sent.as_deref().unwrap_or_else(|| statement.redacted());
-                self.record(category, text, level, keyspace, table);
+                self.record(category, text(), level, Some(keyspace), name);
             }
         }
     }
 
-    fn covers(&self, keyspace: Option<&str>, table: Option<&str>) -> bool {
+    fn covers(&self, keyspace: &str, table: Option<&str>) -> bool {
         let objects = &self.audit.objects;
-        let Some(keyspace) = keyspace else {
-            return true;
-        };
         let table_in = |name: &str, is_it: &dyn Fn(&str) -> bool| {
             name.split_once('.')
                 .is_some_and(|(name_keyspace, table)| name_keyspace == keyspace && is_it(table))
@@ -116,6 +183,15 @@ impl AuditTrail {
                 error: None,
             });
         }
+    }
+}
+
+/// As [`described`], but without any literal if one may be the hash of a password, as in a write to `system_auth.roles`.
+fn without_hashes(text: &str) -> String {
+    if text.to_ascii_lowercase().contains("salted_hash") {
+        described(&cql_syntax::normalized(text))
+    } else {
+        described(text)
     }
 }
 

@@ -15,7 +15,7 @@ use node_coordinator::{CoordinatorOptions, RequestOptions};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::audit::AuditTrail;
+use crate::audit::{AuditTrail, Check, Checks};
 use crate::failure;
 use crate::shedding::Wait;
 use crate::statement::{
@@ -161,11 +161,19 @@ impl Caller {
         level: Consistency,
         state: &ClusterState,
     ) -> Result<(), ErrorBody> {
+        let mut checks = Checks::kept_if(self.trail.is_some());
         let result = self
-            .authorize(&statement.kind, state)
+            .authorize(&statement.kind, state, &mut checks)
             .and_then(|()| self.check_functions(statement));
         if let Some(trail) = &self.trail {
-            trail.record_statement(statement, sent, Some(level), result.is_err());
+            trail.record_statement(
+                statement,
+                sent,
+                Some(level),
+                result.is_err(),
+                &checks,
+                &state.schema,
+            );
         }
         result.map_err(|error| failure::access(&error, sent.unwrap_or(&statement.text)))
     }
@@ -176,15 +184,22 @@ impl Caller {
         plan: &WritePlan,
         text: &str,
     ) -> Result<(), ErrorBody> {
-        self.check_write(plan, true)
+        self.check_write(plan, true, &mut Checks::default())
             .map_err(|error| failure::access(&error, text))
             .inspect_err(|error| self.audit_denial(text, error))
     }
 
     /// Preparing needs no permission: it tells no more than the schema, which all may read.
-    pub(crate) fn admit_prepare(&self, statement: &Statement) -> Result<(), ErrorBody> {
+    pub(crate) fn admit_prepare(
+        &self,
+        statement: &Statement,
+        state: &ClusterState,
+    ) -> Result<(), ErrorBody> {
         if let Some(trail) = &self.trail {
-            trail.record_statement(statement, None, None, false);
+            // The record names what an execution would check. A caller without a login gets through all of those checks.
+            let mut checks = Checks::kept_if(true);
+            let _is_allowed = Self::default().authorize(&statement.kind, state, &mut checks);
+            trail.record_statement(statement, None, None, false, &checks, &state.schema);
         }
         self.check(User::check_login)
             .map_err(|error| failure::access(&error, &statement.text))
@@ -234,39 +249,53 @@ impl Caller {
         Ok(())
     }
 
-    fn authorize(&self, kind: &StatementKind, state: &ClusterState) -> Result<(), AccessError> {
+    /// Checks the permissions of a statement, and notes in `checks` what it has looked at.
+    fn authorize<'s>(
+        &self,
+        kind: &'s StatementKind,
+        state: &'s ClusterState,
+        checks: &mut Checks<'s>,
+    ) -> Result<(), AccessError> {
         let access = &state.access;
         match kind {
             StatementKind::Read(select) if let Some(base) = select.plan.fragments_of() => {
-                self.check_table(Permission::Select, base)?;
+                self.check_noted(Permission::Select, base, checks)?;
                 // Fragments show values as they are stored.
                 if base.has_masks() {
                     self.check_table(Permission::Unmask, base)?;
                 }
                 Ok(())
             }
-            StatementKind::Read(select) => self.check_read(&select.plan),
+            StatementKind::Read(select) => self.check_read(&select.plan, checks),
             StatementKind::Write(write) => {
                 let is_conditional = write.is_conditional();
                 write
                     .plans()
                     .iter()
-                    .try_for_each(|plan| self.check_write(plan, is_conditional))
+                    .try_for_each(|plan| self.check_write(plan, is_conditional, checks))
             }
-            StatementKind::Transaction(transaction) => self.check_transaction(&transaction.plan),
-            StatementKind::Explain(explain) => self.authorize(&explain.explained, state),
-            StatementKind::Use(_) => self.check(User::check_login),
+            StatementKind::Transaction(transaction) => {
+                self.check_transaction(&transaction.plan, checks)
+            }
+            StatementKind::Explain(explain) => self.authorize(&explain.explained, state, checks),
+            StatementKind::Use(keyspace) => {
+                checks.note_check(Check::Keyspace(keyspace));
+                self.check(User::check_login)
+            }
             StatementKind::Utility(utility) => match &utility.kind {
                 UtilityKind::Group0(Group0Statement::Schema(change)) => {
+                    checks.note_check(Check::Change(change));
                     self.check(|user| check_schema_change(user, change, &state.schema))
                 }
                 UtilityKind::Group0(Group0Statement::Truncate(table, _)) => {
-                    self.check_table(Permission::Modify, table)
+                    self.check_noted(Permission::Modify, table, checks)
                 }
                 UtilityKind::Group0(Group0Statement::Access(change)) => {
                     change.authorize(self.user.as_ref(), access)
                 }
                 UtilityKind::PruneView(plan) => {
+                    // The filter of the audit may name the view.
+                    checks.note_check(Check::Table(Permission::Select, plan.table()));
                     self.check_table(Permission::Modify, state.schema.base_of(plan.table()))
                 }
                 UtilityKind::List(list) => list.authorize(self.user.as_ref()),
@@ -285,15 +314,24 @@ impl Caller {
         })
     }
 
-    fn check_read(&self, plan: &ReadPlan) -> Result<(), AccessError> {
-        self.check_table(Permission::Select, plan.table())?;
+    fn check_read<'s>(
+        &self,
+        plan: &'s ReadPlan,
+        checks: &mut Checks<'s>,
+    ) -> Result<(), AccessError> {
+        self.check_noted(Permission::Select, plan.table(), checks)?;
         let tested = plan.restricted_masks().iter().map(|name| &**name);
         self.check(|user| user.check_masked_tests(plan.table(), tested))
     }
 
     /// The result of a condition shows the row. With `discloses_reads`, errors also tell of the cells that the write reads.
-    fn check_write(&self, plan: &WritePlan, discloses_reads: bool) -> Result<(), AccessError> {
-        self.check_table(Permission::Modify, plan.table())?;
+    fn check_write<'s>(
+        &self,
+        plan: &'s WritePlan,
+        discloses_reads: bool,
+        checks: &mut Checks<'s>,
+    ) -> Result<(), AccessError> {
+        self.check_noted(Permission::Modify, plan.table(), checks)?;
         if plan.discloses_values() || (discloses_reads && plan.needs_read()) {
             self.check_table(Permission::Select, plan.table())?;
             self.check(|user| user.check_masked_tests(plan.table(), plan.tested_masks()))?;
@@ -301,10 +339,15 @@ impl Caller {
         Ok(())
     }
 
-    fn check_transaction(&self, plan: &TransactionPlan) -> Result<(), AccessError> {
-        plan.reads().try_for_each(|read| self.check_read(read))?;
+    fn check_transaction<'s>(
+        &self,
+        plan: &'s TransactionPlan,
+        checks: &mut Checks<'s>,
+    ) -> Result<(), AccessError> {
+        plan.reads()
+            .try_for_each(|read| self.check_read(read, checks))?;
         plan.writes()
-            .try_for_each(|write| self.check_write(write, true))?;
+            .try_for_each(|write| self.check_write(write, true, checks))?;
         self.check(|user| {
             for (table, column) in plan.tested_masks() {
                 user.check_masked_tests(table, [&*column.name].into_iter())?;
@@ -313,6 +356,16 @@ impl Caller {
             plan.copied_masks()
                 .try_for_each(|(table, _)| user.check_table(Permission::Unmask, table))
         })
+    }
+
+    fn check_noted<'s>(
+        &self,
+        permission: Permission,
+        table: &'s Table,
+        checks: &mut Checks<'s>,
+    ) -> Result<(), AccessError> {
+        checks.note_check(Check::Table(permission, table));
+        self.check_table(permission, table)
     }
 
     fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AccessError> {

@@ -1,6 +1,5 @@
 //! Statements that were parsed and planned, sorted by who carries them out.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -492,31 +491,6 @@ impl StatementKind {
                 UtilityKind::Describe(..) => "OTHER",
             },
         }
-    }
-
-    /// The keyspaces and tables that it concerns.
-    pub(crate) fn subjects(&self) -> BTreeSet<(Option<&str>, Option<&str>)> {
-        fn of(table: &Table) -> (Option<&str>, Option<&str>) {
-            (Some(&table.keyspace), Some(&table.name))
-        }
-        BTreeSet::from([match self {
-            Self::Read(select) => of(select.plan.changes_of().unwrap_or(select.plan.table())),
-            Self::Write(_) if self.category() == "ADMIN" => (None, None),
-            Self::Write(write) => {
-                return write.plans().iter().map(|plan| of(plan.table())).collect();
-            }
-            Self::Transaction(one) => return one.plan.tables().map(|table| of(table)).collect(),
-            Self::Explain(explain) => return explain.explained.subjects(),
-            Self::Use(keyspace) => (Some(&**keyspace), None),
-            Self::Utility(utility) => match &utility.kind {
-                UtilityKind::Group0(Group0Statement::Schema(change)) => {
-                    (Some(change.subject().0), change.subject().1)
-                }
-                UtilityKind::Group0(Group0Statement::Truncate(table, _)) => of(table),
-                UtilityKind::PruneView(plan) => of(plan.table()),
-                _ => (None, None),
-            },
-        }])
     }
 
     /// The columns of the result, if there is one.

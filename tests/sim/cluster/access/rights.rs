@@ -2,7 +2,7 @@
 
 use messina_sim::machine::Client;
 
-use super::cluster;
+use super::{audit, cluster, texts};
 use crate::machine::run;
 
 /// A table with masks and a feed, which `ann` may read and write.
@@ -59,6 +59,63 @@ fn no_error_quotes_a_masked_value_or_its_length() {
             assert!(clear.to_string().contains(secret), "{clear}");
             assert!(!hidden.to_string().contains(secret), "{hidden}");
             assert_eq!(hidden.code(), clear.code(), "{statement}");
+        }
+    });
+}
+
+#[test]
+fn the_audit_of_a_table_has_all_that_reaches_it_and_all_administration() {
+    const MASK: &str = "CREATE OR REPLACE FUNCTION k.hide(s text) CALLED ON NULL INPUT RETURNS text LANGUAGE java AS 'return null;'";
+    const OPEN: &str = "INSERT INTO system_auth.cidr_groups (cidr_group, cidrs) VALUES ('office', {('0.0.0.0', 0)})";
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let mut admin = members[0].node.connect(0).await.unwrap();
+        for statement in [
+            MASK,
+            "CREATE TYPE k.address (street text)",
+            "CREATE TABLE k.people (p int PRIMARY KEY, v int, name text MASKED WITH k.hide(), home frozen<address>) WITH cdc = {'enabled': true}",
+            "CREATE TABLE k.rooms (p int PRIMARY KEY, v int)",
+            "CREATE MATERIALIZED VIEW k.by_v AS SELECT * FROM k.rooms WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)",
+            "CREATE INDEX named ON k.rooms (v)",
+        ] {
+            admin.query(statement).await.unwrap();
+        }
+        for (category, object, statement, expected) in [
+            (
+                "QUERY",
+                "k.people",
+                "SELECT v FROM k.people_scylla_cdc_log",
+                Some("people"),
+            ),
+            ("QUERY", "k.people", "SELECT p FROM k.by_v", None),
+            ("QUERY", "k.rooms", "SELECT v FROM k.by_v", Some("rooms")),
+            ("QUERY", "k.by_v", "SELECT * FROM k.by_v", Some("by_v")),
+            ("DDL", "k.people", MASK, Some("people")),
+            (
+                "DDL",
+                "k.people",
+                "ALTER TYPE k.address ADD zip int",
+                Some("people"),
+            ),
+            ("DDL", "k.rooms", "ALTER TYPE k.address ADD city text", None),
+            ("DDL", "k.rooms", "DROP INDEX k.named", Some("rooms")),
+            (
+                "DDL",
+                "k.rooms",
+                "DROP MATERIALIZED VIEW k.by_v",
+                Some("rooms"),
+            ),
+            ("ADMIN", "k.rooms", OPEN, Some("cidr_groups")),
+        ] {
+            audit(&members[0], category, Some(object));
+            admin.query(statement).await.unwrap();
+            let records = texts(
+                &mut admin,
+                "SELECT operation, table_name FROM system.audit_log",
+            )
+            .await;
+            let mut records = records.iter().skip_while(|text| *text != statement);
+            assert_eq!(records.nth(1).map(String::as_str), expected, "{statement}");
         }
     });
 }

@@ -308,7 +308,7 @@ impl Executor {
             .inspect_err(rejected)?;
         session
             .caller
-            .admit_prepare(&statement)
+            .admit_prepare(&statement, &state)
             .inspect_err(rejected)?;
         session.known_columns.learn(&id, &statement);
         if !session.caller.compiles_at_prepare(&statement) {

@@ -95,7 +95,7 @@ impl Parser {
                     .statements
                     .prepare(&self.state, keyspace, *prepare)
                     .inspect_err(|error| self.caller.audit_denial(prepare.text, error))?;
-                self.caller.admit_prepare(&statement)?;
+                self.caller.admit_prepare(&statement, &self.state)?;
                 Ok(Parsed::Prepare(id, statement))
             }
             other => unreachable!("{} is never offloaded", other.opcode()),
