@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::audit::{AuditTrail, Check, Checks};
 use crate::failure;
+use crate::rights::Rights;
 use crate::shedding::Wait;
 use crate::statement::{
     Group0Statement, Select, Statement, StatementKind, UtilityKind, WriteStatement,
@@ -27,6 +28,8 @@ use crate::statement::{
 pub(crate) struct Caller {
     /// `None` on a node without logins.
     pub(crate) user: Option<User>,
+    /// What `user` was made of. A request keeps it while it waits.
+    pub(crate) rights: Option<Arc<Rights>>,
     /// That of its service level.
     pub(crate) timeout: Option<Duration>,
     /// Of the request at hand, if that has waited in a queue.
@@ -49,6 +52,15 @@ pub(crate) struct Requester {
 }
 
 impl Caller {
+    /// One without a connection, who can only be checked.
+    #[cold]
+    pub(crate) fn of_user(user: User) -> Self {
+        Self {
+            user: Some(user),
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn login(&self) -> Option<&Login> {
         self.user.as_ref().map(|user| &user.login)
     }
@@ -250,7 +262,7 @@ impl Caller {
     }
 
     /// Checks the permissions of a statement, and notes in `checks` what it has looked at.
-    fn authorize<'s>(
+    pub(crate) fn authorize<'s>(
         &self,
         kind: &'s StatementKind,
         state: &'s ClusterState,
@@ -258,15 +270,7 @@ impl Caller {
     ) -> Result<(), AccessError> {
         let access = &state.access;
         match kind {
-            StatementKind::Read(select) if let Some(base) = select.plan.fragments_of() => {
-                self.check_noted(Permission::Select, base, checks)?;
-                // Fragments show values as they are stored.
-                if base.has_masks() {
-                    self.check_table(Permission::Unmask, base)?;
-                }
-                Ok(())
-            }
-            StatementKind::Read(select) => self.check_read(&select.plan, checks),
+            StatementKind::Read(select) => self.check_select(&select.plan, checks),
             StatementKind::Write(write) => {
                 let is_conditional = write.is_conditional();
                 write
@@ -304,7 +308,7 @@ impl Caller {
         }
     }
 
-    fn check_functions(&self, statement: &Statement) -> Result<(), AccessError> {
+    pub(crate) fn check_functions(&self, statement: &Statement) -> Result<(), AccessError> {
         let mut executed = statement
             .functions
             .iter()
@@ -312,6 +316,22 @@ impl Caller {
         self.check(|user| {
             executed.try_for_each(|(keyspace, signature)| user.check_execute(keyspace, signature))
         })
+    }
+
+    pub(crate) fn check_select<'s>(
+        &self,
+        plan: &'s ReadPlan,
+        checks: &mut Checks<'s>,
+    ) -> Result<(), AccessError> {
+        let Some(base) = plan.fragments_of() else {
+            return self.check_read(plan, checks);
+        };
+        self.check_noted(Permission::Select, base, checks)?;
+        // Fragments show values as they are stored.
+        if base.has_masks() {
+            self.check_table(Permission::Unmask, base)?;
+        }
+        Ok(())
     }
 
     fn check_read<'s>(
@@ -339,7 +359,7 @@ impl Caller {
         Ok(())
     }
 
-    fn check_transaction<'s>(
+    pub(crate) fn check_transaction<'s>(
         &self,
         plan: &'s TransactionPlan,
         checks: &mut Checks<'s>,
@@ -368,7 +388,11 @@ impl Caller {
         self.check_table(permission, table)
     }
 
-    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AccessError> {
+    pub(crate) fn check_table(
+        &self,
+        permission: Permission,
+        table: &Table,
+    ) -> Result<(), AccessError> {
         let was_allowed = |user: &User| user.was_allowed(permission, table);
         if self.user.as_ref().is_some_and(was_allowed) {
             return Ok(());

@@ -93,6 +93,13 @@ impl LocalShards {
         self.replica.state()
     }
 
+    /// The states of the cluster, for work that may leave the shard's thread.
+    #[must_use]
+    #[inline]
+    pub fn published_states(&self) -> &Published<ClusterState> {
+        &self.states
+    }
+
     /// The shard.
     #[must_use]
     #[inline]

@@ -1,6 +1,10 @@
 //! What a role learns from errors and from requests that wait, and what the audit log keeps of its statements.
 
+use std::time::Duration;
+
+use cql_protocol::ErrorCode;
 use messina_sim::machine::Client;
+use tokio::time::sleep;
 
 use super::{audit, cluster, texts};
 use crate::machine::run;
@@ -118,4 +122,37 @@ fn the_audit_of_a_table_has_all_that_reaches_it_and_all_administration() {
             assert_eq!(records.nth(1).map(String::as_str), expected, "{statement}");
         }
     });
+}
+
+#[test]
+fn a_waiting_poll_gets_no_row_that_its_role_may_not_see_any_more() {
+    const POLL: &str = "SELECT card FROM CHANGES(k.cards) WHERE position > 0x USING TIMEOUT 1h";
+    let denied = Some(ErrorCode::Unauthorized);
+    for (change, expected) in [
+        ("REVOKE SELECT ON k.cards FROM ann", denied),
+        ("ALTER ROLE ann WITH LOGIN = false", denied),
+        ("DROP ROLE ann", denied),
+        (
+            "REVOKE UNMASK ON k.cards FROM ann",
+            Some(ErrorCode::Overloaded),
+        ),
+        ("REVOKE MODIFY ON k.cards FROM ann", None),
+    ] {
+        run(1, async {
+            let (_network, members) = cluster(1).await;
+            let node = &members[0].node;
+            let mut admin = node.connect(0).await.unwrap();
+            create_cards(&mut admin).await;
+            admin.query("GRANT UNMASK ON k.cards TO ann").await.unwrap();
+            let mut ann = node.log_in(0, "ann").await.unwrap();
+            let (response, ()) = tokio::join!(ann.query(POLL), async {
+                for statement in [change, "INSERT INTO k.cards (p, card) VALUES (1, 'late')"] {
+                    sleep(Duration::from_secs(2)).await;
+                    admin.query(statement).await.unwrap();
+                }
+            });
+            let code = response.err().map(|error| error.code().unwrap());
+            assert_eq!(code, expected, "{change}");
+        });
+    }
 }

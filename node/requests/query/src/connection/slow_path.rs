@@ -14,6 +14,7 @@ use crate::exec::{Outcome, TracedExecution};
 use crate::request_memory::MemoryPermit;
 use crate::responder::Responder;
 use crate::response::is_error;
+use crate::rights::Rights;
 use crate::shedding::Wait;
 
 /// How long the requests of an interactive workload wait for memory.
@@ -36,10 +37,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         }
         let is_control = self.is_control();
         let (executor, caller) = (&self.service.executor, &mut self.session.caller);
+        let states = executor.coordinator().local_shards().published_states();
+        let state_version = states.version();
         let state = executor.coordinator().state();
         let external = caller.login().and_then(|login| login.external.as_ref());
         let roles_version = external.map_or(0, |roles| roles.version());
-        let seen = (state.version, roles_version, is_control);
+        let seen = (state_version, roles_version, is_control);
         if self.permissions_version.replace(seen) == Some(seen)
             || injected_bug!(self.service.bugs, KeepStalePermissions)
         {
@@ -49,6 +52,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             return;
         };
         *user = User::new(user.login.clone(), access);
+        caller.rights = Some(Arc::new(Rights {
+            login: user.login.clone(),
+            states: states.clone(),
+            state_version,
+            roles_version,
+        }));
         let roles = user.login.direct_roles();
         if roles.is_empty() {
             // A driver logs in again only on a new connection.

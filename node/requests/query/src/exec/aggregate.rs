@@ -122,6 +122,7 @@ impl Aggregation {
             };
             self.recorder.read_page(page.as_ref());
             let mut page = page.map_err(|error| failure::read(&error, options.level))?;
+            self.reply.check_rights()?;
             // Each page counts for itself, as in Cassandra: the worst one decides whether the client is warned.
             if page.stats.tombstones > self.summary.stats.tombstones {
                 self.summary.rows = page.parts.iter().map(ReadResult::row_count).sum();

@@ -222,6 +222,7 @@ impl BatchBinder {
         );
         options.timeout = bound.timeout.or(options.timeout);
         caller.check_wait(options, |node| node.cas_timeout())?;
+        self.writing.reply.rights.clone_from(&caller.rights);
         conditional::run(self.writing, bound, self.serial_consistency, shared, out)
     }
 

@@ -149,6 +149,10 @@ impl DeferredExecution {
                 (calls.run(&mut pacer, offload).await?, Some(pacer))
             }
         };
+        if let Some(rights) = &self.caller.rights {
+            let checked = rights.readmit_statement(&self.statement);
+            checked.inspect_err(|error| self.caller.audit_denial(&self.statement.text, error))?;
+        }
         // Binding compiles what has not fitted into the cache.
         let is_large = values.byte_count() + self.statement.text.len() > VALUES_PER_SLICE
             || (self.statement.code.as_ref()).is_some_and(|code| !code.is_compiled());

@@ -251,6 +251,9 @@ impl ConditionalReply {
             }
             ConditionalResult::NotApplied(found) => {
                 self.shared.counters.lwt_not_applied.add(1);
+                if let Some(rights) = &self.reply.rights {
+                    rights.readmit_row(&self.table, self.masks.is_some())?;
+                }
                 let masks = self.masks.as_ref().map(|schema| {
                     let keyspace = schema.keyspace(&self.table.keyspace);
                     keyspace

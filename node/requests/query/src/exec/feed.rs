@@ -8,12 +8,12 @@ use std::sync::Arc;
 use cql_plan::{BoundFeed, FeedFrom};
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_coordinator::{Coordinator, FeedRequest, FeedStart};
-use tokio_util::sync::CancellationToken;
 
 use super::execution::Execution;
 use super::outcome::Outcome;
 use super::read::ReplyHandles;
 use super::read_reply::RowsReply;
+use crate::authorization::Caller;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::statement::Select;
@@ -22,7 +22,7 @@ use crate::statement::Select;
 pub(super) struct FeedPoll {
     pub(super) request: FeedRequest,
     reply: RowsReply,
-    stop: CancellationToken,
+    caller: Caller,
 }
 
 impl FeedPoll {
@@ -57,7 +57,7 @@ impl FeedPoll {
                 limit,
             },
             reply,
-            stop: execution.caller.stop.clone(),
+            caller: execution.caller.clone(),
         }))
     }
 
@@ -71,7 +71,7 @@ impl FeedPoll {
         let Self {
             request,
             mut reply,
-            stop,
+            caller,
         } = self;
         let checked = coordinator.check_clock([request.feed.id]);
         checked.map_err(failure::clock)?;
@@ -83,12 +83,15 @@ impl FeedPoll {
         reply.pace(coordinator, || coordinator.options().range_timeout);
         let reading = coordinator.read_changes(request, reply.options);
         Ok(Outcome::later(reply.responder, async move {
-            let page = stop
+            let page = caller
+                .stop
                 .run_until_cancelled(reading)
                 .await
                 .ok_or_else(stopping)?;
             recorder.read_page(page.as_ref());
             let page = page.map_err(|error| failure::read(&error, reply.options.level))?;
+            let checked = reply.check_rights();
+            checked.inspect_err(|error| caller.audit_denial(&reply.select.text, error))?;
             // The poll may have spent its whole timeout waiting for changes.
             if let Some(pacer) = &mut reply.pacer {
                 pacer.restart();

@@ -28,6 +28,7 @@ use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
 use crate::response::{RequestKind, Response, SyncWait};
+use crate::rights::Rights;
 use crate::routing::Routing;
 use crate::statement::Select;
 
@@ -63,6 +64,7 @@ pub(crate) struct RowsReply {
     pub(super) pacer: Option<Box<Pacer>>,
     /// For a read whose page may end before its rows do.
     pub(super) full_page: Option<FullPage>,
+    rights: Option<Arc<Rights>>,
     described: Described,
     /// Whether the limit for responses without paging does not apply.
     pub(super) is_paged: bool,
@@ -143,12 +145,20 @@ impl RowsReply {
                 .plan
                 .cross_partition_order(values, context)
                 .map_err(failed)?,
+            rights: caller.rights.clone(),
             described: execution.described(&select.columns),
             is_paged,
             groups,
             unpaged_bytes: limits.unpaged_bytes,
             tombstone_warn: limits.tombstone_warn,
         })
+    }
+
+    /// Rejects rows that have been read if the client may not see them any more.
+    #[inline]
+    pub(super) fn check_rights(&self) -> Result<(), ErrorBody> {
+        let rights = self.rights.as_ref();
+        rights.map_or(Ok(()), |rights| rights.readmit_select(&self.select))
     }
 
     /// Begins the timeout of the selection's functions, if it has any.
@@ -463,6 +473,7 @@ impl RowsReply {
         response: &Summary<'_>,
         out: &'o mut BytesMut,
     ) -> Result<RowsWriter<'o>, ErrorBody> {
+        self.check_rights()?;
         let most = self.unpaged_bytes;
         if !self.is_paged && response.bytes > most {
             return Err(failure::invalid(format!(

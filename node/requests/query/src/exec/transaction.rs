@@ -59,6 +59,7 @@ impl TransactionRequest {
             WriteReply::new(execution.responder, parameters.consistency, WriteType::Cas);
         reply.options.timeout = keys.timeout.or(caller.timeout);
         caller.check_wait(&mut reply.options, |node| node.cas_timeout())?;
+        reply.rights.clone_from(&caller.rights);
         let described = execution.described(&statement.columns);
         Ok((
             reply,
@@ -254,6 +255,9 @@ impl Evaluator {
         found: &[ReadResult],
         mut warnings: Vec<String>,
     ) -> Result<(BytesMut, Vec<Mutation>), ErrorBody> {
+        if let Some(rights) = &self.reply.rights {
+            rights.readmit_transaction(&self.statement.plan, &self.bound)?;
+        }
         let (response, mutations) = self.encode(found, &warnings)?;
         let guarded = || {
             self.statement

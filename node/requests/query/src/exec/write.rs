@@ -120,6 +120,7 @@ impl Execution<'_> {
         self.caller
             .check_wait(&mut reply.options, |node| node.cas_timeout())?;
         reply.bypasses_guardrails = statement.bypasses_guardrails();
+        reply.rights.clone_from(&self.caller.rights);
         let mut plans = statement.plans().iter();
         reply.hides_lengths = plans.any(|plan| self.caller.sees_masks(plan.table()));
         reply.is_masked = statement

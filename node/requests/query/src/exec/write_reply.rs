@@ -15,6 +15,7 @@ use crate::exec::outcome::{InFlight, Outcome, Reply};
 use crate::failure;
 use crate::responder::Responder;
 use crate::response::{RequestKind, Response, SyncWait};
+use crate::rights::Rights;
 use crate::routing::Routing;
 
 /// All that it takes to answer a write once it is done, now or later.
@@ -36,6 +37,8 @@ pub(crate) struct WriteReply {
     pub(super) is_masked: bool,
     /// Whether a conditional write has a table of which the client sees masks, so that its errors give no length of a list.
     pub(super) hides_lengths: bool,
+    /// For a conditional write or a transaction, whose result has rows.
+    pub(super) rights: Option<Arc<Rights>>,
     /// Whether a logged batch begins as a transaction.
     pub(super) is_transaction: bool,
     /// Where these are counted.
@@ -55,6 +58,7 @@ impl WriteReply {
             is_counter: false,
             is_masked: false,
             hides_lengths: false,
+            rights: None,
             is_transaction: false,
             counters: None,
         }

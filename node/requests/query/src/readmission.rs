@@ -1,0 +1,120 @@
+//! Authorizes a request once more when its rows have been read.
+//!
+//! A client chooses how long its request waits for a feed, a lock, a replica or a function, so its admission may be an hour old.
+
+use cql_plan::{BoundTransaction, TransactionPlan};
+use cql_protocol::{ErrorBody, ErrorKind};
+use cql_schema::{Column, Table};
+use cql_syntax::Permission;
+use node_auth::AccessError;
+use node_cluster::ClusterState;
+
+use crate::audit::Checks;
+use crate::authorization::Caller;
+use crate::failure;
+use crate::rights::Rights;
+use crate::statement::{Select, Statement};
+
+impl Rights {
+    /// Before the rows of a SELECT are sent.
+    #[inline]
+    pub(crate) fn readmit_select(&self, select: &Select) -> Result<(), ErrorBody> {
+        self.readmit(|caller, state| {
+            let plan = &select.plan;
+            caller
+                .check_select(plan, &mut Checks::default())
+                .map_err(denied)?;
+            let (table, shows_masks) = match plan.fragments_of() {
+                Some(base) => (&**base, false),
+                None => (&**plan.table(), select.masked.is_none()),
+            };
+            // The poll of a feed ends by itself when its table is altered.
+            let current = match plan.changes_of() {
+                Some(_) => table,
+                None => newest(table, state),
+            };
+            check_masks(caller, table, current, shows_masks)
+        })
+    }
+
+    /// Before a transaction is evaluated.
+    pub(crate) fn readmit_transaction(
+        &self,
+        plan: &TransactionPlan,
+        bound: &BoundTransaction,
+    ) -> Result<(), ErrorBody> {
+        self.readmit(|caller, state| {
+            caller
+                .check_transaction(plan, &mut Checks::default())
+                .map_err(denied)?;
+            plan.reads().try_for_each(|read| {
+                let table = read.table();
+                check_masks(
+                    caller,
+                    table,
+                    newest(table, state),
+                    bound.shows_masks(table.id),
+                )
+            })
+        })
+    }
+
+    /// Before the row that has failed a condition is sent.
+    pub(crate) fn readmit_row(&self, table: &Table, shows_masks: bool) -> Result<(), ErrorBody> {
+        self.readmit(|caller, state| {
+            caller
+                .check_table(Permission::Select, table)
+                .map_err(denied)?;
+            check_masks(caller, table, newest(table, state), shows_masks)
+        })
+    }
+
+    /// Before a statement is bound whose functions have run.
+    pub(crate) fn readmit_statement(&self, statement: &Statement) -> Result<(), ErrorBody> {
+        self.readmit(|caller, state| {
+            let checked = caller.authorize(&statement.kind, state, &mut Checks::default());
+            checked
+                .and_then(|()| caller.check_functions(statement))
+                .map_err(denied)
+        })
+    }
+
+    #[inline]
+    fn readmit(
+        &self,
+        check: impl FnOnce(&Caller, &ClusterState) -> Result<(), ErrorBody>,
+    ) -> Result<(), ErrorBody> {
+        self.newer_user().map_or(Ok(()), |(user, state)| {
+            check(&Caller::of_user(user), &state)
+        })
+    }
+}
+
+fn denied(error: AccessError) -> ErrorBody {
+    failure::access(&error, "")
+}
+
+fn newest<'t>(table: &'t Table, state: &'t ClusterState) -> &'t Table {
+    state.schema.table_by_id(table.id).map_or(table, |one| one)
+}
+
+/// Rejects a result that was planned with clear values of a column which is now masked for its client.
+fn check_masks(
+    caller: &Caller,
+    planned: &Table,
+    current: &Table,
+    shows_masks: bool,
+) -> Result<(), ErrorBody> {
+    let is_exposed = |column: &Column| {
+        let old = planned.column(&column.name);
+        column.mask.is_some() && old.is_some_and(|old| !shows_masks || old.mask.is_none())
+    };
+    if caller.sees_masks(current) && current.columns().iter().any(is_exposed) {
+        // Drivers repeat a request that gets this code, and it then shows the masks.
+        return Err(ErrorBody::new(
+            ErrorKind::Overloaded,
+            "a column was masked for this role while the statement waited; nothing was written, repeat the statement",
+        ));
+    }
+    Ok(())
+}
