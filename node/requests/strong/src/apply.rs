@@ -55,6 +55,7 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
                 writes.truncation <= cx.route(group.identity).truncation()
             }
             Some(Command::Split(split)) => split.version <= cx.state.topology.version,
+            Some(Command::Fence(_)) => true,
             None => {
                 !matches!(entry.payload, Payload::Members(_))
                     || cx.injections.check(BEFORE_MEMBERS).is_ok()
@@ -90,6 +91,7 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
                 // Feeds must watch the children too.
                 group.watchers.notify(WriteTime::MAX);
             }
+            Some(Command::Fence(_)) => {}
             None => has_new_members |= matches!(entry.payload, Payload::Members(_)),
         }
         (group.applied, group.applied_term) = (entry.index, entry.term);

@@ -68,4 +68,6 @@ node_env::declare_bugs! {
     ArchiveTransactionInParts,
     /// A leader takes a write whose coordinator does not know all views of the table.
     WriteWithoutNewView,
+    /// The fence of a build is an entry that members take without knowing the view.
+    FenceWithoutSchema,
 }

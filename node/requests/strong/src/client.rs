@@ -463,6 +463,27 @@ impl StrongClient {
         }
     }
 
+    /// As [`Self::commit_earlier_writes`], and no later leader has an older version of the table. Release 0.5 cannot read it.
+    ///
+    /// # Errors
+    /// No majority of the tablet has this version of the table in time.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn commit_fence(
+        &self,
+        table: &Arc<Table>,
+        token: Token,
+        context: RequestContext,
+    ) -> Result<Token, WriteError> {
+        let target = (table, self.state().last_truncation([table.id]));
+        let fence = Operation::Fence(request::schema_time(table));
+        match self.submit(target, token, fence, context).await? {
+            Outcome::Covered(_, last) => Ok(last.max(token)),
+            other => unreachable!("a fence got {other:?}"),
+        }
+    }
+
     /// Waits until a replica of a token, this node's if it has one, has a write time above `after`.
     /// Returns false after an error or the deadline.
     ///

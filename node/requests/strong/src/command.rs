@@ -12,6 +12,7 @@ use crate::transaction::records::{Listed, RecordChange, Records, put_records, ta
 const WRITE: u8 = 1;
 const SPLIT: u8 = 2;
 const WRITE_WITH_RECORDS: u8 = 3;
+const FENCE: u8 = 8;
 
 const MACHINE_BYTES: usize = 16;
 
@@ -20,6 +21,7 @@ const MACHINE_BYTES: usize = 16;
 pub(crate) enum Command {
     Write(Writes),
     Split(Split),
+    Fence(Fence),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +43,12 @@ pub(crate) struct Split {
     pub(crate) version: i64,
     /// Their groups and last tokens, ascending.
     pub(crate) children: Vec<(GroupId, Token)>,
+}
+
+/// Changes nothing, but only a member that has the table's version of this time stores it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Fence {
+    pub(crate) schema_time: i64,
 }
 
 /// What a group's state machine has beside the rows of its tablet and the records of transactions.
@@ -90,6 +98,14 @@ impl Split {
     }
 }
 
+impl Fence {
+    pub(crate) fn encode(self) -> Bytes {
+        [&[FENCE][..], &self.schema_time.to_le_bytes()]
+            .concat()
+            .into()
+    }
+}
+
 impl Command {
     /// Whether an encoded command changes the records of transactions.
     pub(crate) fn has_records(bytes: &[u8]) -> bool {
@@ -131,6 +147,9 @@ impl Command {
                     .then_some(Self::Split(Split { version, children }))
                     .ok_or(MessageError::Inconsistent)
             }
+            FENCE => Ok(Self::Fence(Fence {
+                schema_time: bytes.try_get_i64_le()?,
+            })),
             other => Err(MessageError::UnknownVersion(other.into())),
         }
     }

@@ -65,6 +65,7 @@ pub(crate) fn dispatch(mut request: Request, groups: &mut Groups, cx: &mut Conte
         | Operation::Logged(..)
         | Operation::Replay(_)
         | Operation::Transaction(..)
+        | Operation::Fence(_)
         | Operation::AdvanceTo(_)
         | Operation::Advance(_) => {
             // A merge founds its group on the rows that the replicas had when they were asked.
@@ -141,6 +142,7 @@ fn serve_held(
             | Operation::Replay(_)
             | Operation::Advance(_)
             | Operation::AdvanceTo(_)
+            | Operation::Fence(_)
             | Operation::AwaitWrite(_)
             | Operation::Transaction(..)
             | Operation::ReadBarrier(_)

@@ -1,7 +1,7 @@
 //! Keeps what depends on a change of group 0 out of a member's log until its node has applied that change.
 //!
 //! # Invariant
-//! A node has applied every truncation, column, split and stage that its tablets' logs and snapshots depend on. A recovery of
+//! A node has applied every truncation, column, view, split and stage that its tablets' logs and snapshots depend on. A recovery of
 //! group 0 keeps what any survivor has applied, so no entry waits for a state that never comes, or meets another one of that version.
 //!
 //! Votes, heartbeats and writes that need nothing new pass, so a group goes on while its members differ in group 0.
@@ -28,6 +28,9 @@ pub(crate) fn is_covered(entry: &LogEntry, identity: Identity, cx: &Context) -> 
                 && (writes.records.iter()).all(|one| cx.state.knows_columns(one.mutations()))
         }
         Ok(Command::Split(split)) => split.version <= cx.state.topology.version,
+        Ok(Command::Fence(fence)) => {
+            fence.schema_time <= Versions::of(&cx.state, identity.table).schema_time
+        }
         Err(_) => true,
     }
 }

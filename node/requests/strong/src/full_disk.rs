@@ -34,7 +34,7 @@ pub(crate) fn check_write(operation: &Operation, cx: &Context) -> Result<(), Wri
                 || rows.chain(&conditional.update.static_row).any(is_live)
         }
         Operation::Increment(_) => true,
-        Operation::Advance(_) | Operation::AdvanceTo(_) => false,
+        Operation::Advance(_) | Operation::AdvanceTo(_) | Operation::Fence(_) => false,
         Operation::Transaction(_, step) if step.is_write() => {
             step.mutations().iter().any(adds_data)
         }

@@ -22,6 +22,7 @@ pub fn tablet_raft(bytes: &[u8]) {
         let again = match &command {
             Command::Write(writes) => writes.encode(0),
             Command::Split(split) => split.encode(),
+            Command::Fence(fence) => fence.encode(),
         };
         assert_eq!(Command::decode(&again), Ok(command));
     }
@@ -70,7 +71,7 @@ mod tests {
     use node_raft::GroupId;
 
     use super::*;
-    use crate::command::{Split, Writes};
+    use crate::command::{Fence, Split, Writes};
     use crate::envelope::{Content, Versions};
     use crate::operation::{FrozenLog, LogEnd, Outcome};
     use crate::request::Header;
@@ -124,6 +125,7 @@ mod tests {
             Operation::AdvanceTo(WriteTime(5)),
             Operation::AwaitWrite(WriteTime(5)),
             Operation::Raise(WriteTime(5)),
+            Operation::Fence(5),
             Operation::Standing,
             Operation::Barrier,
             Operation::Flush(FlushRequest {
@@ -180,6 +182,7 @@ mod tests {
             Ok(Command::Split(split.clone()))
         );
         let others = [
+            Fence { schema_time: 5 }.encode().to_vec(),
             writes.encode(0).to_vec(),
             split.encode().to_vec(),
             Machine::new(Token(1)).join(&[]).to_vec(),

@@ -18,8 +18,9 @@ use node_replica::{WriteCause, WriteError};
 
 use crate::barriers::{Barriers, Waiter};
 use crate::cdc;
-use crate::command::Writes;
+use crate::command::{Fence, Writes};
 use crate::context::{CompletedRead, Context};
+use crate::envelope::Versions;
 use crate::handle::{Request, Responder};
 use crate::invariants::assert_time_rises;
 use crate::operation::{Operation, Outcome, Refusal};
@@ -46,6 +47,8 @@ const ENTRY_OVERHEAD: usize = 128;
 /// The writes of one entry, and who waits for them.
 pub(crate) struct Batch {
     pub(crate) writes: Writes,
+    /// The entry is this fence instead, and has no writes.
+    fence: Option<Fence>,
     /// The writes of the transactions that it commits, which the replicas have in their records.
     committed: Vec<(Token, CommittedWrite)>,
     /// For its first mutations, the archive time of the first lock that may have read them. They must not get a later one.
@@ -423,6 +426,9 @@ impl Leader {
         scope: &mut Scope<'_>,
         cx: &mut Context,
     ) {
+        if let Operation::Fence(schema_time) = *request.operation {
+            return self.commit_fence(request, Fence { schema_time }, scope, cx);
+        }
         let (table, token) = (&request.table, request.token);
         let truncation = cx.state.last_truncation([table.id]);
         // A split has given the token to another group, whose leader would never see this write.
@@ -530,6 +536,24 @@ impl Leader {
         batch.waiters.push((None, request.responder, outcome));
     }
 
+    /// Puts a fence into an entry of its own, behind all writes that this leader has evaluated under an older schema.
+    fn commit_fence(&mut self, request: Request, fence: Fence, scope: &Scope<'_>, cx: &Context) {
+        if request.token < scope.first {
+            return request.responder.retry(None);
+        }
+        if Versions::of(&cx.state, scope.table).schema_time < fence.schema_time {
+            return request.responder.retry(Some(cx.state.local.host_id));
+        }
+        self.last_time = self.last_time.max(scope.last_time);
+        let outcome = Outcome::Covered(self.last_time, scope.last);
+        let earlier = std::mem::take(&mut self.unproposed);
+        let batch = self.batch_for(ENTRY_OVERHEAD, cx.state.last_truncation([scope.table]), cx);
+        batch.fence = Some(fence).filter(|_| !injected_bug!(cx.bugs, FenceWithoutSchema));
+        batch.waiters.push((None, request.responder, outcome));
+        let mut own = std::mem::replace(&mut self.unproposed, earlier);
+        self.unproposed.append(&mut own);
+    }
+
     /// Responds to a failed condition once it is known that no other leader had taken over when it was evaluated.
     fn confirm(
         &mut self,
@@ -557,8 +581,11 @@ impl Leader {
     /// The last batch or a new one, charged with so many bytes.
     fn batch_for(&mut self, bytes: usize, truncation: WriteTime, cx: &Context) -> &mut Batch {
         let (max, time) = (ENTRY_BYTES.min(cx.entry_bytes_max()), self.last_time);
-        let fits =
-            |last: &mut Batch| last.writes.truncation == truncation && last.bytes + bytes <= max;
+        let fits = |last: &mut Batch| {
+            last.fence.is_none()
+                && last.writes.truncation == truncation
+                && last.bytes + bytes <= max
+        };
         let mut batch = self.unproposed.pop_back_if(fits).unwrap_or_else(|| Batch {
             writes: Writes {
                 truncation,
@@ -567,6 +594,7 @@ impl Leader {
                 records: Vec::new(),
                 mutations: Vec::new(),
             },
+            fence: None,
             committed: Vec::new(),
             read_at: RefCell::default(),
             bytes: 0,
@@ -590,10 +618,11 @@ impl Leader {
             && let Some(mut batch) = self.unproposed.pop_front()
         {
             batch.writes.replicated = cx.driver.replicated(group);
-            let Some(index) =
-                cx.driver
-                    .propose(group, self.term, batch.writes.encode(batch.write_bytes))
-            else {
+            let command = match batch.fence {
+                Some(fence) => fence.encode(),
+                None => batch.writes.encode(batch.write_bytes),
+            };
+            let Some(index) = cx.driver.propose(group, self.term, command) else {
                 self.unproposed.push_front(batch);
                 break;
             };

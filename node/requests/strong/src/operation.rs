@@ -41,6 +41,8 @@ pub enum Operation {
     Advance(WriteTime),
     /// Commits exactly this write time, unless it or a later one is committed. It is stale after a truncation that its coordinator lacks.
     AdvanceTo(WriteTime),
+    /// Commits an entry that only members with the table's version of this time store, so every later leader has that version.
+    Fence(i64),
     /// Waits until the replica has a later write time, and does not wake its group.
     AwaitWrite(WriteTime),
     /// Makes it durable that the replica's last write time is not below this one, before it gets such rows outside the log.
@@ -122,7 +124,7 @@ pub enum Outcome {
     Conditional(Result<ConditionalResult, ConditionError>),
     /// Of a barrier: the last write time in the log.
     Time(WriteTime),
-    /// Of [`Operation::Advance`] and [`Operation::Raise`]: later writes are above this time, up to this token.
+    /// Of [`Operation::Advance`], [`Operation::Fence`] and [`Operation::Raise`]: later writes are above this time, up to this token.
     Covered(WriteTime, Token),
     /// Of [`Operation::Standing`].
     Standing(Standing),
@@ -207,6 +209,7 @@ impl Operation {
             | Self::Raise(_)
             | Self::AwaitWrite(_)
             | Self::AdvanceTo(_)
+            | Self::Fence(_)
             | Self::Standing => None,
             Self::ReadBarrier(_) | Self::Transaction(..) => None,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => None,
@@ -253,6 +256,7 @@ impl Operation {
             | Self::Raise(_)
             | Self::AwaitWrite(_)
             | Self::AdvanceTo(_)
+            | Self::Fence(_)
             | Self::Standing
             | Self::ReadBarrier(_) => 0,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => 0,
@@ -280,6 +284,7 @@ impl Operation {
             | Self::Raise(_)
             | Self::AwaitWrite(_)
             | Self::AdvanceTo(_)
+            | Self::Fence(_)
             | Self::Standing
             | Self::Barrier
             | Self::ReadBarrier(_)
@@ -301,6 +306,7 @@ impl Operation {
             | Self::Raise(_)
             | Self::AwaitWrite(_)
             | Self::AdvanceTo(_)
+            | Self::Fence(_)
             | Self::Standing
             | Self::Barrier
             | Self::ReadBarrier(_)
@@ -341,6 +347,7 @@ impl Operation {
             | Self::Raise(_)
             | Self::AwaitWrite(_)
             | Self::AdvanceTo(_)
+            | Self::Fence(_)
             | Self::Standing
             | Self::Barrier
             | Self::ReadBarrier(_)

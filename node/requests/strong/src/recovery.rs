@@ -177,7 +177,7 @@ pub(crate) fn bequeath(
                 }
                 apply_writes((writes, Vec::new()), &mut records, identity, cx);
             }
-            Ok(Command::Split(_)) => {}
+            Ok(Command::Split(_) | Command::Fence(_)) => {}
             Err(error) => {
                 tracing::error!(group = %id, index = entry.index, %error, "an entry cannot be read; the recovered tablets lack its writes");
             }

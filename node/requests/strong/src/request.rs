@@ -76,6 +76,7 @@ const ASK_FROZEN: u8 = 19;
 const TRANSACTION: u8 = 20;
 const ADVANCE_TO: u8 = 21;
 const AWAIT_WRITE: u8 = 22;
+const FENCE: u8 = 32;
 
 /// Most steps of transactions and their outcomes fit into so many bytes, apart from their writes.
 const STEP_BYTES: usize = 256;
@@ -112,6 +113,7 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
         Operation::AwaitWrite(time) => {
             out.extend([AWAIT_WRITE].into_iter().chain(time.0.to_le_bytes()))
         }
+        Operation::Fence(time) => out.extend([FENCE].into_iter().chain(time.to_le_bytes())),
         Operation::Standing => out.push(ASK_STANDING),
         Operation::Barrier => out.push(BARRIER),
         Operation::ReadBarrier(_) => unreachable!("the barrier of a read is sent to another node"),
@@ -184,6 +186,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
             }
             Operation::Transaction(id, step)
         }
+        FENCE => Operation::Fence(bytes.try_get_i64_le()?),
         ASK_STANDING => Operation::Standing,
         BARRIER => Operation::Barrier,
         FLUSH => Operation::Flush(decode_flush(bytes)?),
@@ -351,12 +354,16 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             | Operation::Flush(_),
         ) => Outcome::Done,
         (STEP, Operation::Transaction(_, step)) => decode_outcome(&body, step)?.into(),
-        (COVERED, Operation::Advance(_) | Operation::AdvanceTo(_) | Operation::Raise(_)) => {
-            Outcome::Covered(
-                WriteTime(body.try_get_i64_le()?),
-                Token(body.try_get_i64_le()?),
-            )
-        }
+        (
+            COVERED,
+            Operation::Advance(_)
+            | Operation::AdvanceTo(_)
+            | Operation::Fence(_)
+            | Operation::Raise(_),
+        ) => Outcome::Covered(
+            WriteTime(body.try_get_i64_le()?),
+            Token(body.try_get_i64_le()?),
+        ),
         (STANDING, Operation::Standing) => Outcome::Standing(Standing {
             is_suspended: body.try_get_u8()? != 0,
             voters: decode_voters(&mut body)?,
