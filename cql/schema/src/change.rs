@@ -394,7 +394,7 @@ pub struct DropIndex {
     pub name: String,
     /// Do nothing if it is missing.
     pub if_exists: bool,
-    /// Set if a node drops a unique index that cannot be built.
+    /// Set if a new unique index is dropped because rows violate it.
     pub failed_build: Option<FailedBuild>,
 }
 

@@ -9,7 +9,7 @@ use cql_schema::{
 };
 use cql_types::{ComponentOrder, CqlType, Space, Token};
 use node_auth::describe_grants;
-use node_cluster::{ClusterState, Completeness, RestoreMarker, Tablet, TabletMap, ViewRebuild};
+use node_cluster::{ClusterState, Completeness, RestoreMarker, Tablet, TabletMap};
 use node_env::{ColdCollect as _, ColdSort as _};
 use node_storage::SpaceRange;
 use serde::{Deserialize, Serialize};
@@ -432,8 +432,7 @@ impl SavedTable {
             create,
             view: view.map(|view| view.name.to_string()),
             is_building: view.is_some_and(|view| !state.is_view_built(view.id)),
-            is_violated: view.and_then(|view| state.view_rebuild(view.id))
-                == Some(ViewRebuild::Violated),
+            is_violated: view.is_some_and(|view| state.view_violation(view.id).is_some()),
             grants: Vec::new(),
         };
         let indexes = table.indexes().iter().map(|index| {

@@ -2,7 +2,7 @@
 //!
 //! Each node reports the base tokens that it has built. A token is built once a node has built it for all replicas, or once
 //! every replica that is read has reported it, in the state to which that command is applied. The replicas of a tablet take
-//! turns, so as a rule only the first one has work. A strongly consistent tablet is built by only one of its replicas.
+//! turns, so as a rule only the first one has work. A strongly consistent tablet needs only one of its replicas.
 //!
 //! A restore sets `is_built` to false, and it stays so until the view is [rebuilt](ViewRebuild).
 
@@ -31,7 +31,7 @@ pub struct BuiltTokens {
     pub own: TokenRanges,
     /// The view has the rows of all their replicas. That stays true wherever their tablets move.
     pub for_all: TokenRanges,
-    /// The rows that keep this node from rebuilding a unique index. It quotes their keys.
+    /// The rows that keep this node from building a unique index. It quotes their keys.
     pub violation: Option<String>,
 }
 
@@ -123,16 +123,21 @@ impl ClusterState {
         if self.restore_by_id(base).is_some() {
             return Some(ViewRebuild::AwaitsRestore);
         }
+        Some(match self.view_violation(view) {
+            Some(_) => ViewRebuild::Violated,
+            None => ViewRebuild::Running,
+        })
+    }
+
+    /// Some rows that keep a unique index from being built, if a node has found any. It quotes their keys.
+    #[must_use]
+    pub fn view_violation(&self, view: TableId) -> Option<String> {
         // A node that has gone cannot take its report back.
         let counts = |host: HostId| {
             !self.topology.is_excluded(host) && self.topology.present().any(|(one, _)| one == host)
         };
-        let mut rows = self.view_build_rows(view);
-        if rows.any(|row| row.violation.is_some() && counts(HostId(row.host_id))) {
-            Some(ViewRebuild::Violated)
-        } else {
-            Some(ViewRebuild::Running)
-        }
+        self.view_build_rows(view)
+            .find_map(|row| row.violation.filter(|_| counts(HostId(row.host_id))))
     }
 
     /// The base tokens that a rebuild does not read yet, because an abandoned restore may have left rows on only some replicas.
@@ -181,12 +186,14 @@ impl ClusterState {
     }
 
     /// Whether one replica may build a view for all. A node of release 0.5 never does, so nobody must wait for it.
+    ///
+    /// Nor does that release know the fence of a build or the reports of violations, which therefore wait for this too.
     #[must_use]
     pub fn builds_views_for_all(&self) -> bool {
         self.feature_enabled(ClusterFeature::DataFormat6)
     }
 
-    /// The nodes whose rows of a base tablet the view needs.
+    /// The nodes whose rows of a base tablet the view needs. In release 0.5, a strongly consistent tablet has one such node.
     fn view_builders(&self, tablet: &Tablet) -> impl Iterator<Item = HostId> {
         let hosts = tablet
             .replica_sets()
@@ -202,6 +209,7 @@ impl ClusterState {
         let only = tablet
             .raft_group
             .as_ref()
+            .filter(|_| !self.builds_views_for_all())
             .and_then(|_| hosts.clone().max_by_key(weight));
         hosts.filter(move |host| only.is_none_or(|only| only == *host))
     }
@@ -239,6 +247,13 @@ impl ClusterState {
         Some((base, build))
     }
 
+    /// The last report of each node on a view that is not built.
+    #[must_use]
+    pub fn view_reports(&self, view: TableId) -> BTreeMap<HostId, BuiltTokens> {
+        let build = self.view_build_reports(view);
+        build.map(|(_, build)| build.reported).unwrap_or_default()
+    }
+
     /// `None` if the view is built, or gone. It looks at all tablets of the base.
     #[must_use]
     pub fn view_build(&self, view: TableId) -> Option<ViewBuild> {
@@ -261,8 +276,8 @@ impl ClusterState {
 
     /// What [`Self::view_build`] says of one node, and which tokens it is to build now.
     ///
-    /// It waits for the replicas of a higher rank that are up, until they have reported. The view cannot be complete without
-    /// them in any case, and as a rule their reports leave it nothing to do.
+    /// It waits for the replicas of a higher rank that are up, until they have reported. As a rule, their reports leave
+    /// it nothing to do.
     #[must_use]
     pub fn view_build_on(
         &self,
@@ -387,7 +402,7 @@ impl ViewBuild {
             messina_view_builds::upsert(&key, &Row { host_id, ranges }, at)
         };
         let (mut own, row) = (upsert(host.0, &built.own), Clustering { host_id: host.0 });
-        // Only a rebuild has violations, so no node of release 0.5 gets this column.
+        // Violations are reported only after an upgrade is finalized, so no node of release 0.5 gets this column.
         if before.violation != built.violation {
             own.add(match &built.violation {
                 Some(rows) => messina_view_builds::set_violation(&key, &row, rows, at),

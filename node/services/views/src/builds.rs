@@ -6,6 +6,7 @@
 mod parts;
 mod queue;
 mod tasks;
+mod turns;
 pub mod worker;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +14,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::{TableId, WriteTime};
+use cql_types::{TableId, Token, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{BuiltTokens, ClusterState, NodeViewBuild, ViewRebuild};
 use node_coordinator::Coordinator;
@@ -26,6 +27,7 @@ use tokio::time::sleep;
 use crate::LOGGER;
 use parts::Parts;
 use tasks::BuildTask;
+use turns::Turns;
 
 pub use tasks::ViewBuilds;
 
@@ -62,6 +64,9 @@ struct LocalBuild {
     report_error: Option<String>,
     next_retry: Deadline,
     is_failing: bool,
+    /// The rows that violate a unique index, with a token of their page.
+    violation: Option<(Token, String)>,
+    turns: Turns,
     /// It runs while group 0 lacks a report of some of this node's ranges.
     task: Option<Arc<BuildTask>>,
 }
@@ -148,7 +153,12 @@ fn plan(
         local.end_task(node, outcome);
     }
     for view in unbuilt {
-        let is_up = |host| coordinator.view_builder().is_up(state, host);
+        let stalled = match builds.get_mut(&view) {
+            Some(local) => local.turns.stalled(state, view, report_interval(state)),
+            None => BTreeSet::new(),
+        };
+        let is_up =
+            |host| coordinator.view_builder().is_up(state, host) && !stalled.contains(&host);
         if let Some(build) = state.view_build_on(view, state.local.host_id, is_up) {
             let begin = || LocalBuild::begin(node, state, view, &build);
             let local = builds.entry(view).or_insert_with(begin);
@@ -170,6 +180,9 @@ impl LocalBuild {
         build: &NodeViewBuild,
     ) -> Self {
         let built = build.reported.clone();
+        // After a restart, the reported violation stands until the build has got on.
+        let left = build.due.difference(&built.own);
+        let next = left.iter().next().map(|(first, _)| first);
         let pages = state.local.shards as usize * worker::PAGES_PER_SHARD;
         let parts = Parts::new(built, pages, state.local.bugs);
         node.view_builds.queue.insert(view, parts);
@@ -181,6 +194,8 @@ impl LocalBuild {
             report_error: None,
             next_retry: Deadline::after(POLL_PERIOD),
             is_failing: false,
+            violation: next.zip(build.reported.violation.clone()),
+            turns: Turns::default(),
             task: None,
         }
     }
@@ -205,18 +220,24 @@ impl LocalBuild {
         if retries {
             self.next_retry = Deadline::after(POLL_PERIOD);
         }
-        let (built, is_done, error) = node.view_builds.queue.update(view, |parts| {
+        let (mut built, violation, is_done, error) = node.view_builds.queue.update(view, |parts| {
             parts.set_tokens(stored, due);
             if retries {
                 parts.retry();
             }
             let error = parts.error().map(str::to_owned);
-            let built = BuiltTokens {
-                violation: parts.violation(),
-                ..parts.built().clone()
-            };
-            (built, parts.is_done(), error)
+            (
+                parts.built().clone(),
+                parts.violation(),
+                parts.is_done(),
+                error,
+            )
         });
+        // It stands until its page is built, also if that has become the turn of another replica.
+        let unbuilt = needed.difference(&built.own);
+        let stands = |(token, _): &(Token, String)| unbuilt.first_gap(*token, *token).is_none();
+        self.violation = violation.or_else(|| self.violation.take().filter(stands));
+        built.violation = self.violation.as_ref().map(|(_, rows)| rows.clone());
         // The last node that the build waited for may have left, and then any report completes it.
         let is_complete = || state.view_build(view).is_some_and(|all| all.is_complete());
         let has_news = built != *reported || is_reported && is_complete();
@@ -227,11 +248,11 @@ impl LocalBuild {
         }
         self.is_failing = error.is_some();
         if let Some(task) = &self.task {
-            let done = stored.difference(&needed.difference(&built.own));
+            let done = stored.difference(&unbuilt);
             task.set_progress(tasks::progress(&done, stored));
             task.set_waiting(error);
         }
-        // A restore and the operator wait for news of violations.
+        // A CREATE, a restore and the operator wait for news of violations.
         let is_urgent = is_done || built.violation != reported.violation;
         if has_news && (is_urgent || self.next_report.has_passed()) {
             self.next_report = Deadline::after(report_interval(state));

@@ -35,7 +35,7 @@ pub enum BuildError {
     #[error("a row of the partition with token {} is too large for a transaction; shorten or delete it, or drop the view", .0.0)]
     RowTooLarge(Token),
     /// How rows of the page violate the index. The reasons quote keys, so they are not a part of the message.
-    #[error("rows violate the unique index; see build_failure in system.messina_indexes")]
+    #[error("rows violate the unique index; see violation in system.messina_view_builds")]
     Violated(Vec<String>),
     /// An injection point failed it.
     #[error(transparent)]
@@ -53,6 +53,8 @@ pub struct BuildCursor {
     pub(super) rows: u64,
     /// In a strongly consistent table: no write without the view can be committed up to this token any more.
     pub(super) fenced_to: Option<Token>,
+    /// The last token of the next page, if its rows violate a unique index.
+    pub(super) violated_to: Option<Token>,
     for_all_from: Option<Token>,
 }
 
@@ -67,6 +69,7 @@ impl BuildCursor {
             is_done: false,
             rows: PAGE_ROWS,
             fenced_to: None,
+            violated_to: None,
             for_all_from: None,
         }
     }
@@ -102,6 +105,14 @@ impl BuildCursor {
         let (next, last) = self.remaining().filter(|(next, last)| next < last)?;
         self.last = Token::from_unsigned(next.unsigned().midpoint(last.unsigned()));
         Some(Self::new(Token(self.last.0 + 1), last))
+    }
+
+    /// Keeps the tokens of a page whose rows violate a unique index, and returns a cursor for those behind it, if there are any.
+    pub fn split_behind_violation(&mut self) -> Option<Self> {
+        let end = self.violated_to.take().filter(|end| *end < self.last)?;
+        let behind = Self::new(end.next()?, self.last);
+        self.last = end;
+        Some(behind)
     }
 
     /// Moves it behind a page that has had all rows up to the token `end`, without building one.
@@ -155,6 +166,7 @@ impl BuildCursor {
             resume,
             rows: PAGE_ROWS.min(2 * self.rows),
             fenced_to: self.fenced_to,
+            violated_to: None,
             for_all_from: self.for_all_from,
         }
     }

@@ -30,7 +30,7 @@ pub(super) async fn build_strong_page(
         clock,
         ..
     } = rewriter.writer;
-    // No other replica builds these rows, so none would make up for a wrong clock.
+    // A page counts for all replicas, so none would make up for a wrong clock.
     let check_clock = || {
         clock
             .is_checked()
@@ -57,6 +57,7 @@ pub(super) async fn build_strong_page(
         .min(fenced_to)
         .min(route.tablet(first).last_token);
     let context = RequestContext::new(&state, Consistency::Quorum, Deadline::after(READ_TIMEOUT));
+    let is_for_all = state.builds_views_for_all();
     drop((route, state));
     let tokens = Partitions::Range {
         start: Bound::Included(first),
@@ -93,6 +94,7 @@ pub(super) async fn build_strong_page(
     let mut refused = rewriter.rewrite(&rows).await?;
     check_clock()?;
     if !refused.violations.is_empty() {
+        cursor.violated_to = Some(page.more.as_ref().map_or(end, |more| more.token));
         return Err(BuildError::Violated(refused.violations));
     }
     if let Some(token) = refused.too_large.pop() {
@@ -102,20 +104,28 @@ pub(super) async fn build_strong_page(
     counters.built_rows.add(rows.len() as u64);
     counters.skipped.add(refused.skipped);
     cursor.fenced_to = Some(fenced_to);
-    *cursor = cursor.resuming(page.more, end);
+    let next = cursor.resuming(page.more, end);
+    cursor.advance(next, is_for_all);
     Ok(())
 }
 
 /// Ends the writes that do not know the views of `base`, from `token` up to the returned one.
 ///
-/// A replica responds only once it has the sender's version of the table, and then refuses such writes whenever it leads.
-/// A replica that is added later has applied a later change of group 0.
+/// Only members that know the views store the fence, and each later leader has it, so a majority is enough.
+///
+/// Release 0.5 has no such entry, so until the upgrade is finalized each replica is asked. It responds only once it has the
+/// sender's version of the table. A replica that is added later has applied a later change of group 0.
 async fn fence(
     writer: &StrongViewWriter,
     base: &Arc<Table>,
     token: Token,
 ) -> Result<Token, BuildError> {
     let (state, deadline) = (writer.local.state(), Deadline::after(FENCE_TIMEOUT));
+    let context = RequestContext::new(&state, Consistency::Quorum, deadline);
+    if state.builds_views_for_all() {
+        drop(state);
+        return Ok(writer.client.commit_fence(base, token, context).await?);
+    }
     let route = state.route(base.id).ok_or(BuildError::Dropped)?;
     let tablet = route.tablet(token);
     let hosts = tablet.all_replicas().map(|replica| replica.host);
@@ -127,7 +137,6 @@ async fn fence(
                 .standing(&state, (base, tablet.last_token), host, deadline);
         standing.await.ok_or(BuildError::Unconfirmed(host))?;
     }
-    let context = RequestContext::new(&state, Consistency::Quorum, deadline);
     let last = writer
         .client
         .commit_earlier_writes(base, token, context)

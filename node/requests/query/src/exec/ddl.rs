@@ -182,8 +182,8 @@ impl DdlExecutor {
         }
         if let Some(build) = build {
             outcome.warnings.extend(match &outcome.done {
-                Some(done) => build.wait(coordinator, done).await?,
-                None => build.skipped_warning(&coordinator.local_shards().state()),
+                Some(done) => Box::pin(build.wait(coordinator, &self.group0, done, text)).await?,
+                None => build.wait_for_existing(coordinator).await?,
             });
         }
         Ok(outcome)

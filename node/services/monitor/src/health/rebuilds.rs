@@ -1,4 +1,4 @@
-//! The views and indexes that are not rebuilt yet after a restore.
+//! The views and indexes that are not rebuilt yet after a restore, and the unique indexes that rows violate.
 
 use cql_schema::{Table, ViewKind};
 use node_api::DataProblem;
@@ -19,7 +19,7 @@ fn name(view: &Table) -> String {
 /// Those whose restore has not ended are a part of its problem.
 pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
     let (mut violated, mut running) = (Vec::new(), Vec::new());
-    let mut awaits_repair = false;
+    let (mut violated_new, mut awaits_repair) = (Vec::new(), false);
     for view in state.views() {
         awaits_repair |= state
             .tokens_awaiting_repair(view.id)
@@ -29,6 +29,7 @@ pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
         match state.view_rebuild(view.id) {
             Some(ViewRebuild::Violated) => violated.push(name(view)),
             Some(ViewRebuild::Running) => running.push(name(view)),
+            None if state.view_violation(view.id).is_some() => violated_new.push(name(view)),
             Some(ViewRebuild::AwaitsRestore) | None => {}
         }
     }
@@ -36,11 +37,19 @@ pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
         names.cold_sort();
         (!names.is_empty()).then(|| words::tables(names.into_iter()))
     };
-    let violated = list(violated).map(|names| DataProblem {
+    // Anyone may read health, so it names no row.
+    let restored = list(violated).map(|names| {
+        format!("Restored rows violate the unique index {names}: it refuses writes to its columns")
+    });
+    let new = list(violated_new).map(|names| {
+        format!("Rows violate the unique index {names}: it is not built, and can admit further duplicates")
+    });
+    let texts = Vec::from_iter(restored.into_iter().chain(new));
+    let violated = (!texts.is_empty()).then(|| DataProblem {
         kind: "unique_index_violated".to_owned(),
         subject: String::new(),
-        text: format!("Restored rows violate the unique index {names}: it refuses writes to its columns"),
-        remedy: "delete the rows that the column violation of system.messina_view_builds names, or set their values to null".to_owned(),
+        text: texts.join(". "),
+        remedy: "delete the rows that the column violation of system.messina_view_builds names, or set their values to null; the build then ends by itself".to_owned(),
     });
     let remedy = if awaits_repair {
         "that restore was abandoned, so the rebuild waits for a repair of its table; run `messina nodetool repair` if automatic repairs are off"

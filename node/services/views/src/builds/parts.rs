@@ -3,6 +3,8 @@
 //! A claim lasts for one page. Only the lowest parts can be claimed, as many as the shards build at once, and a part
 //! is split only while there are fewer. So the built tokens form at most as many ranges as the
 //! due ones, and one more for each such page, however many tablets they span.
+//!
+//! A page whose rows violate a unique index becomes a part of its own, so that the index gets the values behind it.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +12,9 @@ use cql_types::{Token, WriteTime};
 use node_cluster::{BuiltTokens, TokenRanges};
 use node_coordinator::BuildCursor;
 use node_env::{InjectedBugs, injected_bug};
+
+/// The build goes on behind so many pages that violate a unique index. Each is retried every second.
+const VIOLATED_PARTS_MAX: usize = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
@@ -33,7 +38,7 @@ struct Part {
 /// The right to build the next page of a part.
 pub(super) struct Claim {
     pub(super) cursor: BuildCursor,
-    /// Set if rows of the page violate a unique index that is being rebuilt.
+    /// Set if rows of the page violate a unique index.
     pub(super) violation: Option<String>,
     first: Token,
     last: Token,
@@ -78,9 +83,17 @@ impl Parts {
         self.left.values().find_map(|part| part.error.as_deref())
     }
 
-    /// The rows of the lowest part that violate a unique index.
-    pub(super) fn violation(&self) -> Option<String> {
-        self.left.values().find_map(|part| part.violation.clone())
+    /// The rows of the lowest part that violate a unique index, with the first token of their page.
+    pub(super) fn violation(&self) -> Option<(Token, String)> {
+        let of = |part: &Part| Some((part.cursor.remaining()?.0, part.violation.clone()?));
+        self.left.values().find_map(of)
+    }
+
+    /// How many of the lowest parts violate a unique index, and do not hold up those behind them.
+    fn violated_parts(&self) -> usize {
+        let lowest = self.left.values().take(self.pages + VIOLATED_PARTS_MAX);
+        let violated = lowest.filter(|part| part.violation.is_some());
+        violated.count().min(VIOLATED_PARTS_MAX)
     }
 
     /// Follows the tokens of which this node is a complete replica, and those of them that it is to build now.
@@ -111,7 +124,8 @@ impl Parts {
     }
 
     pub(super) fn claim(&mut self) -> Option<Claim> {
-        let mut lowest = self.left.values_mut().take(self.pages);
+        let claimable = self.pages + self.violated_parts();
+        let mut lowest = self.left.values_mut().take(claimable);
         let part = lowest.find(|part| part.state == State::Ready)?;
         let (first, last) = part.cursor.remaining()?;
         self.claims += 1;
@@ -139,8 +153,8 @@ impl Parts {
         if let Err(error) = outcome {
             (part.state, part.error) = (State::Failed, Some(error));
             // Another error says nothing about the rows.
-            part.violation = claim.violation.or_else(|| part.violation.take());
-            return false;
+            part.violation = claim.violation.take().or_else(|| part.violation.take());
+            return self.go_on_behind_violation(claim);
         }
         self.left.remove(&claim.last);
         if injected_bug!(self.bugs, ReportUnbuiltParts) {
@@ -164,6 +178,21 @@ impl Parts {
         };
         self.add(upper);
         true
+    }
+
+    /// Cuts the part of a failed claim behind its page, if that violates a unique index. Returns whether it has.
+    fn go_on_behind_violation(&mut self, mut claim: Claim) -> bool {
+        if self.violated_parts() < VIOLATED_PARTS_MAX
+            && let Some(behind) = claim.cursor.split_behind_violation()
+            && let Some((_, last)) = claim.cursor.remaining()
+            && let Some(mut part) = self.left.remove(&claim.last)
+        {
+            part.cursor = claim.cursor;
+            self.left.insert(last, part);
+            self.add(behind);
+            return true;
+        }
+        false
     }
 
     fn add_built(&mut self, claim: &Claim, last: Token) {

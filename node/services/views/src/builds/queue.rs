@@ -88,17 +88,19 @@ impl BuildQueue {
         let Some(parts) = views.parts.get_mut(&view) else {
             return;
         };
+        let is_violated = claim.violation.is_some();
         let (is_split, is_done) = (parts.release(claim, outcome), parts.is_done());
         drop(views);
         if is_split {
             self.has_parts.notify_waiters();
         }
-        if is_done {
+        // A CREATE may be waiting for either report.
+        if is_done || is_violated {
             self.has_finished.notify_one();
         }
     }
 
-    /// Waits until the last part of a view has been built since the last call. One task calls it.
+    /// Waits until the last part of a view has been built, or a page has found a violation, since the last call. One task calls it.
     pub(super) async fn await_finished(&self) {
         self.has_finished.notified().await;
     }

@@ -19,7 +19,7 @@ pub(super) const PAGES_PER_SHARD: usize = 3;
 
 /// A node reports so many of the violations in a page.
 const VIOLATIONS_MAX: usize = 10;
-const VIOLATED: &str = "rows violate the unique index; see violation in system.messina_view_builds";
+const DROPPING: &str = "rows violate the unique index; see build_failure in system.messina_indexes";
 
 /// Builds pages of whichever parts are next. It runs on every shard, and never ends.
 pub fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) -> LocalBoxFuture<'static, ()> {
@@ -38,13 +38,13 @@ async fn build_pages(node: &ViewBuildContext, coordinator: &Coordinator) {
             let built = builder.build_page(view, &mut claim.cursor).await;
             let mut outcome = built.as_ref().copied().map_err(ToString::to_string);
             if let Err(BuildError::Violated(mut reasons)) = built {
-                if node.published.load().view_rebuild(view).is_some() {
-                    // Clients rely on this index, so it stays. The same rows make the same report at each retry.
+                if node.published.load().builds_views_for_all() {
+                    // Only its CREATE may give an index up. The same rows make the same report at each retry.
                     reasons.cold_sort();
                     reasons.truncate(VIOLATIONS_MAX);
                     claim.violation = Some(reasons.join("; "));
-                    outcome = Err(VIOLATED.to_owned());
                 } else if let Some(reason) = reasons.pop() {
+                    outcome = Err(DROPPING.to_owned());
                     Box::pin(drop_index(node, coordinator, view, &reason)).await;
                 }
             }
@@ -58,8 +58,8 @@ async fn build_pages(node: &ViewBuildContext, coordinator: &Coordinator) {
     }
 }
 
-/// Drops a new unique index that rows violate, so that none stays which is enforced only for new rows. If that fails, the retry
-/// of the page comes here again.
+/// Drops a new unique index that rows violate, as release 0.5 does. Until an upgrade from it is finalized, group 0 cannot hold
+/// a violation. If the drop fails, the retry of the page comes here again.
 async fn drop_index(node: &ViewBuildContext, coordinator: &Coordinator, id: TableId, reason: &str) {
     let Some(table) = node.published.load().schema.table_by_id(id).cloned() else {
         return;

@@ -12,8 +12,9 @@ use tokio::time::sleep;
 
 use super::super::super::Member;
 use super::super::super::view_check::await_builds;
+use super::super::availability::{monitor, serve};
 use super::super::injected_bugs::assert_needed;
-use super::super::strong::strong_with;
+use super::super::strong::{leader_and_followers, strong_with};
 use super::super::{Cluster, KEYS, SECOND, all_keys, until};
 use super::{DUPLICATE, UNIQUE, VIEW, assert_exact, assert_refused, cluster_with, set};
 use crate::machine::run;
@@ -27,6 +28,13 @@ fn inject_all(cluster: &Cluster, point: &str) {
 
 fn end_injections(cluster: &Cluster) {
     cluster.members.iter().for_each(Member::end_injections);
+}
+
+/// The reported violation of the only index, which must exist.
+fn violation(member: &Member) -> Option<String> {
+    let state = member.state();
+    let index = state.views().next().unwrap().id;
+    state.view_violation(index)
 }
 
 #[rstest]
@@ -60,28 +68,126 @@ fn a_coordinator_that_has_missed_a_view_waits_for_it(#[case] write: &str) {
     });
 }
 
+/// It could otherwise be elected, and take writes without the index.
 #[test]
-fn a_build_waits_for_every_replica_that_could_lead() {
-    run(1, async {
-        let cluster = cluster_with(3, 3, &[]).await;
-        let leader = cluster.node(cluster.leader().await);
-        for key in all_keys() {
-            leader.run(One, &set(key, key)).await;
+fn a_replica_that_lacks_the_schema_holds_up_no_build_and_stays_behind_its_fence() {
+    assert_needed(node_strong::bugs::FenceWithoutSchema, async |bugs| {
+        let cluster = strong_with(bugs, 3, 3, 1).await;
+        cluster.stop_balancer().await;
+        let first = cluster.leader().await;
+        let (leader, mut followers) = leader_and_followers(&cluster);
+        followers.sort_by_key(|member| member.number == first);
+        let (stale, other) = (followers[0], followers[1]);
+        for statement in ["ALTER TABLE k.t ADD w int", &set(0, 1)] {
+            leader.run(One, statement).await;
         }
-        let stale = cluster.node(1 + leader.number % 3);
         stale.inject("rpc_receive_group0", Action::Fail);
-        assert!(leader.warnings(VIEW).await.contains("cannot be read until"));
-        assert_refused(leader, "SELECT p FROM k.by_v", "until it is built").await;
-        for shard in cluster
-            .members
-            .iter()
-            .flat_map(|member| &member.node.shards)
-        {
-            assert_eq!(shard.replica.view_backlog().counters.built_rows.get(), 0);
+        leader.run(One, UNIQUE).await;
+        await_builds(std::slice::from_ref(leader)).await;
+        assert!(stale.state().views().next().is_none());
+        assert_refused(leader, &set(1, 1), DUPLICATE).await;
+        other.inject("rpc_receive_tablet_raft", Action::Fail);
+        let write = "UPDATE k.t SET w = 1 WHERE p = 0";
+        leader.request(One, write).await.is_err()
+    });
+}
+
+#[test]
+fn views_are_built_while_a_node_is_down() {
+    run(1, async {
+        let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 8).await;
+        for key in all_keys() {
+            cluster.node(1).run(One, &set(key, key)).await;
         }
-        stale.end_injections();
+        let (_, machine) = cluster.lose(3).await;
+        sleep(10 * SECOND).await;
+        let node = cluster.node(1);
+        for definition in [UNIQUE, VIEW] {
+            node.run(One, definition).await;
+        }
         await_builds(&cluster.members).await;
-        assert_eq!(leader.run(Quorum, "SELECT p FROM k.by_v").await, all_keys());
+        assert_refused(node, &set(-1, 1), DUPLICATE).await;
+        assert_eq!(node.run(Quorum, "SELECT p FROM k.by_v").await, all_keys());
+        cluster.start(3, machine).await;
+        await_builds(&cluster.members).await;
+        sleep(10 * SECOND).await;
+        assert_refused(cluster.node(3), &set(-1, 1), DUPLICATE).await;
+        assert_exact(cluster.node(1), &["one_v", "by_v"]).await;
+    });
+}
+
+#[test]
+fn a_duplicate_during_a_build_without_a_node_shows_in_health_until_it_is_corrected() {
+    run(1, async {
+        let mut cluster = cluster_with(3, 3, &[&set(70_001, 80_001)]).await;
+        serve(&cluster).await;
+        let (_, machine) = cluster.lose(3).await;
+        sleep(10 * SECOND).await;
+        inject_all(&cluster, "view_build_step");
+        let node = cluster.node(1);
+        assert!(node.warnings(UNIQUE).await.contains("still being built"));
+        node.run(Quorum, &set(70_002, 80_001)).await;
+        end_injections(&cluster);
+        let problems = |member: &Member| monitor(member).data().problems().join("\n");
+        let is_told = |member: &Member| problems(member).contains("unique index k.one_v");
+        until("health tells", || cluster.members.iter().all(is_told)).await;
+        let told = problems(node);
+        assert!(!told.contains("70001") && !told.contains("80001"), "{told}");
+
+        cluster.start(3, machine).await;
+        for _ in 0..60 {
+            sleep(SECOND).await;
+            assert!(is_told(cluster.node(1)));
+        }
+        let node = cluster.node(3);
+        assert!(violation(node).unwrap().contains("(p = 70001)"));
+        node.run(Quorum, &set(70_002, 2)).await;
+        await_builds(&cluster.members).await;
+        assert!(!cluster.members.iter().any(is_told));
+        assert_refused(node, &set(3, 80_001), DUPLICATE).await;
+        assert_exact(node, &["one_v"]).await;
+    });
+}
+
+#[test]
+fn a_violated_index_gets_the_values_behind_the_violation() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &[]).await;
+        cluster.stop_balancer().await;
+        let (node, mut keys) = (cluster.node(1), all_keys());
+        keys.sort_by_key(|key| tablets::token(&node.state(), *key));
+        let (first, last) = (keys[0], keys[keys.len() - 1]);
+        let expiring = format!("UPDATE k.t USING TTL 3600 SET v = 1 WHERE p = {first}");
+        for statement in [&expiring, &set(last, 2)] {
+            node.run(One, statement).await;
+        }
+        node.inject("view_build_step", Action::Fail);
+        node.run(One, UNIQUE).await;
+        node.end_injections();
+        sleep(10 * SECOND).await;
+        assert!(violation(node).unwrap().contains("has a TTL"));
+        assert_refused(node, &set(-1, 2), DUPLICATE).await;
+        node.run(One, &set(first, 1)).await;
+        await_builds(&cluster.members).await;
+    });
+}
+
+#[test]
+fn a_second_create_of_an_index_that_is_given_up_fails_too() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &[&set(1, 1), &set(2, 1)]).await;
+        let (node, create) = (
+            cluster.node(1),
+            "CREATE UNIQUE INDEX IF NOT EXISTS one_v ON k.t (v)",
+        );
+        node.inject("view_build_step", Action::Fail);
+        let why = "have the same value";
+        tokio::join!(assert_refused(node, create, why), async {
+            sleep(SECOND).await;
+            node.end_injections();
+            assert_refused(node, create, why).await;
+        });
+        assert!(node.state().views().next().is_none());
     });
 }
 
@@ -199,12 +305,12 @@ fn a_build_names_a_row_that_fits_no_transaction_and_goes_on_without_it() {
 }
 
 #[test]
-fn a_long_build_enforces_new_values_and_fails_after_a_restart() {
+fn a_long_build_enforces_new_values_and_keeps_its_index_through_a_restart() {
     run(1, async {
         let mut cluster = cluster_with(1, 1, &[&set(1, 1)]).await;
         inject_all(&cluster, "view_build_step");
         let node = cluster.node(1);
-        assert!(node.warnings(UNIQUE).await.contains("build_failure"));
+        assert!(node.warnings(UNIQUE).await.contains("nodetool health"));
         // The first row has no entry yet.
         node.run(One, &set(2, 1)).await;
         assert_refused(node, &set(3, 1), DUPLICATE).await;
@@ -216,22 +322,20 @@ fn a_long_build_enforces_new_values_and_fails_after_a_restart() {
         let machine = cluster.kill(1).await;
         cluster.start(1, machine).await;
         let node = cluster.node(1);
-        until("the index is dropped", || {
-            node.state().views().next().is_none()
-        })
-        .await;
-        let state = node.state();
+        until("the violation is found", || violation(node).is_some()).await;
+        sleep(60 * SECOND).await;
         assert_eq!(
-            state
-                .index_build_failure(state.schema.table("k", "t").unwrap())
-                .unwrap(),
-            "Cannot build the unique index one_v: the rows (p = 1) and (p = 2) have the same value"
+            violation(node).unwrap(),
+            "the rows (p = 1) and (p = 2) have the same value"
         );
+        node.run(One, "DELETE FROM k.t WHERE p = 2").await;
+        await_builds(&cluster.members).await;
+        assert_refused(node, &set(2, 1), DUPLICATE).await;
     });
 }
 
 #[test]
-fn a_violated_index_is_dropped_only_after_its_transactions() {
+fn create_keeps_a_violated_index_whose_transactions_do_not_end() {
     run(1, async {
         let cluster = cluster_with(1, 1, &[]).await;
         cluster.stop_balancer().await;
@@ -242,20 +346,24 @@ fn a_violated_index_is_dropped_only_after_its_transactions() {
         let expiring = format!("UPDATE k.t USING TTL 3600 SET v = 1 WHERE p = {first}");
         node.run(One, &expiring).await;
         node.inject("view_build_step", Action::Fail);
-        node.run(One, UNIQUE).await;
-        node.inject("transaction_before_resolve", Action::Fail);
-        let _may_time_out = node.request(One, &set(last, 2)).await;
-        let shared = &node.node.shared;
-        shared.env.injections.disable("view_build_step").unwrap();
-        sleep(15 * SECOND).await;
-        let has_index = || node.state().views().next().is_some();
-        assert!(has_index());
-        let errors = shared.view_builds.errors();
-        assert!(errors[0].1.contains("rows violate"), "{errors:?}");
+        let write = async {
+            sleep(SECOND / 2).await;
+            node.inject("transaction_before_resolve", Action::Fail);
+            let _may_time_out = node.request(One, &set(last, 2)).await;
+        };
+        let build = async {
+            sleep(SECOND).await;
+            let injections = &node.node.shared.env.injections;
+            injections.disable("view_build_step").unwrap();
+        };
+        let (warning, (), ()) = tokio::join!(node.warnings(UNIQUE), write, build);
+        assert!(warning.contains("still being built"), "{warning}");
         node.end_injections();
-        until("the index is dropped", || !has_index()).await;
-        node.run(One, &set(first, 2)).await;
-        assert_eq!(node.run(Quorum, "SELECT v FROM k.t").await, [2, 2]);
+        sleep(30 * SECOND).await;
+        assert!(violation(node).unwrap().contains("has a TTL"));
+        node.run(One, &set(first, 1)).await;
+        await_builds(&cluster.members).await;
+        assert_eq!(node.run(Quorum, "SELECT v FROM k.t").await, [1, 2]);
     });
 }
 

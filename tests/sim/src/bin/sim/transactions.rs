@@ -2,6 +2,7 @@
 //!
 //! A seed is short, so that many fit into a run. The statements and their checks are those of [`messina_tests::transactions`].
 
+mod late_index;
 mod load;
 
 use std::time::Duration;
@@ -120,6 +121,18 @@ impl Scenario<'_> {
             }
             world.heal_network();
         };
+        let has_late_index = late_index::is_chosen(self.config);
+        if has_late_index {
+            late_index::fill(load).await;
+        }
+        let disturbing = async {
+            let creating = async {
+                if has_late_index {
+                    late_index::create(world, load, self.config.seed).await;
+                }
+            };
+            tokio::join!(disturbing, creating);
+        };
         let disturbing =
             stalls::beside_stalls(operator.world(), self.config.stall_seed(), disturbing);
         remedies::beside_damage(operator, self.config.damage_seed, disturbing).await;
@@ -127,6 +140,9 @@ impl Scenario<'_> {
             operator.finish(&mut rng).await;
         }
         until("all nodes are back up", POLL, async || world.all_serve()).await;
+        if has_late_index {
+            late_index::finish(world, load).await;
+        }
         load.finish().await;
         // A group that still has a record of a transaction does not fall silent.
         strong::check(world).await;

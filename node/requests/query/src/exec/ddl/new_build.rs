@@ -1,15 +1,21 @@
 //! Gives a new view or index a moment, so that on a small table CREATE returns with the outcome of the build.
+//!
+//! Only here is a unique index given up, and its CREATE then fails. One whose CREATE has succeeded stays, whatever its build finds.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::ErrorBody;
-use cql_schema::{Change, Column, Index, IndexedColumn, SchemaChange, Table};
+use cql_schema::{
+    Change, Column, DropIndex, FailedBuild, Index, IndexedColumn, SchemaChange, Table,
+};
 use cql_syntax::Permission;
 use cql_types::TableId;
 use node_auth::{Login, User};
 use node_cluster::{ClusterState, ViewRebuild};
-use node_coordinator::Coordinator;
+use node_coordinator::{Coordinator, TablePause};
 use node_env::Deadline;
+use node_group0::{Author, Group0Error, Group0Handle};
 
 use crate::failure;
 use crate::statement::Group0Statement;
@@ -21,6 +27,8 @@ const SHORT_BUILD: Duration = Duration::from_secs(1);
 const SHORT_STRONG_BUILD: Duration = Duration::from_secs(5);
 
 const AWAITS_RESTORE: &str = "The table is being restored, and its views and global and unique indexes are built when that ends; see `messina nodetool health`";
+
+const NAME_TAKEN: &str = "No unique index was created, because another index has its name; drop that one, or choose another name";
 
 /// The build that a statement begins.
 pub(super) struct NewBuild {
@@ -52,20 +60,46 @@ impl NewBuild {
         })
     }
 
-    /// The warning for a statement that has done nothing, if its client would wrongly take the values for unique.
-    pub(super) fn skipped_warning(&self, state: &ClusterState) -> Option<String> {
-        let (keyspace, table) = self.indexed.as_ref()?;
-        let table = state.schema.table(keyspace, table)?;
-        (!self.unique.is_empty() && self.index(table).is_none()).then(|| {
-            "No unique index was created, because another index has its name; drop that one, or choose another name".to_owned()
-        })
+    /// As [`Self::wait`], for a statement that has done nothing. Its client must not wrongly take the values for unique.
+    ///
+    /// The CREATE of another client may still give the index up, so this one waits for as long.
+    pub(super) async fn wait_for_existing(
+        &self,
+        coordinator: &Coordinator,
+    ) -> Result<Option<String>, ErrorBody> {
+        let Some((keyspace, name)) = self.indexed.as_ref().filter(|_| !self.unique.is_empty())
+        else {
+            return Ok(None);
+        };
+        let table_in = |state: &ClusterState| state.schema.table(keyspace, name).cloned();
+        if table_in(&coordinator.local_shards().state())
+            .is_some_and(|table| self.index(&table).is_none())
+        {
+            return Ok(Some(NAME_TAKEN.to_owned()));
+        }
+        let has_ended = |state: &ClusterState| {
+            let unbuilt = table_in(state).and_then(|table| self.index(&table)?.table);
+            unbuilt.is_none_or(|id| state.is_view_built(id) || state.view_rebuild(id).is_some())
+        };
+        let waited = Deadline::after(SHORT_STRONG_BUILD)
+            .run(coordinator.await_state(has_ended))
+            .await;
+        let state = coordinator.local_shards().state();
+        match table_in(&state) {
+            Some(table) if self.index(&table).is_none() => {
+                Err(failure::invalid(self.failure(&state, &table)))
+            }
+            Some(_) | None => Ok(waited.is_err().then(|| self.warning(&state).to_owned())),
+        }
     }
 
     /// Returns a warning if a build goes on that the client must know of, and an error if it has failed.
     pub(super) async fn wait(
         &self,
         coordinator: &Coordinator,
+        group0: &Group0Handle,
         done: &SchemaChange,
+        text: &str,
     ) -> Result<Option<String>, ErrorBody> {
         let table_in = |state: &ClusterState| {
             state
@@ -74,7 +108,9 @@ impl NewBuild {
                 .cloned()
         };
         let has_ended = |state: &ClusterState| {
-            table_in(state).is_none_or(|table| self.has_ended(state, &table))
+            table_in(state).is_none_or(|table| {
+                self.has_ended(state, &table) || self.violated(state, &table).is_some()
+            })
         };
         let awaits_restore = |state: &ClusterState| {
             let table = table_in(state)?;
@@ -100,8 +136,18 @@ impl NewBuild {
             // A longer build goes on, and reads warn until it ends.
             return Ok(None);
         }
-        if waited.is_err() {
-            return Ok(Some(self.warning().to_owned()));
+        let mut goes_on = waited.is_err();
+        let violated = {
+            let state = coordinator.local_shards().state();
+            table_in(&state).and_then(|table| self.violated(&state, &table))
+        };
+        if let Some((table, drop)) = violated {
+            let given_up = give_up(coordinator, group0, table, drop).await;
+            goes_on = !given_up.map_err(|error| failure::group0(&error, text))?;
+        }
+        if goes_on {
+            let warning = self.warning(&coordinator.local_shards().state());
+            return Ok(Some(warning.to_owned()));
         }
         // The next request of the client may go to any node. One that is late refuses it for a moment.
         let _unconfirmed = coordinator
@@ -127,6 +173,23 @@ impl NewBuild {
             .find(|index| index.is_unique() && index.unique == columns)
     }
 
+    /// The table of the new unique index and the change that drops it, if rows violate it. Those of a restore never drop it.
+    fn violated(&self, state: &ClusterState, table: &Table) -> Option<(Arc<Table>, DropIndex)> {
+        let index = self.index(table)?;
+        let id = index.table.filter(|id| state.view_rebuild(*id).is_none())?;
+        let rows = state.view_violation(id)?;
+        let drop = DropIndex {
+            keyspace: table.keyspace.to_string(),
+            name: index.name.to_string(),
+            if_exists: true,
+            failed_build: Some(FailedBuild {
+                table: id,
+                reason: format!("Cannot build the unique index {}: {rows}", index.name),
+            }),
+        };
+        Some((Arc::clone(state.schema.table_by_id(id)?), drop))
+    }
+
     fn has_ended(&self, state: &ClusterState, table: &Table) -> bool {
         let is_built = |index: &Index| index.table.is_none_or(|id| state.is_view_built(id));
         match table.view {
@@ -138,9 +201,11 @@ impl NewBuild {
         }
     }
 
-    const fn warning(&self) -> &'static str {
+    fn warning(&self, state: &ClusterState) -> &'static str {
         if self.unique.is_empty() {
             "The view is still being built, and cannot be read until then; see `messina nodetool viewbuildstatus`"
+        } else if state.builds_views_for_all() {
+            "The unique index is still being built, and can admit duplicates until then; see `messina nodetool viewbuildstatus`. If rows violate it, `messina nodetool health` says so, and the build ends once they are corrected"
         } else {
             "The unique index is still being built; see `messina nodetool viewbuildstatus`. If rows violate it, it is dropped, and build_failure in system.messina_indexes names them"
         }
@@ -159,4 +224,31 @@ impl NewBuild {
             None => "The unique index was dropped before it was built".to_owned(),
         }
     }
+}
+
+/// Drops a new unique index that rows violate. Returns false if it stays, because its transactions have not ended.
+async fn give_up(
+    coordinator: &Coordinator,
+    group0: &Group0Handle,
+    table: Arc<Table>,
+    drop: DropIndex,
+) -> Result<bool, Group0Error> {
+    // A dropped table takes its votes with it, so its transactions end first.
+    let pause = TablePause::begin(coordinator.strong(), vec![table]).await;
+    if pause.as_ref().is_some_and(|pause| !pause.is_drained) {
+        return Ok(false);
+    }
+    let description = format!(
+        "drop the unique index {}.{}, whose build has failed",
+        drop.keyspace, drop.name
+    );
+    group0
+        .change_schema(Change::DropIndex(drop), Author::default(), &description)
+        .await?;
+    // A leader that has not applied the DROP would prepare again once the pause ends.
+    let _unconfirmed = coordinator
+        .schema_agreement()
+        .wait(|state| state.schema.version())
+        .await;
+    Ok(true)
 }
