@@ -158,7 +158,8 @@ impl Run {
                     WriteOutcome::OtherShard(_) => "there",
                     WriteOutcome::Local(_)
                     | WriteOutcome::InFlight(_)
-                    | WriteOutcome::Pending(_) => "elsewhere",
+                    | WriteOutcome::Pending(_)
+                    | WriteOutcome::PendingStrong(_) => "elsewhere",
                 };
                 let written = self
                     .runtime

@@ -102,4 +102,4 @@ pub use view_check::{
 };
 pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
 pub use virtual_tables::{SystemWrite, VirtualRead, VirtualReadPermit, VirtualTables};
-pub use write::{PendingWrite, WriteCompletion, WriteOutcome};
+pub use write::{NotIsolated, PendingStrongWrite, PendingWrite, WriteCompletion, WriteOutcome};

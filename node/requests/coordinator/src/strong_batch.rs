@@ -1,17 +1,20 @@
-//! Runs a logged batch of strongly consistent tables as a transaction, or else hands it to the batchlog.
+//! Runs a logged batch or a statement for several strongly consistent partitions as a transaction, or else without isolation.
 
 use std::num::NonZeroU8;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ConditionalUpdate, Mutation, ReadResult};
-use node_replica::truncation::check_same_tables;
+use cql_mutation::{ConditionalUpdate, ListOperation, Mutation, ReadResult};
+use cql_schema::Table;
+use cql_types::TableId;
+use node_cluster::ClusterFeature;
 use node_replica::{LocalShards, RequestContext, ShardView, WriteCause, WriteError};
 use node_strong::LockSet;
 
 use crate::BatchlogManager;
-use crate::strong_write::StrongWriter;
-use crate::write::PendingWrite;
+use crate::plan::{WriteKind, WritePath};
+use crate::strong_write::StrongWrite;
+use crate::write::{NoTransaction, NotIsolated, PendingStrongWrite};
 
 /// A batch that may use the batchlog does not wait behind so many transactions. Each takes about two
 /// round trips, and between regions they must still fit into the write timeout.
@@ -42,79 +45,208 @@ pub(crate) fn needs_batchlog(
     bytes > local.batch_max() / 3 * 2 && may_use_batchlog(state, mutations)
 }
 
-/// Writes a batch. `mutations` and `lists` have one element for each partition.
-#[inline(never)]
-pub(crate) fn write(
-    batchlog: &Rc<BatchlogManager>,
-    strong: &StrongWriter,
-    state: &ShardView,
-    mutations: Vec<Mutation>,
-    lists: Vec<ConditionalUpdate>,
-    context: RequestContext,
-) -> Result<PendingWrite, WriteError> {
-    let table_of = |id| {
-        state
-            .schema
-            .table_by_id(id)
-            .cloned()
-            .ok_or_else(|| WriteError::no_table(id))
-    };
-    let may_fall_back = lists.is_empty() && may_use_batchlog(state, &mutations);
-    let mut locks = LockSet {
-        queue_max: QUEUE_MAX.filter(|_| may_fall_back),
-        ..LockSet::default()
-    };
-    for mutation in &mutations {
-        locks
-            .writes
-            .push((table_of(mutation.table)?, mutation.token));
+fn table_of(state: &ShardView, id: TableId) -> Result<&Arc<Table>, WriteError> {
+    let table = state.schema.table_by_id(id);
+    table.ok_or_else(|| WriteError::no_table(id))
+}
+
+/// Whether a constraint or a list index can reject an update for what its partition holds.
+fn is_checked(table: &Table, update: &ConditionalUpdate) -> bool {
+    let mut changes = update.lists.iter();
+    changes.any(|one| !matches!(one.operation, ListOperation::Remove(_)))
+        || update.calculations.iter().any(|one| {
+            let column = table.column_by_number(one.column);
+            column.is_some_and(|column| !column.constraints.is_empty())
+        })
+}
+
+/// Why a transaction has failed, if it had no effect and the same writes may succeed without one.
+fn obstacle(error: &WriteError) -> Option<NoTransaction> {
+    match error {
+        // A full disk would refuse a part of the writes too.
+        WriteError::Overloaded(_) if !error.is_full_disk() => Some(NoTransaction::Contended),
+        WriteError::Rejected(
+            WriteCause::TransactionTooLarge(..)
+            | WriteCause::ViewsTooLarge(..)
+            | WriteCause::CdcTooLarge(..)
+            | WriteCause::EntryTooLarge(..),
+        ) => Some(NoTransaction::TooLarge),
+        _ => None,
     }
-    for update in &lists {
-        let table = table_of(update.read.table)?;
-        locks
-            .writes
-            .push((Arc::clone(&table), table.token(&update.key)));
-        locks.reads.push((table, update.read.clone()));
-    }
-    let (writer, batchlog, planned) = (Rc::clone(&strong.views), Rc::clone(batchlog), state.time());
-    let mutations = Rc::new(mutations);
-    let for_batchlog = may_fall_back.then(|| Rc::clone(&mutations));
-    let transaction = Box::pin(async move {
-        let evaluate = |found: Vec<ReadResult>| {
-            let mut all = Vec::clone(&mutations);
-            for ((update, (table, _)), rows) in lists.iter().zip(&locks.reads).zip(found) {
-                match update.evaluate(table, rows, ConditionalUpdate::UNASSIGNED) {
-                    Ok((_, written)) => all.extend(
-                        written.map(|written| Mutation::new(table, update.key.clone(), written)),
-                    ),
-                    Err(error) => {
-                        return (
-                            Err(WriteError::Rejected(WriteCause::Condition(error))),
-                            Vec::new(),
-                        );
-                    }
-                }
-            }
-            (Ok(()), all)
-        };
-        writer.transact(&locks, context, true, evaluate).await?
-    });
-    Ok(Box::pin(async move {
-        match (batchlog.strong.run_as_task(transaction).await, for_batchlog) {
-            // The transaction has had no effect. A full disk would refuse a part of the logged batch too.
-            (Err(error @ WriteError::Overloaded(_)), Some(mutations)) if !error.is_full_disk() => {
-                let local = &batchlog.strong.views.local;
-                let (state, mutations) = (local.state(), Rc::unwrap_or_clone(mutations));
-                check_same_tables(&state, &mutations, planned)?;
-                // A table may have gained a view during the wait.
-                if !may_use_batchlog(&state, &mutations) {
-                    return Err(error);
-                }
-                local.note(|| "Falling back to the batchlog, because of contention".to_owned());
-                let context = context.at_version(state.topology.version);
-                Box::pin(batchlog.write_strong(&state, mutations, context)).await
-            }
-            (result, _) => result,
+}
+
+/// A logged batch or a statement. `mutations` and `lists` together have one element for each partition.
+#[derive(Clone)]
+pub(crate) struct StrongBatch {
+    pub(crate) mutations: Vec<Mutation>,
+    pub(crate) lists: Vec<ConditionalUpdate>,
+    pub(crate) kind: WriteKind,
+}
+
+impl StrongBatch {
+    /// Writes it on the path of its plan.
+    #[inline(never)]
+    pub(crate) fn begin(
+        self,
+        batchlog: &Rc<BatchlogManager>,
+        state: &Rc<ShardView>,
+        path: WritePath,
+        context: RequestContext,
+    ) -> Result<PendingStrongWrite, WriteError> {
+        let batchlog = Rc::clone(batchlog);
+        if path == WritePath::Transaction {
+            return self.transact(batchlog, state, context);
         }
-    }))
+        let cause = if state.feature_enabled(ClusterFeature::Transactions) {
+            NoTransaction::TooLarge
+        } else {
+            NoTransaction::Disabled
+        };
+        let state = Rc::clone(state);
+        Ok(Box::pin(async move {
+            let writing = self.write_unisolated(&batchlog, state, cause, context);
+            writing.await.map(Some)
+        }))
+    }
+
+    fn tables(&self) -> impl Iterator<Item = TableId> {
+        let plain = self.mutations.iter().map(|one| one.table);
+        plain.chain(self.lists.iter().map(|one| one.read.table))
+    }
+
+    /// How many transactions it waits behind, if it may give up its isolation under contention.
+    fn queue_max(&self, state: &ShardView) -> Option<NonZeroU8> {
+        if self.lists.is_empty() && may_use_batchlog(state, &self.mutations) {
+            return QUEUE_MAX;
+        }
+        // The statements of release 0.5 took no locks, so they must not time out in a queue either. But one that
+        // a constraint, a list index or a unique index can reject in a single partition is never divided for that.
+        let table = |id| state.schema.table_by_id(id);
+        let may_divide = self.kind == WriteKind::Statement
+            && self
+                .tables()
+                .all(|id| table(id).is_some_and(|one| one.views().is_empty()))
+            && self
+                .lists
+                .iter()
+                .all(|update| table(update.read.table).is_some_and(|one| !is_checked(one, update)));
+        may_divide.then_some(NonZeroU8::MAX)
+    }
+
+    fn locks(&self, state: &ShardView) -> Result<LockSet, WriteError> {
+        let mut locks = LockSet {
+            queue_max: self.queue_max(state),
+            ..LockSet::default()
+        };
+        for mutation in &self.mutations {
+            let table = table_of(state, mutation.table)?;
+            locks.writes.push((Arc::clone(table), mutation.token));
+        }
+        for update in &self.lists {
+            let table = table_of(state, update.read.table)?;
+            let token = table.token(&update.key);
+            locks.writes.push((Arc::clone(table), token));
+            locks.reads.push((Arc::clone(table), update.read.clone()));
+        }
+        Ok(locks)
+    }
+
+    /// Its mutations, given the results of the reads of its locks.
+    fn evaluate(
+        &self,
+        locks: &LockSet,
+        found: Vec<ReadResult>,
+    ) -> Result<Vec<Mutation>, WriteError> {
+        let mut all = self.mutations.clone();
+        for ((update, (table, _)), rows) in self.lists.iter().zip(&locks.reads).zip(found) {
+            let (_, written) = update
+                .evaluate(table, rows, ConditionalUpdate::UNASSIGNED)
+                .map_err(|error| WriteError::Rejected(WriteCause::Condition(error)))?;
+            all.extend(written.map(|written| Mutation::new(table, update.key.clone(), written)));
+        }
+        Ok(all)
+    }
+
+    fn transact(
+        self,
+        batchlog: Rc<BatchlogManager>,
+        state: &ShardView,
+        context: RequestContext,
+    ) -> Result<PendingStrongWrite, WriteError> {
+        let (locks, planned) = (self.locks(state)?, state.time());
+        let (writer, batch) = (Rc::clone(&batchlog.strong.views), Rc::new(self));
+        let (evaluated, has_queue_max) = (Rc::clone(&batch), locks.queue_max.is_some());
+        let transaction = Box::pin(async move {
+            let evaluate = |found: Vec<ReadResult>| match evaluated.evaluate(&locks, found) {
+                Ok(mutations) => (Ok(()), mutations),
+                Err(error) => (Err(error), Vec::new()),
+            };
+            writer.transact(&locks, context, true, evaluate).await?
+        });
+        Ok(Box::pin(async move {
+            let Err(error) = batchlog.strong.run_as_task(transaction).await else {
+                return Ok(None);
+            };
+            let state = batchlog.strong.views.local.state();
+            let cause = obstacle(&error).filter(|cause| match cause {
+                // A table may have gained a view or a constraint during the wait.
+                NoTransaction::Contended => has_queue_max && batch.queue_max(&state).is_some(),
+                NoTransaction::TooLarge | NoTransaction::Disabled => {
+                    batch.kind == WriteKind::Statement
+                }
+            });
+            let Some(cause) = cause else {
+                return Err(error);
+            };
+            if let Some(table) = state.first_replaced(batch.tables(), planned) {
+                return Err(WriteError::no_table(table));
+            }
+            let context = context.at_version(state.topology.version);
+            let writing =
+                Rc::unwrap_or_clone(batch).write_unisolated(&batchlog, state, cause, context);
+            Box::pin(writing).await.map(Some)
+        }))
+    }
+
+    /// Writes through the batchlog, or else each partition by itself.
+    async fn write_unisolated(
+        self,
+        batchlog: &BatchlogManager,
+        state: Rc<ShardView>,
+        cause: NoTransaction,
+        context: RequestContext,
+    ) -> Result<NotIsolated, WriteError> {
+        let (local, is_contended) = (
+            &batchlog.strong.views.local,
+            cause == NoTransaction::Contended,
+        );
+        let warning = |is_logged| NotIsolated { cause, is_logged };
+        let note_contention = || {
+            if is_contended {
+                local.note(|| "Falling back to the batchlog, because of contention".to_owned());
+            }
+        };
+        if self.kind == WriteKind::Logged {
+            note_contention();
+            let written = batchlog.write_strong(&state, self.mutations, context).await;
+            return written.map(|()| warning(true));
+        }
+        // The batchlog holds neither what depends on a read, nor a statement of any size.
+        if is_contended && self.lists.is_empty() && !state.captures_any(&self.mutations) {
+            note_contention();
+            match batchlog
+                .write_strong(&state, self.mutations.clone(), context)
+                .await
+            {
+                // A statement must not depend on the nodes that would store its entry.
+                Err(WriteError::Unavailable(_)) => {}
+                written => return written.map(|()| warning(true)),
+            }
+        }
+        local.note(|| "Writing each partition separately".to_owned());
+        let writes = StrongWrite::of_partitions(&state, self.mutations, self.lists)?;
+        drop(state);
+        batchlog.strong.write(writes, context).await?;
+        Ok(warning(false))
+    }
 }

@@ -51,6 +51,25 @@ impl StrongWrite {
         ))
     }
 
+    /// The writes of `mutations` and `lists`, which have one element for each partition.
+    pub(crate) fn of_partitions(
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        lists: Vec<ConditionalUpdate>,
+    ) -> Result<Vec<Self>, WriteError> {
+        let mut writes = Vec::with_capacity(mutations.len() + lists.len());
+        for mutation in mutations {
+            writes.push(Self::plain(state, mutation)?);
+        }
+        for update in lists {
+            let table = state.schema.table_by_id(update.read.table);
+            let table = table.ok_or_else(|| WriteError::no_table(update.read.table))?;
+            let (table, token) = (Arc::clone(table), table.token(&update.key));
+            writes.push(Self::conditional(state, table, token, Arc::new(update)));
+        }
+        Ok(writes)
+    }
+
     /// A plain write, or an update of counters.
     pub(crate) fn plain(state: &ShardView, mutation: Mutation) -> Result<Self, WriteError> {
         Self::new(state, mutation, |table, mutation| {

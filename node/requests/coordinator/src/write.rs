@@ -12,6 +12,7 @@
 mod in_flight;
 mod late_copies;
 mod live_replicas;
+mod not_isolated;
 mod open_handlers;
 mod outcome;
 mod partitions;
@@ -21,7 +22,9 @@ mod response_handler;
 pub(crate) use in_flight::InFlightWrites;
 pub(crate) use late_copies::{copy_late_commit, copy_late_writes};
 pub(crate) use live_replicas::LiveReplicaCache;
-pub use outcome::{PendingWrite, WriteCompletion, WriteOutcome};
+pub(crate) use not_isolated::NoTransaction;
+pub use not_isolated::NotIsolated;
+pub use outcome::{PendingStrongWrite, PendingWrite, WriteCompletion, WriteOutcome};
 pub(crate) use partitions::{CONCURRENCY, write_each};
 pub(crate) use replicated::{ReplicatedWriter, WriteTargets};
 pub(crate) use response_handler::{Derived, HintPolicy, Leader, ReplicaGroup};

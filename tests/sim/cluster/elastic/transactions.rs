@@ -4,6 +4,7 @@ mod batches;
 mod commits;
 mod procedures;
 mod reads;
+mod statements;
 mod tablets;
 mod waiters;
 

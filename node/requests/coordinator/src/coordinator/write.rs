@@ -3,7 +3,6 @@
 mod captured;
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use cql_mutation::{ConditionalUpdate, Mutation, is_one_partition};
 use cql_types::{Consistency, ShardId, WriteTime};
@@ -18,7 +17,7 @@ use node_replica::{
 use super::Coordinator;
 use crate::options::RequestOptions;
 use crate::plan::{WriteKind, WritePath, plan_list_write, plan_write};
-use crate::strong_batch;
+use crate::strong_batch::{self, StrongBatch};
 use crate::strong_write::{StrongWrite, by_partition};
 use crate::write::{PendingWrite, WriteOutcome, WriteTargets};
 
@@ -46,7 +45,8 @@ impl Coordinator {
     ) -> Result<WritePath, WriteError> {
         match plan_write(self.planner(state), mutations, level, kind) {
             Ok(WritePath::Transaction)
-                if strong_batch::needs_batchlog(&self.local, state, mutations) =>
+                if kind == WriteKind::Logged
+                    && strong_batch::needs_batchlog(&self.local, state, mutations) =>
             {
                 Ok(WritePath::StronglyConsistentBatchlog)
             }
@@ -96,19 +96,17 @@ impl Coordinator {
         let path = plan_list_write(state, mutations.len() + lists.len(), options.level, kind)?;
         self.note_write(Some(&path), &mutations);
         let context = self.write_context(state, options);
-        let writing = if path == WritePath::Transaction {
-            strong_batch::write(
-                &self.batchlog,
-                &self.strong,
-                state,
-                mutations,
-                lists,
-                context,
-            )?
-        } else {
-            self.write_strong(state, mutations, lists, context)?
+        if path == WritePath::StronglyConsistent {
+            let writing = self.write_strong(state, mutations, lists, context)?;
+            return Ok(WriteOutcome::Pending(writing));
+        }
+        let write = StrongBatch {
+            mutations,
+            lists,
+            kind,
         };
-        Ok(WriteOutcome::Pending(writing))
+        let writing = write.begin(&self.batchlog, state, path, context)?;
+        Ok(WriteOutcome::PendingStrong(writing))
     }
 
     /// Takes the response of the shard that a write was sent to. A write that has moved is sent
@@ -162,6 +160,10 @@ impl Coordinator {
                 }
                 WriteOutcome::InFlight(completion) => completion.await??,
                 WriteOutcome::Pending(pending) => {
+                    pending.await?;
+                    return Ok(LogPosition::NONE);
+                }
+                WriteOutcome::PendingStrong(pending) => {
                     pending.await?;
                     return Ok(LogPosition::NONE);
                 }
@@ -231,18 +233,16 @@ impl Coordinator {
             WritePath::StronglyConsistent => {
                 self.write_strong(state, by_partition(mutations), Vec::new(), context())?
             }
-            WritePath::Transaction => strong_batch::write(
-                &self.batchlog,
-                &self.strong,
-                state,
-                by_partition(mutations),
-                Vec::new(),
-                context(),
-            )?,
-            WritePath::StronglyConsistentBatchlog => {
-                let (batchlog, state) = (Rc::clone(&self.batchlog), Rc::clone(state));
-                let (mutations, context) = (by_partition(mutations), context());
-                Box::pin(async move { batchlog.write_strong(&state, mutations, context).await })
+            WritePath::Transaction
+            | WritePath::StronglyConsistentBatchlog
+            | WritePath::StronglyConsistentPartitions => {
+                let write = StrongBatch {
+                    mutations: by_partition(mutations),
+                    lists: Vec::new(),
+                    kind,
+                };
+                let writing = write.begin(&self.batchlog, state, path, context())?;
+                return Ok(WriteOutcome::PendingStrong(writing));
             }
             WritePath::InlineCounter(_) => {
                 return self
@@ -397,21 +397,7 @@ impl Coordinator {
         lists: Vec<ConditionalUpdate>,
         context: RequestContext,
     ) -> Result<PendingWrite, WriteError> {
-        let mut writes = Vec::with_capacity(mutations.len() + lists.len());
-        for mutation in mutations {
-            writes.push(StrongWrite::plain(state, mutation)?);
-        }
-        for update in lists {
-            let table = state.schema.table_by_id(update.read.table);
-            let table = table.ok_or_else(|| WriteError::no_table(update.read.table))?;
-            let (table, token) = (Arc::clone(table), table.token(&update.key));
-            writes.push(StrongWrite::conditional(
-                state,
-                table,
-                token,
-                Arc::new(update),
-            ));
-        }
+        let writes = StrongWrite::of_partitions(state, mutations, lists)?;
         let writer = Rc::clone(&self.strong);
         Ok(Box::pin(async move { writer.write(writes, context).await }))
     }
@@ -437,6 +423,7 @@ impl Coordinator {
             | WritePath::StronglyConsistent
             | WritePath::Transaction
             | WritePath::StronglyConsistentBatchlog
+            | WritePath::StronglyConsistentPartitions
             | WritePath::InlineCounter(_)
             | WritePath::Counter => return,
         };

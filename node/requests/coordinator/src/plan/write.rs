@@ -19,6 +19,8 @@ use crate::quorum::{check_single_replica, needs_one_replica};
 pub enum WriteKind {
     /// Each partition is written whole or not at all.
     Unlogged,
+    /// The mutations are those of one statement. That is all or nothing on strongly consistent tables, and else unlogged.
+    Statement,
     /// All mutations are written, or none.
     Logged,
     /// The mutations are counter updates.
@@ -49,10 +51,12 @@ pub enum WritePath {
     Batchlog,
     /// The Raft leader of each partition commits it.
     StronglyConsistent,
-    /// A logged batch for several strongly consistent partitions is one transaction.
+    /// A logged batch or a statement for several strongly consistent partitions is one transaction.
     Transaction,
     /// Such a batch that cannot be a transaction is stored in the batchlog before its Raft leaders get it.
     StronglyConsistentBatchlog,
+    /// Such a statement that cannot be a transaction is committed by the Raft leader of each partition.
+    StronglyConsistentPartitions,
     /// A fast path: this shard leads the counter update of one partition in the current poll.
     InlineCounter(ShardId),
     /// A replica of each partition leads its counter update.
@@ -64,7 +68,10 @@ impl WritePath {
     pub(crate) const fn is_strongly_consistent(self) -> bool {
         matches!(
             self,
-            Self::StronglyConsistent | Self::Transaction | Self::StronglyConsistentBatchlog
+            Self::StronglyConsistent
+                | Self::Transaction
+                | Self::StronglyConsistentBatchlog
+                | Self::StronglyConsistentPartitions
         )
     }
 }
@@ -161,6 +168,13 @@ pub fn plan_list_write(
         }
         return Err(WriteError::Rejected(WriteCause::ListsInLoggedBatch));
     }
+    if kind == WriteKind::Statement && partitions > 1 {
+        return Ok(if fits_transaction(state, partitions) {
+            WritePath::Transaction
+        } else {
+            WritePath::StronglyConsistentPartitions
+        });
+    }
     Ok(WritePath::StronglyConsistent)
 }
 
@@ -181,6 +195,10 @@ pub(crate) fn plan_cas(planner: Planner<'_>, table: &Table, token: Token) -> Cas
     }
 }
 
+fn fits_transaction(state: &ShardView, partitions: usize) -> bool {
+    state.feature_enabled(ClusterFeature::Transactions) && partitions <= TRANSACTION_PARTITIONS_MAX
+}
+
 #[inline(never)]
 fn plan_strong_write(
     state: &ShardView,
@@ -189,14 +207,16 @@ fn plan_strong_write(
     kind: WriteKind,
 ) -> Result<WritePath, WriteError> {
     reject_serial(level)?;
-    if kind != WriteKind::Logged || is_one_partition(mutations) {
+    if matches!(kind, WriteKind::Unlogged | WriteKind::Counter) || is_one_partition(mutations) {
         return Ok(WritePath::StronglyConsistent);
     }
     let partitions = BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)));
-    let is_transaction = state.feature_enabled(ClusterFeature::Transactions)
-        && partitions.len() <= TRANSACTION_PARTITIONS_MAX
+    let is_transaction = fits_transaction(state, partitions.len())
         && mutations.iter().map(Mutation::encoded_len).sum::<usize>()
             <= TRANSACTION_WRITE_BYTES_MAX;
+    if kind == WriteKind::Statement && !is_transaction {
+        return Ok(WritePath::StronglyConsistentPartitions);
+    }
     // A leader could refuse a part for the size of its CDC log rows after the batch is logged.
     Ok(if is_transaction || state.captures_any(mutations) {
         WritePath::Transaction
@@ -297,6 +317,9 @@ impl fmt::Display for WritePath {
             Self::Transaction => f.write_str("a write as one transaction"),
             Self::StronglyConsistentBatchlog => {
                 f.write_str("a write through the batchlog and the Raft leaders")
+            }
+            Self::StronglyConsistentPartitions => {
+                f.write_str("a write by the Raft leader of each partition, without a transaction")
             }
             Self::InlineCounter(shard) => write!(f, "a counter update led inline on shard {shard}"),
             Self::Counter => f.write_str("a counter update led by a replica of each partition"),

@@ -4,8 +4,14 @@ use std::pin::Pin;
 
 use node_replica::{Completion, LogPosition, RequestId, WriteError};
 
+use super::not_isolated::NotIsolated;
+
 /// A write in flight.
 pub type PendingWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
+
+/// A write in flight that should be isolated. It ends with the warning for its client if it was not.
+pub type PendingStrongWrite =
+    Pin<Box<dyn Future<Output = Result<Option<NotIsolated>, WriteError>>>>;
 
 /// Receives the next outcome of a write that waits for other nodes.
 pub type WriteCompletion = Completion<Result<WriteOutcome, WriteError>>;
@@ -20,4 +26,6 @@ pub enum WriteOutcome {
     InFlight(WriteCompletion),
     /// In flight; durable when the future ends.
     Pending(PendingWrite),
+    /// The same, of a statement or logged batch for several strongly consistent partitions.
+    PendingStrong(PendingStrongWrite),
 }

@@ -176,7 +176,7 @@ impl WriteExecution {
     }
 
     /// Writes so many partitions in each time slice; those of a logged batch all immediately.
-    async fn write_sliced(&self, mutations: Vec<Mutation>) -> Result<LogPosition, WriteError> {
+    async fn write_sliced(&mut self, mutations: Vec<Mutation>) -> Result<LogPosition, WriteError> {
         let logged = self.reply.kind == WriteType::Batch;
         let chunk_size = if logged {
             mutations.len().max(1)
@@ -190,14 +190,7 @@ impl WriteExecution {
             let chunk: Vec<Mutation> = rest.by_ref().take(chunk_size).collect();
             let count = chunk.len();
             let writing = self.coordinate(chunk);
-            let last = match writing {
-                Ok(writing) => {
-                    self.coordinator
-                        .await_write(writing, self.reply.options)
-                        .await
-                }
-                Err(error) => Err(error),
-            };
+            let last = self.await_write(writing).await;
             let last = last.map_err(|error| match written {
                 0 => error,
                 _ => WriteError::Unknown(WriteCause::AfterPartitions(written, Box::new(error))),
@@ -342,14 +335,10 @@ impl WriteExecution {
         // Whatever its size is, the batchlog cannot hold such a batch.
         self.reply.is_transaction = self.reply.kind == WriteType::Batch;
         let (options, kind) = (self.reply.options, self.reply.write_kind());
-        let written =
-            match self
-                .coordinator
-                .write_lists(&self.state, mutations, updates, options, kind)
-            {
-                Ok(writing) => self.coordinator.await_write(writing, options).await,
-                Err(error) => Err(error),
-            };
+        let writing = self
+            .coordinator
+            .write_lists(&self.state, mutations, updates, options, kind);
+        let written = self.await_write(writing).await;
         match written {
             Err(error) if is_concealed && error.is_about_list() => {
                 let outcome = if error.may_be_applied() {
@@ -441,15 +430,23 @@ impl WriteExecution {
     }
 
     async fn write_and_wait(mut self, mutations: Vec<Mutation>) -> Result<Response, ErrorBody> {
-        let written = match self.begin(mutations) {
-            Ok(writing) => {
+        let writing = self.begin(mutations);
+        let written = self.await_write(writing).await;
+        self.reply.respond(written)
+    }
+
+    async fn await_write(
+        &mut self,
+        writing: Result<WriteOutcome, WriteError>,
+    ) -> Result<LogPosition, WriteError> {
+        match writing? {
+            WriteOutcome::PendingStrong(pending) => self.reply.await_strong(pending).await,
+            other => {
                 self.coordinator
-                    .await_write(writing, self.reply.options)
+                    .await_write(other, self.reply.options)
                     .await
             }
-            Err(error) => Err(error),
-        };
-        self.reply.respond(written)
+        }
     }
 
     /// Gives mutations that were admitted to the coordinator.

@@ -6,8 +6,8 @@ use bytes::BytesMut;
 use cql_mutation::{Mutation, is_one_partition};
 use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
 use node_coordinator::{
-    Coordinator, LogPosition, RequestOptions, ShardView, WriteError, WriteKind, WriteOutcome,
-    WritePath,
+    Coordinator, LogPosition, PendingStrongWrite, RequestOptions, ShardView, WriteError, WriteKind,
+    WriteOutcome, WritePath,
 };
 
 use crate::counters::RequestCounters;
@@ -26,7 +26,7 @@ pub(crate) struct WriteReply {
     /// For a driver that has asked the wrong shard.
     pub(super) routing: Option<Routing>,
     pub(super) kind: WriteType,
-    /// Of a batch.
+    /// The warnings for its client.
     pub(super) warnings: Vec<String>,
     pub(super) is_limited: bool,
     /// Whether the statement has `BYPASS LARGE_DATA_GUARDRAILS`.
@@ -71,6 +71,8 @@ impl WriteReply {
             WriteKind::Counter
         } else if self.kind == WriteType::Batch {
             WriteKind::Logged
+        } else if self.kind == WriteType::Simple {
+            WriteKind::Statement
         } else {
             WriteKind::Unlogged
         }
@@ -148,6 +150,17 @@ impl WriteReply {
         }
     }
 
+    /// Waits for a write to several strongly consistent partitions, and notes the warning if it was not isolated.
+    pub(super) async fn await_strong(
+        &mut self,
+        pending: PendingStrongWrite,
+    ) -> Result<LogPosition, WriteError> {
+        if let Some(warning) = pending.await? {
+            self.warnings.push(warning.to_string());
+        }
+        Ok(LogPosition::NONE)
+    }
+
     /// The response to a write that ended later.
     pub(super) fn respond(
         &self,
@@ -188,6 +201,13 @@ impl WriteReply {
                 Ok(Outcome::later(self.responder, async move {
                     // It is durable where it was written.
                     self.respond(pending.await.map(|()| LogPosition::NONE))
+                }))
+            }
+            Ok(WriteOutcome::PendingStrong(pending)) => {
+                Ok(Outcome::later(self.responder, async move {
+                    let mut reply = self;
+                    let written = reply.await_strong(pending).await;
+                    reply.respond(written)
                 }))
             }
             Err(error) => Err(self.failure(&error)),
