@@ -49,6 +49,14 @@ impl ConditionalUpdate {
         self.update.encode(out);
     }
 
+    /// The length of its encoding. It takes as long as encoding does.
+    #[must_use]
+    pub fn encoded_len(&self) -> usize {
+        let mut bytes = Vec::new();
+        self.encode(&mut bytes);
+        bytes.len()
+    }
+
     /// Reads an update that fills `bytes`; what is allocated is bounded by a multiple of them.
     ///
     /// # Errors

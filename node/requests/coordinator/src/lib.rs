@@ -28,6 +28,7 @@
 //!
 //! How many replicas must respond is decided in `quorum`, which is pure.
 
+mod abandoned;
 mod audit;
 mod background;
 mod batchlog;

@@ -114,6 +114,13 @@ impl StrongBatch {
         plain.chain(self.lists.iter().map(|one| one.read.table))
     }
 
+    fn encoded_len(&self) -> usize {
+        let plain = self.mutations.iter().map(Mutation::encoded_len);
+        plain
+            .chain(self.lists.iter().map(ConditionalUpdate::encoded_len))
+            .sum()
+    }
+
     /// How many transactions it waits behind, if it may give up its isolation under contention.
     fn queue_max(&self, state: &ShardView) -> Option<NonZeroU8> {
         if self.lists.is_empty() && may_use_batchlog(state, &self.mutations) {
@@ -183,8 +190,12 @@ impl StrongBatch {
             };
             writer.transact(&locks, context, true, evaluate).await?
         });
+        let measured = Rc::clone(&batch);
         Ok(Box::pin(async move {
-            let Err(error) = batchlog.strong.run_as_task(transaction).await else {
+            let running = batchlog
+                .strong
+                .run_as_task(transaction, move || measured.encoded_len());
+            let Err(error) = running.await else {
                 return Ok(None);
             };
             let state = batchlog.strong.views.local.state();

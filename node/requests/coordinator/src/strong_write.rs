@@ -1,6 +1,7 @@
 //! Writes to strongly consistent tables: one operation for each partition, to the Raft leader of its tablet.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -12,16 +13,13 @@ use cql_types::{TableId, Token, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
 use node_replica::{NoResponse, RequestContext, ShardView, WriteCause, WriteError};
-use node_strong::{Operation, Outcome, StrongClient};
-use tokio::sync::{Semaphore, oneshot};
+use node_strong::{AttemptBytes, Operation, Outcome, StrongClient};
+use tokio::sync::oneshot;
 
+use crate::abandoned::Abandoned;
 use crate::background::BackgroundTasks;
 use crate::strong_views::StrongViewWriter;
 use crate::write::{CONCURRENCY, write_each};
-
-/// A shard finishes at most this many transactions of disconnected clients at a time, because no connection's memory
-/// limit counts them. It cancels further ones, and their locks end with their timeouts.
-const ABANDONED_MAX: usize = 256;
 
 /// An operation on one partition or tablet, with what its coordinator knew of the table.
 pub(crate) struct StrongWrite {
@@ -118,7 +116,7 @@ pub(crate) struct StrongWriter {
     pub(crate) views: Rc<StrongViewWriter>,
     /// The transactions of clients. They hold no reference to this writer, so they end with it.
     transactions: BackgroundTasks,
-    abandoned: Rc<Semaphore>,
+    abandoned: Rc<Abandoned>,
 }
 
 impl StrongWriter {
@@ -126,26 +124,30 @@ impl StrongWriter {
         Self {
             client: Rc::clone(&views.client),
             transactions: BackgroundTasks::new(views.local.tracer().clone()),
-            abandoned: Rc::new(Semaphore::new(ABANDONED_MAX)),
+            abandoned: Rc::default(),
             views,
         }
     }
 
     /// Runs a transaction in a task of its own. A connection polls no request once its client has left, or while
     /// that does not read, and other clients would then wait for the locks.
+    ///
+    /// `request_bytes` measures what it holds of its request. That is called only if the client leaves.
     pub(crate) async fn run_as_task<T: 'static>(
         &self,
-        mut transaction: LocalBoxFuture<'static, Result<T, WriteError>>,
+        transaction: LocalBoxFuture<'static, Result<T, WriteError>>,
+        request_bytes: impl FnOnce() -> usize + 'static,
     ) -> Result<T, WriteError> {
         let ((mut sender, receiver), abandoned) = (oneshot::channel(), Rc::clone(&self.abandoned));
         let work = async move {
+            let attempt = AttemptBytes::default();
+            let mut transaction = pin!(attempt.clone().scope(transaction));
             tokio::select! {
                 biased;
                 result = &mut transaction => drop(sender.send(result)),
                 () = sender.closed() => {
-                    if let Ok(_permit) = abandoned.try_acquire() {
-                        drop(transaction.await);
-                    }
+                    let request = request_bytes();
+                    abandoned.finish(transaction, || request + attempt.get()).await;
                 }
             }
         };
@@ -179,11 +181,16 @@ impl StrongWriter {
         {
             Err(WriteError::Unreachable(WriteCause::AffectsViews)) => {
                 let (views, table) = (Rc::clone(&self.views), Arc::clone(&table));
+                let measured = Arc::clone(&operation);
+                let request_bytes = move || match &*measured {
+                    Operation::Conditional(update) => update.encoded_len(),
+                    other => other.write_bytes(),
+                };
                 let writing = async move {
                     let target = (&table, truncation);
                     views.submit(target, token, &operation, context).await
                 };
-                self.run_as_task(Box::pin(writing)).await
+                self.run_as_task(Box::pin(writing), request_bytes).await
             }
             other => other,
         };

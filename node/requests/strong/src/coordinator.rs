@@ -1,5 +1,6 @@
 //! Runs a transaction, and runs it again as long as it has certainly had no effect.
 
+pub(crate) mod attempt_bytes;
 pub(crate) mod drain;
 pub(crate) mod lock_set;
 pub(crate) mod recoveries;
@@ -21,6 +22,7 @@ use node_transactions::{
 use tokio::sync::oneshot;
 
 use crate::client::StrongClient;
+use crate::coordinator::attempt_bytes::AttemptBytes;
 use crate::coordinator::lock_set::{LockSet, Use, reads_of, short_read};
 use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
 use crate::transaction::step::{
@@ -83,6 +85,7 @@ impl Transaction {
             id: TransactionId::new(client.newest_change_time(), client.random()),
         };
         client.note(|| format!("Beginning transaction {}", resolver.id));
+        AttemptBytes::update(|_| 0);
         Self {
             requests: Requests {
                 resolver,
@@ -245,6 +248,7 @@ impl Transaction {
     ) -> Result<(), Interrupted> {
         let bytes = mutations.iter().map(Mutation::encoded_len).sum();
         check_limit(bytes, TRANSACTION_WRITE_BYTES_MAX, "bytes of writes")?;
+        AttemptBytes::update(|sum| sum + bytes);
         let (writes, mut held) = (self.divide(mutations), std::mem::take(&mut self.held));
         let archive_time = held
             .iter()

@@ -67,6 +67,7 @@ mod transaction;
 
 pub use client::StrongClient;
 pub use context::ENTRY_BYTES_MAX;
+pub use coordinator::attempt_bytes::AttemptBytes;
 pub use coordinator::drain::{TablePause, drain_replica, pause_transactions};
 pub use coordinator::lock_set::LockSet;
 pub use coordinator::{Interrupted, Transaction};

@@ -97,6 +97,12 @@ impl BoundTransaction {
         self.masked.contains(&table)
     }
 
+    /// The bytes of its values, and of the mutations that need no read.
+    #[must_use]
+    pub fn byte_count(&self) -> usize {
+        self.values.byte_count() + self.independent.bytes
+    }
+
     /// Writes the result to `sink`, and returns the mutations; there are none if a condition does not hold. `found` has the result of
     /// each of the [reads](crate::TransactionKeys::reads).
     ///

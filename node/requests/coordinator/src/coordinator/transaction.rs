@@ -30,6 +30,7 @@ pub struct TransactionOptions {
 impl Coordinator {
     /// Runs a transaction. `evaluate` gets the result of each read, once for each attempt; see
     /// [`StrongClient::transact`](node_strong::StrongClient::transact) for what it returns.
+    /// `request_bytes` measures what `evaluate` holds, if the client disconnects.
     ///
     /// # Errors
     /// [`CasError`] says whether it may have been applied.
@@ -38,6 +39,7 @@ impl Coordinator {
         state: &ShardView,
         locks: LockSet,
         options: TransactionOptions,
+        request_bytes: impl FnOnce() -> usize + 'static,
         mut evaluate: impl FnMut(Vec<ReadResult>) -> (T, Vec<Mutation>) + 'static,
     ) -> LocalBoxFuture<'static, Result<T, CasError>> {
         let read = locks.reads.iter().map(|(table, _)| table);
@@ -58,7 +60,7 @@ impl Coordinator {
                 .await
         });
         Box::pin(async move {
-            let result = strong.run_as_task(transaction).await;
+            let result = strong.run_as_task(transaction, request_bytes).await;
             result.map_err(CasError::of_single_call)
         })
     }

@@ -182,9 +182,13 @@ fn run_transaction(
     conditional_batch::admit(&mut writing, &parts)?;
     let (locks, evaluated) = (conditional_batch::locks(&parts), Rc::clone(&parts));
     let evaluate = move |found| conditional_batch::evaluate(&evaluated, found);
-    let running = writing
-        .coordinator
-        .transact(&writing.state, locks, options, evaluate);
+    let measured = Rc::clone(&parts);
+    let request_bytes =
+        move || -> usize { measured.iter().map(|part| part.update.encoded_len()).sum() };
+    let running =
+        writing
+            .coordinator
+            .transact(&writing.state, locks, options, request_bytes, evaluate);
     let (reply, shared) = (writing.reply, Rc::clone(shared));
     let masks = reply
         .is_masked

@@ -36,6 +36,8 @@ pub(super) struct TransactionRequest {
     bound: BoundTransaction,
     pub(super) keys: TransactionKeys,
     described: Described,
+    /// About what it holds. Its plan has the literals of its text.
+    bytes: usize,
 }
 
 impl TransactionRequest {
@@ -65,6 +67,7 @@ impl TransactionRequest {
             reply,
             Self {
                 statement: Arc::clone(statement),
+                bytes: execution.statement.text.len() + bound.byte_count(),
                 bound,
                 keys,
                 described,
@@ -154,6 +157,7 @@ impl TransactionRequest {
             bound,
             keys,
             described,
+            bytes,
         } = self;
         let WriteExecution {
             coordinator,
@@ -191,9 +195,8 @@ impl TransactionRequest {
             clients,
             tombstone_warn: limits.tombstone_warn,
         };
-        let running = coordinator.transact(&state, locks, options, move |found| {
-            evaluator.evaluate(&found)
-        });
+        let evaluate = move |found: Vec<ReadResult>| evaluator.evaluate(&found);
+        let running = coordinator.transact(&state, locks, options, move || bytes, evaluate);
         Ok(Outcome::later(responder, async move {
             let evaluated = running
                 .await

@@ -17,6 +17,7 @@ use node_transactions::{
 };
 
 use crate::client::StrongClient;
+use crate::coordinator::attempt_bytes::AttemptBytes;
 use crate::operation::{Operation, Outcome};
 use crate::transaction::step::{Lock, READ_BYTES_MAX, Step, StepOutcome, bytes_of};
 
@@ -166,7 +167,11 @@ impl Requests {
     fn locked(&self, outcome: Result<Outcome, WriteError>) -> Locked<Vec<ReadResult>> {
         let outcome = outcome.map_err(|error| self.note_error(error));
         match outcome.ok().and_then(Outcome::into_step) {
-            Some(StepOutcome::Granted(grant, rows)) => Locked::Granted(grant, rows),
+            Some(StepOutcome::Granted(grant, rows)) => {
+                // Rows whose lock is released again are dropped, so an attempt keeps no more than it may read.
+                AttemptBytes::update(|sum| (sum + bytes_of(&rows)).min(READ_BYTES_MAX));
+                Locked::Granted(grant, rows)
+            }
             Some(StepOutcome::Busy) => Locked::Busy,
             Some(StepOutcome::Refused | StepOutcome::Status(_)) | None => Locked::Failed,
         }
