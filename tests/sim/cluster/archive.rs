@@ -12,7 +12,7 @@ use cql_mutation::{ColumnRef, Mutation, PartitionUpdate};
 use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{Any, One, Quorum};
 use cql_types::{Consistency, PartitionKey, Seconds, TableId, WriteTime};
-use node_archive::{Base, Index, Scope, Selection, Span, UnitReader, units};
+use node_archive::{Base, Index, Scope, SelectedTable, Selection, Span, UnitReader, units};
 use node_backup_format::Backups;
 use node_cluster::backups::{self, BackupChange, BackupState, Schedule};
 use node_env::files::Crash;
@@ -154,7 +154,13 @@ async fn mutations(repository: &Repository, base: Base, time: i64, name: &str) -
     let catalog: Catalog = decode_document(&schema).unwrap();
     let (keyspace, name) = name.split_once('.').unwrap();
     let table = catalog.table(keyspace, name).unwrap();
-    let tables = Selection::from([(TableId(table.id.uuid()), table.truncation)]);
+    let selected = SelectedTable {
+        truncation: table.truncation,
+        is_strongly_consistent: catalog.keyspaces[keyspace]
+            .create
+            .contains("consistency = 'global'"),
+    };
+    let tables = Selection::from([(TableId(table.id.uuid()), selected)]);
     let mut found = Vec::new();
     for unit in units(repository, &base, time).await.unwrap() {
         let mut reader = UnitReader::open(repository, &unit).await.unwrap();

@@ -44,8 +44,8 @@ impl Base {
         self.group0_time.min(self.end).max(self.replays_from())
     }
 
-    /// The first time that counts in the objects that are replayed. A transaction that was blocked during the backup is in
-    /// a later object, but has the time of its locks.
+    /// The first time that counts for strongly consistent tables in the objects that are replayed. A transaction that was
+    /// blocked during the backup is in a later object, but has the time of its locks.
     #[must_use]
     pub const fn loads_from(&self) -> i64 {
         if self.lacks_cut {

@@ -10,7 +10,7 @@ use crate::format::{Blocks, Record, compress, encode, table_of};
 use crate::index::Index;
 use crate::members::Members;
 use crate::names::{self, Entry, Item};
-use crate::reader::{Selection, Unit, select};
+use crate::reader::{SelectedTable, Selection, Unit, select};
 use crate::span::Span;
 
 /// Reads the bytes as an object, as its blocks, as one block, and as a listing.
@@ -19,6 +19,7 @@ pub fn archive(bytes: &[u8]) {
         name: String::new(),
         bytes: 0,
         from: i64::MIN,
+        plain_from: i64::MIN,
         until: i64::MAX,
     };
     let objects = [
@@ -32,7 +33,13 @@ pub fn archive(bytes: &[u8]) {
         };
         while let Ok(Some(block)) = blocks.next_block() {
             let first = Record::take(&mut block.as_slice());
-            let table = first.and_then(|one| Some((table_of(one.mutation)?, one.truncation)));
+            let table = first.and_then(|one| {
+                let table = SelectedTable {
+                    truncation: one.truncation,
+                    is_strongly_consistent: false,
+                };
+                Some((table_of(one.mutation)?, table))
+            });
             let tables = Selection::from_iter(table);
             drop(select(&block, &unit, &tables, &mut BTreeMap::new()));
         }

@@ -47,7 +47,7 @@ pub use losses::Losses;
 pub use names::{Cause, SKEW_MICROS};
 pub use node_replica::UndeliveredScan;
 pub use prune::{Pruned, prune, timelines};
-pub use reader::{Selection, Unit, UnitReader, units};
+pub use reader::{SelectedTable, Selection, Unit, UnitReader, units};
 pub use recorder::SpoolLimit;
 pub use runs::{RUN_OBJECTS, Run};
 pub use span::{Coverage, Interval, LATEST, Span, import_end};

@@ -26,12 +26,35 @@ pub struct Unit {
     pub bytes: u64,
     /// The first time.
     pub from: i64,
+    /// The first time for tables without transactions.
+    pub plain_from: i64,
     /// The last time.
     pub until: i64,
 }
 
-/// The tables to read, each with its last truncation in the schema of the restored time.
-pub type Selection = BTreeMap<TableId, i64>;
+/// A table to read, in the schema of the restored time.
+#[derive(Clone, Copy, Debug)]
+pub struct SelectedTable {
+    /// Its last truncation.
+    pub truncation: i64,
+    /// Whether it can have transactions, and so records that are archived long after their time.
+    pub is_strongly_consistent: bool,
+}
+
+impl SelectedTable {
+    fn needs(self, record: &Record<'_>, unit: &Unit) -> bool {
+        // An older write is in the backup, or was deleted before it. Its tombstone may be neither there nor in the replayed objects.
+        let from = if self.is_strongly_consistent {
+            unit.from
+        } else {
+            unit.plain_from
+        };
+        record.truncation == self.truncation && (from..=unit.until).contains(&record.time)
+    }
+}
+
+/// The tables to read.
+pub type Selection = BTreeMap<TableId, SelectedTable>;
 
 /// Lists each object of a restore of `time` from `base`, in the order of the names.
 ///
@@ -55,6 +78,7 @@ pub async fn units(repository: &Repository, base: &Base, time: i64) -> Result<Ve
             name: run.first,
             bytes: run.bytes,
             from: base.loads_from(),
+            plain_from: base.replays_from(),
             until: run.until,
         }));
     }
@@ -75,8 +99,9 @@ pub(crate) fn select(
     while !block.is_empty() {
         let record = Record::take(&mut block).ok_or_else(|| damaged("a record is truncated"))?;
         let table = table_of(record.mutation).ok_or_else(|| damaged("a record has no table"))?;
-        if (unit.from..=unit.until).contains(&record.time)
-            && tables.get(&table) == Some(&record.truncation)
+        if tables
+            .get(&table)
+            .is_some_and(|one| one.needs(&record, unit))
         {
             let mutation = Mutation::decode(record.mutation);
             let mutation = mutation.map_err(|error| damaged(&error.to_string()))?;

@@ -79,6 +79,9 @@ pub struct Table {
     pub truncation: i64,
     /// Whether the rows in the backup count.
     pub has_base: bool,
+    /// Whether it was saved as an eventually consistent table. The command of release 0.5 does not say.
+    #[serde(default)]
+    pub is_eventually_consistent: bool,
     /// Where its rows go, unless they are only verified.
     pub destination: Option<Destination>,
     /// Unless it is empty, only the partitions with these ascending tokens are needed. Release 0.5 reads all.
@@ -137,6 +140,9 @@ pub struct Writes {
     pub objects: usize,
     /// The first time that counts, in microseconds.
     pub from: i64,
+    /// The same for eventually consistent tables. Release 0.5 takes `from` for all.
+    #[serde(default)]
+    pub plain_from: Option<i64>,
     /// The last time that counts.
     pub until: i64,
 }

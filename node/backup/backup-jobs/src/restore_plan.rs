@@ -356,13 +356,14 @@ async fn plan_time(
 ) -> Result<Plan, Failure> {
     let choice = choose_time(node, backups, wanted, time).await?;
     let mut plan = plan_base(backups, &choice.root, Some(choice.catalog), wanted).await?;
-    let from = choice.base.loads_from();
+    let (from, plain_from) = (choice.base.loads_from(), Some(choice.base.replays_from()));
     plan.tasks.extend(choice.runs.into_iter().map(|run| {
         Task::Writes(Writes {
             first: run.first,
             last: run.last,
             objects: run.objects,
             from,
+            plain_from,
             until: run.until,
         })
     }));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cql_types::TableId;
 use futures_util::TryStreamExt as _;
-use node_archive::{RUN_OBJECTS, Selection, Unit, UnitReader};
+use node_archive::{RUN_OBJECTS, SelectedTable, Selection, Unit, UnitReader};
 use node_backup_format::restore::{Destination, Failure, Found, Table, Writes};
 use node_backup_format::{Backups, ExtentReader, PartRef, Range};
 use node_cluster::ClusterState;
@@ -199,6 +199,7 @@ impl TaskReader<'_> {
                     name: object.name,
                     bytes: object.bytes,
                     from: writes.from,
+                    plain_from: writes.plain_from.unwrap_or(writes.from),
                     until: writes.until,
                 });
             }
@@ -221,7 +222,11 @@ impl TaskReader<'_> {
     ) -> Result<(), Failure> {
         let mut selection = Selection::new();
         for (id, table) in self.tables {
-            selection.insert(TableId(id.uuid()), table.truncation);
+            let selected = SelectedTable {
+                truncation: table.truncation,
+                is_strongly_consistent: !table.is_eventually_consistent,
+            };
+            selection.insert(TableId(id.uuid()), selected);
         }
         let (tables, env) = (Arc::new((selection, self.tables.clone())), &self.node.env);
         let budget = env.background.parallel_throttle("restores");

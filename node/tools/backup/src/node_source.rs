@@ -1,7 +1,7 @@
 //! A backup of format 2 and the archived writes after it, which only the nodes read.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -114,6 +114,8 @@ pub(crate) struct Scheduled {
     pub(crate) bases: BTreeMap<Id, Id>,
     pub(crate) tasks: Vec<Task>,
     pub(crate) unreadable: Vec<(Id, String)>,
+    /// The tables that were saved as eventually consistent, whatever they are restored into.
+    pub(crate) eventual_tables: BTreeSet<Id>,
     /// The nodes that reach the location.
     pub(crate) readers: Vec<Reader>,
     /// The size of all that is restored, once this run has read it.
@@ -212,6 +214,7 @@ impl Scheduled {
             let table = Table {
                 truncation: saved.truncation,
                 has_base: self.bases.contains_key(&saved.id),
+                is_eventually_consistent: self.eventual_tables.contains(&saved.id),
                 destination: destinations.remove(&saved.id),
                 tokens: self.tokens.clone(),
             };

@@ -15,6 +15,7 @@ use crate::coverage::Gaps;
 use crate::dispatch::NodeLocation;
 use crate::node_source::{Scheduled, ask_for_plan};
 use crate::repository::{Repository, contents};
+use crate::schema::has_raft_groups;
 use crate::selection::Selection;
 use crate::snapshots::Found;
 use crate::verify::{PROBLEMS_MAX, bad_chunks, report};
@@ -162,12 +163,18 @@ impl Source {
             Some(time) => format!("backup {} with the writes up to {time}", plan.backup),
             None => format!("backup {}", plan.backup),
         };
+        let eventual =
+            plan.catalog.tables.iter().filter(|table| {
+                !has_raft_groups(plan.catalog.keyspaces.get(&table.keyspace), table)
+            });
+        let eventual_tables = eventual.map(|table| table.id).collect();
         let origin = Origin::Scheduled(Box::new(Scheduled {
             location,
             backup: plan.backup,
             bases: plan.bases,
             tasks: plan.tasks,
             unreadable: plan.unreadable,
+            eventual_tables,
             readers: Vec::new(),
             bytes: None,
             tokens: Vec::new(),

@@ -10,7 +10,9 @@ use super::{SECOND, TABLE, TIMELINE, base, encoded, entry, members, mutation, re
 use crate::format::{Blocks, Record, compress, encode};
 use crate::index::{CHAINS_AT_ONCE, hosts};
 use crate::names::{Document, Kind};
-use crate::{Base, Coverage, Index, Losses, Scope, Selection, Span, UnitReader, prune, units};
+use crate::{
+    Base, Coverage, Index, Losses, Scope, SelectedTable, Selection, Span, UnitReader, prune, units,
+};
 
 async fn put(repository: &Repository, name: &str, raw: &[u8]) {
     let object = Bytes::from(encode(name, &[compress(raw)]));
@@ -44,8 +46,27 @@ async fn filled() -> Repository {
     repository
 }
 
+fn selection(truncation: i64, is_strongly_consistent: bool) -> Selection {
+    Selection::from([(
+        TABLE,
+        SelectedTable {
+            truncation,
+            is_strongly_consistent,
+        },
+    )])
+}
+
 async fn keys(repository: &Repository, base: Base, time: i64, truncation: i64) -> Vec<i64> {
-    let (tables, mut found) = (Selection::from([(TABLE, truncation)]), Vec::new());
+    selected_keys(repository, base, time, selection(truncation, false)).await
+}
+
+async fn selected_keys(
+    repository: &Repository,
+    base: Base,
+    time: i64,
+    tables: Selection,
+) -> Vec<i64> {
+    let mut found = Vec::new();
     for unit in units(repository, &base, time * SECOND).await.unwrap() {
         let mut reader = UnitReader::open(repository, &unit).await.unwrap();
         while let Some(batch) = reader.next_batch(&tables).unwrap() {
@@ -72,11 +93,12 @@ fn short_blocks_are_read_in_batches_of_a_bounded_length() {
             name: "a/b".to_owned(),
             bytes: object.len() as u64,
             from: 0,
+            plain_from: 0,
             until: 1,
         };
         repository.put(&unit.name, object.into()).await.unwrap();
         let mut reader = UnitReader::open(&repository, &unit).await.unwrap();
-        let tables = Selection::from([(TABLE, 0)]);
+        let tables = selection(0, false);
         let batches = std::iter::from_fn(|| reader.next_batch(&tables).unwrap());
         let lengths = Vec::from_iter(batches.map(|batch| batch[&TABLE].len()));
         assert_eq!(lengths, [21 * per_block, 9 * per_block]);
@@ -91,6 +113,24 @@ fn a_restore_gets_the_writes_of_its_truncation_up_to_its_time() {
         assert_eq!(read, Vec::from_iter(45..=130));
         let read = keys(&repository, base(55, 60), 310, 1).await;
         assert_eq!(read, Vec::from_iter(300..=310));
+    });
+}
+
+/// A row of those older writes may have been deleted, and its tombstone purged before the backup.
+#[test]
+fn an_undrained_base_takes_older_writes_only_for_tables_with_transactions() {
+    run(async {
+        let (repository, undrained) = (
+            filled().await,
+            Base {
+                lacks_cut: true,
+                ..base(55, 60)
+            },
+        );
+        for (is_strong, first) in [(false, 45), (true, 40)] {
+            let read = selected_keys(&repository, undrained, 130, selection(0, is_strong)).await;
+            assert_eq!(read, Vec::from_iter(first..=130));
+        }
     });
 }
 
