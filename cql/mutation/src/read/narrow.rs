@@ -54,7 +54,8 @@ impl Narrowing {
         self.cursors.get(&(key.clone(), row.clone()))
     }
 
-    pub(super) fn set_cursor(&mut self, key: PartitionKey, row: RowName, cursor: CellPosition) {
+    /// Asks for the other cells of a row from this position on, whether or not the row is known to exist.
+    pub fn set_cursor(&mut self, key: PartitionKey, row: RowName, cursor: CellPosition) {
         self.cursors.insert((key, row), cursor);
     }
 

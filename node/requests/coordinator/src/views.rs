@@ -12,6 +12,7 @@ mod base_repair;
 mod builder;
 mod cursor;
 mod delivery;
+mod page_replicas;
 mod page_versions;
 mod pairing;
 mod pending_deletions;

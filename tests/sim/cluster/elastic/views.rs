@@ -7,6 +7,7 @@ mod dropped;
 mod erasure;
 mod injected_bugs;
 mod shards;
+mod stale_replicas;
 mod writes;
 
 use std::collections::BTreeSet;

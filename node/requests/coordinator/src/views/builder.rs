@@ -23,14 +23,15 @@ use cql_mutation::{
 use cql_types::{Consistency, HostId, TableId, Token, WriteTime};
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, Tablet};
 use node_env::{ColdSort as _, Deadline, Injections, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, RequestContext, Route, ShardView, WriteError};
 use node_rpc::verb;
 
-use super::base_repair::repair_base;
+use super::base_repair::BaseRepair;
 use super::cursor::{BuildCursor, BuildError};
 use super::delivery::ViewDelivery;
+use super::page_replicas::PageReplicas;
 use super::page_versions::{derive_partition, versions_of};
 use super::strong_builder::build_strong_page;
 use crate::injection_points::BUILD_VIEW_PAGE;
@@ -161,10 +162,8 @@ impl ViewBuilder {
             return Err(BuildError::NotStored);
         }
         let end = cursor.last.min(base.tablet(token).last_token);
-        let (mut peers, tablet) = (
-            self.peers(&state, &base, updater, token),
-            base.tablet(token),
-        );
+        let tablet = base.tablet(token);
+        let mut peers = self.peers(&state, tablet, updater, (token, end))?;
         // A pending replica may have a write from before the view that no other has, so it builds for itself.
         let mut is_for_all = state.builds_views_for_all()
             && tablet.transition.is_none()
@@ -220,9 +219,12 @@ impl ViewBuilder {
         if !is_index {
             let pages = others.iter().map(|(host, page)| (*host, page));
             let pages = pages.chain([(host, &rows)]);
-            is_for_all &= repair_base(&self.delivery, &state, updater.base(), &command, pages)
-                .await
-                .map_err(BuildError::Repair)?;
+            let repair = BaseRepair {
+                delivery: &self.delivery,
+                state: &state,
+                base: updater.base(),
+            };
+            is_for_all &= repair.run(&command, pages).await?;
         }
         let ends = others.iter().map(|(_, page)| cursor.behind(page, end));
         let next = ends.fold(cursor.behind(&rows, end), |a, b| {
@@ -265,32 +267,32 @@ impl ViewBuilder {
         (updates.map(|update| update.mutation).collect(), base_rows)
     }
 
-    /// The live replicas to compare a page with that begins at `token`.
+    /// The live replicas to compare a page of these tokens with.
     fn peers(
         &self,
         state: &ShardView,
-        base: &Route,
+        tablet: &Tablet,
         updater: &ViewUpdater,
-        token: Token,
-    ) -> Vec<HostId> {
-        let view = updater.view().id;
+        (first, last): (Token, Token),
+    ) -> Result<Vec<HostId>, BuildError> {
         if injected_bug!(state.local.bugs, BuildFromOwnRows) {
-            return Vec::new();
+            return Ok(Vec::new());
         }
-        let hosts = base
-            .replica_sets(token)
-            .read
-            .iter()
-            .map(|replica| replica.host);
-        let others =
-            hosts.filter(|host| *host != state.local.host_id && !state.topology.is_excluded(*host));
-        let (up, down): (Vec<_>, Vec<_>) =
-            others.partition(|host| self.delivery.remote.is_up(state, *host));
-        if down.len() > up.len() && !updater.view().is_index() {
+        let (view, is_up) = (updater.view(), |host: HostId| self.is_up(state, host));
+        let has_built = |host: HostId| {
+            let reported = state.view_build(view.id).map(|all| all.reported_by(host));
+            reported.is_some_and(|tokens| tokens.first_gap(first, last).is_none())
+        };
+        let replicas = if view.is_index() {
+            PageReplicas::of_index(state, tablet, is_up)
+        } else {
+            PageReplicas::of_view(state, tablet, is_up, has_built)?
+        };
+        if replicas.needs_check {
             let losses = &self.delivery.local.replica().view_backlog().losses;
-            losses.note(Some(view), LossCause::BuiltByMinority);
+            losses.note(Some(view.id), LossCause::BuiltWithoutReplica);
         }
-        up
+        Ok(replicas.peers)
     }
 
     /// Whether these nodes know the view. One that does not would derive nothing from a write after its page was read.

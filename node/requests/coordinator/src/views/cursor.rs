@@ -25,6 +25,9 @@ pub enum BuildError {
     /// A base replica does not take the rows that it lacks.
     #[error("cannot repair the base table: {0}")]
     Repair(WriteError),
+    /// A base replica may have a write that the others lack, or lack one and have no build of its own.
+    #[error("node {0} has a replica of the base table, and is down")]
+    ReplicaDown(HostId),
     /// A replica of a strongly consistent base table may still take writes without the view.
     #[error("node {0} has not confirmed that it knows the view")]
     Unconfirmed(HostId),

@@ -31,8 +31,8 @@ pub enum LossCause {
     #[error("a commit log may be incomplete")]
     CommitLog,
     /// A stale row may have been asserted, and no other replica may see it in its own build.
-    #[error("a view was built without a majority of its base replicas")]
-    BuiltByMinority,
+    #[error("a view was built while base replicas were down")]
+    BuiltWithoutReplica,
     /// A base and its view may each have got a write that the other has not.
     #[error("rows of a replica that was rebuilt without this node were too old to be delivered")]
     NotDelivered,
