@@ -114,6 +114,8 @@ pub use row::{
 pub use row_mutation::RowMutation;
 pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};
 pub use update::{LongCell, OmittedValue, PartitionUpdate, PartitionUpdateBuilder};
-pub use view::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};
+pub use view::{
+    BaseRewrite, DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row,
+};
 pub use view::{StrongView, ViewRow, ViewRowError, rewrite_cells};
 pub use view::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates, retraction_of};

@@ -21,6 +21,7 @@ mod check;
 mod elements;
 mod key;
 pub(crate) mod liveness;
+mod rewrite;
 mod row;
 mod spelling;
 mod strong;
@@ -28,6 +29,7 @@ mod updater;
 
 pub use check::{DerivedRows, Difference, Mismatch, ViewComparer, flat_row};
 pub use key::PrimaryKey;
+pub use rewrite::BaseRewrite;
 pub use row::retraction_of;
 pub use strong::{StrongView, ViewRow, ViewRowError, rewrite_cells};
 pub use updater::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates};

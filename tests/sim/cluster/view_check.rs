@@ -1,5 +1,6 @@
 //! A view check finds and repairs what single replicas lack or have too much, and reports nothing else.
 
+mod lost_writes;
 mod rounds;
 
 use std::cell::Cell;
@@ -281,28 +282,6 @@ fn planted_differences_are_found_and_repaired() {
             }
         });
     }
-}
-
-#[test]
-fn a_write_that_only_the_views_have_is_retracted_as_far_as_that_can_be() {
-    run(1, async {
-        let members = start(NODES, 1, |_, _| {}).await;
-        let (first, old) = (&members[0], insert(&members[0], 1, 1));
-        plant(&members, &old, None, (3, 3)).await;
-        let lost = write(first, (1, 1), 2, &[("v", 99)]);
-        plant(&members, &lost, Some(&old), (0, 3)).await;
-
-        let index = check(first, "t_v", true).await;
-        assert_eq!((differences(index), index.unrepaired()), ([1, 1, 0], 0));
-        let view = check(first, "by_v", true).await;
-        assert_eq!((differences(view), view.unrepaired()), ([1, 1, 0], 1));
-        assert_eq!(differences(check(first, "t_v", false).await), [0; 3]);
-        assert_eq!(differences(check(first, "by_v", false).await), [1, 0, 0]);
-
-        let again = "UPDATE k.t SET v = 1 WHERE p = 1 AND c = 1";
-        first.request(All, again).await.unwrap();
-        assert_agree(first).await;
-    });
 }
 
 #[test]

@@ -256,7 +256,8 @@ impl ViewComparer {
     /// `seen` must have been read before the base row, or it may have cells that the base table got in between.
     ///
     /// A write that the base table has lost may shadow the derived row in the view. An index entry is then written at a later
-    /// time, since a surplus one does no harm. A materialized view stays different: it would ignore updates of that row.
+    /// time, since a surplus one does no harm. A materialized view would ignore updates of that row, so it stays different
+    /// without a [`BaseRewrite`](super::BaseRewrite).
     #[must_use]
     pub fn repair(&self, derived: &RowBuf, seen: &RowBuf) -> RowBuf {
         let merged = seen.merged(derived);

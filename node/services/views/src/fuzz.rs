@@ -33,6 +33,7 @@ mod tests {
         RoundRequest {
             view: TableId(Uuid::from_u128(u128::MAX)),
             repairs: true,
+            rewrites_base: false,
             ranges,
         }
     }

@@ -53,6 +53,7 @@ pub struct ViewCheck {
     bugs: InjectedBugs,
     view: TableId,
     repairs: bool,
+    rewrites_base: bool,
     /// The view rows of the last page that are not screened yet.
     page: Vec<Suspect>,
     /// What those rows must be, if that page is of the base table.
@@ -85,6 +86,7 @@ impl ViewCheck {
             bugs: coordinator.local.state().local.bugs,
             view,
             repairs,
+            rewrites_base: false,
             page: Vec::new(),
             wanted: Vec::new(),
             suspects: Vec::new(),
@@ -95,6 +97,12 @@ impl ViewCheck {
             batch_rows: PAGE_ROWS,
             report: ViewCheckReport::default(),
         }
+    }
+
+    /// Lets a repair write base cells again that a lost write shadows in a materialized view. That write then loses, even if a
+    /// hint, a batch or a client brings it back, so only an operator asks for this.
+    pub const fn allow_base_rewrites(&mut self) {
+        self.rewrites_base = true;
     }
 
     /// What it has found so far.
@@ -329,7 +337,13 @@ impl ViewCheck {
                     stale: Some(suspect.view.clone()),
                 });
             } else if self.repairs {
-                let (row, is_repaired) = compared.repair(comparer);
+                let (mut row, mut is_repaired) = compared.repair(comparer);
+                if !is_repaired && self.rewrites_base && !view.is_index() {
+                    let reader = self.reader(comparer);
+                    let rewritten = Box::pin(reader.rewrite_base(suspect, &compared)).await?;
+                    is_repaired = rewritten.is_some();
+                    row = rewritten.unwrap_or(row);
+                }
                 report.repaired += u64::from(is_repaired);
                 repairs.push((suspect.view.clone(), row));
             }

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use cql_mutation::{Difference, Mismatch, PrimaryKey, RowBuf, RowBuilder, ViewComparer};
+use cql_mutation::{
+    BaseRewrite, Difference, Mismatch, PrimaryKey, RowBuf, RowBuilder, ViewComparer,
+};
 use cql_types::HostId;
 use node_env::{InjectedBugs, Injections, injected_bug};
+use node_replica::truncation::request_truncation;
 
 use super::error::ViewCheckError;
 use super::replicas::{Replicas, RowVersions, merged};
@@ -58,13 +61,23 @@ impl Compared {
 
     /// The row to write to all replicas, and whether they are right with it.
     pub(super) fn repair(&self, comparer: &ViewComparer) -> (RowBuf, bool) {
+        self.repair_towards(comparer, &self.derived, self.derived.clone())
+    }
+
+    /// As [`Self::repair`], for the row `derived`. The repair includes `first`.
+    fn repair_towards(
+        &self,
+        comparer: &ViewComparer,
+        derived: &RowBuf,
+        first: RowBuf,
+    ) -> (RowBuf, bool) {
         let seen = || self.seen.iter().map(|(_, row)| row);
-        let repair = seen().fold(self.derived.clone(), |repair, row| {
-            repair.merged(&comparer.repair(&self.derived, row))
+        let repair = seen().fold(first, |repair, row| {
+            repair.merged(&comparer.repair(derived, row))
         });
         let is_right = |row: &RowBuf| {
             let repaired = row.merged(&repair);
-            comparer.compare(&self.derived, &repaired).is_none()
+            comparer.compare(derived, &repaired).is_none()
         };
         let is_repaired = seen().all(is_right);
         (repair, is_repaired)
@@ -110,6 +123,51 @@ impl SuspectReader<'_> {
             }
         });
         Ok(Some(compared.collect()))
+    }
+
+    /// Writes again what a lost write shadows of a base row, and returns the row that then repairs its materialized view.
+    /// If that would not repair the view, it writes nothing.
+    pub(super) async fn rewrite_base(
+        &self,
+        suspect: &Suspect,
+        compared: &Compared,
+    ) -> Result<Option<RowBuf>, ViewCheckError> {
+        let (comparer, table) = (self.comparer, self.comparer.base());
+        let truncation = request_truncation(&self.replicas.local.state(), [table.id]);
+        let rows = self.replicas.lookup(table, suspect.base.iter()).await?;
+        let Some((key, versions)) = rows.and_then(|mut rows| rows.pop_first()) else {
+            return Ok(None);
+        };
+        let derive = |row: &RowBuf| {
+            let mut rows = comparer.derive(&key, row.clone()).rows;
+            rows.remove(&suspect.view)
+                .filter(|row| comparer.is_live(row))
+        };
+        let (base, clock) = (merged(&versions), &self.replicas.clock);
+        let Some(derived) = derive(&base) else {
+            return Ok(None);
+        };
+        let seen = Vec::from_iter(compared.seen.iter().map(|(_, row)| row.clone()));
+        let now = clock.expiry_seconds();
+        let rewrite = BaseRewrite::new(comparer.view(), base.as_ref(), &derived, &seen, now);
+        // A cell with a time in the future would shadow the next writes of clients.
+        if rewrite.base.as_ref().max_timestamp() > Some(clock.write_time()) {
+            return Ok(None);
+        }
+        // The whole row, so that no replica is left with a part of it.
+        let base = base.merged(&rewrite.base);
+        let Some(derived) = derive(&base) else {
+            return Ok(None);
+        };
+        let first = derived.merged(&rewrite.view);
+        let (repair, is_repaired) = compared.repair_towards(comparer, &derived, first);
+        if !is_repaired {
+            return Ok(None);
+        }
+        self.replicas
+            .write(table, vec![(key, base)], truncation)
+            .await?;
+        Ok(Some(repair))
     }
 
     /// What each view replica has of them.

@@ -285,12 +285,11 @@ impl AutomaticChecks<'_> {
         self.store.remove(view).await
     }
 
-    /// Whether a strongly consistent view has rows that the check could not repair, such as duplicates. The stored check then
+    /// Whether a view has rows that the check could not repair, such as duplicates. The stored check then
     /// stays before them, so that a restart finds and reports them again.
     fn must_repeat(&self, task: &CheckTask) -> bool {
         let (state, report) = (self.node.published.load(), *task.job.report.lock());
         let view = state.schema.table_by_id(task.job.view);
-        view.is_some_and(|view| view.is_strongly_consistent)
-            && report.differences() > report.repaired
+        view.is_some() && report.differences() > report.repaired
     }
 }

@@ -13,6 +13,8 @@ pub(crate) const RANGES_MAX: usize = 1_024;
 pub(crate) struct RoundRequest {
     pub(crate) view: TableId,
     pub(crate) repairs: bool,
+    /// Whether the repair may write base cells again.
+    pub(crate) rewrites_base: bool,
     pub(crate) ranges: Vec<CheckRange>,
 }
 
@@ -30,6 +32,9 @@ type EncodedRange = (bool, i64, i64);
 struct EncodedRequest {
     view: u128,
     repairs: bool,
+    /// Release 0.5 ignores it, and counts those rows as not repaired.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    rewrites_base: bool,
     ranges: Vec<EncodedRange>,
 }
 
@@ -73,6 +78,7 @@ impl RoundRequest {
         body::to_bytes(&EncodedRequest {
             view: self.view.0.as_u128(),
             repairs: self.repairs,
+            rewrites_base: self.rewrites_base,
             ranges: encode_ranges(&self.ranges),
         })
     }
@@ -82,6 +88,7 @@ impl RoundRequest {
         Ok(Self {
             view: TableId(Uuid::from_u128(encoded.view)),
             repairs: encoded.repairs,
+            rewrites_base: encoded.rewrites_base,
             ranges: decode_ranges(encoded.ranges)?,
         })
     }

@@ -47,6 +47,7 @@ struct State {
 struct Round {
     view: TableId,
     repairs: bool,
+    rewrites_base: bool,
     scans_until: Deadline,
     state: Mutex<State>,
     changed: Notify,
@@ -79,6 +80,7 @@ impl Rounds {
         let round = Arc::new(Round {
             view: request.view,
             repairs: request.repairs,
+            rewrites_base: request.rewrites_base,
             scans_until: Deadline::after(ROUND_TIME),
             state: Mutex::new(State {
                 waiting: request.ranges.into_iter().map(CheckCursor::new).collect(),
@@ -133,6 +135,9 @@ impl Round {
             coordinator.state().local.shards as usize,
         );
         let mut check = ViewCheck::new(coordinator, self.view, self.repairs, shards);
+        if self.rewrites_base {
+            check.allow_base_rewrites();
+        }
         self.state.lock().working += 1;
         let checked = self.scan(&mut check, shard, shards).await;
         let mut state = self.state.lock();

@@ -45,10 +45,13 @@ pub(super) async fn run_check(
     } else {
         tracing::warn!(target: LOGGER, %keyspace, %view, unrepaired, repaired = report.repaired, "the view differs from its base table; see docs/operations/views.md");
     }
-    node.view_checks
-        .unrepaired
-        .lock()
-        .insert(task.job.view, unrepaired);
+    // What a mere comparison finds in an eventually consistent view may be waiting in hints.
+    let state = node.published.load();
+    let table = state.schema.table_by_id(task.job.view);
+    if unrepaired == 0 || task.job.repairs || table.is_some_and(|one| one.is_strongly_consistent) {
+        let mut all = node.view_checks.unrepaired.lock();
+        all.insert(task.job.view, unrepaired);
+    }
     node.view_checks.end(task, Ok(()));
     Ok(())
 }
@@ -104,6 +107,7 @@ async fn run_round(
     let request = RoundRequest {
         view: task.job.view,
         repairs: task.job.repairs,
+        rewrites_base: task.job.repairs && task.is_requested(),
         ranges,
     };
     let is_local = host == coordinator.state().local.host_id;

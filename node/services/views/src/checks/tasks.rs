@@ -169,17 +169,19 @@ impl ViewChecks {
         pending.iter().filter(|one| !one.is_requested()).count()
     }
 
-    /// A problem for each strongly consistent view that still differed after its last complete check on this node.
+    /// A problem for each view that still differed after its last complete check on this node.
     pub fn problems(&self, schema: &Schema) -> Vec<String> {
         let mut unrepaired = self.unrepaired.lock();
-        unrepaired.retain(|view, rows| {
-            *rows > 0
-                && schema
-                    .table_by_id(*view)
-                    .is_some_and(|view| view.is_strongly_consistent)
-        });
+        unrepaired.retain(|view, rows| *rows > 0 && schema.table_by_id(*view).is_some());
         let problems = unrepaired.iter().filter_map(|(view, rows)| {
             let view = schema.table_by_id(*view)?;
+            if !view.is_strongly_consistent {
+                return Some(format!(
+                    "{}.{} differs in {rows} rows from its base table; run `messina nodetool viewcheck --repair` on this node",
+                    view.keyspace,
+                    operator_name(view)
+                ));
+            }
             Some(format!(
                 "{}.{} differs from its strongly consistent table in {rows} rows; run `messina nodetool viewcheck --repair` on this node, \
                  and if a unique index stays different, create it again to find the duplicates",
