@@ -41,7 +41,7 @@ pub(crate) struct Clients<'a> {
     pub(crate) model: RefCell<Model>,
     /// The true time.
     pub(crate) clock: SimClock,
-    /// Whether nothing has happened after which the manual lets a view or a global index differ from its base.
+    /// Whether nothing has happened after which a view needs a repair to equal its base.
     pub(crate) are_views_exact: Cell<bool>,
     /// They pause and resume with the others, and have their own checks.
     pub(crate) transactions: Option<Load<'a>>,
@@ -546,9 +546,20 @@ impl<'a> Clients<'a> {
         }
     }
 
+    /// Whether a node has checked the view, and has repaired each row that differed.
+    async fn repair_view(&self) -> bool {
+        let hosts = self.world.hosts();
+        let Some(host) = hosts.iter().find(|host| host.shared().is_some()) else {
+            return false;
+        };
+        let checking = host.call(TIMEOUT, async |node| {
+            messina::check_view(&node, "k", "v", true).await
+        });
+        matches!(checking.await, Some(Ok(result)) if result.unrepaired() == 0)
+    }
+
     /// The index and the view must come to find each row. Every row has just been written.
     pub(crate) async fn check_dependents(&self) {
-        let is_exact = self.are_views_exact.get();
         if self.plan.has(Feature::Index) {
             let rows = self.last_seen.borrow().clone();
             for ((p, _), value) in rows.into_iter().step_by(3) {
@@ -559,7 +570,11 @@ impl<'a> Clients<'a> {
                 until("the index finds a row", RETRY_INTERVAL, finds).await;
             }
         }
-        if self.plan.has(Feature::View) && is_exact {
+        if self.plan.has(Feature::View) {
+            if !self.are_views_exact.get() {
+                let repairs = async || self.repair_view().await;
+                until("the view is repaired", RETRY_INTERVAL, repairs).await;
+            }
             let values = async |table| {
                 ints::<BTreeSet<_>>(self.insist(All, &format!("SELECT v FROM k.{table}")).await)
             };
