@@ -26,7 +26,7 @@ def post(node, path):
 
 
 def test_one_node_checks_the_whole_cluster(binary, start, connect):
-    with start(2, authenticator="PasswordAuthenticator", commitlog_sync="batch") as cluster:
+    with start(2, authenticator="PasswordAuthenticator", commitlog_sync="batch", require_lease_to_answer_alone=True) as cluster:
         seed, asked = cluster.nodes
         both = [seed.address, asked.address]
 
@@ -54,8 +54,10 @@ def test_one_node_checks_the_whole_cluster(binary, start, connect):
             replication = {"class": "SimpleStrategy", "replication_factor": 2}
             session.execute(f"CREATE KEYSPACE ks WITH replication = {replication}")
         post(seed, "/v2/config/audit?value=log")
+        post(asked, "/v2/config/require_lease_to_answer_alone?value=false")
         post(seed, "/v2/error_injection/injection/stop_begins")
         found = findings(run("--json"))
+        assert found["answers-alone"] == [asked.address]
         assert found["error-injection"] == [seed.address]
         assert len(found["nodes-differ"]) == 1
         assert asked.address in found["replication"]

@@ -89,6 +89,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 options.tablet_load_stats_refresh_interval_in_seconds.into(),
             ),
             healing_delay_s: options.self_healing_delay_in_s,
+            requires_lease: options.require_lease_to_answer_alone,
             balances_by_load: options.load_based_balancing_enabled,
             hot_requests: options.hot_tablet_requests_per_second.into(),
         },

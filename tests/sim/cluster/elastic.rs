@@ -9,6 +9,7 @@ mod files;
 mod healing;
 mod injected_bugs;
 mod last_copy;
+mod leases;
 mod load;
 mod moves;
 mod names;

@@ -634,6 +634,9 @@ options! {
         /// The value of the Raft leader counts, so set it on all nodes.
         /// See `docs/operations/self-healing.md`.
         self_healing_delay_in_s: Option<u32> = None, Yes, capped 0..=31_536_000, default "1800, or 0 in a cluster that a release before 0.5 has founded";
+        /// Whether this node answers with a single replica only while it has a lease, which ends about 6 s after its last contact with the Raft leader.
+        /// Without the lease, its requests need a quorum and at least two replicas. See `docs/operations/self-healing.md`.
+        require_lease_to_answer_alone: bool = false, Yes;
         /// How long the task manager lists finished tablet transitions, streams and builds; at most the last 1,000, or 256 builds, until a restart.
         task_ttl_in_seconds: u32 = 86_400, Yes, capped 0..=2_592_000;
         /// How long the task manager lists its other finished tasks, such as topology requests, of which it keeps at most the last 100.

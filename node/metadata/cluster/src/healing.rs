@@ -1,6 +1,6 @@
 //! What the cluster agrees on about self-healing, as `system.messina_healing` says.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, Seconds};
 use node_env::ColdFromIter as _;
@@ -19,6 +19,10 @@ pub struct Healing {
     pub out: BTreeMap<HostId, Seconds>,
     /// The nodes whose maintenance is announced, and when that expires.
     pub maintenance: BTreeMap<HostId, Seconds>,
+    /// For each member that was out of touch during a join, the nodes of which it may not know.
+    pub missed_joins: BTreeMap<HostId, BTreeSet<HostId>>,
+    /// The nodes that answer alone only while they have a lease.
+    pub lease_holders: BTreeSet<HostId>,
 }
 
 impl Healing {
@@ -31,16 +35,24 @@ impl Healing {
     }
 
     pub(crate) fn load(system_cache: &SystemTableCache) -> Result<Self, TableError> {
-        let Some((statics, rows)) = messina_healing::read(system_cache, &Self::key())? else {
+        let Some((statics, rows)) = messina_healing::extended::read(system_cache, &Self::key())?
+        else {
             return Ok(Self::default());
         };
-        let times = |time: fn(&messina_healing::Row) -> Option<Timestamp>| {
+        let times = |time: fn(&messina_healing::extended::Row) -> Option<Timestamp>| {
             BTreeMap::cold_from_iter(rows.iter().filter_map(|row| {
                 let second = Seconds(time(row)?.0.div_euclid(1_000));
                 Some((HostId(row.host_id), second))
             }))
         };
+        let missed = rows.iter().filter_map(|row| {
+            let joined = row.missed_joins.as_ref()?.iter().copied().map(HostId);
+            Some((HostId(row.host_id), BTreeSet::cold_from_iter(joined)))
+        });
+        let holders = rows.iter().filter(|row| row.holds_lease == Some(true));
         Ok(Self {
+            missed_joins: BTreeMap::cold_from_iter(missed),
+            lease_holders: BTreeSet::cold_from_iter(holders.map(|row| HostId(row.host_id))),
             is_enabled: statics.is_enabled == Some(true),
             out: times(|row| row.out_since),
             maintenance: times(|row| row.maintenance_until),

@@ -55,6 +55,7 @@ mod log_retention;
 mod lost_tables;
 mod membership;
 mod message;
+mod missed_joins;
 mod options;
 mod peers;
 mod raft_group;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_types::HostId;
 use node_cluster::{LocalProgress, NodeLoad, Topology};
@@ -35,6 +36,8 @@ pub struct Reports {
     /// The keyspaces in which this node's requests need a quorum at every level, because it is cut
     /// off and self-healing may have rebuilt its replicas.
     pub quorum_keyspaces: Published<BTreeSet<Arc<str>>>,
+    /// Until when this node may answer alone, by its monotonic clock; `None` if it needs no lease.
+    pub lease: Published<Option<Duration>>,
 }
 
 /// What self-healing does, as one node sees it.
@@ -74,6 +77,7 @@ impl Default for Reports {
             healing: Published::new(HealingStatus::default()),
             delivery: Published::new(DeliveryStatus::default()),
             quorum_keyspaces: Published::new(BTreeSet::new()),
+            lease: Published::new(None),
         }
     }
 }

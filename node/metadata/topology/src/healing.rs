@@ -26,6 +26,10 @@ pub enum HealingChange {
     MarkOut(HostId),
     /// The proposing node is back. To propose this, it has had to apply all that it missed.
     MarkIn,
+    /// These members have not confirmed that they know of the joining node.
+    MissJoin(HostId, BTreeSet<HostId>),
+    /// Whether the proposing node answers alone only while it has a lease.
+    HoldLease(bool),
     /// The node is in maintenance for so many seconds from now.
     BeginMaintenance(HostId, u32),
     /// The node is no longer in maintenance.
@@ -41,6 +45,9 @@ impl fmt::Display for HealingChange {
         match self {
             Self::MarkOut(host) => write!(f, "mark node {host} out"),
             Self::MarkIn => f.write_str("mark a node in"),
+            Self::MissJoin(host, _) => write!(f, "note who has missed the join of node {host}"),
+            Self::HoldLease(true) => f.write_str("a node requires a lease"),
+            Self::HoldLease(false) => f.write_str("a node no longer requires a lease"),
             Self::BeginMaintenance(host, _) => write!(f, "begin the maintenance of node {host}"),
             Self::EndMaintenance(host) => write!(f, "end the maintenance of node {host}"),
             Self::Expire => f.write_str("expire maintenance and purge holds"),
@@ -137,7 +144,7 @@ pub fn may_mark_out(state: &ClusterState, host: HostId) -> bool {
 pub struct Expiries {
     /// The nodes whose maintenance ends.
     pub maintenance: Vec<HostId>,
-    /// Excluded nodes that are still marked out or in maintenance.
+    /// Excluded nodes that are still marked out or in maintenance, or have missed a join.
     pub excluded: BTreeSet<HostId>,
     /// The holds that stop keeping tombstones.
     pub released: Vec<PurgeHold>,
@@ -152,6 +159,7 @@ impl Expiries {
         let (topology, mut due) = (&*state.topology, Self::default());
         let healing = &topology.healing;
         let known = healing.out.keys().chain(healing.maintenance.keys());
+        let known = known.chain(healing.missed_joins.keys());
         due.excluded
             .extend(known.filter(|host| topology.is_excluded(**host)));
         for (host, until) in &healing.maintenance {

@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_types::{Consistency, HostId, Seconds, ShardId, TableId, Token};
 use futures_util::future::LocalBoxFuture;
@@ -84,6 +85,8 @@ pub struct CoordinatorParts {
     pub leader: Box<dyn Fn() -> HostId>,
     /// The keyspaces in which requests need a quorum at every level.
     pub quorum_keyspaces: Reader<BTreeSet<Arc<str>>>,
+    /// Until when the node may answer alone, by its monotonic clock; `None` if it needs no lease.
+    pub lease: Setting<Option<Duration>>,
     /// For replays of old writes.
     pub read_barrier: ReadBarrier,
     /// The states of the cluster.
@@ -155,6 +158,7 @@ impl Coordinator {
             peer_schemas,
             leader,
             quorum_keyspaces,
+            lease,
             read_barrier,
             states,
             clock,
@@ -239,6 +243,7 @@ impl Coordinator {
                 schemas: peer_schemas.clone(),
                 clock: Arc::clone(&clock),
                 leader,
+                lease: lease.clone(),
             },
             other_shard_memory: memory(read_bytes / OTHER_SHARD_PART, large.clone()),
             memory: memory(read_bytes - virtual_bytes, large),
@@ -374,7 +379,10 @@ impl Coordinator {
             schema_agreement,
             replica_service,
             ids,
-            quorum_keyspaces: QuorumKeyspaces(RefCell::new(quorum_keyspaces)),
+            quorum_keyspaces: QuorumKeyspaces {
+                names: RefCell::new(quorum_keyspaces),
+                lease,
+            },
         }
     }
 
@@ -641,7 +649,7 @@ impl Coordinator {
     }
 
     /// The level at which a client's request to these tables runs. It is higher than the client's
-    /// only while this node is cut off, and self-healing may have rebuilt its replicas.
+    /// only while this node is cut off, and may have lost its replicas.
     #[inline]
     #[must_use]
     pub fn raised_level(
@@ -650,7 +658,8 @@ impl Coordinator {
         tables: impl Iterator<Item = TableId>,
         level: Consistency,
     ) -> Consistency {
-        self.quorum_keyspaces.level(state, tables, level)
+        self.quorum_keyspaces
+            .level(state, &self.clock, tables, level)
     }
 
     /// The nodes that keep some of these tokens, each with its shards that do. None keeps a table that is in memory only.

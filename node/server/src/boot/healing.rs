@@ -9,7 +9,7 @@ use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 use node_env::{Deadline, Env, Published, TaskGroup, injected_bug};
 use node_group0::Group0Task;
-use node_membership::healing::cut_off;
+use node_membership::healing::{cut_off, lease};
 use node_repair::{DeliveryContext, DeliveryService, is_marked_out, says_marked_out};
 use node_rpc::{Endpoint, Handlers, Peers};
 use tokio::time::sleep;
@@ -91,6 +91,7 @@ pub(super) fn watch_leader_contact(node: &NodeShared, tasks: &TaskGroup) -> Resu
             answer.map(|is_out| is_out && believes_peers)
         })
     });
+    spawn_until_stopped(tasks, "lease", lease::start(node.balancer_context()))?;
     let watching = cut_off::start(node.balancer_context(), says_out);
     spawn_until_stopped(tasks, "contact with the leader", watching)
 }

@@ -236,6 +236,7 @@ impl ShardInit {
             read_barrier: read_barrier(shared.group0.clone()),
             leader: leader(shared.group0.clone()),
             quorum_keyspaces: shared.group0.reports().quorum_keyspaces.subscribe(),
+            lease: Setting::from(&shared.group0.reports().lease),
             states: Arc::clone(&shared.published),
             clock: Arc::clone(&env.clock),
             rng: env.rng(&format!("coordinator {}", inbox.number)),

@@ -1,6 +1,7 @@
 //! Runs the balancer on the leader of group 0, off the control thread, and commits what it plans.
 
 mod alignment_pace;
+mod lease_wait;
 pub mod load;
 mod member_moves;
 mod merge_attempts;
@@ -24,11 +25,13 @@ use tokio::time::sleep;
 
 use crate::LOGGER;
 use alignment_pace::AlignmentPace;
+use lease_wait::LeaseWait;
 use member_moves::{MemberMoves, moved_groups};
 use merge_attempts::MergeAttempts;
 use pace::{Begun, Pace, Size, Urgent};
 use rollbacks::Rollbacks;
 
+pub(crate) use lease_wait::LEASE;
 pub use options::BalancerOptions;
 
 /// How often a node looks whether it leads, and after how long a change of the schema alone is planned for.
@@ -142,6 +145,7 @@ async fn plan_and_commit(node: BalancerContext) {
     let mut merges = MergeAttempts::default();
     let mut member_moves = MemberMoves::default();
     let mut alignment_pace = AlignmentPace::default();
+    let mut lease_wait = LeaseWait::default();
     loop {
         let state = Arc::clone(states.load());
         let inputs = (
@@ -159,6 +163,7 @@ async fn plan_and_commit(node: BalancerContext) {
                 || topology.nodes.values().any(|one| one.request.is_some())
                 || !topology.replication_changes.is_empty()
                 || state.has_idle_session());
+        let awaits_lease = lease_wait.is_waiting(&state, options.seen().requires_lease);
         let mut is_deferred = false;
         if has_work && (settled.as_ref() != Some(&inputs) || alignment_pace.is_due()) {
             // A rollback is over within a few commands, so it must not wait for the next plan.
@@ -166,10 +171,11 @@ async fn plan_and_commit(node: BalancerContext) {
             let size = Size::of(&state);
             drop(state);
             let urgent = Urgent::new(&topology, Arc::clone(down.seen()), **options.seen());
-            is_deferred = failed.is_empty()
-                && pace
-                    .as_ref()
-                    .is_some_and(|pace| !pace.is_due(&urgent, size));
+            is_deferred = awaits_lease
+                || failed.is_empty()
+                    && pace
+                        .as_ref()
+                        .is_some_and(|pace| !pace.is_due(&urgent, size));
             if !is_deferred {
                 let (is_settled, begun) = balance_once(
                     &node,

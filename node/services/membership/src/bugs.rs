@@ -23,4 +23,6 @@ node_env::declare_bugs! {
     ServeAloneWhileCutOff,
     /// A node that starts without a leader judges its absence by a clock that is known to be wrong.
     TrustWrongClockAtStart,
+    /// The replicas of a node are rebuilt while it may still have its lease.
+    SkipLeaseWait,
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, Seconds, TableId, WriteTime};
-use node_cluster::{ClusterState, Healing, PurgeHold, RetainedRange, Tablet};
+use node_cluster::{ClusterFeature, ClusterState, Healing, PurgeHold, RetainedRange, Tablet};
 use node_env::injected_bug;
 use node_topology::{Expiries, HealingChange, may_mark_out};
 use system_tables::system::messina_healing as healing;
@@ -23,12 +23,37 @@ pub(crate) fn healing_rows(
 ) -> Change<Group0> {
     let (topology, local, key) = (&state.topology, state.local.host_id, Healing::key());
     let row = |host: HostId| healing::Clustering { host_id: host.0 };
+    let (missed, has_columns) = (
+        &topology.healing.missed_joins,
+        state.feature_enabled(ClusterFeature::DataFormat6),
+    );
     match change {
         HealingChange::MarkOut(host) if may_mark_out(state, *host) => {
             healing::set_out_since(&key, &row(*host), Timestamp::from(at), at)
         }
-        HealingChange::MarkIn if topology.is_out(local) => {
-            healing::clear_out_since(&key, &row(local), at)
+        HealingChange::MarkIn => {
+            let mut rows = Change::new();
+            if topology.is_out(local) {
+                rows.add(healing::clear_out_since(&key, &row(local), at));
+            }
+            if missed.contains_key(&local) {
+                rows.add(healing::clear_missed_joins(&key, &row(local), at));
+            }
+            rows
+        }
+        HealingChange::MissJoin(joining, hosts) if has_columns => {
+            let mut rows = Change::new();
+            for host in hosts {
+                let all = missed.get(host).into_iter().flatten().chain([joining]);
+                let ids = BTreeSet::from_iter(all.map(|one| one.0));
+                rows.add(healing::set_missed_joins(&key, &row(*host), &ids, at));
+            }
+            rows
+        }
+        HealingChange::HoldLease(holds)
+            if has_columns && topology.healing.lease_holders.contains(&local) != *holds =>
+        {
+            healing::set_holds_lease(&key, &row(local), *holds, at)
         }
         HealingChange::BeginMaintenance(host, seconds) if !topology.is_excluded(*host) => {
             let until = Timestamp(at.seconds().after(*seconds).0.saturating_mul(1_000));
@@ -64,7 +89,8 @@ pub(crate) fn healing_rows(
             done.map(|hold| hold.deletion(at)).unwrap_or_default()
         }
         HealingChange::MarkOut(_)
-        | HealingChange::MarkIn
+        | HealingChange::MissJoin(..)
+        | HealingChange::HoldLease(_)
         | HealingChange::BeginMaintenance(..)
         | HealingChange::EndMaintenance(_) => Change::new(),
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cql_mutation::ReadCommand;
 use cql_schema::Table;
 use cql_types::{Consistency, HostId};
-use node_env::{Deadline, NodeClock, injected_bug};
+use node_env::{Deadline, NodeClock, Setting, injected_bug};
 use node_replica::{LocalShards, ReadError, RoutedParts, Scope, ShardView, route_read};
 use tokio::time::sleep;
 
@@ -29,6 +29,8 @@ pub(crate) struct DroppedIndexGuard {
     pub(crate) clock: Arc<NodeClock>,
     /// The leader of group 0; nil while none is known.
     pub(crate) leader: Box<dyn Fn() -> HostId>,
+    /// It has a value if this node answers alone only with a lease.
+    pub(crate) lease: Setting<Option<Duration>>,
 }
 
 impl DroppedIndexGuard {
@@ -66,13 +68,20 @@ impl DroppedIndexGuard {
     }
 
     /// Whether a read at this level may trust the schema. One replica promises nothing about what other nodes have done, so a node
-    /// that is cut off goes on with its index; it gives that up only when it knows better.
+    /// that is cut off goes on with its index; it gives that up only when it knows better. One that requires a lease gives
+    /// it up with the leader, since a DROP does not wait for the end of that lease.
     fn is_schema_current(&self, state: &ShardView, level: Consistency) -> bool {
         !self.schemas.is_ahead_of(state)
-            && (needs_one_replica(level) || self.hears_leader(state) || self.hears_all_live(state))
+            && (self.may_answer_alone(level)
+                || self.hears_leader(state)
+                || !needs_one_replica(level) && self.hears_all_live(state))
     }
 
-    /// Whether a read must wait for the schema, and scan if that does not come. At ONE it does so only if a scan can succeed.
+    fn may_answer_alone(&self, level: Consistency) -> bool {
+        needs_one_replica(level) && self.lease.get().is_none()
+    }
+
+    /// Whether a read must wait for the schema, and scan if that does not come. If it may answer alone, it does so only if a scan can succeed.
     pub(super) fn must_wait(
         &self,
         state: &ShardView,
@@ -84,7 +93,7 @@ impl DroppedIndexGuard {
             let parts = route_read(state, table, command, Scope::Several);
             parts.is_ok_and(|parts| self.check_quorums(state, table, &parts, level).is_ok())
         };
-        !self.is_schema_current(state, level) && (!needs_one_replica(level) || can_scan())
+        !self.is_schema_current(state, level) && (!self.may_answer_alone(level) || can_scan())
     }
 
     /// Waits a little for the schema, which is cheaper than the scan that must otherwise answer.

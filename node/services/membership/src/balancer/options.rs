@@ -23,6 +23,8 @@ pub struct BalancerOptions {
     /// For how many seconds a node is down before it is marked out; 0 turns self-healing off, and
     /// `None` leaves that to the cluster.
     pub healing_delay_s: Option<u32>,
+    /// Whether the node answers alone only while it has a lease.
+    pub requires_lease: bool,
 }
 
 impl BalancerOptions {
@@ -53,6 +55,7 @@ impl Default for BalancerOptions {
             balances_by_load: true,
             hot_requests: 5_000,
             healing_delay_s: None,
+            requires_lease: false,
         }
     }
 }

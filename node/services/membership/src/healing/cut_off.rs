@@ -4,7 +4,7 @@
 //! has not heard of. So it serves only with quorums from well before it can be marked out, until it
 //! has caught up. Every quorum has a replica that rejects an old topology.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use cql_types::HostId;
 use futures_util::future::{LocalBoxFuture, join_all};
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{ColdFromIter as _, Deadline, NodeClock, injected_bug};
-use node_liveness::Heartbeat;
 use node_topology::healable_keyspaces;
 use tokio::time::sleep;
 
+use super::contact::Contact;
 use crate::LOGGER;
 use crate::balancer::BalancerContext;
 
@@ -134,9 +134,12 @@ async fn follow(node: BalancerContext, mut due: Option<Deadline>, says_out: Says
         let is_on = {
             let state = node.published.load();
             let timeout = cut_off_timeout(&node, &state);
-            let view = (&**down.load(), &**heartbeats.load());
+            let contact = Contact {
+                down: down.load(),
+                heartbeats: heartbeats.load(),
+            };
             due = timeout
-                .and_then(|timeout| look(&node, &state, view, (due, timeout), asked.as_ref()));
+                .and_then(|timeout| look(&node, &state, contact, (due, timeout), asked.as_ref()));
             timeout.is_some()
         };
         if due.is_none()
@@ -165,27 +168,19 @@ async fn follow(node: BalancerContext, mut due: Option<Deadline>, says_out: Says
 fn look(
     node: &BalancerContext,
     state: &ClusterState,
-    (down, heartbeats): (&BTreeSet<HostId>, &BTreeMap<HostId, Heartbeat>),
+    contact: Contact<'_>,
     (due, timeout): (Option<Deadline>, Duration),
     asked: Option<&BTreeSet<HostId>>,
 ) -> Option<Deadline> {
-    let hears = |host: HostId| {
-        !down.contains(&host) && !heartbeats.get(&host).is_some_and(|one| one.misses_receiver)
-    };
-    let is_heard = |voters: &BTreeSet<HostId>| {
-        2 * voters.iter().filter(|host| hears(**host)).count() > voters.len()
-    };
-    // A learner does not notice that its leader has stepped down.
-    let hears_quorum = down.is_empty() || state.voters().iter().all(is_heard);
-    let leader = node.group0.leader();
-    if leader != HostId::default() && hears(leader) && hears_quorum {
+    if contact.hears_leader(node.group0.leader(), state) {
         return None;
     }
     let due = due.unwrap_or_else(|| Deadline::after(timeout));
     let is_out = state.topology.is_out(state.local.host_id);
     if due.has_passed() || is_out {
-        let counts = |host: HostId| hears(host) && asked.is_none_or(|all| all.contains(&host));
-        let names = healable_keyspaces(state, counts, hears_quorum);
+        let counts =
+            |host: HostId| contact.hears(host) && asked.is_none_or(|all| all.contains(&host));
+        let names = healable_keyspaces(state, counts, contact.hears_quorum(state));
         let required = &node.group0.reports().quorum_keyspaces;
         let known = required.load();
         if asked.is_some() && !is_out && !known.is_subset(&names) {

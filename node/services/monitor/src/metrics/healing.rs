@@ -26,6 +26,12 @@ pub(super) fn notices(node: &MonitorContext) -> Vec<String> {
             "This node is cut off from the Raft leader, and self-healing may have rebuilt its replicas, so its requests need a quorum at every consistency level; if the other nodes are dead, set self_healing_delay_in_s to 0 on this one".to_owned(),
         );
     }
+    let lease = *node.group0.reports().lease.load();
+    if lease.is_some_and(|until| until <= node.env.clock.monotonic()) {
+        notices.push(
+            "This node has no lease from the Raft leader, so its requests need a quorum and at least two replicas; if the other nodes are dead, set require_lease_to_answer_alone to false on this one".to_owned(),
+        );
+    }
     notices
 }
 

@@ -78,6 +78,10 @@ pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
             checks::CLUSTER_ID,
             has_peers && config.options.cluster_id().is_none(),
         ),
+        (
+            checks::ANSWERS_ALONE,
+            has_peers && !config.options.require_lease_to_answer_alone,
+        ),
         (checks::BACKUP_SCHEDULE, !has_backups),
         (checks::UPGRADE_HELD, upgrade::is_held(node)),
     ];

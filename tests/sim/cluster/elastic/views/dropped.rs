@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::super::super::{Member, address, isolate};
 use super::super::injected_bugs::assert_needed;
+use super::super::leases::require_lease;
 use super::super::{Cluster, SECOND};
 use super::{INDEX, insert};
 use crate::machine::run;
@@ -134,6 +135,30 @@ fn a_node_that_has_just_been_cut_off_gives_no_partial_answer(
             leader.run(Quorum, &insert(p, 0, a)).await;
             let select = format!("SELECT p FROM k.t WHERE a = {a} ALLOW FILTERING");
             stale.request(Quorum, &select).await.unwrap_err();
+        };
+        tokio::join!(dropping, reading);
+    });
+}
+
+/// Its lease outlasts the DROP, and has ended after ten seconds.
+#[rstest]
+fn a_node_that_requires_a_lease_gives_no_partial_answer_at_one(#[values(0, 10)] seconds: u32) {
+    run(1, async {
+        let cluster = Cluster::with_views(InjectedBugs::NONE, 3, 1, &[INDEX]).await;
+        cluster.stop_balancer().await;
+        let leader = cluster.node(cluster.leader().await);
+        let stale = cluster.node(1 + leader.number % 3);
+        require_lease(stale, true);
+        sleep(2 * SECOND).await;
+        let (a, p) = indexed_here_and_stored_elsewhere(&stale.state());
+        let select = format!("SELECT p FROM k.t WHERE a = {a} ALLOW FILTERING");
+        assert!(stale.run(One, &select).await.is_empty());
+        isolate(&cluster.network, stale.number);
+        let dropping = leader.run(One, "DROP INDEX k.on_a");
+        let reading = async {
+            sleep(SECOND * 3 / 2 + seconds * SECOND).await;
+            leader.run(Quorum, &insert(p, 0, a)).await;
+            stale.request(One, &select).await.unwrap_err();
         };
         tokio::join!(dropping, reading);
     });

@@ -68,7 +68,7 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
             machine.options.storage.streamed_file_bytes = 1..=8 << 10;
         }
         if is_healing {
-            healing::set_up(&mut machine);
+            healing::set_up(&mut machine, config.seed);
         }
         machine
     };

@@ -319,17 +319,6 @@ impl<'a> Operator<'a> {
         }
         let staying = self.staying();
         let host = &staying[rng.index(staying.len())];
-        // A node that has missed the join of the only free node rules out a rebuild, and goes on
-        // answering alone while it is cut off. The manual lists that among the stale reads.
-        let knows_free_node = |node: NodeShared| {
-            let state = node.published.load();
-            let hosts = state.topology.present().map(|(id, _)| id);
-            hosts.filter(|id| state.topology.is_member(*id)).count() > self.factor.get()
-        };
-        self.wait("a node knows of a free node", async || {
-            host.shared().is_none_or(knows_free_node)
-        })
-        .await;
         drop(ban);
         healing::absence(self.world, host, rng).await;
     }

@@ -1,5 +1,6 @@
 //! Nodes that stay away until self-healing rebuilds their replicas, and return during or after that.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use messina_sim::machine::Machine;
@@ -19,7 +20,11 @@ const POLL: Duration = Duration::from_millis(20);
 
 pub(crate) const ABSENCES: &str = "absences";
 
-pub(crate) fn set_up(machine: &mut Machine) {
+/// In a quarter of the seeds all nodes require a lease, and in an eighth every other node does.
+pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
+    let address = machine.options.identity.listen_address;
+    let is_even = matches!(address, IpAddr::V4(one) if one.octets()[3].is_multiple_of(2));
+    machine.options.balancing.requires_lease = seed % 4 == 3 || seed % 8 == 5 && is_even;
     machine.options.balancing.healing_delay_s = Some(DELAY_S);
 }
 

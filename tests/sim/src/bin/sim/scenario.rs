@@ -186,7 +186,7 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                     churn::set_up(&mut machine, config.seed);
                 }
                 if config.is_healing {
-                    healing::set_up(&mut machine);
+                    healing::set_up(&mut machine, config.seed);
                 }
                 if config.is_strong {
                     strong::set_up(&mut machine, config.seed);
