@@ -47,6 +47,12 @@ const MARGIN: Duration = Duration::from_secs(1);
 /// A limit that is none.
 const UNLIMITED: i64 = i64::MAX;
 
+/// In place of an offset: steady time is as right as the node can know.
+const OWN_TIME: i64 = i64::MAX;
+
+/// In place of an offset: the node has heard no other clock since its start.
+const UNKNOWN_TIME: i64 = i64::MIN;
+
 /// The node's clock, one for all shards. All times are µs since 1970 unless their name says otherwise.
 ///
 /// Cost of a time: one reading of the monotonic clock and two or three atomics (tens of nanoseconds).
@@ -66,6 +72,8 @@ pub struct NodeClock {
     unchecked_limit: AtomicI64,
     /// The status is [`ClockStatus::Outvoted`]: for requests, which take no lock.
     is_outvoted: AtomicBool,
+    /// [`NodeClock::agreed_time`] minus monotonic time, [`OWN_TIME`] or [`UNKNOWN_TIME`].
+    agreed_offset: AtomicI64,
     conditional: ConditionalTimes,
     wall: Mutex<WallState>,
 }
@@ -99,6 +107,22 @@ impl WallState {
         }
     }
 
+    fn is_checked(&self) -> bool {
+        match self.status {
+            ClockStatus::Outvoted => false,
+            ClockStatus::Unchecked => self.peers.as_ref().is_none_or(|peers| !peers.is_empty()),
+            ClockStatus::Confirmed | ClockStatus::Agreed => true,
+        }
+    }
+
+    /// The lower median of the offsets of the other clocks.
+    fn median_offset(&self) -> Option<i64> {
+        let offset = |peer: PeerClock| peer.time.saturating_sub(micros(peer.received));
+        let mut offsets = Vec::from_iter(self.peers().map(offset));
+        offsets.sort_unstable();
+        offsets.get(offsets.len().checked_sub(1)? / 2).copied()
+    }
+
     fn peers(&self) -> impl Iterator<Item = PeerClock> {
         self.peers.iter().flatten().copied()
     }
@@ -128,6 +152,7 @@ impl NodeClock {
             purge_limit: AtomicI64::new(UNLIMITED),
             unchecked_limit: AtomicI64::new(UNLIMITED),
             is_outvoted: AtomicBool::new(false),
+            agreed_offset: AtomicI64::new(OWN_TIME),
             conditional: ConditionalTimes::default(),
             wall: Mutex::new(WallState {
                 jump_timeout: JUMP_TIMEOUT,
@@ -209,8 +234,10 @@ impl NodeClock {
 
     /// For a start: nothing is purged until the node knows that it is alone, or somebody has spoken for its clock.
     pub fn expect_peers(&self) {
-        self.lock().peers = Some(Vec::new());
+        let mut wall = self.lock();
+        wall.peers = Some(Vec::new());
         self.unchecked_limit.store(0, Ordering::Release);
+        self.publish_agreed_offset(&wall);
     }
 
     /// The cluster has no other node, so this clock is its majority.
@@ -263,12 +290,27 @@ impl NodeClock {
     /// Whether the clock is as right as the node can know. That of one which has started and hears no other is not.
     #[must_use]
     pub fn is_checked(&self) -> bool {
-        let wall = self.lock();
-        match wall.status {
-            ClockStatus::Outvoted => false,
-            ClockStatus::Unchecked => wall.peers.as_ref().is_none_or(|peers| !peers.is_empty()),
-            ClockStatus::Confirmed | ClockStatus::Agreed => true,
+        self.lock().is_checked()
+    }
+
+    /// The time that no single wrong clock decides: [`NodeClock::newest_time`] if this clock [is checked](NodeClock::is_checked),
+    /// and the median of the others if they have outvoted it. It takes no lock.
+    #[must_use]
+    pub fn agreed_time(&self) -> Option<WriteTime> {
+        match self.agreed_offset.load(Ordering::Acquire) {
+            OWN_TIME => Some(self.newest_time()),
+            UNKNOWN_TIME => None,
+            offset => Some(WriteTime(
+                offset.saturating_add(micros(self.clock.monotonic())),
+            )),
         }
+    }
+
+    /// Whether there is an [agreed time](NodeClock::agreed_time). It does not read the clock.
+    #[must_use]
+    #[inline]
+    pub fn has_agreed_time(&self) -> bool {
+        self.agreed_offset.load(Ordering::Acquire) != UNKNOWN_TIME
     }
 
     /// How long a jumped wall clock must keep to its new time before it is followed.
@@ -396,6 +438,7 @@ impl NodeClock {
         } else {
             self.unchecked_limit.fetch_min(self.now(), Ordering::AcqRel);
         }
+        self.publish_agreed_offset(wall);
         let is_outvoted = wall.status == ClockStatus::Outvoted;
         match (
             self.is_outvoted.swap(is_outvoted, Ordering::AcqRel),
@@ -409,6 +452,20 @@ impl NodeClock {
                 "the clock is in sync with the cluster again; the node coordinates requests again"
             ),
             _ => {}
+        }
+    }
+
+    fn publish_agreed_offset(&self, wall: &WallState) {
+        let offset = if wall.is_checked() {
+            Some(OWN_TIME)
+        } else if wall.status == ClockStatus::Outvoted {
+            // The last one stays while all others are silent.
+            wall.median_offset()
+        } else {
+            Some(UNKNOWN_TIME)
+        };
+        if let Some(offset) = offset {
+            self.agreed_offset.store(offset, Ordering::Release);
         }
     }
 

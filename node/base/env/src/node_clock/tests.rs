@@ -157,3 +157,23 @@ fn threads_never_get_the_same_time() {
     all.dedup();
     assert_eq!(all.len(), 20_000);
 }
+
+#[test]
+fn the_agreed_time_is_never_that_of_one_wrong_clock() {
+    let (_, node) = node();
+    let peer = |time| PeerClock {
+        time,
+        jump: 0,
+        status: ClockStatus::Agreed,
+        sent: node.monotonic(),
+        received: node.monotonic(),
+    };
+    node.expect_peers();
+    assert_eq!(node.agreed_time(), None);
+    node.compare(vec![peer(START - DAY), peer(START - DAY + SECOND)]);
+    assert_eq!(node.agreed_time(), Some(WriteTime(START - DAY)));
+    node.compare(Vec::new());
+    assert_eq!(node.agreed_time(), Some(WriteTime(START - DAY)));
+    node.compare(vec![peer(START + SECOND), peer(START + DAY)]);
+    assert_eq!(node.agreed_time(), Some(WriteTime(START)));
+}
