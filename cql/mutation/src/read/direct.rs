@@ -320,6 +320,7 @@ impl<'c> DirectRead<'c> {
         visible.reserve(row.as_bytes().len());
         let seen = write_visible(row, &view, &mut visible);
         self.stats.tombstones += seen.tombstones;
+        self.stats.note_expiry(seen.last_expiry);
         if self.stats.tombstones >= self.command.page.tombstones {
             self.work_max = 0;
         }

@@ -61,6 +61,8 @@ pub(super) struct RowVisibility {
     pub(super) tombstones: u64,
     /// Those that are left out of `tombstones`, because they are old enough to be purged.
     pub(super) purgeable: u64,
+    /// The latest expiry among the cells and markers that have expired, or 0.
+    pub(super) last_expiry: Seconds,
 }
 
 impl RowVisibility {
@@ -69,6 +71,7 @@ impl RowVisibility {
         live: true,
         tombstones: 0,
         purgeable: 0,
+        last_expiry: Seconds(0),
     };
 
     /// Counts a cell, and returns whether it is live.
@@ -79,8 +82,28 @@ impl RowVisibility {
             self.live = true;
         } else {
             self.count_tombstone(Some(deleted_at(cell)), view);
+            self.note_expiry(cell.expires_at, view);
         }
         is_live
+    }
+
+    /// What has no TTL has the expiry 0, and changes nothing.
+    fn note_expiry(&mut self, expires_at: Seconds, view: &RowFilterView<'_>) {
+        if expires_at <= view.now {
+            self.last_expiry = self.last_expiry.max(expires_at);
+        }
+    }
+
+    /// Notes when the marker or the [liveness] column of a row has expired.
+    pub(super) fn note_liveness(&mut self, row: RowRef<'_>, view: &RowFilterView<'_>) {
+        if let Some(marker) = row.liveness() {
+            self.note_expiry(marker.expires_at, view);
+        }
+        if view.needs_liveness {
+            for (_, cell) in liveness::elements(row).into_iter().flatten() {
+                self.note_expiry(cell.expires_at, view);
+            }
+        }
     }
 
     fn count_tombstone(&mut self, deleted_at: Option<Seconds>, view: &RowFilterView<'_>) {
@@ -99,8 +122,11 @@ impl RowVisibility {
         row: RowRef<'_>,
         view: &RowFilterView<'_>,
     ) -> Self {
-        if is_deleted && self == Self::default() {
-            self.count_tombstone(latest_deletion(row, view.now), view);
+        if is_deleted && !self.live {
+            if self.tombstones == 0 && self.purgeable == 0 {
+                self.count_tombstone(latest_deletion(row, view.now), view);
+            }
+            self.note_liveness(row, view);
         }
         self
     }

@@ -220,6 +220,7 @@ impl LargeRead {
         if self.seen.live {
             LargeStep::More(window.len())
         } else {
+            self.seen.note_liveness(column.as_ref(), view);
             LargeStep::Done
         }
     }

@@ -526,6 +526,7 @@ impl<'c> Reconciler<'c> {
             (out, seen)
         });
         self.stats.tombstones += seen.tombstones;
+        self.stats.note_expiry(seen.last_expiry);
         if !seen.live {
             out.clear();
         }
@@ -771,11 +772,13 @@ impl<'c> Reconciler<'c> {
             live,
             tombstones,
             purgeable,
+            last_expiry,
         } = seen;
         let Some(current) = &mut self.current else {
             unreachable!("a row outside of a partition")
         };
         self.stats.tombstones += tombstones;
+        self.stats.note_expiry(last_expiry);
         self.garbage += purgeable;
         if seen == RowVisibility::default() {
             self.garbage += u64::from(current.deletion.or(current.range_deletion).is_some());

@@ -12,13 +12,13 @@
 //! A row that would be empty, because it exists by other columns, has the first live cell of them without its value.
 
 use bytes::Bytes;
-use cql_types::{PartitionKey, Token, length_u32, length_usize};
+use cql_types::{PartitionKey, Seconds, Token, length_u32, length_usize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::Position;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
 use crate::digest::digest_128;
-use crate::row::RowRef;
+use crate::row::{ColumnRef, RowRef};
 
 pub(crate) const ITEM_PARTITION: u8 = 1;
 pub(crate) const ITEM_ROW: u8 = 2;
@@ -44,7 +44,7 @@ pub struct ReadResult {
 }
 
 /// Counts of a read, for warnings and metrics.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, Eq, Default)]
 pub struct ReadStats {
     /// Partitions looked at.
     pub partitions: u64,
@@ -56,6 +56,19 @@ pub struct ReadStats {
     pub rejected: u128,
     /// Whether rows were scanned because an index that would have served the read is not built yet.
     pub is_index_building: bool,
+    /// The latest second at which something has expired that the read would otherwise have seen, or 0. It stays on the
+    /// node that has read, and so takes no part in comparisons.
+    pub last_expiry: Seconds,
+}
+
+impl PartialEq for ReadStats {
+    fn eq(&self, other: &Self) -> bool {
+        self.partitions == other.partitions
+            && self.rows_scanned == other.rows_scanned
+            && self.tombstones == other.tombstones
+            && self.rejected == other.rejected
+            && self.is_index_building == other.is_index_building
+    }
 }
 
 impl ReadStats {
@@ -73,6 +86,14 @@ impl ReadStats {
         self.tombstones += other.tombstones;
         self.rejected = self.rejected.wrapping_add(other.rejected);
         self.is_index_building |= other.is_index_building;
+        self.note_expiry(other.last_expiry);
+    }
+
+    #[inline]
+    pub(super) const fn note_expiry(&mut self, second: Seconds) {
+        if second.0 > self.last_expiry.0 {
+            self.last_expiry = second;
+        }
     }
 }
 
@@ -120,6 +141,34 @@ impl ReadResult {
             reader: Reader::new(&self.items),
             partition: None,
         }
+    }
+
+    /// The first second after `after` at which one of its cells or row markers expires, or [`Seconds::MAX`].
+    #[must_use]
+    pub fn next_expiry(&self, after: Seconds) -> Seconds {
+        let mut next = Seconds::MAX;
+        let mut note = |ttl: u32, expires_at: Seconds| {
+            if ttl > 0 && expires_at > after {
+                next = next.min(expires_at);
+            }
+        };
+        let rows = self.iter();
+        for row in rows.flat_map(|one| one.row.into_iter().chain(one.partition.static_row)) {
+            if let Some(marker) = row.liveness() {
+                note(marker.ttl, marker.expires_at);
+            }
+            for (_, column) in row.cells() {
+                match column {
+                    ColumnRef::Simple(cell) => note(cell.ttl, cell.expires_at),
+                    ColumnRef::Complex(complex) => {
+                        for (_, cell) in complex.elements() {
+                            note(cell.ttl, cell.expires_at);
+                        }
+                    }
+                }
+            }
+        }
+        next
     }
 
     /// The key of a partition of this answer, sharing its memory.
@@ -261,6 +310,7 @@ impl ReadResult {
             tombstones: number()?,
             rejected,
             is_index_building: flags & FLAG_INDEX_BUILDING != 0,
+            last_expiry: Seconds(0),
         };
         let items = reader.bytes().or_truncated(WHAT)?;
         reader.finish(WHAT)?;

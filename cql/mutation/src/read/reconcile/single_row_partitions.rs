@@ -54,6 +54,7 @@ impl Reconciler<'_> {
         stats.partitions += 1;
         stats.rows_scanned += 1;
         stats.tombstones += seen.tombstones;
+        stats.note_expiry(seen.last_expiry);
         let page = &self.command.page;
         let is_taken = seen.live && !page.is_reached(self.rows + 1, out.len() as u64, &stats);
         if is_taken {
