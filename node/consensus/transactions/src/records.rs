@@ -190,6 +190,17 @@ impl<W> Records<W> {
         records.filter_map(move |(key, record)| writes(record).then_some(*key))
     }
 
+    /// The earliest time of a prepared record within these tokens, also of one that only reads, or [`WriteTime::MAX`].
+    #[must_use]
+    pub fn prepared_since(&self, tokens: &RangeInclusive<Token>) -> WriteTime {
+        let records = self.records.range(keys_of(tokens));
+        let times = records.filter_map(|(_, record)| match record {
+            Record::Prepared(prepared) => Some(prepared.time),
+            Record::Committed(..) => None,
+        });
+        times.min().unwrap_or(WriteTime::MAX)
+    }
+
     /// Gives away the records of some tokens, for a split of the tablet.
     #[must_use]
     pub fn extract(&mut self, tokens: RangeInclusive<Token>) -> Self {

@@ -199,6 +199,7 @@ impl Coordinator {
         let client = Rc::new(StrongClient::new(
             Rc::clone(&local),
             strong,
+            Arc::clone(&clock),
             Rc::clone(&peers),
             down.clone(),
             rng.fork("strong backoff"),

@@ -71,6 +71,7 @@ pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
         match command {
             Some(Command::Write(writes)) => {
                 machine.last_time = machine.last_time.max(writes.time);
+                cx.handle.note_time(writes.time);
                 group.replicated = writes.replicated;
                 let own = (group.proposals.front())
                     .filter(|own| (own.index, own.term) == (entry.index, entry.term));

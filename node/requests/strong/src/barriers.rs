@@ -12,6 +12,7 @@ use node_transactions::{Record, TransactionId};
 use crate::command::Machine;
 use crate::handle::{Request, Responder};
 use crate::operation::{Operation, Outcome, Refusal, Response};
+use crate::tablet_time::ReadTime;
 use crate::transaction::records::Records;
 
 /// After this time the coordinator tries another replica.
@@ -61,6 +62,22 @@ impl Waiter {
         let own = self.token..=self.token;
         let ranges = ranges.iter().chain([&own]);
         ranges.flat_map(|tokens| records.writers(tokens)).collect()
+    }
+
+    /// The outcome of a barrier that has been passed.
+    fn passed(&self, machine: Machine, records: &Records) -> Outcome {
+        let latest = machine.last_time;
+        let Operation::ReadBarrier(ranges) = &*self.operation else {
+            return Outcome::Time(latest);
+        };
+        let mut settled = latest;
+        if !records.is_empty() {
+            let own = self.token..=self.token;
+            for tokens in ranges.iter().chain([&own]) {
+                settled = settled.min(records.prepared_since(tokens));
+            }
+        }
+        Outcome::Readable(ReadTime { latest, settled })
     }
 }
 
@@ -120,7 +137,7 @@ impl Barriers {
         let index = self.in_flight.iter().position(|(one, _)| *one == id);
         let waiters = index.and_then(|index| self.in_flight.remove(index));
         let passed = result.ok().zip(machine);
-        for waiter in waiters.into_iter().flat_map(|(_, all)| all) {
+        for mut waiter in waiters.into_iter().flat_map(|(_, all)| all) {
             // After a split, another group has the later writes to the token.
             let passed = passed.filter(|(_, machine)| machine.first <= waiter.token);
             if passed.is_some() && !records.is_empty() {
@@ -139,8 +156,8 @@ impl Barriers {
                     continue;
                 }
             }
-            let outcome = passed.and_then(|(position, machine)| match waiter.evaluated {
-                None => Some(Outcome::Time(machine.last_time)),
+            let outcome = passed.and_then(|(position, machine)| match waiter.evaluated.take() {
+                None => Some(waiter.passed(machine, records)),
                 Some(evaluated) => (evaluated.0 == position.term).then_some(evaluated.1),
             });
             responses.push((waiter.responder, outcome.ok_or(Refusal::Retry(None))));
@@ -162,8 +179,7 @@ impl Barriers {
         };
         for Blocked { waiter, .. } in self.blocked.extract_if(.., is_free) {
             // A split takes records away without resolving them.
-            let outcome =
-                (machine.first <= waiter.token).then_some(Outcome::Time(machine.last_time));
+            let outcome = (machine.first <= waiter.token).then(|| waiter.passed(machine, records));
             responses.push((waiter.responder, outcome.ok_or(Refusal::Retry(None))));
         }
     }

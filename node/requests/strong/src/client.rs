@@ -14,7 +14,7 @@ use futures_util::{TryStreamExt as _, stream};
 use node_cluster::{ClusterFeature, Tablet};
 use node_env::scheduler::{Scheduler, Share};
 use node_env::{
-    Backoff, Deadline, Injections, Reader, Rng as _, SeededRng, TaskGroup, injected_bug,
+    Backoff, Deadline, Injections, NodeClock, Reader, Rng as _, SeededRng, TaskGroup, injected_bug,
 };
 use node_replica::messages::level;
 use node_replica::messages::read;
@@ -178,12 +178,13 @@ impl StrongClient {
     pub fn new(
         local: Rc<LocalShards>,
         handle: StrongHandle,
+        clock: Arc<NodeClock>,
         peers: Rc<Peers>,
         down: Reader<BTreeSet<HostId>>,
         rng: SeededRng,
         injections: Injections,
     ) -> Self {
-        let service = Rc::new(StrongService::new(local, handle, injections));
+        let service = Rc::new(StrongService::new(local, handle, clock, injections));
         Self {
             service,
             peers,
@@ -209,6 +210,10 @@ impl StrongClient {
 
     pub(crate) fn state(&self) -> Rc<ShardView> {
         self.service.local.state()
+    }
+
+    pub(crate) fn clock(&self) -> &NodeClock {
+        &self.service.clock
     }
 
     /// Every transaction asks for this, so it is read from the system tables only once for each state.
@@ -532,6 +537,14 @@ impl StrongClient {
             }
             self.check_majority(&state, route.tablet(token), level)
                 .map_err(WriteError::Unavailable)?;
+            if !self.clock().has_agreed_time()
+                && (operation.is_write() || operation.lock().is_some())
+                && route.tablet(token).replicas.len() > 1
+            {
+                drop((route, state));
+                Box::pin(self.service.await_clock(deadline)).await?;
+                continue;
+            }
             let Some(host) = self.choose(&state, table, token, &attempts) else {
                 return Err(WriteError::Unreachable(WriteCause::NoLeader));
             };
@@ -616,6 +629,12 @@ impl StrongClient {
             };
             self.check_majority(&state, route.tablet(token), level)
                 .map_err(ReadError::Unavailable)?;
+            if !self.clock().has_agreed_time() && route.tablet(token).replicas.len() > 1 {
+                drop((route, state));
+                let checked = Box::pin(self.service.await_clock(deadline)).await;
+                checked.map_err(|error| ReadError::Timeout(ReadCause::Raft(Box::new(error))))?;
+                continue;
+            }
             let is_here = attempts.count == 0 && route.read_owner(token).is_some();
             let host = is_here
                 .then_some(state.local.host_id)

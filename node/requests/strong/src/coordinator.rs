@@ -11,8 +11,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{Mutation, ReadResult};
-use cql_types::length_u32;
+use cql_mutation::{Mutation, ReadCommand, ReadResult};
+use cql_types::{Seconds, WriteTime, length_u32};
 use futures_util::future::join_all;
 use node_cluster::ClusterFeature;
 use node_replica::{RequestContext, WriteCause, WriteError};
@@ -25,6 +25,7 @@ use crate::client::StrongClient;
 use crate::coordinator::attempt_bytes::AttemptBytes;
 use crate::coordinator::lock_set::{LockSet, Use, reads_of, short_read};
 use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
+use crate::tablet_time::second_of;
 use crate::transaction::step::{
     READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
 };
@@ -38,6 +39,9 @@ const OVERLOAD_RETRIES_MAX: u32 = 12;
 
 /// So many partitions that are locked already are read at a time. Each may return all that a transaction may read.
 const READS_IN_FLIGHT_MAX: usize = 8;
+
+/// An attempt ends if its cells are still expiring after so many repetitions of its reads.
+const REREADS_MAX: usize = 3;
 
 /// Why an attempt of a transaction has no result.
 #[derive(Debug)]
@@ -94,6 +98,7 @@ impl Transaction {
                 queue_max: None,
                 accesses: Vec::new(),
                 bytes_left: Cell::new(READ_BYTES_MAX),
+                time: Cell::new(WriteTime::MIN),
                 error: RefCell::default(),
             },
             held: Vec::new(),
@@ -108,7 +113,16 @@ impl Transaction {
         error.map_or(Interrupted::Retry, Interrupted::Failed)
     }
 
+    /// The highest second among the tablets that it has locked.
+    #[must_use]
+    pub fn second(&self) -> Seconds {
+        let clock = self.requests.resolver.client.clock();
+        let agreed = clock.agreed_time().unwrap_or_else(|| clock.newest_time());
+        second_of(self.requests.time.get(), Some(agreed))
+    }
+
     /// Locks partitions, and returns the result of each read. Those that are locked already are only read.
+    /// No result has a cell that has expired by [its second](Self::second).
     ///
     /// Every transaction must lock in the same order: all its partitions of base tables in one call,
     /// and all those of views in a later one.
@@ -119,6 +133,54 @@ impl Transaction {
     /// # Cancel safety
     /// Safe; the locks end with the request's timeout.
     pub async fn lock(&mut self, locks: &LockSet) -> Result<Vec<ReadResult>, Interrupted> {
+        self.lock_with_expired(locks, locks.reads.len()).await
+    }
+
+    /// As [`Self::lock`], but the reads behind the first `current` ones keep their second, however early it is.
+    /// Views need the cells that have just expired, because their own tablets may still show them.
+    ///
+    /// # Errors
+    /// The attempt must end with the error.
+    ///
+    /// # Cancel safety
+    /// Safe; the locks end with the request's timeout.
+    pub async fn lock_with_expired(
+        &mut self,
+        locks: &LockSet,
+        current: usize,
+    ) -> Result<Vec<ReadResult>, Interrupted> {
+        let mut results = self.lock_and_read(locks).await?;
+        for round in 0..REREADS_MAX {
+            let (now, mut stale) = (self.second(), Vec::new());
+            let mut again = LockSet {
+                queue_max: locks.queue_max,
+                ..LockSet::default()
+            };
+            for ((table, read), rows) in locks.reads.iter().zip(&mut results).take(current) {
+                // Such a result need not have the cells that have decided it.
+                let hides_cells = round == 0 && (read.distinct || !read.filter.is_empty());
+                if read.now < now && (hides_cells || rows.next_expiry(Seconds::MIN) <= now) {
+                    self.read_bytes -= rows.byte_count();
+                    let later = ReadCommand {
+                        now,
+                        ..read.clone()
+                    };
+                    again.reads.push((Arc::clone(table), later));
+                    stale.push(rows);
+                }
+            }
+            if stale.is_empty() {
+                return Ok(results);
+            }
+            let found = Box::pin(self.lock_and_read(&again)).await?;
+            for (old, new) in stale.into_iter().zip(found) {
+                *old = new;
+            }
+        }
+        Err(Interrupted::Retry)
+    }
+
+    async fn lock_and_read(&mut self, locks: &LockSet) -> Result<Vec<ReadResult>, Interrupted> {
         self.requests.queue_max = locks.queue_max;
         let uses = locks.by_partition();
         let new = self.add_accesses(&uses)?;

@@ -107,6 +107,28 @@ impl StrongHandle {
         Ok(())
     }
 
+    /// Has the group of a token commit a write time, unless it has a later one.
+    pub(crate) async fn advance_to(
+        &self,
+        state: &ClusterState,
+        (table, token): (&Arc<Table>, Token),
+        time: WriteTime,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let tablet = state
+            .tablets
+            .get(table.id)
+            .and_then(|map| map.tablet(token));
+        let hosts = candidates(state, tablet.ok_or(WriteError::Stale)?);
+        let target = Target {
+            state,
+            table,
+            token,
+        };
+        let advancing = self.insist(target, &hosts, Operation::AdvanceTo(time), deadline);
+        advancing.await.map(drop)
+    }
+
     /// The last token for which an operation holds: the tablet may have been split in a newer state.
     async fn covered(
         &self,

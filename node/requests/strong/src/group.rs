@@ -163,6 +163,7 @@ impl Group {
             return;
         }
         self.covered = time;
+        cx.handle.note_time(time);
         if let Some(machine) = &mut self.machine {
             machine.last_time = time;
         }

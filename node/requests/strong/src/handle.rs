@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cql_schema::Table;
-use cql_types::{HostId, ShardId, TableId, Token, Uuid, WriteTime};
+use cql_types::{HostId, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
 use futures_util::future::join_all;
 use node_cluster::ClusterState;
 use node_env::scheduler::Share;
@@ -121,6 +121,8 @@ pub struct StrongHandle {
     shards: Arc<[Shard]>,
     counters: Arc<StrongCounters>,
     transactions: Arc<NodeTransactions>,
+    /// No group of this node has applied a write time in a later second.
+    latest_second: Arc<AtomicI64>,
     pub(crate) suspects: Published<Option<Suspects>>,
 }
 
@@ -146,6 +148,7 @@ impl StrongHandle {
             shards: shards.into(),
             counters: Arc::default(),
             transactions,
+            latest_second: Arc::default(),
             suspects: Published::new(Some(Suspects::new())),
         };
         (handle, inboxes)
@@ -172,6 +175,19 @@ impl StrongHandle {
     #[must_use]
     pub fn transactions(&self) -> &NodeTransactions {
         &self.transactions
+    }
+
+    /// To be called before rows of this write time are stored.
+    pub(crate) fn note_time(&self, time: WriteTime) {
+        // All shards share the value, so it is written only once a second.
+        if time.seconds() > self.latest_second() {
+            (self.latest_second).fetch_max(time.seconds().0, Ordering::AcqRel);
+        }
+    }
+
+    /// No row of this node's replicas was written in a later second of its tablet.
+    pub(crate) fn latest_second(&self) -> Seconds {
+        Seconds(self.latest_second.load(Ordering::Acquire))
     }
 
     /// Whether a group of this node has a record that a pause of these tables waits for.

@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
 use cql_mutation::{ConditionalResult, Mutation, ReadCommand, ReadResult};
-use cql_types::{HostId, TableId, Token, WriteTime};
+use cql_types::{HostId, Seconds, TableId, Token, WriteTime};
 use node_env::injected_bug;
 use node_raft::GroupId;
 use node_replica::{WriteCause, WriteError};
@@ -26,6 +26,7 @@ use crate::invariants::assert_time_rises;
 use crate::operation::{Operation, Outcome, Refusal};
 use crate::overlay::Overlay;
 use crate::participant::Participant;
+use crate::tablet_time::{agreed_time, is_future, second_of, start_of};
 use crate::transaction::records::{CommittedWrite, Records};
 use crate::transaction::step::only_key;
 
@@ -121,6 +122,8 @@ pub(crate) struct Leader {
     waiting: usize,
     waiting_bytes: usize,
     last_time: WriteTime,
+    /// The latest expiry that a request has seen before the log had that time.
+    seen_expiry: WriteTime,
     /// Until then, requests pay nothing for locks.
     has_met_transaction: bool,
     pub(crate) participant: Option<Box<Participant>>,
@@ -133,20 +136,25 @@ fn unapplied_batches<'b>(
     proposals.iter().map(|one| &one.batch).chain(unproposed)
 }
 
+fn clock_time(request: &Request, cx: &Context) -> Option<WriteTime> {
+    agreed_time(&cx.clock, &cx.state, (request.table.id, request.token))
+}
+
 /// Above the last write time of the log, and above the times that a dropped column hides.
 fn next_time(request: &Request, last_time: WriteTime, cx: &Context) -> WriteTime {
     let dropped = request.table.void().iter().map(|(_, until)| *until);
     let floor = dropped.fold(request.operation.time_floor(), Ord::max);
     let next = WriteTime(floor.max(last_time).0.saturating_add(1));
-    if !cx.clock.is_outvoted() {
-        return next.max(cx.clock.newest_time());
+    let clock = clock_time(request, cx);
+    if let Some(time) = clock.filter(|_| !cx.clock.is_outvoted()) {
+        return next.max(time);
     }
     if injected_bug!(cx.bugs, ImportOutsideTabletLog) {
         return next;
     }
-    // Group 0 stands in for the clock. It is later than the rows that release 0.4 has restored without telling the log, and
-    // than those of a backup that is merged into this table afterwards.
-    next.max(cx.state.newest_change_time())
+    // Group 0 and the other clocks stand in for this one. That is later than the rows that release 0.4 has restored without
+    // telling the log, and than those of a backup that is merged into this table afterwards.
+    (clock.into_iter()).fold(next.max(cx.state.newest_change_time()), Ord::max)
 }
 
 impl Leader {
@@ -160,6 +168,7 @@ impl Leader {
             waiting: 0,
             waiting_bytes: 0,
             last_time: WriteTime::MIN,
+            seen_expiry: WriteTime::MIN,
             has_met_transaction: false,
             participant: None,
         }
@@ -296,9 +305,8 @@ impl Leader {
                 && request.operation.needs_rows(&request.table)
                 && !injected_bug!(cx.bugs, EvaluateBesideUnapplied)
             {
-                let command = request
-                    .operation
-                    .read(&request.table, cx.clock.expiry_seconds());
+                let now = self.second(&request, scope, cx);
+                let command = request.operation.read(&request.table, now);
                 rows =
                     command.and_then(|command| self.read_unapplied(&request, &command, scope, cx));
                 if rows.is_none() {
@@ -313,7 +321,7 @@ impl Leader {
         match rows {
             _ if request.responder.is_abandoned() => {}
             _ if request.token < scope.first => request.responder.retry(None),
-            Some(rows) => self.evaluate(request, rows, scope, cx),
+            Some(rows) => self.evaluate_rows(request, rows, scope, cx),
             None => self.read_applied(request, scope, cx),
         }
         None
@@ -351,13 +359,13 @@ impl Leader {
     }
 
     fn read_applied(&mut self, request: Request, scope: &mut Scope<'_>, cx: &mut Context) {
-        let now = cx.clock.expiry_seconds();
+        let now = self.second(&request, scope, cx);
         let Some(command) = request.operation.read(&request.table, now) else {
             return self.evaluate(request, ReadResult::default(), scope, cx);
         };
         if let Some(rows) = reads::read_now(&request, &command, cx) {
             drop(command);
-            return self.evaluate(request, rows, scope, cx);
+            return self.evaluate_rows(request, rows, scope, cx);
         }
         let commands = vec![command.into_owned()];
         self.begin_read(request, commands, scope.group, cx);
@@ -389,7 +397,13 @@ impl Leader {
                 if request.operation.is_transaction() {
                     self.grant(request, rows, scope, cx);
                 } else {
-                    self.evaluate(request, rows.swap_remove(0), scope, cx);
+                    let rows = rows.swap_remove(0);
+                    // Another request may have seen a cell expire during the read.
+                    if rows.next_expiry(Seconds::MIN) <= self.second(&request, scope, cx) {
+                        request.responder.retry(Some(cx.state.local.host_id));
+                    } else {
+                        self.evaluate_rows(request, rows, scope, cx);
+                    }
                 }
             }
             Ok(_) => self.refuse(request, Refusal::Retry(Some(cx.state.local.host_id))),
@@ -401,6 +415,57 @@ impl Leader {
     fn has_unapplied(&self, token: Token) -> bool {
         let partition = self.partitions.get(&token);
         partition.is_some_and(|one| one.unapplied > 0)
+    }
+
+    /// Whether what a request has read of a partition may depend on an entry that is not committed.
+    fn has_uncommitted(&self, token: Token, scope: &Scope<'_>) -> bool {
+        self.has_unapplied(token) || self.seen_expiry > scope.last_time
+    }
+
+    /// The second at which it judges expiry.
+    fn second(&self, request: &Request, scope: &Scope<'_>, cx: &Context) -> Seconds {
+        let clock = clock_time(request, cx);
+        let last_time = self.last_time.max(scope.last_time);
+        second_of(clock.into_iter().fold(last_time, Ord::max), clock)
+    }
+
+    /// Puts the latest expiry that a request has seen into the log. Returns false if the request must come again for that.
+    fn log_expiry(
+        &mut self,
+        request: &Request,
+        expiry: Seconds,
+        scope: &Scope<'_>,
+        cx: &Context,
+    ) -> bool {
+        if expiry <= scope.last_time.seconds() {
+            return true;
+        }
+        // A merge may have been told the last write time already.
+        let route = cx.state.route(scope.table);
+        let is_frozen = route.is_some_and(|route| route.tablet(request.token).merge().is_some());
+        let Some(clock) = clock_time(request, cx).filter(|_| !is_frozen) else {
+            return false;
+        };
+        if !is_future(request.operation.asked_second(), clock) {
+            self.seen_expiry = self.seen_expiry.max(start_of(expiry));
+            self.last_time = self.last_time.max(self.seen_expiry);
+            self.batch_for(ENTRY_OVERHEAD, cx.state.last_truncation([scope.table]), cx);
+        }
+        true
+    }
+
+    fn evaluate_rows(
+        &mut self,
+        request: Request,
+        rows: ReadResult,
+        scope: &mut Scope<'_>,
+        cx: &mut Context,
+    ) {
+        if self.log_expiry(&request, rows.stats.last_expiry, scope, cx) {
+            self.evaluate(request, rows, scope, cx);
+        } else {
+            request.responder.retry(Some(cx.state.local.host_id));
+        }
     }
 
     /// Notes a write to a partition, which [`Leader::release`] is told of when it is applied.
@@ -566,9 +631,9 @@ impl Leader {
         if injected_bug!(cx.bugs, TrustFormerLeader) {
             return request.responder.respond(Ok(outcome));
         }
-        let has_unapplied = self.has_unapplied(request.token);
-        // It has seen writes that may never commit, which a barrier would not wait for. The next entry proves both.
-        if has_unapplied && !injected_bug!(cx.bugs, ReportUncommittedRows) {
+        let has_uncommitted = self.has_uncommitted(request.token, scope);
+        // It has seen writes or a time that may never commit, which a barrier would not wait for. The next entry proves both.
+        if has_uncommitted && !injected_bug!(cx.bugs, ReportUncommittedRows) {
             let truncation = cx.state.last_truncation([request.table.id]);
             let batch = self.batch_for(bytes + ENTRY_OVERHEAD, truncation, cx);
             return batch.waiters.push((None, request.responder, outcome));

@@ -13,6 +13,7 @@
 //! # Invariants
 //! * A replica's last write time is not below any of its rows, and a write gets a time above it. What does not come from an
 //!   entry passes through `cover` first.
+//! * What a request has seen expire, no later one sees alive; see `tablet_time`.
 //! * A replica that may have lost entries or votes never takes part under its member id again; see `suspension`.
 //! * One shard of a node has the Raft state of a member, and no other starts it; see `holders`.
 //!
@@ -63,6 +64,7 @@ mod sized;
 mod survey;
 mod survivor;
 mod suspension;
+mod tablet_time;
 mod transaction;
 
 pub use client::StrongClient;
@@ -78,6 +80,7 @@ pub use handle::{Inbox, StrongHandle, Suspects};
 pub use handover::Handover;
 pub use host::{GroupHost, HostParts};
 pub use operation::{FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Standing};
+pub use tablet_time::ReadTime;
 pub use transaction::report::{ReportedPartition, TransactionReport};
 pub use transaction::shared::{LockWait, NodeTransactions};
 pub use transaction::step::{

@@ -16,6 +16,7 @@ use cql_types::{HostId, PartitionKey, Seconds, Token, Uuid, WriteTime};
 use node_replica::{Route, WriteCause, WriteError};
 use node_transactions::TransactionId;
 
+use crate::tablet_time::ReadTime;
 use crate::transaction::step::{Lock, Step, StepOutcome};
 
 /// The log orders all increments, so a counter needs one total.
@@ -124,6 +125,8 @@ pub enum Outcome {
     Conditional(Result<ConditionalResult, ConditionError>),
     /// Of a barrier: the last write time in the log.
     Time(WriteTime),
+    /// Of [`Operation::ReadBarrier`].
+    Readable(ReadTime),
     /// Of [`Operation::Advance`], [`Operation::Fence`] and [`Operation::Raise`]: later writes are above this time, up to this token.
     Covered(WriteTime, Token),
     /// Of [`Operation::Standing`].
@@ -269,10 +272,25 @@ impl Operation {
             || table.options.cdc.has_images() && self.read(table, Seconds(0)).is_some()
     }
 
-    /// The read of those rows.
+    /// The latest second at which its coordinator wants expiry to be judged.
+    pub(crate) fn asked_second(&self) -> Seconds {
+        if let Self::Conditional(conditional) = self {
+            return conditional.read.now;
+        }
+        let seconds = self.transaction_reads().iter().map(|read| read.now);
+        seconds.max().unwrap_or(Seconds::MIN)
+    }
+
+    /// The read of those rows, at the second `now` or a later one.
     pub(crate) fn read(&self, table: &Table, now: Seconds) -> Option<Cow<'_, ReadCommand>> {
         match self {
-            Self::Conditional(conditional) => Some(cdc::widen(table, conditional)),
+            Self::Conditional(conditional) => {
+                let mut command = cdc::widen(table, conditional);
+                if command.now < now {
+                    command.to_mut().now = now;
+                }
+                Some(command)
+            }
             Self::Increment(increments) => Some(Cow::Owned(increments.read(table, now))),
             Self::Write(write) | Self::Logged(write, _) if table.options.cdc.has_images() => {
                 cdc::read_for_images(table, &write.key, &write.update, now).map(Cow::Owned)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::Mutation;
-use cql_types::{HostId, Token, WriteTime};
+use cql_types::{HostId, Seconds, Token, WriteTime};
 use node_env::injected_bug;
 use node_raft::GroupId;
 use node_replica::{WriteCause, WriteError};
@@ -79,6 +79,8 @@ struct Lease {
     ticks: u64,
     /// The archive time of its grant, or `i64::MAX` before that.
     archive_time: i64,
+    /// The first cell that was read under it expires then.
+    next_expiry: Seconds,
 }
 
 pub(crate) struct Participant {
@@ -185,14 +187,21 @@ impl Participant {
         granted.fold(self.records.unresolved_since(), i64::min)
     }
 
-    pub(crate) fn note_grant(&mut self, grant: Grant) {
+    pub(crate) fn note_grant(&mut self, grant: Grant, next_expiry: Seconds) {
         if let Some(lease) = self
             .leases
             .iter_mut()
             .rfind(|one| one.ticket == grant.ticket)
         {
             lease.archive_time = lease.archive_time.min(grant.archive_time);
+            lease.next_expiry = lease.next_expiry.min(next_expiry);
         }
+    }
+
+    /// Whether a cell that was read under a lock has expired by a time. Others may have seen that, since reads take no lock.
+    fn has_expired(&self, ticket: Ticket, time: WriteTime) -> bool {
+        let lease = self.leases.iter().rfind(|one| one.ticket == ticket);
+        lease.is_some_and(|lease| lease.next_expiry <= time.seconds())
     }
 
     /// Gives up the tokens below `first`, whose records a split hands to other groups.
@@ -296,6 +305,7 @@ impl Participant {
             since,
             ticks: u64::from(millis).div_ceil(TICK_MILLIS),
             archive_time: i64::MAX,
+            next_expiry: Seconds::MAX,
         });
     }
 
@@ -338,7 +348,7 @@ impl Participant {
                 Some(Action::Proceed)
             };
         };
-        let id = *id;
+        let (id, time) = (*id, next_time(request));
         let change = |command| RecordChange { token, id, command };
         Some(match step {
             _ if token < self.first => Action::Respond(Err(Refusal::Retry(None))),
@@ -371,6 +381,14 @@ impl Participant {
                 self.locks.release(token, *ticket);
                 Action::Respond(Ok(Outcome::Done))
             }
+            Step::Confirm(ticket)
+            | Step::Write(ticket, _)
+            | Step::Prepare(Grant { ticket, .. }, ..)
+                if self.has_expired(*ticket, time) =>
+            {
+                self.locks.release(token, *ticket);
+                refuse()
+            }
             // The barrier shows that no other leader had taken over while the lock was held.
             Step::Confirm(ticket) => {
                 let was_held = self.locks.release(token, *ticket);
@@ -380,11 +398,10 @@ impl Participant {
                 if !self.locks.release(token, *ticket) || !accepts_write(request, id, cx) {
                     return Some(refuse());
                 }
-                let time = next_time(request);
                 Action::Write(at_time(request, mutations, time), time)
             }
             Step::Prepare(grant, partitions, mutations) => {
-                let time = next_time(request).max(grant.time);
+                let time = time.max(grant.time);
                 let partitions = self.budget.partitions(id).unwrap_or(partitions);
                 let prepared = prepared(
                     request,

@@ -303,6 +303,9 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
             out.into()
         }
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
+        Ok(Outcome::Readable(_)) => {
+            unreachable!("the barrier of a read has come from another node")
+        }
         Ok(Outcome::LogEnd(end)) => with(END, &[&encode_end(end)]),
         Ok(Outcome::Conditional(result)) => match result {
             Ok(ConditionalResult::Applied { has_newer_cells }) => {

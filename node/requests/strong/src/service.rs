@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_schema::Table;
-use cql_types::{Token, WriteTime};
+use cql_types::{Seconds, Token, WriteTime};
 use futures_util::future::try_join_all;
-use node_env::{Deadline, Injections, injected_bug};
+use node_env::{Deadline, Injections, NodeClock, injected_bug};
 use node_replica::messages::read;
 use node_replica::messages::response::encode_read;
 use node_replica::{
     LocalShards, MessageError, ReadCause, ReadError, ReadMode, ReplicaBehind, Route,
-    SCHEMA_TIMEOUT, ShardView, WriteError, serve_traced,
+    SCHEMA_TIMEOUT, ShardView, WriteCause, WriteError, serve_traced,
 };
 use node_rpc::{Handlers, Reply, Request, verb};
 
@@ -22,14 +23,23 @@ use crate::envelope::take_shard;
 use crate::handle::{self, Responder, StrongHandle};
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header, schema_time};
+use crate::tablet_time::{
+    AHEAD_SECONDS_MAX, ReadTime, agreed_time, is_future, second_of, start_of,
+};
 use crate::transaction::injection_points;
 use crate::transaction::shared::PAUSE_MAX;
 use crate::transaction::step::{Step, StepOutcome};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// After this time a read that has to commit a time starts over, with a newer state of the cluster.
+const ADVANCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves requests on one shard, and passes them on to the shard of their group.
 pub(crate) struct StrongService {
     pub(crate) local: Rc<LocalShards>,
     pub(crate) handle: StrongHandle,
+    pub(crate) clock: Arc<NodeClock>,
     /// The barrier of all reads of one partition.
     barrier: Arc<Operation>,
     injections: Injections,
@@ -75,6 +85,14 @@ fn barrier_of(table: &Table, command: &ReadCommand) -> Option<Arc<Operation>> {
     Some(Arc::new(Operation::ReadBarrier(ranges)))
 }
 
+fn time_of(passed: Outcome) -> ReadTime {
+    if let Outcome::Readable(time) = passed {
+        time
+    } else {
+        ReadTime::NONE
+    }
+}
+
 /// The lowest token that a read needs of each of its tablets.
 pub(crate) fn lowest_tokens(route: &Route, table: &Table, command: &ReadCommand) -> Vec<Token> {
     match &command.partitions {
@@ -110,12 +128,14 @@ impl StrongService {
     pub(crate) fn new(
         local: Rc<LocalShards>,
         handle: StrongHandle,
+        clock: Arc<NodeClock>,
         injections: Injections,
     ) -> Self {
         injections.register(&injection_points::ALL);
         Self {
             local,
             handle,
+            clock,
             barrier: Arc::new(Operation::ReadBarrier(Box::default())),
             injections,
         }
@@ -169,7 +189,8 @@ impl StrongService {
         }
     }
 
-    /// Reads this node's replicas behind a barrier in each of their groups. It fails as stale if another replica may succeed.
+    /// Reads this node's replicas behind a barrier in each of their groups, and judges expiry by the time of those.
+    /// It fails as stale if another replica may succeed.
     pub(crate) async fn read(
         &self,
         table: &Arc<Table>,
@@ -177,15 +198,104 @@ impl StrongService {
         mode: ReadMode,
         deadline: Deadline,
     ) -> Result<ReadResult, ReadError> {
+        let mut later: Option<Box<ReadCommand>> = None;
+        loop {
+            let moves = self.local.state().tablets.moves();
+            let time = self.pass_barriers(table, command, deadline).await?;
+            let asked = later.as_deref().unwrap_or(command).now;
+            if time.latest.seconds() > asked {
+                later = Some(Box::new(ReadCommand {
+                    now: second_of(time.latest, self.agreed_time(table, command)).max(asked),
+                    ..command.clone()
+                }));
+            }
+            let read = later.as_deref().unwrap_or(command);
+            let rows = self.local.read_local(table, read, mode, deadline).await;
+            // The tablet may have left and come back without its rows.
+            if self.local.state().tablets.moves() != moves {
+                return Err(ReadError::stale());
+            }
+            let rows = rows?;
+            let expiry = rows.stats.last_expiry;
+            if expiry > time.settled.seconds() && !self.is_future(table, read) {
+                // A write may come before that time in the log, so the rows are read again.
+                Box::pin(self.commit_expiry(table, command, (expiry, time), deadline)).await?;
+                continue;
+            }
+            // The rows may be newer than the barrier, and have a write that has seen one of their cells expired.
+            let latest = (self.handle.latest_second()).min(read.now.after(AHEAD_SECONDS_MAX));
+            if latest <= read.now || table.cdc_base.is_some() {
+                return Ok(rows);
+            }
+            let next = rows.next_expiry(read.now);
+            if latest < next {
+                return Ok(rows);
+            }
+            let time = Box::pin(self.pass_barriers(table, command, deadline)).await?;
+            if second_of(time.latest, self.agreed_time(table, command)) < next {
+                return Ok(rows);
+            }
+        }
+    }
+
+    /// The time of the cluster, as far as this replica of the first tablet of a read knows it.
+    fn agreed_time(&self, table: &Table, command: &ReadCommand) -> Option<WriteTime> {
+        self.clock.agreed_time().or_else(|| {
+            let state = self.local.state();
+            let route = state.route(table.id)?;
+            let token = *lowest_tokens(&route, table, command).first()?;
+            agreed_time(&self.clock, &state, (table.id, token))
+        })
+    }
+
+    fn is_future(&self, table: &Table, command: &ReadCommand) -> bool {
+        let agreed = self.agreed_time(table, command);
+        agreed.is_some_and(|agreed| is_future(command.now, agreed))
+    }
+
+    /// Has the tablets of a read commit the time of an expiry that it has seen.
+    async fn commit_expiry(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        (expiry, time): (Seconds, ReadTime),
+        deadline: Deadline,
+    ) -> Result<(), ReadError> {
+        // What is missing may be the end of a transaction, and not an entry.
+        if expiry <= time.latest.seconds() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let state = self.local.state();
+        let is_possible = !deadline.has_passed() && self.agreed_time(table, command).is_some();
+        let route = state.route(table.id).filter(|_| is_possible);
+        let route = route.ok_or_else(ReadError::stale)?;
+        let tokens = lowest_tokens(&route, table, command);
+        drop(route);
+        self.local
+            .note(|| "Committing the time at which cells have expired".to_owned());
+        let attempt = Deadline::after(ADVANCE_TIMEOUT).or_earlier(deadline);
+        let advance =
+            |token| (self.handle).advance_to(&state, (table, token), start_of(expiry), attempt);
+        let advanced = try_join_all(tokens.into_iter().map(advance)).await;
+        advanced.map(drop).map_err(|error| {
+            if matches!(error, WriteError::Stale) {
+                return ReadError::stale();
+            }
+            ReadError::Timeout(ReadCause::Raft(Box::new(error)))
+        })
+    }
+
+    async fn pass_barriers(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        deadline: Deadline,
+    ) -> Result<ReadTime, ReadError> {
         let state = self.local.state();
         let route = state
             .route(table.id)
             .ok_or_else(|| ReadError::no_table(table))?;
-        let (tokens, moves, truncation) = (
-            lowest_tokens(&route, table, command),
-            state.tablets.moves(),
-            route.truncation(),
-        );
+        let (tokens, truncation) = (lowest_tokens(&route, table, command), route.truncation());
         let mut barrier = barrier_of(table, command);
         if injected_bug!(state.local.bugs, ReadIgnoresRecords) {
             barrier = Some(Arc::new(Operation::Barrier));
@@ -194,29 +304,37 @@ impl StrongService {
         let barrier = barrier.as_ref().unwrap_or(&self.barrier);
         let pass = |token| self.run((table, truncation), token, barrier, deadline);
         let passed = match tokens[..] {
-            [token] => pass(token).await.map(drop),
+            [token] => pass(token).await.map(time_of),
             _ => Box::pin(try_join_all(tokens.into_iter().map(pass)))
                 .await
-                .map(drop),
+                .map(|all| (all.into_iter().map(time_of)).fold(ReadTime::NONE, ReadTime::and)),
         };
         match passed {
-            Ok(()) => self
-                .local
-                .note(|| "Passed the Raft read barrier".to_owned()),
-            Err(Refusal::Retry(_)) => return Err(ReadError::stale()),
+            Ok(time) => {
+                self.local
+                    .note(|| "Passed the Raft read barrier".to_owned());
+                // The records of a CDC log end by their age, which feeds check for themselves.
+                Ok(table.cdc_base.map_or(time, |_| ReadTime::NONE))
+            }
+            Err(Refusal::Retry(_)) => Err(ReadError::stale()),
             Err(Refusal::Failed(error @ WriteError::Unreachable(_))) => {
-                return Err(ReadError::Timeout(ReadCause::Raft(Box::new(error))));
+                Err(ReadError::Timeout(ReadCause::Raft(Box::new(error))))
             }
             Err(Refusal::Failed(error)) => {
-                return Err(ReadError::Overloaded(ReadCause::Raft(Box::new(error))));
+                Err(ReadError::Overloaded(ReadCause::Raft(Box::new(error))))
             }
         }
-        let rows = self.local.read_local(table, command, mode, deadline).await;
-        // The tablet may have left and come back without its rows.
-        if self.local.state().tablets.moves() != moves {
-            return Err(ReadError::stale());
+    }
+
+    /// Waits until the clock of this node has been compared with another. A request has taken its times from it.
+    pub(crate) async fn await_clock(&self, deadline: Deadline) -> Result<(), WriteError> {
+        while !self.clock.has_agreed_time() && deadline.remaining() > 2 * POLL_INTERVAL {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        rows
+        let is_checked = self.clock.is_checked();
+        is_checked
+            .then_some(())
+            .ok_or(WriteError::Unreachable(WriteCause::UncheckedClock))
     }
 
     async fn await_table(&self, header: Header, deadline: Deadline) -> Option<Arc<Table>> {

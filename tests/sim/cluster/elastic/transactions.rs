@@ -2,6 +2,7 @@
 
 mod batches;
 mod commits;
+mod expiry;
 mod procedures;
 mod reads;
 mod statements;

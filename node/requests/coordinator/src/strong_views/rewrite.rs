@@ -165,7 +165,9 @@ impl Rewriter<'_> {
             let view =
                 view.ok_or_else(|| Interrupted::Failed(WriteError::no_table(self.view.id)))?;
             let now = clock.expiry_seconds();
-            let found = transaction.lock(&base_reads(view, rows, now)).await?;
+            let found = transaction
+                .lock_with_expired(&base_reads(view, rows, now), 0)
+                .await?;
             let mutations = match changes(view, rows, &found, now) {
                 Ok(changes) => {
                     let entries = transaction.lock(&changes.locks()).await?;

@@ -112,7 +112,8 @@ impl StrongViewWriter {
             writes: vec![(Arc::clone(&table), token)],
             queue_max: None,
         };
-        let mut found = transaction.lock(&locks).await?.into_iter();
+        let locking = transaction.lock_with_expired(&locks, usize::from(conditional.is_some()));
+        let mut found = locking.await?.into_iter();
         let evaluated = conditional.map(|one| {
             one.evaluate(
                 &table,
@@ -260,7 +261,7 @@ impl StrongViewWriter {
             Some(rows) => Vec::from_iter(mutations.iter().zip([rows])),
             None => self.read_old_rows(transaction, mutations).await?,
         };
-        let mut changes = ViewChanges::new(self.clock.expiry_seconds());
+        let mut changes = ViewChanges::new(self.clock.expiry_seconds().max(transaction.second()));
         for (write, (route, old)) in &affecting {
             if let Err(violation) = changes.derive(route.strong_views(), write, old) {
                 return Ok(Err(violation));
@@ -295,7 +296,8 @@ impl StrongViewWriter {
             }
         }
         drop(state);
-        let found = affecting.into_iter().zip(transaction.lock(&locks).await?);
+        let rows = transaction.lock_with_expired(&locks, 0).await?;
+        let found = affecting.into_iter().zip(rows);
         Ok(found
             .map(|((write, route), rows)| (write, (route, rows)))
             .collect())

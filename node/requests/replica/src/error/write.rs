@@ -285,6 +285,11 @@ pub enum WriteCause {
         "the partition is locked by a transaction whose outcome is not known yet; see `messina nodetool health`"
     )]
     TransactionUndecided,
+    /// Its coordinator has just started, and its clock is unconfirmed or wrong.
+    #[error(
+        "the other nodes have not confirmed the clock of this node, so nothing was executed; retry on another node, and synchronize the clocks"
+    )]
+    UncheckedClock,
     /// The records of transactions take all the memory that a tablet or shard has for them.
     #[error("too many transactions are in progress on this tablet or shard; try again later")]
     TooManyTransactions,
@@ -430,6 +435,7 @@ impl WriteError {
             Self::Unreachable(
                 WriteCause::NoLeader
                     | WriteCause::Frozen
+                    | WriteCause::UncheckedClock
                     | WriteCause::LockTimeout
                     | WriteCause::TransactionRefused
             ) | Self::Unknown(

@@ -124,6 +124,8 @@ pub(crate) struct Requests {
     pub(crate) accesses: Vec<Access>,
     /// What the locks that are taken one by one may still read.
     pub(crate) bytes_left: Cell<usize>,
+    /// The highest time of a grant.
+    pub(crate) time: Cell<WriteTime>,
     /// The last error. A step fails only if sending it again cannot help.
     pub(crate) error: RefCell<Option<WriteError>>,
 }
@@ -170,6 +172,7 @@ impl Requests {
             Some(StepOutcome::Granted(grant, rows)) => {
                 // Rows whose lock is released again are dropped, so an attempt keeps no more than it may read.
                 AttemptBytes::update(|sum| (sum + bytes_of(&rows)).min(READ_BYTES_MAX));
+                self.time.set(self.time.get().max(grant.time));
                 Locked::Granted(grant, rows)
             }
             Some(StepOutcome::Busy) => Locked::Busy,

@@ -4,7 +4,7 @@
 //! so the holder of a lock reads behind all earlier writes. Its own write passes the queue, because no other can be ahead of it.
 
 use cql_mutation::{Mutation, Order, ReadResult};
-use cql_types::WriteTime;
+use cql_types::{Seconds, WriteTime};
 use node_replica::{WriteCause, WriteError};
 use node_transactions::Grant;
 
@@ -56,7 +56,7 @@ impl Leader {
                 let evaluated = (self.term, Outcome::Done);
                 return scope.barriers.add(Waiter::evaluated(request, evaluated));
             }
-            Action::AwaitWrites if !self.has_unapplied(token) => {
+            Action::AwaitWrites if !self.has_uncommitted(token, scope) => {
                 return request.responder.respond(Ok(Outcome::Done));
             }
             Action::AwaitWrites => (None, Outcome::Done),
@@ -169,7 +169,17 @@ impl Leader {
         scope: &Scope<'_>,
         cx: &Context,
     ) {
-        let has_uncommitted = self.has_unapplied(request.token);
+        let expiries = rows.iter().map(|one| one.stats.last_expiry);
+        let (expiry, token) = (expiries.max().unwrap_or_default(), request.token);
+        // A transaction that shares the lock may have seen that cell alive, and must take effect first.
+        let is_early = self.participant.as_ref().is_some_and(|participant| {
+            let prepared = participant.records().prepared_since(&(token..=token));
+            prepared.seconds() < expiry
+        });
+        if is_early || !self.log_expiry(&request, expiry, scope, cx) {
+            return self.refuse(request, Refusal::Retry(Some(cx.state.local.host_id)));
+        }
+        let has_uncommitted = self.has_uncommitted(token, scope);
         let (Some(participant), Operation::Transaction(id, _)) =
             (&mut self.participant, &*request.operation)
         else {
@@ -194,7 +204,9 @@ impl Leader {
                 archive_time: archive_time::for_grant(scope.records, cx),
                 has_uncommitted,
             };
-            participant.note_grant(grant);
+            // The coordinator reads again if a cell has expired by the time of the grant.
+            let expiries = rows.iter().map(|one| one.next_expiry(grant.time.seconds()));
+            participant.note_grant(grant, expiries.min().unwrap_or(Seconds::MAX));
             if has_uncommitted {
                 for batch in unapplied_batches(scope.proposals, &self.unproposed) {
                     (batch.read_at.borrow_mut())

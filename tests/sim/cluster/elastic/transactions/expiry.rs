@@ -1,0 +1,129 @@
+//! What one request has seen expire, no later one sees alive.
+
+use cql_protocol::OutgoingParameters;
+use cql_types::Consistency::Quorum;
+use node_env::InjectedBugs;
+use node_env::injection::{Action, Parameters, Times};
+use tokio::time::sleep;
+
+use super::super::SECOND;
+use super::super::strong_times::SKEW;
+use super::{Bank, LOCK, PREPARE, select, transaction};
+use crate::machine::run;
+
+const HOUR: i64 = 3_600_000_000;
+
+fn hold(key: i32, ttl: u32) -> String {
+    format!("UPDATE k.t USING TTL {ttl} SET v = 1 WHERE p = {key}")
+}
+
+/// Makes a hold permanent.
+fn buy(key: i32) -> String {
+    transaction(&format!(
+        "LET seat = (SELECT v FROM k.t WHERE p = {key}); \
+         IF seat.v = 1 THEN UPDATE k.t USING TIMEOUT 20s SET v = 2 WHERE p = {key}; END IF"
+    ))
+}
+
+#[rstest::rstest]
+fn a_delayed_transaction_finds_no_hold_that_was_seen_expired(
+    #[values(LOCK, PREPARE)] point: &'static str,
+) {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key) = (bank.node(3), bank.from);
+        node.run(Quorum, &hold(key, 3)).await;
+        let (delay, once) = (Action::Delay(6 * SECOND), Times::Once { skip: 0 });
+        let injections = &bank.node(1).node.shared.env.injections;
+        (injections.enable(point, delay, once, Parameters::new())).unwrap();
+        let reading = async {
+            sleep(4 * SECOND).await;
+            bank.node(2).run(Quorum, &select(key)).await
+        };
+        let buying = buy(key);
+        let (_, seen) = tokio::join!(node.run(Quorum, &buying), reading);
+        assert!(seen.is_empty(), "{seen:?}");
+        assert!(node.run(Quorum, &select(key)).await.is_empty());
+    });
+}
+
+#[rstest::rstest]
+fn what_a_fast_clock_has_seen_expire_stays_expired(
+    #[values("read", "scan", "condition", "transaction")] kind: &'static str,
+    #[values(false, true)] loses_leader: bool,
+) {
+    run(1, async {
+        let mut bank = Bank::new(InjectedBugs::NONE).await;
+        let key = bank.from;
+        bank.node(3).machine.sim.clock.jump_wall_micros(SKEW);
+        sleep(2 * SECOND).await;
+        bank.node(2).run(Quorum, &hold(key, 7)).await;
+        assert_eq!(bank.node(2).run(Quorum, &select(key)).await, [1]);
+        let statement = match kind {
+            "read" => select(key),
+            "scan" => "SELECT v FROM k.t".to_owned(),
+            "condition" => format!("UPDATE k.t SET v = 2 WHERE p = {key} IF v = 1"),
+            _ => buy(key),
+        };
+        let mut client = bank.node(3).node.connect(0).await.unwrap();
+        let parameters = OutgoingParameters::new(Quorum);
+        client.query_with(&statement, &parameters).await.unwrap();
+        drop(client);
+        if loses_leader {
+            bank.cluster.kill(1).await;
+            sleep(3 * SECOND).await;
+        }
+        let node = bank.node(2);
+        assert!(node.run(Quorum, &select(key)).await.is_empty());
+        node.run(Quorum, &buy(key)).await;
+        assert!(node.run(Quorum, &select(key)).await.is_empty());
+    });
+}
+
+#[test]
+fn only_the_first_read_of_an_expired_cell_writes_an_entry() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let node = bank.node(1);
+        let entries_of_reads = async || {
+            let entries = || node.node.shared.strong.counters().entries_applied.get();
+            sleep(SECOND).await;
+            let before = entries();
+            for _ in 0..4 {
+                sleep(2 * SECOND).await;
+                node.run(Quorum, &select(bank.from)).await;
+                node.run(Quorum, &buy(bank.to)).await;
+            }
+            entries() - before
+        };
+        let delete = format!("DELETE FROM k.t WHERE p = {}", bank.from);
+        node.run(Quorum, &delete).await;
+        assert_eq!(entries_of_reads().await, 0);
+        node.run(Quorum, &hold(bank.from, 3)).await;
+        assert_eq!(entries_of_reads().await, 1);
+    });
+}
+
+#[rstest::rstest]
+fn a_node_that_starts_with_a_wrong_clock_expires_nothing(#[values(HOUR, -HOUR)] jump: i64) {
+    run(1, async {
+        let mut bank = Bank::new(InjectedBugs::NONE).await;
+        let key = bank.from;
+        bank.node(2).run(Quorum, &hold(key, 600)).await;
+        let machine = bank.cluster.kill(1).await;
+        machine.sim.clock.jump_wall_micros(jump);
+        bank.cluster.start(1, machine).await;
+        for _ in 0..40 {
+            let _may_be_refused = bank.node(1).request(Quorum, &hold(key, 600)).await;
+            for number in [1, 2] {
+                let seen = bank.node(number).request(Quorum, &select(key)).await;
+                assert!(
+                    seen.as_ref().ok().is_none_or(|seen| *seen == [1]),
+                    "{seen:?}"
+                );
+            }
+            sleep(SECOND / 8).await;
+        }
+        assert_eq!(bank.node(3).run(Quorum, &select(key)).await, [1]);
+    });
+}
