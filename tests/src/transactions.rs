@@ -4,6 +4,7 @@
 //! |---|---|
 //! | Appends to lists | The history is strictly serializable |
 //! | Transfers between accounts | The sum stays the same, and each acknowledged transfer is in both accounts |
+//! | [`Holds`], which run by themselves | The history is strictly serializable, although cells expire |
 //! | Users with unique names | The index and the view never differ from their base |
 //!
 //! A violation is a panic.
@@ -15,6 +16,7 @@
 
 mod bank;
 mod context;
+mod holds;
 mod lists;
 mod users;
 
@@ -26,6 +28,7 @@ use node_env::{Rng as _, SeededRng};
 use bank::Bank;
 use context::Context;
 pub use context::{COLUMNS, Client, Failure, Response, Rows, Setup, insist};
+pub use holds::Holds;
 use lists::Lists;
 use users::Users;
 

@@ -30,7 +30,27 @@ pub struct Transaction {
     pub appends: Vec<(Key, Value)>,
 }
 
+/// The only value in the list of a cell with a TTL.
+const EXPIRED: Value = 0;
+
+/// The read of a cell with a TTL, whose only write was acknowledged before. The history must have its [`Transaction::expiry`].
+#[must_use]
+pub fn expiring_cell(key: Key, is_alive: bool) -> (Key, Vec<Value>) {
+    (key, Vec::from_iter((!is_alive).then_some(EXPIRED)))
+}
+
 impl Transaction {
+    /// The expiry of a cell whose write was sent at `start`. It takes effect once and for all, whatever the clocks say.
+    #[must_use]
+    pub fn expiry(key: Key, start: u64) -> Self {
+        Self {
+            start,
+            outcome: Outcome::Unknown,
+            reads: Vec::new(),
+            appends: vec![(key, EXPIRED)],
+        }
+    }
+
     pub(crate) const fn end(&self) -> Option<u64> {
         match self.outcome {
             Outcome::Committed(end) => Some(end),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use node_env::{Rng as _, SeededRng};
 
 use crate::Dependency::{ReadWrite, RealTime, WriteRead, WriteWrite};
-use crate::{Anomaly, Dependency, Key, Outcome, Transaction, Value, check};
+use crate::{Anomaly, Dependency, Key, Outcome, Transaction, Value, check, expiring_cell};
 
 const X: Key = 0;
 const Y: Key = 1;
@@ -221,4 +221,27 @@ fn a_history_passes_exactly_if_it_has_a_serial_order() {
         passed += usize::from(expected);
     }
     assert!((2_000..8_000).contains(&passed), "{passed}");
+}
+
+#[test]
+fn a_cell_that_was_seen_expired_must_not_come_back() {
+    let hold = |is_alive, mut transaction: Transaction| {
+        transaction.reads.push(expiring_cell(X, is_alive));
+        transaction
+    };
+    let check_with = |first, second| check(&[Transaction::expiry(X, 0), first, second]);
+    let (alive, expired) = (hold(true, read(&[])), hold(false, read(&[])));
+    assert_eq!(check_with(alive.clone(), later(expired.clone())), Ok(()));
+    assert_eq!(check_with(expired.clone(), alive.clone()), Ok(()));
+    let returns = check_with(expired, later(alive));
+    assert!(matches!(returns, Err(Anomaly::Cycle(_))), "{returns:?}");
+    // One transaction sees both the cell and the write of another, which has found it expired.
+    let sold_twice = check_with(
+        hold(false, append(&[(Y, 1)])),
+        hold(true, read(&[(Y, &[1])])),
+    );
+    assert!(
+        matches!(sold_twice, Err(Anomaly::Cycle(_))),
+        "{sold_twice:?}"
+    );
 }

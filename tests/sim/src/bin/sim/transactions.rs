@@ -8,7 +8,7 @@ mod load;
 use std::time::Duration;
 
 use messina_sim::machine::Machine;
-use messina_tests::transactions::{COLUMNS, Client as _, Setup, insist};
+use messina_tests::transactions::{COLUMNS, Client as _, Holds, Setup, insist};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng, TaskGroup};
 use node_rpc::verb;
@@ -103,6 +103,10 @@ impl Scenario<'_> {
         until("all nodes have joined", POLL, async || world.all_serve()).await;
         tracing::info!(variant = ?world.variant, setup = ?load.setup, "all nodes are serving");
         self.create_schema().await;
+        let mut holds = None;
+        if self.config.seed % 3 == 1 {
+            holds = Some(Holds::create(load.setup, load).await);
+        }
         if rng.one_in(2) {
             let ahead = world.host(rng.index(world.hosts().len()));
             faults::move_clock(&ahead, SKEW_MICROS);
@@ -135,7 +139,12 @@ impl Scenario<'_> {
         };
         let disturbing =
             stalls::beside_stalls(operator.world(), self.config.stall_seed(), disturbing);
-        remedies::beside_damage(operator, self.config.damage_seed, disturbing).await;
+        tokio::select! {
+            biased;
+            _ = remedies::beside_damage(operator, self.config.damage_seed, disturbing) => {}
+            () = self.run_holds(holds.as_ref()) => {}
+        }
+        holds.iter().for_each(Holds::check);
         if self.config.has_churn {
             operator.finish(&mut rng).await;
         }
@@ -146,6 +155,18 @@ impl Scenario<'_> {
         load.finish().await;
         // A group that still has a record of a transaction does not fall silent.
         strong::check(world).await;
+    }
+
+    /// Never ends.
+    async fn run_holds(&self, holds: Option<&Holds>) {
+        let Some(holds) = holds else {
+            return std::future::pending().await;
+        };
+        let mut rng = SeededRng::new(self.config.seed).fork("holds");
+        loop {
+            holds.run_round(&self.load, &mut rng).await;
+            sleep(random_duration(&mut rng, 4_000)).await;
+        }
     }
 
     /// `k.t` is strongly consistent by its keyspace, and a table in `other` by its own option.
