@@ -289,6 +289,9 @@ fn log_end(peer: SocketAddr, ended: CloseReason) {
         CloseReason::LoginRevoked => {
             tracing::info!(%peer, "external login has expired or was revoked; closing the connection")
         }
+        CloseReason::RoleRecreated => {
+            tracing::info!(%peer, "the client's role was dropped and created again; closing the connection")
+        }
         CloseReason::NoLogin => {
             tracing::info!(%peer, "client did not authenticate; closing the connection")
         }

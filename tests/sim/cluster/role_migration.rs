@@ -100,6 +100,27 @@ async fn at_version_1(nodes: u8, bugs: InjectedBugs) -> (SimNetwork, Vec<Member>
     (network, members)
 }
 
+#[test]
+fn a_session_outlives_the_upgrade_but_not_the_row_of_its_role() {
+    const READ: &str = "SELECT key FROM system.local";
+    run(1, async {
+        let (_network, members) = at_version_1(1, InjectedBugs::default()).await;
+        let insert = format!(
+            "INSERT INTO system_auth.roles (role, can_login, salted_hash) VALUES ('ann', true, '{}')",
+            messina_tests::client::cheap_hash("ann")
+        );
+        query(&members[0], &insert).await;
+        let mut former = members[0].node.log_in(0, "ann").await.unwrap();
+        let delete = "DELETE FROM system_auth.roles WHERE role = 'ann'";
+        query(&members[0], &format!("{delete}; {insert}")).await;
+        former.query(READ).await.unwrap_err();
+        let mut current = members[0].node.log_in(0, "ann").await.unwrap();
+        upgrade(&members[0]).await;
+        assert_eq!(versions(&members[0]).await[0], "done");
+        current.query(READ).await.unwrap();
+    });
+}
+
 async fn upgrade(member: &Member) {
     begin_role_upgrade(member.node.shared.clone())
         .await

@@ -10,7 +10,8 @@ use cql_syntax::Permission;
 use node_env::ColdCollect as _;
 use rpds::RedBlackTreeMapSync;
 use system_tables::system::{
-    network_permissions, role_attributes, role_permissions, roles, service_levels_v2, topology,
+    messina_role_ids, network_permissions, role_attributes, role_permissions, roles,
+    service_levels_v2, topology,
 };
 use system_tables::types::UpgradeState;
 use system_tables::{TableError, TableReader};
@@ -33,6 +34,8 @@ pub(crate) const IDENTITY: &str = "identity:";
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Role {
     pub(crate) name: Arc<str>,
+    /// It differs from that of every earlier role of this name. A role from before the feature `role_ids` has none.
+    pub(crate) id: Option<i64>,
     pub(crate) can_login: bool,
     pub(crate) is_superuser: bool,
     pub(crate) member_of: BTreeSet<String>,
@@ -133,8 +136,9 @@ impl Access {
         for mutation in changed {
             if mutation.table == version.table(service_levels_v2::TABLE.id()) {
                 access.load_levels(tables)?;
-            } else if version.tables().contains(&mutation.table)
-                && mutation.table != version.table(network_permissions::TABLE.id())
+            } else if mutation.table == messina_role_ids::TABLE.id()
+                || (version.tables().contains(&mutation.table)
+                    && mutation.table != version.table(network_permissions::TABLE.id()))
             {
                 // The other tables have the same key.
                 let Ok(roles::Key { role }) = roles::TABLE.key_of(mutation) else {
@@ -188,6 +192,7 @@ impl Access {
             self.roles.remove_mut(&name);
             return Ok(());
         };
+        let id = messina_role_ids::read(tables, &messina_role_ids::Key { role: role.clone() })?;
         let attributes =
             role_attributes::read(tables, &role_attributes::Key { role: role.clone() })?;
         let (key, mut grants, mut rows) = (
@@ -220,6 +225,7 @@ impl Access {
         }
         let role = Role {
             name: Arc::clone(&name),
+            id: id.map(|row| row.id),
             can_login: row.can_login == Some(true),
             is_superuser: row.is_superuser == Some(true),
             member_of: row.member_of,
@@ -295,13 +301,15 @@ impl Access {
             && self.verify_password(DEFAULT_SUPERUSER, DEFAULT_SUPERUSER.as_bytes())
     }
 
-    /// Whether a role may still log in with the password that it had before.
+    /// Whether a role is still the same one, and may log in with the password that it had before.
     #[must_use]
     pub fn password_unchanged(&self, name: &str, before: &Self) -> bool {
         self.roles
             .get(name)
             .zip(before.roles.get(name))
-            .is_some_and(|(now, before)| now.can_login && now.hash == before.hash)
+            .is_some_and(|(now, before)| {
+                now.can_login && now.id == before.id && now.hash == before.hash
+            })
     }
 
     /// The role that the identity of a certificate was added to.

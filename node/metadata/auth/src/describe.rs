@@ -127,13 +127,12 @@ pub fn operator_login(access: &Access, change: &AccessChange) -> Option<Login> {
         .keys()
         .filter(|role| access.is_superuser(role))
         .min_by_key(|role| !access.can_login(role))?;
+    // Without it, GRANT counts as unsupported.
+    let needs_permissions = matches!(change.action, Action::Grant(..));
     Some(Login {
-        role: role.clone(),
         // The only superusers may be external users, whose roles have no LOGIN.
         external: (!access.can_login(role)).then(|| ExternalRoles::new(vec![role.clone()])),
-        origin: None,
-        // Without it, GRANT counts as unsupported.
-        needs_permissions: matches!(change.action, Action::Grant(..)),
+        ..Login::new(role.clone(), access, needs_permissions)
     })
 }
 

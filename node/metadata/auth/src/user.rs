@@ -27,6 +27,8 @@ const RECENT_TABLES: usize = 8;
 pub struct Login {
     /// The name of the role. For an external user it is a label such as `ldap:ann`, which must never be looked up as a role.
     pub role: Arc<str>,
+    /// The ID that its own role had at the login.
+    pub role_id: Option<i64>,
     /// The roles of a user of an identity provider.
     pub external: Option<Arc<ExternalRoles>>,
     /// Where the client has connected. An operation of the node itself has none.
@@ -36,10 +38,11 @@ pub struct Login {
 }
 
 impl Login {
-    /// The login of a local role.
+    /// The login of a local role, whose credentials were checked against `access`.
     #[must_use]
-    pub fn new(role: Arc<str>, needs_permissions: bool) -> Self {
+    pub fn new(role: Arc<str>, access: &Access, needs_permissions: bool) -> Self {
         Self {
+            role_id: access.roles.get(&role).and_then(|role| role.id),
             role,
             external: None,
             origin: None,
@@ -54,6 +57,13 @@ impl Login {
             Some(roles) => roles.get(),
             None => vec![Arc::clone(&self.role)],
         }
+    }
+
+    /// Whether its own role was dropped, and the name now belongs to another.
+    #[must_use]
+    pub fn is_of_former_role(&self, access: &Access) -> bool {
+        let now = self.own_role().and_then(|name| access.roles.get(name));
+        now.is_some_and(|role| role.id != self.role_id)
     }
 
     /// Its own role. An external user has none.
@@ -85,13 +95,14 @@ impl User {
             .origin
             .as_ref()
             .and_then(|origin| origin.check(access, &direct).err());
-        let roles: Arc<[_]> =
-            if denial.is_none() && login.own_role().is_none_or(|role| access.can_login(role)) {
-                let roles = access.roles_of_all(&direct);
-                roles.into_iter().cloned().collect()
-            } else {
-                Arc::default()
-            };
+        let is_valid = login.own_role().is_none_or(|role| access.can_login(role))
+            && !login.is_of_former_role(access);
+        let roles: Arc<[_]> = if denial.is_none() && is_valid {
+            let roles = access.roles_of_all(&direct);
+            roles.into_iter().cloned().collect()
+        } else {
+            Arc::default()
+        };
         Self {
             login,
             is_superuser: roles.iter().any(|role| role.is_superuser),

@@ -162,6 +162,8 @@ cluster_features! {
     IncompleteRanges = "incomplete_ranges",
     /// Group 0 has `system.messina_restores`, and the comment of a table begins no restore.
     RestoreRecords = "restore_records",
+    /// Group 0 has `system.messina_role_ids`.
+    RoleIds = "role_ids",
 }
 
 /// The release that a node can go back to until the upgrade is finalized.

@@ -15,6 +15,7 @@ mod migration;
 mod prepare;
 mod propose;
 mod restores;
+mod role_ids;
 mod topology;
 mod truncate;
 mod view_rebuilds;

@@ -61,6 +61,10 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             ClusterFeature::RestoreRecords,
         ),
         (
+            system::messina_role_ids::TABLE.id(),
+            ClusterFeature::RoleIds,
+        ),
+        (
             system::messina_aggregates::TABLE.id(),
             ClusterFeature::UserFunctions,
         ),

@@ -119,7 +119,7 @@ impl Authenticator<'_> {
                 };
                 let result = role
                     .filter(|role| access.can_login(role))
-                    .map(|role| Login::new(role.into(), needs_permissions))
+                    .map(|role| Login::new(role.into(), &access, needs_permissions))
                     .ok_or_else(|| {
                         let name = match by {
                             CertificateMapping::CommonName => names.common_name.as_ref(),

@@ -163,7 +163,11 @@ impl<F: Fn() -> Access> PasswordLogin<'_, F> {
         // The role may have been dropped or changed while the hash was computed.
         let access = (self.access)();
         if verified.is_some_and(|before| access.password_unchanged(self.username, &before)) {
-            return Ok(self.login(self.username));
+            return Ok(Login::new(
+                self.username.into(),
+                &access,
+                self.needs_permissions(),
+            ));
         }
         let why = access.login_failure_reason(self.username);
         Err(PasswordError::Incorrect(why))
@@ -202,13 +206,15 @@ impl<F: Fn() -> Access> PasswordLogin<'_, F> {
         }
         counters.external_logins.add(1);
         Ok(Login {
+            role: name.into(),
+            role_id: None,
             external: Some(user.roles),
-            ..self.login(&name)
+            origin: None,
+            needs_permissions: self.needs_permissions(),
         })
     }
 
-    fn login(&self, name: &str) -> Login {
-        let authentication = self.clients.policy.load().authentication;
-        Login::new(name.into(), authentication.needs_permissions)
+    fn needs_permissions(&self) -> bool {
+        self.clients.policy.load().authentication.needs_permissions
     }
 }

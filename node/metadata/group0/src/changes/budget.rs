@@ -37,7 +37,10 @@ fn used(system_cache: &SystemTableCache) -> (usize, usize) {
     let access = [AccessVersion::One, AccessVersion::Two]
         .into_iter()
         .flat_map(AccessVersion::tables)
-        .chain([system_auth::cidr_groups::TABLE.id()]);
+        .chain([
+            system_auth::cidr_groups::TABLE.id(),
+            system::messina_role_ids::TABLE.id(),
+        ]);
     (
         schema
             .map(|table| system_cache.table_bytes(table.id()))

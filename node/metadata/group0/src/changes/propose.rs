@@ -29,6 +29,7 @@ use super::budget::{Budget, left_for_tablets};
 use super::capture::captured_table;
 use super::migration::{self, check_not_copying};
 use super::restores::Marking;
+use super::role_ids::with_role_ids;
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
 use super::view_rebuilds::Rebuilds;
@@ -384,8 +385,9 @@ fn migration_draft(
         // These end with a request that finds nothing left to do.
         MigrationStep::Truncate(_) | MigrationStep::Import { .. } => (Budget::Superuser, true),
     };
+    let at = write_time(state_id);
     Ok(Draft {
-        rows: migration::rows(step, state, frame_max, write_time(state_id))?,
+        rows: with_role_ids(migration::rows(step, state, frame_max, at)?, state, at)?,
         outcome: ChangeOutcome {
             is_partial,
             ..ChangeOutcome::default()
@@ -579,7 +581,7 @@ fn access_change(
         Budget::Access
     };
     Ok(Proposal::Change(Draft {
-        rows,
+        rows: with_role_ids(rows, state, at)?,
         outcome,
         schema: Some(state.schema.clone()),
         budget,

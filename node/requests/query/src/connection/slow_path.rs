@@ -59,9 +59,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             roles_version,
         }));
         let roles = user.login.direct_roles();
+        // A driver logs in again only on a new connection.
         if roles.is_empty() {
-            // A driver logs in again only on a new connection.
             self.closing.get_or_insert(CloseReason::LoginRevoked);
+        } else if user.login.is_of_former_role(access) {
+            self.closing.get_or_insert(CloseReason::RoleRecreated);
         }
         let [own, level] =
             [false, is_control].map(|is_control| access.level_of(&roles, is_control));

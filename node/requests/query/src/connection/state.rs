@@ -60,6 +60,8 @@ pub enum CloseReason {
     NoLogin,
     /// The identity provider no longer gives the user any role.
     LoginRevoked,
+    /// The role that logged in was dropped, and another has its name.
+    RoleRecreated,
     /// The socket failed.
     Io(io::Error),
 }
