@@ -1,5 +1,5 @@
 //! CPU-heavy work that unauthenticated peers can cause: password hashes, TLS handshakes. It takes only a part of the
-//! offload pool, and no client address can keep another one from its turn.
+//! offload pool, and no client address can keep another one from its turn. Other limits on logins use the same queue.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv6Addr};
@@ -25,6 +25,33 @@ pub fn client_network(client: IpAddr) -> IpAddr {
 
 /// The network of a client, or `None` for the node itself.
 type Source = Option<IpAddr>;
+
+/// A semaphore for which client addresses take turns.
+#[derive(Debug)]
+pub struct FairSemaphore(Arc<Mutex<Queue>>);
+
+/// A permit of a [`FairSemaphore`], which is returned when it is dropped.
+#[derive(Debug)]
+pub struct FairPermit {
+    _place: Place,
+}
+
+impl FairSemaphore {
+    /// Up to `waiting_max` further clients wait for one of the permits.
+    #[must_use]
+    pub fn new(permits: usize, waiting_max: usize) -> Self {
+        Self(Queue::shared(permits, waiting_max))
+    }
+
+    /// Returns `None` when the queue is full, and this client's address has the most places in it.
+    ///
+    /// # Cancel safety
+    /// Cancelling gives up the place.
+    pub async fn acquire(&self, client: IpAddr) -> Option<FairPermit> {
+        let place = Place::wait(&self.0, Some(client)).await?;
+        Some(FairPermit { _place: place })
+    }
+}
 
 /// Offloads a few jobs at a time. Client addresses take turns, and the jobs of each keep their order. A clone is the same.
 #[derive(Debug, Clone)]
@@ -81,13 +108,11 @@ impl FairOffload {
         client: Option<IpAddr>,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, OffloadError> {
-        let mut place = Place::take(&self.queue, client.map(client_network));
-        place.has_turn = (&mut place.turn).await.is_ok();
-        if !place.has_turn {
+        let Some(place) = Place::wait(&self.queue, client).await else {
             return Err(OffloadError::Overloaded {
                 waiting: WAITING_MAX,
             });
-        }
+        };
         offload(&self.spawn, self.name, move || {
             let _place = place;
             job()
@@ -183,6 +208,7 @@ impl Queue {
 }
 
 /// A job's place in the queue, and then its turn. Dropping it gives up either.
+#[derive(Debug)]
 struct Place {
     queue: Arc<Mutex<Queue>>,
     source: Source,
@@ -203,6 +229,13 @@ impl Place {
             turn,
             has_turn: false,
         }
+    }
+
+    /// Returns a place that has its turn, or `None` if it was refused.
+    async fn wait(queue: &Arc<Mutex<Queue>>, client: Option<IpAddr>) -> Option<Self> {
+        let mut place = Self::take(queue, client.map(client_network));
+        place.has_turn = (&mut place.turn).await.is_ok();
+        place.has_turn.then_some(place)
     }
 }
 

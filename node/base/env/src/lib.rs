@@ -68,7 +68,7 @@ pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
 pub use encryption::Keyring;
 pub use env::Env;
 pub use fail_stop::FailStop;
-pub use fair_offload::{FairOffload, client_network};
+pub use fair_offload::{FairOffload, FairPermit, FairSemaphore, client_network};
 pub use fast_paths::FastPaths;
 #[cfg(feature = "simulation")]
 pub use files::SimFiles;

@@ -1,6 +1,7 @@
 //! Users of an external identity provider, and the interface that keeps its network code out of the query layer.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -21,9 +22,10 @@ pub trait IdentityProvider: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Checks the credentials within a bounded time.
+    /// Checks the credentials within a bounded time. Where logins wait, the addresses of their clients take turns.
     fn authenticate(
         self: Arc<Self>,
+        client: IpAddr,
         username: String,
         password: Vec<u8>,
     ) -> BoxFuture<Result<ExternalUser, ProviderError>>;

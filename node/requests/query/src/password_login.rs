@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use node_auth::{Access, IdentityProvider, Login, ProviderError, password};
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use node_env::{FairPermit, FairSemaphore};
 
 use crate::clients::Clients;
 use crate::login_delay::LoginDelayed;
@@ -58,28 +58,27 @@ impl PasswordError {
     }
 }
 
-/// Limits the logins of a port that wait for their check.
+/// So many logins wait for an external check beyond those that have begun. These places go to other addresses first.
+const EXTERNAL_WAITING_MAX: usize = 8;
+
+/// Limits the logins of a port that wait for their check. Client addresses take turns.
 ///
 /// Local ones enter the node's queue of hashes one at a time, so that they delay other logins by one hash at most.
 #[derive(Debug)]
-pub struct LoginThrottle {
-    waiting: PerKind<Semaphore>,
-    hashing: Mutex<()>,
-}
+pub struct LoginThrottle(PerKind<FairSemaphore>);
 
 impl LoginThrottle {
-    /// Logins beyond `waiting_max` of one kind are rejected.
+    /// `waiting_max` local logins may wait for a hash, and as many of each other kind for their provider.
     #[must_use]
     pub fn new(waiting_max: usize) -> Self {
-        Self {
-            waiting: PerKind(std::array::from_fn(|_| Semaphore::new(waiting_max))),
-            hashing: Mutex::new(()),
-        }
+        let external = || FairSemaphore::new(waiting_max, EXTERNAL_WAITING_MAX);
+        let local = FairSemaphore::new(1, waiting_max);
+        Self(PerKind([local, external(), external()]))
     }
 
-    fn admit(&self, kind: LoginKind) -> Result<SemaphorePermit<'_>, PasswordError> {
-        let full = |_| PasswordError::Overloaded("try again later".to_owned());
-        self.waiting.get(kind).try_acquire().map_err(full)
+    async fn admit(&self, kind: LoginKind, client: IpAddr) -> Result<FairPermit, PasswordError> {
+        let permit = self.0.get(kind).acquire(client).await;
+        permit.ok_or_else(|| PasswordError::Overloaded("try again later".to_owned()))
     }
 }
 
@@ -117,8 +116,10 @@ impl<F: Fn() -> Access> PasswordLogin<'_, F> {
         password::check_lengths(self.username, self.password, kind == LoginKind::Token)
             .map_err(PasswordError::Malformed)?;
         // An external login counts during its delay too, where it waits for a slow provider's earlier checks.
-        let throttle = self.throttle.filter(|_| kind != LoginKind::Local);
-        let _permit = throttle.map(|throttle| throttle.admit(kind)).transpose()?;
+        let _permit = match self.throttle.filter(|_| kind != LoginKind::Local) {
+            Some(throttle) => Some(throttle.admit(kind, self.client).await?),
+            None => None,
+        };
         let attempt = self
             .clients
             .begin_login(kind, self.client, self.username, self.password)
@@ -144,11 +145,8 @@ impl<F: Fn() -> Access> PasswordLogin<'_, F> {
     }
 
     async fn check_local(&self) -> Result<Login, PasswordError> {
-        let _throttled = match self.throttle {
-            Some(throttle) => Some((
-                throttle.admit(LoginKind::Local)?,
-                throttle.hashing.lock().await,
-            )),
+        let _permit = match self.throttle {
+            Some(throttle) => Some(throttle.admit(LoginKind::Local, self.client).await?),
             None => None,
         };
         let before = (self.access)();
@@ -180,7 +178,11 @@ impl<F: Fn() -> Access> PasswordLogin<'_, F> {
         let (prefix, counters) = (provider.name(), &self.clients.counters);
         let needs_username = provider.needs_username();
         let user = provider
-            .authenticate(self.username.to_owned(), self.password.to_owned())
+            .authenticate(
+                self.client,
+                self.username.to_owned(),
+                self.password.to_owned(),
+            )
             .await
             .map_err(|error| match error {
                 ProviderError::Rejected(why) => {
@@ -216,5 +218,41 @@ impl<F: Fn() -> Access> PasswordLogin<'_, F> {
 
     fn needs_permissions(&self) -> bool {
         self.clients.policy.load().authentication.needs_permissions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use futures_util::future::join_all;
+    use node_env::simulation::run;
+
+    use super::*;
+
+    #[test]
+    fn an_address_that_fills_the_throttle_keeps_no_other_out() {
+        for (kind, permits) in [
+            (LoginKind::Local, 1),
+            (LoginKind::Directory, 4),
+            (LoginKind::Token, 4),
+        ] {
+            run(async {
+                let (throttle, admitted) = (LoginThrottle::new(4), RefCell::new(Vec::new()));
+                let (throttle, admitted) = (&throttle, &admitted);
+                let logins = [1; 20].into_iter().chain([2]).map(|number: u8| async move {
+                    let client = IpAddr::from([10, 0, 0, number]);
+                    if let Ok(_permit) = throttle.admit(kind, client).await {
+                        admitted.borrow_mut().push(number);
+                        tokio::task::yield_now().await;
+                    }
+                });
+                join_all(logins).await;
+                let admitted = admitted.take();
+                assert!(admitted.len() < 21, "{admitted:?}");
+                let place = admitted.iter().position(|number| *number == 2);
+                assert!(place.is_some_and(|at| at <= 2 * permits), "{admitted:?}");
+            });
+        }
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod framing;
 mod sessions;
 mod settings;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -60,8 +61,13 @@ impl Ldap {
         }))
     }
 
-    async fn log_in(&self, username: &str, password: &str) -> Result<ExternalUser, ProviderError> {
-        let (account, roles) = self.directory.log_in(username, password).await?;
+    async fn log_in(
+        &self,
+        client: IpAddr,
+        username: &str,
+        password: &str,
+    ) -> Result<ExternalUser, ProviderError> {
+        let (account, roles) = self.directory.log_in(client, username, password).await?;
         Ok(ExternalUser {
             name: account.name.clone(),
             roles: self.sessions.open(account, roles),
@@ -100,6 +106,7 @@ impl IdentityProvider for Ldap {
 
     fn authenticate(
         self: Arc<Self>,
+        client: IpAddr,
         username: String,
         password: Vec<u8>,
     ) -> BoxFuture<'static, Result<ExternalUser, ProviderError>> {
@@ -114,7 +121,7 @@ impl IdentityProvider for Ldap {
                 Ok(_) | Err(_) => return rejected("the password is empty or not text"),
             };
             // Most logins are answered by the cache, and need not hold this large future.
-            let log_in = || Box::pin(self.log_in(&username, password));
+            let log_in = || Box::pin(self.log_in(client, &username, password));
             self.cache.get_or_log_in(&username, password, log_in).await
         })
     }

@@ -19,6 +19,7 @@ mod source;
 mod tests;
 mod token;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -133,6 +134,7 @@ impl IdentityProvider for Oidc {
 
     fn authenticate(
         self: Arc<Self>,
+        _client: IpAddr,
         _username: String,
         password: Vec<u8>,
     ) -> BoxFuture<'static, Result<ExternalUser, ProviderError>> {

@@ -1,5 +1,6 @@
 //! Runs a provider on a thread of its own, so that neither its network I/O nor its cryptography delays a shard.
 
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -69,6 +70,7 @@ impl IdentityProvider for ProviderThread {
 
     fn authenticate(
         self: Arc<Self>,
+        client: IpAddr,
         username: String,
         password: Vec<u8>,
     ) -> BoxFuture<'static, Result<ExternalUser, ProviderError>> {
@@ -80,7 +82,7 @@ impl IdentityProvider for ProviderThread {
             let provider = Arc::clone(&self.provider);
             let job = async move {
                 // The client may have stopped waiting.
-                drop(sender.send(provider.authenticate(username, password).await));
+                drop(sender.send(provider.authenticate(client, username, password).await));
                 drop(permit);
             };
             // A closed queue drops the sender, which ends the wait.

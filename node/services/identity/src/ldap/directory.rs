@@ -7,14 +7,14 @@ pub(super) mod password_policy;
 
 use std::collections::BTreeSet;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::try_join_all;
 use ldap3::{Ldap, Scope, SearchEntry, SearchOptions, SearchResult};
 use node_auth::ProviderError;
-use node_env::{Counter, Deadline, counters};
-use tokio::sync::Semaphore;
+use node_env::{Counter, Deadline, FairSemaphore, counters};
 
 use super::connection::{check_result, with_connection};
 use super::settings::{Server, Settings};
@@ -61,7 +61,7 @@ pub(super) struct Directory {
     pub(super) counters: LdapCounters,
     /// Whether the last request has failed, for each server of the settings.
     is_down: Vec<AtomicBool>,
-    connections: Semaphore,
+    connections: FairSemaphore,
 }
 
 impl Directory {
@@ -74,7 +74,8 @@ impl Directory {
                 .collect(),
             settings,
             counters: LdapCounters::default(),
-            connections: Semaphore::new(CONNECTIONS_MAX),
+            // The provider's thread limits the logins that wait.
+            connections: FairSemaphore::new(CONNECTIONS_MAX, usize::MAX),
         }
     }
 
@@ -86,11 +87,11 @@ impl Directory {
     }
 
     /// Finds a user and checks the password.
-    pub(super) async fn log_in(&self, username: &str, password: &str) -> Lookup {
+    pub(super) async fn log_in(&self, client: IpAddr, username: &str, password: &str) -> Lookup {
         assert!(!password.is_empty(), "an empty password binds anonymously");
         self.counters.logins.add(1);
-        let waiting = Deadline::after(self.settings.timeout).run(self.connections.acquire());
-        let Ok(Ok(_permit)) = waiting.await else {
+        let waiting = Deadline::after(self.settings.timeout).run(self.connections.acquire(client));
+        let Ok(Some(_permit)) = waiting.await else {
             return Err(ProviderError::Unavailable(format!(
                 "all {CONNECTIONS_MAX} connections stayed busy for ldap_timeout_in_ms"
             )));
