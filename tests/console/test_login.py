@@ -109,3 +109,16 @@ def test_a_password_is_neither_stored_nor_sent_with_polls(node, console):
     expect(console.page.get_by_label("Password or token")).to_have_value("")
     console.page.reload()
     expect(schema).to_contain_text(LOCKED)
+
+
+def test_a_node_that_requires_logins_shows_nothing_without_one(console):
+    console.expected_errors += ["status of 401"]
+    with start(1, authenticator="PasswordAuthenticator", api_require_login=True) as cluster:
+        console.open(cluster.nodes[0])
+        locked = console.page.get_by_role("heading", name="Login required")
+        expect(locked).to_be_visible()
+        console.log_in("cassandra", "cassandra")
+        expect(console.panel("Health")).to_contain_text("The cluster is healthy")
+        console.page.get_by_role("button", name="Log out").click()
+        expect(locked).to_be_visible()
+        expect(console.panel("Health")).to_have_count(0)

@@ -253,6 +253,7 @@ fn rest_services(
         log_levels: Arc::<NodeLogLevels>::clone(log_levels),
         injections: Some(env.injections.clone()),
         guard: guard.map(|guard| guard as Arc<dyn Guard>),
+        requires_login: config.options.api_require_login,
         queries: Arc::default(),
         host_names: rest_host_names(config),
         metrics: config.metrics_url(),

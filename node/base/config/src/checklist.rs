@@ -52,7 +52,10 @@ fn clients(config: &Config) -> Vec<(Check, bool)> {
         (checks::CQL_TLS, plain_cql),
         (checks::REST_AUTHENTICATION, open_rest && !has_logins),
         (checks::REST_TLS, plain_rest && has_logins),
-        (checks::REST_ANONYMOUS, open_rest && has_logins),
+        (
+            checks::REST_ANONYMOUS,
+            open_rest && has_logins && !options.api_require_login,
+        ),
         (checks::METRICS_ANONYMOUS, open_metrics),
         (
             checks::EXTERNAL_CREDENTIALS,

@@ -67,8 +67,8 @@ checks! {
         "the REST API accepts connections without TLS, so passwords and tokens sent to it can be read on the network",
         "enable api_encryption_options without `optional`, or set api_address to 127.0.0.1";
     REST_ANONYMOUS = "rest-anonymous", WARNING,
-        "anyone who can reach the REST API can read the status and the options, and start flushes and compactions",
-        "set api_address to 127.0.0.1, or set require_client_auth in api_encryption_options";
+        "anyone who can reach the REST API can read the status, the options and the names of tables and roles, and start compactions and elections",
+        "set api_require_login to true, set api_address to 127.0.0.1, or set require_client_auth in api_encryption_options";
     METRICS_ANONYMOUS = "metrics-anonymous", WARNING,
         "anyone who can reach the metrics port can read the names and the load of tables",
         "set prometheus_address to 127.0.0.1, or set require_client_auth in prometheus_encryption_options";

@@ -305,7 +305,7 @@ impl Config {
     }
 
     /// Whether each rule is kept, the option that would break it, and the hint.
-    fn security_rules(&self) -> [(bool, &'static str, &'static str); 10] {
+    fn security_rules(&self) -> [(bool, &'static str, &'static str); 11] {
         let options = &self.options;
         let verifies = options
             .client_encryption_options
@@ -340,6 +340,11 @@ impl Config {
                     ),
                 "authenticator",
                 "requires client_encryption_options with `enabled`, `require_client_auth` and a `truststore`",
+            ),
+            (
+                !options.api_require_login || options.authenticator != Authenticator::AllowAll,
+                "api_require_login",
+                "requires authentication; set authenticator to PasswordAuthenticator",
             ),
             (
                 options.api_token_file.is_none()

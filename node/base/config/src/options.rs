@@ -337,6 +337,9 @@ options! {
         /// Further host names, such as a proxy's, under which a REST API on a loopback address shows keys, schemas, statements, clients and options.
         /// IP addresses, `localhost`, this machine's name and the names in the address options need no entry. On other addresses, the API accepts any name, except for the console's queries on a node without an `authenticator`.
         api_host_names: HostNames = HostNames::default(), AtStart, default "none";
+        /// Closes the REST API and the console to anonymous clients: every read needs the login of a role, and every change that of a superuser.
+        /// Probes, the manual and the metrics port stay open. Requires an `authenticator`.
+        api_require_login: bool = false, AtStart;
         /// File with a token of 64 hexadecimal digits, which opens protected REST endpoints as the node's own `rest.token` does. Requires an `authenticator`.
         api_token_file: Option<PathBuf> = None, AtStart, default "none";
         /// Port of the REST API; 0 disables it.

@@ -15,6 +15,12 @@ const QUERY_TIMEOUT_MS = 50_000;
 let credentials = null;
 let hasSuperuser = false;
 
+/** Whether the node has refused an anonymous read, as it does with `api_require_login`. */
+let isClosed = false;
+
+/** Polls carry credentials only if they must, because the node checks them each time. */
+const forPolls = () => (isClosed ? credentials : null);
+
 export class ApiError extends Error {
   /** @param {number | null} status Null without a response. @param {string} message */
   constructor(status, message) {
@@ -63,7 +69,7 @@ const OPEN_REPORTS = ["overview", "tables", "tasks"];
  */
 export async function report(name, query = {}) {
   /** @type {Cluster<Reports[N]>} */
-  const cluster = await get(`cluster/${name}`, query, OPEN_REPORTS.includes(name) ? null : credentials);
+  const cluster = await get(`cluster/${name}`, query, OPEN_REPORTS.includes(name) ? forPolls() : credentials);
   // An empty list would claim that there is nothing to show. The overview still tells which nodes are up.
   if (name !== "overview" && !cluster.nodes.some((node) => node.report))
     throw new ApiError(null, "No node sent a report.");
@@ -77,7 +83,7 @@ export async function report(name, query = {}) {
  * @param {N} name @param {Query} query @returns {Promise<LocalReports[N]>}
  */
 export function local(name, query = {}) {
-  return get(name, query, ["history", "counters"].includes(name) ? null : credentials);
+  return get(name, query, ["history", "counters"].includes(name) ? forPolls() : credentials);
 }
 
 /** @returns {Promise<import("./types.js").Endpoint[]>} */
@@ -92,13 +98,13 @@ export async function manual(name) {
 /** @param {Scope} scope */
 export async function tablets(scope) {
   /** @type {TabletMap} */
-  const map = await get("tablets", scope, null);
+  const map = await get("tablets", scope, forPolls());
   map.nodes.sort((a, b) => compareText(a.address, b.address));
   return map;
 }
 
 /** As the node that serves the console sees it. @param {Query} query @returns {Promise<Availability>} */
-export const availability = (query) => get("availability", query, null);
+export const availability = (query) => get("availability", query, forPolls());
 
 /**
  * @param {{statement: string, consistency: string}} query @param {AbortSignal} abandoned
@@ -134,5 +140,10 @@ export function logOut() {
   credentials = null;
 }
 
+export function requireLogin() {
+  isClosed = true;
+}
+
+export const lacksLogin = () => isClosed && credentials === null;
 export const isLoggedIn = () => credentials !== null;
 export const isSuperuser = () => isLoggedIn() && hasSuperuser;

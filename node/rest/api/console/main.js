@@ -1,10 +1,10 @@
 // Routing, and the frame around every page.
 
-import { ApiError, report } from "./api.js";
+import { ApiError, lacksLogin, report, requireLogin } from "./api.js";
 import { byId, h, patch } from "./dom.js";
 import * as format from "./format.js";
 import { verdict } from "./health.js";
-import { setUpLogin } from "./login.js";
+import { endSession, openLogin, setUpLogin } from "./login.js";
 import { clientsPage } from "./page-clients.js";
 import { eventsPage } from "./page-events.js";
 import { keyspacesPage } from "./page-keyspaces.js";
@@ -19,7 +19,7 @@ import { warningsPage } from "./page-warnings.js";
 import { poll } from "./poll.js";
 import { setUpTheme } from "./theme.js";
 import { View } from "./view.js";
-import { badge, muted } from "./widgets.js";
+import { badge, button, empty, muted } from "./widgets.js";
 
 /** @import {Cluster, Overview} from "./types.js" */
 
@@ -44,7 +44,7 @@ const ROUTES = [
 
 const main = byId("main");
 
-/** Null until the node's first response. @type {View | null} */
+/** Null until the node's first response, and while it waits for a login. @type {View | null} */
 let view = null;
 
 /** @param {Cluster<Overview>} cluster */
@@ -93,9 +93,30 @@ function showOutage(error) {
   main.classList.add("stale");
 }
 
+/** Nothing that was shown to the former user stays. */
+function showLogin() {
+  view?.close();
+  view = null;
+  document.title = "Messina";
+  patch(byId("cluster"));
+  patch(byId("connection"));
+  byId("session").hidden = false;
+  main.classList.remove("stale");
+  const logIn = button("Log in", () => openLogin());
+  main.replaceChildren(h("h1", {}, "Login required"), empty("This node shows nothing without a login.", logIn));
+}
+
+function changeSession() {
+  if (lacksLogin()) showLogin();
+  else if (view) navigate();
+  else refresh().catch(reportError);
+}
+
 async function refresh() {
+  if (lacksLogin()) return;
   try {
     const cluster = await report("overview");
+    if (lacksLogin()) return;
     const { tone, label } = verdict(cluster);
     showHeader(cluster, badge(tone, label));
     patch(byId("connection"));
@@ -104,12 +125,17 @@ async function refresh() {
     else showPage(cluster);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    showOutage(error);
+    if (error.status === 401) {
+      requireLogin();
+      endSession();
+    } else {
+      showOutage(error);
+    }
   }
 }
 
 setUpTheme();
 setUpLogin();
 addEventListener("hashchange", navigate);
-addEventListener("sessionchange", navigate);
+addEventListener("sessionchange", changeSession);
 poll(refresh);

@@ -17,6 +17,16 @@ pub trait Guard: Send + Sync + 'static {
         client: IpAddr,
     ) -> BoxFuture<'_, Result<Option<String>, AuthError>>;
 
+    /// Checks that the credentials are those of any role that may log in, or the node's token.
+    ///
+    /// # Errors
+    /// They are missing, wrong, or cannot be checked now.
+    fn authenticate(
+        &self,
+        credentials: Option<Credentials>,
+        client: IpAddr,
+    ) -> BoxFuture<'_, Result<(), AuthError>>;
+
     /// Records a request under the audit options of this moment; false if the audit is off.
     ///
     /// The record is kept if the future is dropped after its first poll.

@@ -80,7 +80,7 @@ impl MetricsState {
 async fn probe(State(state): State<Arc<MetricsState>>, probe: Probe) -> Result<Response, ApiError> {
     let _permit = state.permit()?;
     Ok(probe
-        .respond(state.admin.get().cloned(), state.startup.wait())
+        .respond(state.admin.get().cloned(), state.startup.wait(), false)
         .await)
 }
 

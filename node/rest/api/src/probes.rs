@@ -17,6 +17,8 @@ use crate::status::{Health, NodeStatus, under_both_names};
 /// A node whose shards do not answer within this time is neither healthy nor ready.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+const HIDDEN_PROBLEMS: &str = "Log in to see the problems of this node";
+
 /// The question of a probe.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Probe {
@@ -58,13 +60,15 @@ pub(crate) fn alive() -> Response {
 }
 
 impl Probe {
-    /// Asks a node; `None` while it starts, when `wait` may say what delays it.
+    /// Asks a node; `None` while it starts, when `wait` may say what delays it. Problems name keyspaces and tables, so they
+    /// can be hidden.
     pub(crate) async fn respond(
         self,
         admin: Option<Arc<dyn AdminApi>>,
         wait: Option<String>,
+        hides_problems: bool,
     ) -> Response {
-        let status = match admin {
+        let mut status = match admin {
             None => NodeStatus {
                 problems: Vec::from_iter(wait),
                 ..NodeStatus::starting()
@@ -83,6 +87,9 @@ impl Probe {
                 }),
         };
         let health = status.health();
+        if hides_problems && !status.problems.is_empty() {
+            status.problems = vec![HIDDEN_PROBLEMS.to_owned()];
+        }
         let passes = match self {
             Self::Health => matches!(health, Health::Ok | Health::Degraded),
             Self::Ready => status.ready,

@@ -8,6 +8,7 @@
 //! The table is the only place that names an endpoint: routes, checks of parameters, suggestions, the listing at `/api-doc/` and the
 //! page in `docs/` are made from it. A handler is a function from services and checked arguments to a response.
 //! An endpoint is protected unless its line says `.unprotected()`. A protected GET also checks the `Host` header.
+//! On a node that requires logins, an unprotected change is protected too, and a read needs a login unless it is `.public()`.
 
 mod access;
 mod arguments;

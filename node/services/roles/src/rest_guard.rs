@@ -320,6 +320,14 @@ impl Guard for RestGuard {
         .boxed()
     }
 
+    fn authenticate(
+        &self,
+        credentials: Option<Credentials>,
+        client: IpAddr,
+    ) -> BoxFuture<'_, Result<(), AuthError>> {
+        self.log_in(credentials, client).map_ok(drop).boxed()
+    }
+
     fn audit(&self, entry: AuditEntry) -> BoxFuture<'_, bool> {
         self.record(entry).boxed()
     }

@@ -90,6 +90,14 @@ fn only_required_tls_protects_an_api_on_the_network(
 }
 
 #[test]
+fn required_logins_close_an_api_on_the_network() {
+    let file = "workdir: /data\naudit: log\nauthenticator: PasswordAuthenticator\napi_address: 0.0.0.0\n\
+                api_encryption_options: {enabled: true, keystore: k}";
+    assert_eq!(failed(file, &[]), "rest-anonymous");
+    assert_eq!(failed(file, &["--api-require-login=true"]), "");
+}
+
+#[test]
 fn a_name_with_the_records_of_other_nodes_is_not_the_only_seed() {
     for (second, expected) in [("2001:db8::1", true), ("10.0.0.2", false)] {
         let records = vec!["10.0.0.1".parse().unwrap(), second.parse().unwrap()];

@@ -20,11 +20,17 @@ pub(crate) struct Arguments {
     pub(crate) headers: HeaderMap,
     /// Whether the guard has found a superuser's credentials in the request.
     pub(crate) is_authorized: bool,
+    /// Whether the node requires logins, and the request has come through without one.
+    pub(crate) is_anonymous: bool,
 }
 
 /// The router's mark on a request that the guard has let through.
 #[derive(Clone, Copy)]
 pub(super) struct Authorized;
+
+/// The router's mark on a request that gets a reduced response for lack of a login.
+#[derive(Clone, Copy)]
+pub(super) struct NotLoggedIn;
 
 impl Arguments {
     /// Takes them out of a request.
@@ -36,6 +42,7 @@ impl Arguments {
             uri: parts.uri.clone(),
             headers: parts.headers.clone(),
             is_authorized: parts.extensions.get::<Authorized>().is_some(),
+            is_anonymous: parts.extensions.get::<NotLoggedIn>().is_some(),
             ..Self::default()
         };
         let path = RawPathParams::from_request_parts(parts, &())

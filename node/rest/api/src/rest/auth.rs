@@ -10,7 +10,8 @@ use futures_util::future::BoxFuture;
 use node_api_types::{Credentials, TOKEN_DIGITS, without_jwts};
 use node_env::Deadline;
 
-use super::endpoint::{Endpoint, Method};
+use super::arguments::NotLoggedIn;
+use super::endpoint::{Anonymous, Endpoint, Method};
 use crate::error::ApiError;
 use crate::guard::{AuditEntry, AuthError, Guard};
 
@@ -91,6 +92,35 @@ impl<'g> AuditedRequest<'g> {
             self.guard.audit(entry).await;
         }
     }
+}
+
+/// Checks the login for an unprotected read on a node that requires one. Only refusals are recorded, because the console polls.
+pub(super) async fn check_reader(
+    guard: &dyn Guard,
+    endpoint: &Endpoint,
+    request: &mut Parts,
+    deadline: Deadline,
+) -> Result<(), ApiError> {
+    let (given, client) = (credentials(request), peer(request).ip());
+    match endpoint.anonymous {
+        Anonymous::Served => {}
+        // A probe gets its verdict whatever it sends, and without credentials it counts as no denial.
+        Anonymous::Reduced => {
+            if given.is_none()
+                || in_time(deadline, guard.authenticate(given, client))
+                    .await
+                    .is_err()
+            {
+                request.extensions.insert(NotLoggedIn);
+            }
+        }
+        Anonymous::Refused => {
+            if let Err(refused) = in_time(deadline, guard.authenticate(given, client)).await {
+                AuditedRequest::record(guard, endpoint, request, Err(refused)).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn credentials(request: &Parts) -> Option<Credentials> {

@@ -14,14 +14,14 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "the web console",
         Handler::Sync(|_, _| file("index.html")),
     )
-    .unprotected()
+    .public()
     .at_startup(),
     Endpoint::get(
         "/console/{file}",
         "a script, style or licence of the console",
         Handler::Sync(|_, arguments| file(arguments.required("file")?)),
     )
-    .unprotected()
+    .public()
     .at_startup(),
 ];
 

@@ -7,25 +7,29 @@ use axum::http::header::HOST;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Anonymous, Endpoint};
+use super::services::Services;
 use crate::error::ApiError;
 
-/// `host_names` are those of [`Services`](super::Services).
 pub(super) fn check(
     endpoint: &Endpoint,
     request: &Parts,
-    host_names: Option<&[String]>,
+    services: &Services,
 ) -> Result<(), ApiError> {
+    let is_closed = services.requires_login && endpoint.anonymous == Anonymous::Refused;
     // Such a page cannot read the response, but it could start a long scan.
     let site = request.headers.get("sec-fetch-site");
-    if (endpoint.is_private || endpoint.is_protected)
+    if (endpoint.is_private || endpoint.is_protected || is_closed)
         && site.is_some_and(|site| site == "cross-site")
     {
         return Err(ApiError::forbidden(
             "the page of another site cannot use this endpoint; enter its address in the browser, or use the console",
         ));
     }
-    let known = host_names.filter(|_| endpoint.is_private);
+    let known = services
+        .host_names
+        .as_deref()
+        .filter(|_| endpoint.is_private);
     match foreign_host(&request.uri, &request.headers, known) {
         Some(name) => Err(unknown_host(&name)),
         None => Ok(()),

@@ -21,13 +21,13 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
             text(pages)
         }),
     )
-    .unprotected(),
+    .public(),
     Endpoint::get(
         "/errors",
         "the error codes, with causes and remedies, as Markdown",
         Handler::Sync(|_, _| text(include_str!("../../docs/errors.md"))),
     )
-    .unprotected(),
+    .public(),
 ];
 
 fn text(page: &'static str) -> HandlerResult {

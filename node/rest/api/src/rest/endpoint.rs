@@ -26,11 +26,22 @@ pub(crate) struct Endpoint {
     /// Whether it needs a login on a node with an authenticator: a superuser's, except for [`Handler::AsRole`].
     /// True unless it is declared [`Endpoint::unprotected`].
     pub(crate) is_protected: bool,
+    /// What an anonymous client gets from it on a node with `api_require_login`.
+    pub(crate) anonymous: Anonymous,
     /// Whether it shows keys, schemas, statements, clients or options, which the page of another site must not read.
     /// True for a protected GET, unless it is declared [`Endpoint::for_any_host`].
     pub(crate) is_private: bool,
     /// Whether it is served while the node starts.
     pub(crate) is_served_at_startup: bool,
+}
+
+/// What an anonymous client gets from an endpoint on a node with `api_require_login`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Anonymous {
+    Refused,
+    /// The response, without what [`Arguments::is_anonymous`] makes its handler leave out.
+    Reduced,
+    Served,
 }
 
 /// The methods that endpoints have.
@@ -131,11 +142,24 @@ impl Endpoint {
         self
     }
 
-    /// Opens it to everybody: it cannot defeat logins or the audit, show user data or secrets, lose data or stop the node.
+    /// Opens it to everybody, unless the node has `api_require_login`: it cannot defeat logins or the audit, show user data
+    /// or secrets, lose data or stop the node.
     pub(crate) const fn unprotected(mut self) -> Self {
         self.is_protected = false;
         self.is_private = false;
         self
+    }
+
+    /// Opens a GET to everybody on every node: it shows no name of a keyspace, table or role.
+    pub(crate) const fn public(mut self) -> Self {
+        self.anonymous = Anonymous::Served;
+        self.unprotected()
+    }
+
+    /// As [`Endpoint::public`], but its handler shows such names to a client that has logged in.
+    pub(crate) const fn partly_public(mut self) -> Self {
+        self.anonymous = Anonymous::Reduced;
+        self.unprotected()
     }
 
     /// Declares that it shows keys, schemas, statements, clients or options, although it is no protected GET.
@@ -184,6 +208,7 @@ impl Endpoint {
             summary,
             handler,
             is_protected: true,
+            anonymous: Anonymous::Refused,
             is_private: matches!(method, Method::Get),
             is_served_at_startup: false,
         }

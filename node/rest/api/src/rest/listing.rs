@@ -24,7 +24,7 @@ const ENDPOINTS: &[Endpoint] = &[
             }
         }),
     )
-    .unprotected(),
+    .public(),
     Endpoint::get(
         "/api-doc/{module}",
         "the endpoints whose paths begin with that word, in Swagger 1.2",
@@ -37,13 +37,13 @@ const ENDPOINTS: &[Endpoint] = &[
             })?)
         }),
     )
-    .unprotected(),
+    .public(),
     Endpoint::get(
         "/openapi.json",
         "all endpoints, as an OpenAPI 3.0 description",
         Handler::Sync(|_, _| json(openapi::description(all()))),
     )
-    .unprotected(),
+    .public(),
 ];
 
 /// Every endpoint, area by area.

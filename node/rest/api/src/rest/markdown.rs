@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use node_env::injection::ALIASES;
 
-use super::endpoint::Presence;
+use super::endpoint::{Anonymous, Presence};
 use super::listing;
 
 const INTRODUCTION: &str = "\
@@ -26,6 +26,7 @@ curl -X POST 'http://127.0.0.1:10000/storage_service/keyspace_flush/shop?cf=orde
 - Parameters go in the path and the query string. A path can end with a slash.
 - Responses are JSON. An operation without a result returns 200 and an empty body.
 - With an `authenticator`, *protected* endpoints require [credentials](../operations/security.md#rest): add `-u NAME` to `curl`. They must be a superuser's, except for `/messina/login` and [`/messina/query`](../operations/console.md#query).
+- With `api_require_login`, all changes are protected, and all reads but [a few](#endpoints-that-never-need-a-login) need the credentials of any role.
 - Until the node has loaded its data and joined its cluster, only the endpoints marked *at startup* are served. The others return 503 immediately, and the log says what the node is waiting for.
 - Ordinary requests time out after 10 seconds; 64 can run concurrently.
 - Long operations (such as flush, compaction and tablet moves) return when they finish and time out after one hour; 8 can run concurrently. An operation that has started continues after its request ends.
@@ -50,6 +51,13 @@ An error has the body `{\"message\": \"...\", \"code\": 400}`, where `code` is t
 
 | endpoint | description | parameters | protected | at startup |
 |---|---|---|---|---|
+";
+
+const PUBLIC: &str = "
+## Endpoints that never need a login
+
+These stay open with [`api_require_login`](../operations/security.md#refuse-anonymous-rest-requests). Without a login, `/health` and `/ready` then do not say what the problems are.
+
 ";
 
 const HOST_NAMES: &str = "
@@ -96,6 +104,10 @@ pub fn endpoints_markdown() -> String {
             endpoint.summary,
             Vec::from_iter(parameters).join("<br>"),
         );
+    }
+    page.push_str(PUBLIC);
+    for endpoint in listing::all().filter(|endpoint| endpoint.anonymous != Anonymous::Refused) {
+        _ = writeln!(page, "- `{} {}`", endpoint.method.as_str(), endpoint.path);
     }
     page.push_str(HOST_NAMES);
     for endpoint in listing::all().filter(|endpoint| endpoint.is_private) {

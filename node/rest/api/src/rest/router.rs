@@ -17,8 +17,8 @@ use tokio::sync::Semaphore;
 
 use super::arguments::{Arguments, Authorized};
 use super::auth::{
-    AuditedRequest, OPERATION_BYTES_MAX, check_origin, credentials, in_time, operation, peer,
-    redacted,
+    AuditedRequest, OPERATION_BYTES_MAX, check_origin, check_reader, credentials, in_time,
+    operation, peer, redacted,
 };
 use super::endpoint::{Endpoint, Handler, HandlerResult, Method};
 use super::services::Services;
@@ -136,22 +136,28 @@ impl RouterState {
         }
         let (mut parts, body) = request.into_parts();
         // Before a challenge, which would make the browser ask for a password on behalf of another site.
-        cross_site::check(endpoint, &parts, self.services.host_names.as_deref())?;
+        cross_site::check(endpoint, &parts, &self.services)?;
         if let Handler::AsRole(_) = endpoint.handler {
             return self.handle_as_role(endpoint, parts, body).await;
         }
         let may_see_more =
             parts.headers.contains_key(AUTHORIZATION) && config::hides_values(parts.uri.path());
         let guard = self.services.guard.as_deref();
-        let Some(guard) = guard.filter(|_| endpoint.is_protected || may_see_more) else {
+        // Logins come before a permit is taken, so that wrong passwords keep out neither probes nor the token.
+        let deadline = Deadline::after(self.limits.request_timeout);
+        let requires_login = self.services.requires_login;
+        let is_protected =
+            endpoint.is_protected || (requires_login && endpoint.method != Method::Get);
+        if let Some(guard) = guard.filter(|_| requires_login && !is_protected) {
+            check_reader(guard, endpoint, &mut parts, deadline).await?;
+        }
+        let Some(guard) = guard.filter(|_| is_protected || may_see_more) else {
             check_origin(endpoint, &parts)?;
             return self.run_with_timeout(endpoint, parts, body).await;
         };
-        // Before a permit is taken, so that wrong passwords keep out neither probes nor the token.
-        let deadline = Deadline::after(self.limits.request_timeout);
         let admitted = match AuditedRequest::check(guard, endpoint, &parts, deadline).await {
             Ok(admitted) => admitted,
-            Err(error) if endpoint.is_protected => return Err(error),
+            Err(error) if is_protected => return Err(error),
             Err(_) => return self.run_with_timeout(endpoint, parts, body).await,
         };
         parts.extensions.insert(Authorized);

@@ -24,6 +24,8 @@ pub struct Services {
     pub injections: Option<Injections>,
     /// Authorizes and audits requests to protected endpoints; `None` on a node without an authenticator.
     pub guard: Option<Arc<dyn Guard>>,
+    /// Whether the guard also refuses anonymous requests to unprotected endpoints: the option `api_require_login`.
+    pub requires_login: bool,
     /// Runs the console's queries, once the node has started.
     pub queries: Arc<SetOnce<Arc<dyn QueryApi>>>,
     /// The names, besides addresses and `localhost`, under which keys, schemas, statements, clients and options are shown;

@@ -83,17 +83,17 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/storage_service/operation_mode",
         "`STARTING`, `JOINING`, `NORMAL`, `LEAVING`, `DECOMMISSIONED`, `DRAINING` or `DRAINED`",
         Handler::Sync(|services, _| json(services.mode().as_str())),
-    ).unprotected().at_startup(),
+    ).public().at_startup(),
     Endpoint::get(
         "/storage_service/is_initialized",
         "whether startup has finished",
         Handler::Sync(|services, _| json(services.mode() != Mode::Starting)),
-    ).unprotected().at_startup(),
+    ).public().at_startup(),
     Endpoint::get(
         "/storage_service/is_starting",
         "whether the node is starting",
         Handler::Sync(|services, _| json(services.mode() == Mode::Starting)),
-    ).unprotected().at_startup(),
+    ).public().at_startup(),
     Endpoint::get(
         "/storage_service/native_transport",
         "whether the node accepts CQL connections",

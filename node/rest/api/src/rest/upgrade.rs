@@ -13,7 +13,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "how far each node is with the upgrade, whether it is finalized, and whether nodes can go back to the previous release",
         Handler::Async(status),
     )
-    .unprotected(),
+    // The Helm chart asks a pod whose certificate it cannot verify, and so sends no token.
+    .public(),
     Endpoint::post(
         "/messina/upgrade/finalize",
         "finalizes the upgrade, which cannot be undone; returns the status when every node has raised its data format, or 400 unless every node confirms",

@@ -196,6 +196,7 @@ pub(crate) fn services(node: Arc<FakeNode>) -> Services {
         log_levels: FakeLoggers::new(),
         injections: Some(injections),
         guard: None,
+        requires_login: false,
         queries: queries::queries(false),
         host_names: None,
         metrics: Some("http://127.0.0.1:9180/metrics".to_owned()),

@@ -69,7 +69,25 @@ const PROTECTED_READS: [&str; 27] = [
     "/v2/error_injection/injection/{name}",
 ];
 
-/// Takes the token and one superuser; its records go among the work of the node, in order.
+/// All that anybody may do on a node that requires logins. None may name a keyspace, a table or a role.
+const PUBLIC_READS: [&str; 14] = [
+    "/",
+    "/console/{file}",
+    "/live",
+    "/health",
+    "/ready",
+    "/limits",
+    "/errors",
+    "/api-doc",
+    "/api-doc/{module}",
+    "/openapi.json",
+    "/storage_service/operation_mode",
+    "/storage_service/is_initialized",
+    "/storage_service/is_starting",
+    "/messina/upgrade",
+];
+
+/// Takes the token, one superuser, and `ann` as a reader; its records go among the work of the node, in order.
 struct FakeGuard {
     node: Arc<FakeNode>,
     last: Mutex<Option<AuditEntry>>,
@@ -93,6 +111,18 @@ impl Guard for FakeGuard {
         ready(verdict).boxed()
     }
 
+    fn authenticate(
+        &self,
+        credentials: Option<Credentials>,
+        client: IpAddr,
+    ) -> BoxFuture<'_, Result<(), AuthError>> {
+        if matches!(&credentials, Some(Credentials::Password { role, .. }) if role == "ann") {
+            return ready(Ok(())).boxed();
+        }
+        let verdict = self.authorize(credentials, client);
+        verdict.map(|verdict| verdict.map(drop)).boxed()
+    }
+
     fn audit(&self, entry: AuditEntry) -> BoxFuture<'_, bool> {
         let user = entry.username.as_deref().unwrap_or("nobody");
         let line = format!("{user} {} {}", entry.operation, entry.is_error);
@@ -109,8 +139,13 @@ impl FakeGuard {
 }
 
 fn guarded(has_started: bool) -> (Router, Arc<FakeGuard>) {
+    guarded_with(has_started, false)
+}
+
+fn guarded_with(has_started: bool, requires_login: bool) -> (Router, Arc<FakeGuard>) {
     let node = FakeNode::new(Behavior::Serves);
     let mut services = services(Arc::clone(&node));
+    services.requires_login = requires_login;
     let guard = Arc::new(FakeGuard {
         node,
         last: Mutex::default(),
@@ -138,20 +173,87 @@ struct Listed {
     protected: bool,
 }
 
+async fn endpoints(router: &Router) -> Vec<Listed> {
+    let listing = router
+        .clone()
+        .oneshot(request("GET", "/api-doc", Body::empty()));
+    let listing = to_bytes(listing.await.unwrap().into_body(), 1 << 20).await;
+    axum::Json::<Vec<Listed>>::from_bytes(&listing.unwrap())
+        .unwrap()
+        .0
+}
+
 #[test]
-fn every_endpoint_is_protected_or_known_to_be_harmless() {
+fn a_node_that_requires_logins_serves_anonymous_clients_only_public_reads() {
     run(async {
-        let ((router, guard), (starting, _)) = (guarded(true), guarded(false));
-        let listing = router
-            .clone()
-            .oneshot(request("GET", "/api-doc", Body::empty()));
-        let listing = to_bytes(listing.await.unwrap().into_body(), 1 << 20).await;
-        let axum::Json(listing) = axum::Json::<Vec<Listed>>::from_bytes(&listing.unwrap()).unwrap();
+        let (router, guard) = guarded_with(true, true);
+        let (role, password) = ("ann".to_owned(), b"any".to_vec());
+        let reader = Credentials::Password { role, password }.header();
         for Listed {
             method,
             path,
             protected,
-        } in listing
+        } in endpoints(&router).await
+        {
+            let is_public = method == "GET" && PUBLIC_READS.contains(&&*path);
+            let path = path.replace(['{', '}'], "");
+            let answer = send(&router, request(&method, &path, Body::empty())).await;
+            assert_eq!(answer.starts_with("401"), !is_public, "{method} {path}");
+            // A refusal is recorded, and has no other effect.
+            let records = guard.take();
+            assert!(is_public || records.len() == 1, "{path}: {records:?}");
+            if !protected {
+                let mut as_reader = request(&method, &path, Body::empty());
+                let headers = as_reader.headers_mut();
+                headers.insert("authorization", reader.parse().unwrap());
+                let answer = send(&router, as_reader).await;
+                assert_eq!(answer.starts_with("401"), method != "GET", "{path}");
+            }
+            let answer = send(&router, with_token(&method, &path)).await;
+            assert!(!answer.starts_with("401"), "{method} {path}: {answer}");
+            let is_recorded = guard.take().concat().contains("<token>");
+            assert_eq!(
+                is_recorded,
+                protected || method != "GET" || path == "/v2/config",
+                "{method} {path}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_probe_without_a_login_gets_the_verdict_but_not_the_problems() {
+    run(async {
+        let node = FakeNode::new(Behavior::Fails);
+        let mut services = services(Arc::clone(&node));
+        let last = Mutex::default();
+        services.guard = Some(Arc::new(FakeGuard { node, last }));
+        let open = router(services.clone(), Limits::default());
+        services.requires_login = true;
+        let closed = router(services, Limits::default());
+        for path in ["/health", "/ready"] {
+            let full = send(&open, request("GET", path, Body::empty())).await;
+            assert_eq!(send(&closed, with_token("GET", path)).await, full);
+            let reduced = send(&closed, request("GET", path, Body::empty())).await;
+            assert_eq!(reduced.get(..3), full.get(..3));
+            let hidden = r#""problems":["Log in to see the problems of this node"]"#;
+            assert!(
+                reduced.contains(hidden) && !full.contains(hidden),
+                "{reduced}"
+            );
+        }
+    });
+}
+
+#[test]
+fn every_endpoint_is_protected_or_known_to_be_harmless() {
+    run(async {
+        let ((router, guard), (starting, _)) = (guarded(true), guarded(false));
+        for Listed {
+            method,
+            path,
+            protected,
+        } in endpoints(&router).await
         {
             let expected = match &*method {
                 "GET" => PROTECTED_READS.contains(&&*path),

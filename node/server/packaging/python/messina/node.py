@@ -124,6 +124,9 @@ class Node:
         if not self._tls_flags and "takes only TLS connections" in done.stderr:
             self._tls_flags = tls_flags(self._options.get("api_encryption_options"))
             return self.nodetool(*arguments)
+        # With `api_require_login`, even the status needs credentials.
+        if "this endpoint needs a login" in done.stderr and "--token-file" not in arguments:
+            return self.nodetool("--token-file", str(self.workdir / "data" / "rest.token"), *arguments)
         if done.returncode != 0:
             raise NodeError(f"nodetool failed on node {self.address}: {done.stderr.strip()}")
         return done.stdout
