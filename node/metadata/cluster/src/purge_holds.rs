@@ -117,6 +117,12 @@ impl PurgeHold {
         times.min().unwrap_or(Seconds::MAX)
     }
 
+    /// For how many seconds a table whose tombstones wait for repair keeps them for a node that is out.
+    #[must_use]
+    pub fn duration_s(table: &Table) -> u32 {
+        table.options.gc_grace_seconds.max(HOLD_MIN_S)
+    }
+
     /// When it is due to be released. A table that purges by age alone keeps nothing for it, so its
     /// hold only says for how long the node's rows are safe anyway.
     #[must_use]
@@ -128,7 +134,7 @@ impl PurgeHold {
             if injected_bug!(state.local.bugs, ReleaseHoldEarly) {
                 return self.held_at.seconds().after(grace_s);
             }
-            self.held_at.seconds().after(grace_s.max(HOLD_MIN_S))
+            self.held_at.seconds().after(Self::duration_s(table))
         } else {
             let equal_at = self.since.max(empty_at(state, table));
             equal_at.after(gc.grace_s(grace_s)).before(CLOCK_SKEW_S)

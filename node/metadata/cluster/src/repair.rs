@@ -19,8 +19,24 @@ pub struct RepairRecord {
     pub ranges: TokenRanges,
     /// Whether all hints and logged batches were delivered first.
     pub has_flushed_hints: bool,
-    /// What it has established.
+    /// From this second on, some node may have a write that no replica has.
+    pub held: Option<Seconds>,
+    /// What it has established among the replicas.
     pub times: RepairTimes,
+}
+
+impl RepairRecord {
+    /// The repair time of a tablet that had the time `old`.
+    ///
+    /// A time from clocks that were ahead is corrected; an earlier one is always true. But tombstones before the old time
+    /// may be purged, so an undelivered write does not take it back.
+    #[must_use]
+    pub fn repair_time(&self, old: Option<Seconds>) -> Option<Seconds> {
+        self.held.map_or(self.times.repaired, |held| {
+            let held = Some(held).filter(|held| *held > Seconds(0));
+            old.max(held).min(self.times.repaired)
+        })
+    }
 }
 
 impl RepairTimes {

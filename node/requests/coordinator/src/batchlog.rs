@@ -18,7 +18,7 @@
 //! ```
 //!
 //! Nobody holds back tombstones on other nodes, so a mutation is not replayed once a later tombstone may be purged. Where
-//! tombstones wait for repair, that takes a repair of all its replicas, and no outage is long enough by itself.
+//! tombstones wait for repair, that takes a repair of all its replicas, and no repair covers a batch that a node has yet to replay.
 //!
 //! # Cost
 //! One sync before the batch, its bytes once more in the log, and a small deletion that many batches share.

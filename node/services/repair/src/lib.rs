@@ -57,7 +57,7 @@ pub use losses::has_damaged_replica;
 pub use remedies::{Recovery, decommission_obstacle};
 pub use retained::{DeliveryContext, DeliveryService, is_marked_out, says_marked_out};
 pub use service::RepairService;
-pub use status::{RepairStatus, full_repair_age_s};
+pub use status::{RepairStatus, full_repair_age_s, purge_problems};
 pub use tasks::{
     RepairCounters, RepairJob, RepairProgress, RepairScope, RepairTask, Repairs, TabletChoice,
 };

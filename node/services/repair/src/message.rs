@@ -81,6 +81,7 @@ pub(crate) enum Source {
 }
 
 /// The nodes for which a node may keep writes at ANY that no replica has, each with a second before which none of those began.
+/// The tables of its logged batches follow likewise; release 0.5 takes those for removed nodes, whose hints count.
 /// `None` if it does not know yet.
 pub(crate) type OnlyCopies = Option<Vec<(u128, i64)>>;
 

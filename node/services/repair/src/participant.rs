@@ -66,7 +66,7 @@ impl Participant {
         let table = TableId(Uuid::from_u128(table));
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
-            Step::OnlyCopies => respond(self.own_only_copies()),
+            Step::OnlyCopies => respond(self.own_only_copies().await?),
             Step::Open(open) => respond(self.open_session(from, id, table, open)?),
             Step::Flush => self.flush(id, false).await.map(drop).map(respond)?,
             Step::FlushChanges => respond(self.flush(id, true).await?),
@@ -235,16 +235,22 @@ impl Participant {
         Ok(opened)
     }
 
-    fn own_only_copies(&self) -> OnlyCopies {
+    async fn own_only_copies(&self) -> Result<OnlyCopies, NodeError> {
+        // Before the hints, since a batch at ANY becomes hints before its entry is removed.
+        let batches = self.node.coordinator.batchlog().oldest_entries().await;
+        let batches = batches.map_err(NodeError::Failed)?.into_iter();
+        let batches = batches.map(|(table, second)| (table.0.as_u128(), second.0));
         // A hint is stored when its write has timed out at the latest.
         let timeout_s = (self.node.options)().write_timeout.as_secs();
-        let stored = self.node.hints.only_copies()?.into_iter();
-        Some(Vec::from_iter(stored.map(|(target, time)| {
-            (
-                target.0.as_u128(),
-                time.seconds().0.saturating_sub_unsigned(timeout_s + 1),
-            )
-        })))
+        Ok(self.node.hints.only_copies().map(|stored| {
+            let hints = stored.into_iter().map(|(target, time)| {
+                (
+                    target.0.as_u128(),
+                    time.seconds().0.saturating_sub_unsigned(timeout_s + 1),
+                )
+            });
+            Vec::from_iter(hints.chain(batches))
+        }))
     }
 
     async fn flush_hints(&self, table: TableId) -> Result<i64, NodeError> {

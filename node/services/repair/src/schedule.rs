@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_schema::Table;
-use cql_types::{Seconds, TableId, Token};
+use cql_types::{HostId, Seconds, TableId, Token};
 use node_cluster::{ClusterState, Tablet, TokenRanges, empty_at};
 use node_env::{Backoff, Deadline, SeededRng, Stopwatch};
 
 use crate::context::RepairContext;
 use crate::job::primary_replica;
+use crate::only_copies::reporters;
 use crate::status::interval_s;
 
 /// Lost hints gather for so many seconds, so that one repair covers them.
@@ -26,6 +27,15 @@ struct TableSchedule {
     /// The attempts that have failed in a row.
     failures: u32,
     not_before: Option<Deadline>,
+    /// While a node that is down holds the repair times back: when tablets were last compared, by their first and last tokens.
+    compared: BTreeMap<(Token, Token), Seconds>,
+}
+
+/// Whether no repair advances the times of a table, because a node that is down may keep undelivered writes.
+pub(crate) fn is_held(node: &RepairContext, state: &ClusterState, table: &Table) -> bool {
+    let is_up = |host: HostId| node.is_up(host);
+    let hosts = reporters(state, table, node.env.clock.purge_seconds(), is_up);
+    !hosts.into_iter().all(is_up)
 }
 
 pub(crate) struct Schedule {
@@ -66,6 +76,10 @@ impl Schedule {
         self.tables
             .retain(|table, _| state.tablets.get(*table).is_some());
         node.repairs
+            .holders
+            .lock()
+            .retain(|table, _| state.tablets.get(*table).is_some());
+        node.repairs
             .failed_at
             .lock()
             .retain(|table, _| state.tablets.get(*table).is_some());
@@ -93,15 +107,23 @@ impl Schedule {
         );
         let is_periodic = self.uptime.elapsed().as_secs() >= interval.min(START_DELAY_S).into()
             && empty_at(state, table).0.abs_diff(now.0) >= interval.into();
+        if !schedule.compared.is_empty() && !is_held(node, state, table) {
+            schedule.compared.clear();
+        }
+        let compared = &schedule.compared;
+        let last_repair = |first: Token, tablet: &Tablet| {
+            let unrecorded = compared.get(&(first, tablet.last_token)).copied();
+            unrecorded.or(map.repair_times(first).repaired)
+        };
         schedule.loss.take_if(|(ranges, at)| {
-            let is_open = |tablet: &Tablet| {
+            let is_open = |first: Token, tablet: &Tablet| {
                 // A time in the future is from clocks that were ahead, and the repair corrects it.
-                let repaired = map.repair_times(tablet.last_token).repaired;
+                let repaired = last_repair(first, tablet);
                 tablet.replicas.len() > 1 && (repaired <= Some(*at) || repaired > Some(now))
             };
             *ranges = ranges.intersection(
                 &map.ranges()
-                    .filter(|(_, tablet)| is_open(tablet))
+                    .filter(|(first, tablet)| is_open(*first, tablet))
                     .map(|(first, tablet)| (first, tablet.last_token))
                     .collect(),
             );
@@ -113,16 +135,16 @@ impl Schedule {
         let awaited = Vec::from_iter(emptied.map(|view| state.tokens_awaiting_repair(view)));
         let due = map.ranges().filter(|(first, tablet)| {
             let is_old = || {
-                map.repair_times(*first)
-                    .repaired
+                last_repair(*first, tablet)
                     .is_none_or(|time| time.0.abs_diff(now.0) >= interval.into())
             };
             let has_loss = schedule.loss.as_ref().is_some_and(|(ranges, _)| {
                 ranges.first_gap(*first, tablet.last_token) != Some((*first, tablet.last_token))
             });
-            let is_awaited = awaited
-                .iter()
-                .any(|tokens| tokens.first_gap(*first, tablet.last_token).is_none());
+            let is_awaited = !compared.contains_key(&(*first, tablet.last_token))
+                && awaited
+                    .iter()
+                    .any(|tokens| tokens.first_gap(*first, tablet.last_token).is_none());
             tablet.replicas.len() > 1
                 && (has_loss
                     || (is_awaited || is_periodic && is_old())
@@ -135,6 +157,13 @@ impl Schedule {
         });
         due.map(|(first, tablet)| (first, tablet.last_token))
             .collect()
+    }
+
+    /// Notes a repair that `began` then, and could record no time because the table [`is_held`].
+    pub(crate) fn compared(&mut self, table: TableId, tablets: &[(Token, Token)], began: Seconds) {
+        let compared = &mut self.tables.entry(table).or_default().compared;
+        compared.extend(tablets.iter().map(|tokens| (*tokens, began)));
+        self.attempted(table, false);
     }
 
     pub(crate) fn attempted(&mut self, table: TableId, has_failed: bool) {

@@ -27,7 +27,7 @@ use crate::lost_paxos::LostPaxosState;
 use crate::notices;
 use crate::participant::Participant;
 use crate::remedies::{is_leaving, unshared_notices};
-use crate::schedule::Schedule;
+use crate::schedule::{Schedule, is_held};
 use crate::session::BEFORE_CLOSE;
 use crate::status::RepairStatus;
 use crate::tasks::{RepairJob, RepairScope, RepairTask};
@@ -302,6 +302,7 @@ impl RepairService {
                 continue;
             }
             let task = node.repairs.begin_automatic(id);
+            let began = node.env.clock.expiry_seconds();
             let outcome = self
                 .repair(&task, table, &count_into(&task, due.clone()))
                 .await;
@@ -309,8 +310,9 @@ impl RepairService {
             match outcome {
                 Err(RepairError::Aborted) => return,
                 Err(error) => schedule.attempted(id, !error.is_transient()),
+                Ok(()) if is_held(node, &state, table) => schedule.compared(id, &due, began),
                 Ok(()) => {
-                    // An undecided Paxos value holds the time back.
+                    // An undecided Paxos value or an undelivered write holds the time back.
                     let maps = state
                         .tablets
                         .get(id)

@@ -22,8 +22,10 @@ use crate::compare::Comparison;
 use crate::context::RepairContext;
 use crate::error::{NodeError, RepairError};
 use crate::invariants::assert_established;
-use crate::message::{Cursor, Fold, Mark, Open, Opened, PaxosPage, Read, Selection, Step, Tokens};
-use crate::only_copies::Hold;
+use crate::message::{
+    Cursor, Fold, Mark, OnlyCopies, Open, Opened, PaxosPage, Read, Selection, Step, Tokens,
+};
+use crate::only_copies::{Hold, reporters};
 use crate::participant::Participant;
 use crate::status::is_long_out;
 use crate::tasks::RepairTask;
@@ -140,10 +142,8 @@ impl<'s> Session<'s> {
                 Err(_) if injected_bug!(bugs, RepairTimeAfterFailedFlush) => None,
                 flushed => flushed.map_err(|error| RepairError::NotFlushed(Box::new(error)))?,
             };
-            let held = hold.limit(self.began());
-            let (up_to_held, ahead) = self.tablets_to_record(held);
-            self.record(flushed.or(Some(held.0)), &up_to_held).await?;
-            self.record(flushed, &ahead).await?;
+            self.node.repairs.note_holder(self.table.id, hold.holder);
+            self.record(flushed, hold.limit(self.began())).await?;
         }
         compared.and(closed)
     }
@@ -255,48 +255,30 @@ impl<'s> Session<'s> {
             .min())
     }
 
-    /// Finds the writes at ANY that live nodes may still deliver to the replicas.
+    /// Finds the writes at ANY and the logged batches that nodes may still deliver to the replicas.
     fn hold(&self, is_complete: bool) -> impl Future<Output = Hold> + use<'s> {
-        let is_needed = is_complete
-            && self.table.options.tombstone_gc.mode == TombstoneGcMode::TimeoutAndRepair
-            && self
-                .state
-                .feature_enabled(ClusterFeature::RepairAwaitsHints);
-        let (node, topology) = (self.node, &self.state.topology);
-        let is_active = move |host| topology.is_member(host) && !topology.is_excluded(host);
-        let hosts = topology.nodes.keys().copied();
-        let live =
-            Vec::from_iter(hosts.filter(|host| is_needed && is_active(*host) && node.is_up(*host)));
-        let replicas = self.request.replicas.clone();
-        // A hint goes to the present replicas once its target is none, unless it waits for a member that is down.
-        let is_relevant = move |target: HostId| {
-            replicas.contains(&target.0.as_u128()) || !is_active(target) || node.is_up(target)
+        let (node, now) = (self.node, self.node.env.clock.purge_seconds());
+        let is_up = move |host: HostId| node.is_up(host);
+        let hosts = if is_complete {
+            reporters(self.state, self.table, now, is_up)
+        } else {
+            Vec::new()
         };
+        let table = (self.state, self.table.id);
         let client = SessionClient {
             network_bytes: 0.into(),
             ..self.client
         };
         async move {
-            let ask = async |host| client.call(host, Step::OnlyCopies).await.ok();
-            node.repairs.only_copies.hold(&live, ask, is_relevant).await
+            let ask = async |host| {
+                let report = client.call::<OnlyCopies>(host, Step::OnlyCopies).await;
+                report.ok().flatten()
+            };
+            node.repairs
+                .only_copies
+                .hold(table, &hosts, is_up, ask)
+                .await
         }
-    }
-
-    /// The repaired tablets that get the time `held`, and those whose time is from a clock that was ahead, which get that of this
-    /// session. Any other keeps its later time: tombstones before it may be purged, so an old hint must not take it back.
-    fn tablets_to_record(&self, held: Seconds) -> (Vec<Tokens>, Vec<Tokens>) {
-        let (state, began) = (self.node.states.load(), self.began());
-        let map = state.tablets.get(self.table.id);
-        let (mut up_to_held, mut ahead) = (Vec::new(), Vec::new());
-        for &tokens in &self.repaired {
-            let last = map.and_then(|map| map.repair_times(Token(tokens.0)).repaired);
-            if held == began || last <= Some(held) {
-                up_to_held.push(tokens);
-            } else if last > Some(began) {
-                ahead.push(tokens);
-            }
-        }
-        (up_to_held, ahead)
     }
 
     /// In one order, so that two coordinators cannot keep each other out.
@@ -644,12 +626,12 @@ impl<'s> Session<'s> {
         }
     }
 
-    /// `hints_until` is the second from which hints may be missing from the replicas.
-    async fn record(&self, hints_until: Option<i64>, ranges: &[Tokens]) -> Result<(), RepairError> {
+    /// `hints_until` is the second from which hints may be missing from the replicas, and `held` is [`RepairRecord::held`].
+    async fn record(&self, hints_until: Option<i64>, held: Seconds) -> Result<(), RepairError> {
         // Each tablet is held back by its own undecided values alone. Those of another could take
         // back a time before which its tombstones are purged, and an old hint would then be replayed.
         let mut groups = BTreeMap::<WriteTime, Vec<Tokens>>::new();
-        for tokens in ranges {
+        for tokens in &self.repaired {
             let mut undecided = self.undecided.get(tokens);
             if injected_bug!(self.node.env.bugs, RepairTimeOfOtherTablet) {
                 undecided = self.undecided.values().min();
@@ -664,7 +646,8 @@ impl<'s> Session<'s> {
             groups.entry(undecided).or_default().push(*tokens);
         }
         for (undecided, ranges) in groups {
-            self.record_group(hints_until, undecided, &ranges).await?;
+            self.record_group(hints_until, held, undecided, &ranges)
+                .await?;
         }
         Ok(())
     }
@@ -673,6 +656,7 @@ impl<'s> Session<'s> {
     async fn record_group(
         &self,
         hints_until: Option<i64>,
+        held: Seconds,
         undecided: WriteTime,
         ranges: &[Tokens],
     ) -> Result<(), RepairError> {
@@ -697,6 +681,7 @@ impl<'s> Session<'s> {
                 .map(|(first, last)| (Token(*first), Token(*last)))
                 .collect(),
             has_flushed_hints: self.table.options.tombstone_gc.mode == TombstoneGcMode::Repair,
+            held: Some(held).filter(|held| *held < self.began()),
             times: RepairTimes {
                 repaired: Some(began).filter(|began| *began > Seconds(0)),
                 paxos_settled_before: Some(settled).filter(|ballot| *ballot > WriteTime::MIN),

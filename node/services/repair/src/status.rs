@@ -1,6 +1,6 @@
 //! How long ago a table was repaired, and who keeps it from being repaired again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds};
@@ -8,7 +8,11 @@ use node_cluster::{ClusterFeature, ClusterState, PurgeHold, empty_at};
 use node_storage::Storage;
 
 use crate::local_session::stored_ranges;
+use crate::only_copies::{Cause, Holder, reporters};
 use crate::tasks::Repairs;
+
+/// So many tables are named for one cause.
+const NAMED_MAX: usize = 5;
 
 /// The seconds between two repairs of a tablet; `configured` is 0 to derive them.
 pub(crate) fn interval_s(table: &Table, configured: u32) -> u32 {
@@ -49,7 +53,8 @@ pub struct RepairStatus {
     pub age_s: u64,
     /// Whether that is more than twice the interval.
     pub is_overdue: bool,
-    /// The nodes that a repair needs and that are down or not upgraded, and the one at which this node's last attempt has failed.
+    /// The nodes that a repair needs and that are down or not upgraded, and the one at which this node's last attempt has failed
+    /// or whose undelivered writes have held it back.
     pub blocked_by: BTreeSet<HostId>,
 }
 
@@ -81,8 +86,10 @@ impl RepairStatus {
         let age_s = now.0.saturating_sub(since.0).max(0).unsigned_abs();
         let interval = u64::from(interval_s(table, configured_interval_s));
         let needs_all = table.options.tombstone_gc.mode == TombstoneGcMode::Repair;
+        let reporters = reporters(state, table, now, |host| !down.contains(&host));
         let is_needed = |host: HostId| {
-            needs_all && topology.is_member(host) && !is_long_out(state, table, host, now)
+            reporters.contains(&host)
+                || needs_all && topology.is_member(host) && !is_long_out(state, table, host, now)
                 || tablets().any(|tablet| tablet.storage_on(host).is_some())
         };
         let blockers = topology.present().filter(|(host, node)| {
@@ -94,10 +101,83 @@ impl RepairStatus {
             .get(&table.id)
             .copied()
             .filter(|_| age_s > interval);
+        let holder = lasting_holder(table, state, repairs, configured_interval_s, now)
+            .filter(|_| age_s > interval);
+        let last_attempt = failed_at
+            .into_iter()
+            .chain(holder.map(|holder| holder.host));
         Some(Self {
             age_s,
             is_overdue: age_s > 2 * interval,
-            blocked_by: blockers.map(|(host, _)| host).chain(failed_at).collect(),
+            blocked_by: blockers.map(|(host, _)| host).chain(last_attempt).collect(),
         })
+    }
+}
+
+/// The node that has held back this node's last repair of a table by more than the time between repairs.
+fn lasting_holder(
+    table: &Table,
+    state: &ClusterState,
+    repairs: &Repairs,
+    configured_interval_s: u32,
+    now: Seconds,
+) -> Option<Holder> {
+    let holder = repairs.holders.lock().get(&table.id).copied();
+    holder.filter(|holder| {
+        table.options.tombstone_gc.mode == TombstoneGcMode::TimeoutAndRepair
+            && !state.topology.is_excluded(holder.host)
+            && holder.since.after(interval_s(table, configured_interval_s)) <= now
+    })
+}
+
+/// For health: the tables whose repair is overdue because of undelivered writes, in one sentence for each cause.
+#[must_use]
+pub fn purge_problems(
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+    repairs: &Repairs,
+    configured_interval_s: u32,
+    now: Seconds,
+) -> Vec<String> {
+    let held = Vec::from_iter(repairs.holders.lock().keys().copied());
+    let mut by_cause = BTreeMap::<String, Vec<String>>::new();
+    for table in held
+        .into_iter()
+        .filter_map(|id| state.schema.table_by_id(id))
+    {
+        if let Some(holder) = lasting_holder(table, state, repairs, configured_interval_s, now)
+            && RepairStatus::of(table, state, down, repairs, configured_interval_s, now)
+                .is_some_and(|status| status.is_overdue)
+        {
+            let names = by_cause.entry(cause_and_remedy(state, holder)).or_default();
+            names.push(format!("{}.{}", table.keyspace, table.name));
+        }
+    }
+    Vec::from_iter(by_cause.into_iter().map(|(cause, mut names)| {
+        let more = names.len().saturating_sub(NAMED_MAX);
+        names.truncate(NAMED_MAX);
+        names.extend((more > 0).then(|| format!("and {more} more")));
+        format!(
+            "The purging of tombstones in {} waits for {cause}; then run `messina nodetool repair`",
+            names.join(", ")
+        )
+    }))
+}
+
+fn cause_and_remedy(state: &ClusterState, holder: Holder) -> String {
+    const IF_LOST: &str = "or else replace it or run `messina nodetool removenode`";
+    let name = |host: HostId| state.topology.format_addresses([host]).unwrap_or_default();
+    let node = name(holder.host);
+    match holder.cause {
+        Cause::NoReport => format!(
+            "node {node}, which did not respond to the last repair and may keep undelivered writes; start or reconnect it, {IF_LOST}"
+        ),
+        Cause::Hints(target) => format!(
+            "the hints that node {node} keeps for node {}, which may be writes at ANY; start or reconnect the latter, {IF_LOST}",
+            name(target)
+        ),
+        Cause::Batchlog => format!(
+            "a logged batch that node {node} cannot deliver, and its log says why; start the replica that fails, {IF_LOST}"
+        ),
     }
 }

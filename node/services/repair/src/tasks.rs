@@ -17,7 +17,7 @@ use crate::claims::Claims;
 use crate::error::RepairError;
 use crate::incomplete::IncompleteRanges;
 use crate::message::Tokens;
-use crate::only_copies::OnlyCopyReports;
+use crate::only_copies::{Holder, OnlyCopyReports};
 
 const LIMITS: TaskLimits = TaskLimits {
     queued_max: 64,
@@ -183,6 +183,8 @@ pub struct Repairs {
     pub(crate) has_new_marks: Notify,
     pub(crate) claims: Claims,
     pub(crate) only_copies: OnlyCopyReports,
+    /// The node that has held back the time of the last session of each table.
+    pub(crate) holders: Mutex<BTreeMap<TableId, Holder>>,
     /// The shards that have started.
     pub(crate) workers: Mutex<BTreeMap<ShardId, mpsc::Sender<Order>>>,
     /// Counts the assignments, which go to the shards in turn.
@@ -207,6 +209,7 @@ impl Repairs {
             has_new_marks: Notify::new(),
             claims: Claims::default(),
             only_copies: OnlyCopyReports::default(),
+            holders: Mutex::default(),
             workers: Mutex::default(),
             turn: AtomicU32::new(0),
         }
@@ -230,6 +233,12 @@ impl Repairs {
             ..RepairScope::whole(vec![table])
         });
         self.tasks.start(job, Abortable::Yes)
+    }
+
+    pub(crate) fn note_holder(&self, table: TableId, holder: Option<Holder>) {
+        let mut holders = self.holders.lock();
+        holders.remove(&table);
+        holders.extend(holder.map(|holder| (table, holder)));
     }
 
     /// Makes the periodic repair that runs give way.

@@ -28,8 +28,7 @@ pub(crate) fn repair_rows(
         if record.ranges.first_gap(first, tablet.last_token).is_none() {
             let old = map.repair_times(first);
             let new = RepairTimes {
-                // A time from clocks that were ahead is corrected; an earlier one is always true.
-                repaired: record.times.repaired,
+                repaired: record.repair_time(old.repaired),
                 paxos_settled_before: record
                     .times
                     .paxos_settled_before

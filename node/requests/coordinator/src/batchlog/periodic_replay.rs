@@ -8,11 +8,12 @@
 //! # Cost
 //! A round reads what came since the one before, however many batches there were earlier. Without batches it writes nothing.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, Slices};
 use cql_schema::TombstoneGcMode;
-use cql_types::{ShardId, TableId};
+use cql_types::{Seconds, ShardId, TableId};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
 use node_env::Deadline;
@@ -22,6 +23,7 @@ use system_tables::system::batchlog_v2::{self, TABLE};
 use system_tables::types::BatchStage;
 use system_tables::{TableError, Timestamp};
 
+use super::entry::mutations_of;
 use super::manager::BatchlogManager;
 use super::replay::{ALL_PARTITIONS, PERIOD, ReplayStats, entries_in, is_replicated};
 use super::version_1;
@@ -146,6 +148,42 @@ impl BatchlogManager {
                 .map(drop)
                 .map_err(|error| error.to_string())
         })
+    }
+
+    /// For each table, when the oldest batch was logged that this node has yet to replay. No repair must cover it.
+    ///
+    /// # Errors
+    /// Why the entries cannot be read.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub fn oldest_entries(&self) -> LocalBoxFuture<'_, Result<BTreeMap<TableId, Seconds>, String>> {
+        // With the box, this is compiled here, and not in each crate that awaits it.
+        Box::pin(async move {
+            let found = self.find_oldest_entries().await;
+            found.map_err(|error| error.to_string())
+        })
+    }
+
+    async fn find_oldest_entries(&self) -> Result<BTreeMap<TableId, Seconds>, ReplayError> {
+        let mut oldest = BTreeMap::<TableId, Seconds>::new();
+        // An entry that moves is in the second stage before it leaves the first, so this order needs no lock.
+        for stages in [ALL_PARTITIONS, partitions(BatchStage::FailedReplay)?] {
+            let mut pages = self.tables.pages(&TABLE, entries_in(stages));
+            while let Some(page) = pages.next(batchlog_v2::scan).await? {
+                for entries in page? {
+                    for row in &entries.rows {
+                        let logged = Seconds(row.written_at.0 / 1_000);
+                        let batch = mutations_of(&self.local, &entries.key, row).await;
+                        for one in batch.into_iter().flat_map(|(_, mutations)| mutations) {
+                            let time = oldest.entry(one.table).or_insert(logged);
+                            *time = logged.min(*time);
+                        }
+                    }
+                }
+            }
+        }
+        Ok(oldest)
     }
 
     /// Replays every entry of this node, however young, for a node that leaves. Returns whether none is left.

@@ -104,8 +104,10 @@ impl HintManager {
                     target: HostId(partition.key.target),
                 };
                 self.queues.open(queue, self.clock.write_time());
-                // Only reading all of it could tell.
-                self.queues.backlog.mark_only_copy(queue, None);
+                // Only reading all of it could tell whether it has one, and whether that came from another queue.
+                self.queues
+                    .backlog
+                    .mark_only_copy(queue, Some(WriteTime::MIN));
             }
         }
         Ok(())

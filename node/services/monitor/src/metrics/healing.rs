@@ -2,7 +2,7 @@
 
 use node_cluster::RetainedRange;
 use node_env::{Metric, metrics};
-use node_repair::Recovery;
+use node_repair::{Recovery, purge_problems};
 
 use crate::context::MonitorContext;
 
@@ -21,6 +21,13 @@ pub(super) fn notices(node: &MonitorContext) -> Vec<String> {
         now: node.env.clock.expiry_seconds(),
     };
     notices.extend(recovery.problems());
+    notices.extend(purge_problems(
+        recovery.state,
+        recovery.down,
+        recovery.repairs,
+        node.config.load().options.auto_repair_interval_in_seconds,
+        recovery.now,
+    ));
     if !node.group0.reports().quorum_keyspaces.load().is_empty() {
         notices.push(
             "This node is cut off from the Raft leader, and self-healing may have rebuilt its replicas, so its requests need a quorum at every consistency level; if the other nodes are dead, set self_healing_delay_in_s to 0 on this one".to_owned(),

@@ -400,6 +400,7 @@ async fn record_time_ahead(member: &Member) {
         truncation: state.truncation(table),
         ranges: TokenRanges::from_iter([(Token::MIN, Token::MAX)]),
         has_flushed_hints: true,
+        held: None,
         times: RepairTimes {
             repaired: Some(shared.env.clock.expiry_seconds().after(3_000)),
             paxos_settled_before: None,

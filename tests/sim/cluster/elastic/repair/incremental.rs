@@ -354,6 +354,7 @@ fn a_repair_time_ahead_of_the_clocks_needs_a_full_repair() {
                 truncation: state.truncation(id),
                 ranges: TokenRanges::from_iter([(Token::MIN, Token::MAX)]),
                 has_flushed_hints: false,
+                held: None,
                 times: RepairTimes {
                     repaired: Some(shared.env.clock.expiry_seconds().after(30)),
                     paxos_settled_before: None,

@@ -24,6 +24,20 @@ async fn with_spare_node(factor: u8, options: &str) -> Cluster {
     cluster
 }
 
+/// What health says if repairs are due every second.
+fn problems(member: &Member) -> String {
+    let (node, state) = (&member.node.shared, member.state());
+    let (down, now) = (node.liveness.down.load(), node.env.clock.expiry_seconds());
+    node_repair::purge_problems(&state, &down, &node.repairs, 1, now).join("\n")
+}
+
+#[track_caller]
+fn assert_waits_for(member: &Member, cause: &str) {
+    let problems = problems(member);
+    let expected = format!("The purging of tombstones in k.t waits for {cause}");
+    assert!(problems.contains(&expected), "{problems}");
+}
+
 #[rstest]
 #[case::beyond_the_window(1, "gc_grace_seconds = 900")]
 #[case::beyond_the_grace(2, "gc_grace_seconds = 5")]
@@ -50,12 +64,16 @@ fn a_write_at_any_outlasts_an_outage(#[case] factor: u8, #[case] options: &str) 
     });
 }
 
-/// The node that has the hints learns of the repair only after it can reach the replicas again.
-#[test]
-fn a_late_write_at_any_undoes_no_purged_delete_and_still_deletes() {
+/// By default the tombstone waits for the write. In the mode `timeout` the write is given up.
+#[rstest]
+fn a_late_write_at_any_undoes_no_purged_delete_and_still_deletes(
+    #[values("", "'mode': 'timeout', ")] mode: &str,
+) {
     run(1, async {
-        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
-        let cluster = with_spare_node(2, options).await;
+        let options = format!(
+            "gc_grace_seconds = 5 AND tombstone_gc = {{{mode}'propagation_delay_in_seconds': 0}}"
+        );
+        let cluster = with_spare_node(2, &options).await;
         let (replicas, others) = cluster.replicas(0);
         let (replica, holder) = (replicas[0], others[0]);
         let token = |key| messina_sim::tablets::token(&holder.state(), key);
@@ -125,8 +143,9 @@ fn no_repair_covers_a_write_at_any_that_is_still_being_delivered(
     });
 }
 
+/// After a restart, a hint may be older than its place in its queue, because it came from another.
 #[test]
-fn a_tablet_does_not_get_the_repair_time_of_its_neighbour() {
+fn the_hints_of_an_earlier_run_leave_each_tablet_its_repair_time() {
     run(1, async {
         let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
         let table = format!("{TABLE} WITH {options}");
@@ -140,20 +159,23 @@ fn a_tablet_does_not_get_the_repair_time_of_its_neighbour() {
                 .node(number)
                 .inject("rpc_receive_hints", Action::Fail);
         }
-        cluster.node(4).inject("rpc_send_write", Action::Fail);
-        cluster.node(4).run(Any, INSERT).await;
-        let machine = cluster.kill(4).await;
-        sleep(15 * SECOND).await;
         let mut upper_tablet = super::whole();
         upper_tablet.ranges = vec![(Token(-1), Token::MAX)];
         cluster.node(1).try_repair(upper_tablet).await.unwrap();
         let times = cluster.node(1).repair_times();
         assert!(matches!(times[..], [None, Some(_)]), "{times:?}");
+        sleep(15 * SECOND).await;
+        cluster.node(4).inject("rpc_send_write", Action::Fail);
+        cluster.node(4).run(Any, INSERT).await;
+        let machine = cluster.kill(4).await;
         cluster.start(4, machine).await;
-        sleep(5 * SECOND).await;
+        sleep(15 * SECOND).await;
         cluster.node(1).repair_all().await;
-        let after = cluster.node(1).repair_times();
-        assert!(after[0] < after[1] && after[1] == times[1], "{after:?}");
+        assert_eq!(cluster.node(1).repair_times(), times);
+        assert_waits_for(
+            cluster.node(1),
+            &format!("the hints that node {} keeps", address(4)),
+        );
         cluster.members.iter().for_each(Member::end_injections);
         sleep(15 * SECOND).await;
         assert_eq!(cluster.node(1).run(All, SELECT).await, [0]);
@@ -309,5 +331,74 @@ fn the_sessions_of_a_run_ask_a_node_once_and_cover_no_later_write() {
                 assert!(time.unwrap().0.abs_diff(began.0) <= 3, "{time:?} {began:?}");
             }
         }
+    });
+}
+
+#[rstest]
+fn no_repair_covers_a_write_at_any_whose_holder_does_not_respond(
+    #[values(false, true)] is_down: bool,
+) {
+    run(1, async {
+        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let mut cluster = with_spare_node(2, options).await;
+        let (replicas, others) = cluster.replicas(0);
+        let (replica, holder) = (replicas[0].number, others[0].number);
+        for point in ["rpc_send_write", "rpc_send_hints", "rpc_receive_repair"] {
+            cluster.node(holder).inject(point, Action::Fail);
+        }
+        cluster.node(holder).run(Any, INSERT).await;
+        let stopped = if is_down {
+            Some(cluster.lose(holder).await.1)
+        } else {
+            None
+        };
+        sleep(15 * SECOND).await;
+        let node = cluster.node(replica);
+        let token = messina_sim::tablets::token(&node.state(), 0);
+        let request = node_api::RepairRequest {
+            tablets: node_api::RepairTablets::Owning(vec![token]),
+            ..super::whole()
+        };
+        node.try_repair(request).await.unwrap();
+        assert!(node.repair_times().iter().all(Option::is_none));
+        assert_waits_for(node, &format!("node {}", address(holder)));
+        // The Paxos state does not wait for hints.
+        let state = node.state();
+        let table = state.schema.table("k", "t").unwrap().id;
+        assert!(state.tablets.get(table).unwrap().ballot_floor().0 > 0);
+
+        if let Some(machine) = stopped {
+            cluster.start(holder, machine).await;
+        }
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(15 * SECOND).await;
+        let node = cluster.node(replica);
+        assert_eq!(node.run(All, SELECT).await, [0]);
+        node.repair_all().await;
+        assert!(node.repair_times().iter().all(Option::is_some));
+        assert_eq!(problems(node), "");
+    });
+}
+
+#[test]
+fn no_repair_covers_a_logged_batch_that_is_not_replayed() {
+    run(1, async {
+        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let cluster = with_spare_node(2, options).await;
+        for member in &cluster.members {
+            member.inject("skip_batch_replay", Action::Fail);
+        }
+        let node = cluster.node(1);
+        node.inject("batch_logged", Action::Fail);
+        let batch = format!("BEGIN BATCH {INSERT}; INSERT INTO k.t (p) VALUES (1); APPLY BATCH");
+        node.request(One, &batch).await.unwrap_err();
+        sleep(15 * SECOND).await;
+        node.repair_all().await;
+        assert_waits_for(node, "a logged batch");
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(70 * SECOND).await;
+        assert_eq!(node.run(All, SELECT).await, [0, 1]);
+        node.repair_all().await;
+        assert_eq!(problems(node), "");
     });
 }

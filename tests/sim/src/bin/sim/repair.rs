@@ -150,13 +150,15 @@ impl Workload for Repairs {
             4 if self.has_hints.get() || world.least_factor.get() > 1 => {
                 self.kept.borrow_mut().pop_last()
             }
-            5 if self.has_hints.get() => self.uncertain.borrow_mut().pop_last(),
+            5 if self.has_hints.get() || world.least_factor.get() > 1 => {
+                self.uncertain.borrow_mut().pop_last()
+            }
             _ => return purge(world, node).await,
         };
         let second = rng.one_in(3).then(|| self.kept.borrow_mut().pop_first());
         let rows = Vec::from_iter(row.into_iter().chain(second.flatten()));
-        // Only a repair in mode `repair` delivers the hints before the check.
-        let may_be_hinted = self.has_hints.get() && world.least_factor.get() > 1;
+        // The check waits for repair times, and so for the hints, but a single replica has none.
+        let may_be_hinted = world.least_factor.get() > 1;
         let level = match world.durable_level() {
             One if may_be_hinted && rng.one_in(2) => Any,
             level => level,
