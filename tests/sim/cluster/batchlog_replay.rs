@@ -123,3 +123,26 @@ fn requests_are_served_during_the_replay_of_a_large_batch() {
         assert_eq!(members[0].keys("k.t").await, Vec::from_iter(0..ROWS));
     });
 }
+
+#[test]
+fn a_batch_reaches_a_replica_whose_commit_log_is_too_small_for_it() {
+    run(1, async {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, v text) WITH cdc = {'enabled': true}";
+        let (_network, members) = cluster_with(3, 1, &[table], |number, machine| {
+            let segment_bytes = if number == 3 { 16 << 10 } else { 256 << 10 };
+            machine.options.storage.log = LogOptions::with_segments(segment_bytes);
+        })
+        .await;
+        let value = "x".repeat(10_000);
+        let batch = format!(
+            "BEGIN BATCH INSERT INTO k.t (p, v) VALUES (0, '{value}'); INSERT INTO k.t (p) VALUES (1); APPLY BATCH"
+        );
+        members[0].inject("batch_logged", Action::Fail);
+        members[0].request(One, &batch).await.unwrap_err();
+        sleep(2 * ROUND).await;
+        for member in &members {
+            assert_eq!(member.keys("k.t").await, [0, 1]);
+            assert_eq!(member.own_rows("batchlog_v2").await, 0);
+        }
+    });
+}

@@ -1,4 +1,4 @@
-//! Batches over several shards when something comes between: a table is dropped, tablets move, one cannot be finished.
+//! Batches over several shards when something comes between: a table is dropped, tablets move, the commit log shrinks.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -209,7 +209,7 @@ async fn leave_entry(node: &Node, written_at: i64, mutation: &Mutation) {
 }
 
 #[test]
-fn a_batch_that_cannot_be_finished_keeps_no_other_waiting() {
+fn a_batch_is_replayed_although_the_commit_log_has_become_too_small_for_it() {
     run(async {
         let mut machine = Machine::new(1);
         let node = start_with_tables(&mut machine).await;
@@ -221,12 +221,12 @@ fn a_batch_that_cannot_be_finished_keeps_no_other_waiting() {
         drop(state);
         machine.crash(Some(node), Crash::Process, 1).await;
         // The log takes frames of half a segment, so not the large row.
-        let log = &mut machine.options.storage.log;
-        let before = std::mem::replace(&mut log.segment_bytes, 16 << 10);
+        machine.options.storage.log.segment_bytes = 16 << 10;
         let node = machine.boot(2).await.unwrap();
-        assert_eq!(keys_written(&node).await, BTreeSet::from([1, 3]));
+        assert_eq!(keys_written(&node).await, BTreeSet::from([1, 2, 3]));
+        let entries = "SELECT shard FROM system.batchlog_v2";
+        assert_eq!(query(&node, entries).await, [0; 0]);
         machine.crash(Some(node), Crash::Process, 1).await;
-        machine.options.storage.log.segment_bytes = before;
         let node = machine.boot(2).await.unwrap();
         assert_eq!(keys_written(&node).await, BTreeSet::from([1, 2, 3]));
     });

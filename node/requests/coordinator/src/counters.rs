@@ -27,7 +27,7 @@ node_env::counters! {
         hint_send_errors: node_env::Counter = "messina_hints_send_errors_total",
         /// Missed writes without a hint: hints are disabled, the hint window has passed, or the hint could not be stored.
         hints_dropped: node_env::Counter = "messina_hints_dropped_total",
-        /// Hints discarded without being applied: their table was dropped or truncated, or they were too old or too large.
+        /// Hints discarded without being applied: their table was dropped or truncated, or they were too old, or their target rejected them.
         hints_discarded: node_env::Counter = "messina_hints_discarded_total",
         /// Traces of sampled or slow requests that were dropped because too many trace writes were in flight.
         traces_dropped: node_env::Counter = "messina_traces_dropped_total",

@@ -1,13 +1,15 @@
 //! Batchlog replay: applies the batches of entries again, and removes the entries. It runs at startup, after a batch of this
 //! shard has failed, and [periodically](super::periodic_replay).
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
 use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand};
 use cql_types::{Consistency, HostId, Seconds, WriteTime};
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, join_all};
+use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::batchlog_entry::{VERSION, age};
 use node_replica::truncation::tables_of;
@@ -271,9 +273,7 @@ impl BatchlogManager {
                 version: state.topology.version,
                 truncation: Some(state.last_truncation(tables_of(&mutations))),
             };
-            self.local
-                .write_in_frames(mutations, fence.into(), deadline)
-                .await?;
+            self.local.replay(mutations, fence, deadline).await?;
         }
         Ok(())
     }
@@ -321,6 +321,7 @@ impl BatchlogManager {
         );
         let mut skipped = 0_usize;
         let (mut groups, mut strong) = (Vec::new(), Vec::new());
+        let mut by_host = BTreeMap::<HostId, Vec<Mutation>>::new();
         for mutation in mutations {
             let table = state
                 .schema
@@ -349,6 +350,9 @@ impl BatchlogManager {
                     .chain(pending)
                     .map(|replica| replica.host)
                     .collect();
+                for host in &hosts {
+                    by_host.entry(*host).or_default().push(mutation.clone());
+                }
                 ReplicaGroup::add(
                     &mut groups,
                     Quorum::among(Consistency::All, &hosts),
@@ -364,9 +368,25 @@ impl BatchlogManager {
                  gc_grace_seconds, or use the tombstone_gc mode repair with several replicas"
             );
         }
-        self.writer
-            .write_groups(state, groups, None, HintPolicy::NoHint, deadline)
-            .await?;
+        let writing = self
+            .writer
+            .write_groups(state, groups, None, HintPolicy::NoHint, deadline);
+        match writing.await {
+            // Release 0.5 would discard a hint that is too large, and acknowledge it.
+            Err(error)
+                if may_be_too_large(&error) && state.feature_enabled(ClusterFeature::FINALIZED) =>
+            {
+                let hints = &self.writer.hints;
+                let calls = by_host
+                    .iter()
+                    .map(|(host, part)| hints.send_as_hints(state, *host, part, deadline));
+                join_all(calls)
+                    .await
+                    .into_iter()
+                    .collect::<Result<(), _>>()?;
+            }
+            written => written?,
+        }
         let context = RequestContext::new(state, Consistency::Quorum, deadline);
         self.strong.write(strong, context).await
     }
@@ -399,6 +419,13 @@ impl BatchlogManager {
                 .is_ok()
             && self.remove_entry(key, row).await.is_ok()
     }
+}
+
+/// Whether a replica has refused a write, as it does if its commit log is too small. Other nodes send only the text of a cause.
+fn may_be_too_large(error: &WriteError) -> bool {
+    error.is_rejection()
+        || matches!(error, WriteError::TooFewResponses { cause, .. }
+            if matches!(**cause, WriteCause::Remote(_) | WriteCause::Apply(_)))
 }
 
 /// Whether other nodes keep some of a batch.

@@ -352,6 +352,24 @@ impl HintManager {
         write_result(host, response.await)
     }
 
+    /// Sends a part of a logged batch as hints, which a replica takes whatever the size of its commit log.
+    pub(crate) async fn send_as_hints(
+        &self,
+        state: &ShardView,
+        host: HostId,
+        mutations: &[Mutation],
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let hints = Vec::from_iter(mutations.iter().map(|mutation| Hint {
+            mutation: mutation.clone(),
+            truncation: state.last_truncation([mutation.table]),
+            began: self.clock.newest_time(),
+            retention: Retention::OnlyCopy,
+        }));
+        self.send_hints(host, &hints, state.topology.version, deadline)
+            .await
+    }
+
     /// Sends what a replay of the only copies of all shards would deliver. It reads only the queues that may have one.
     pub(crate) async fn scan_only_copies(
         &self,

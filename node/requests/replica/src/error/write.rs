@@ -139,6 +139,9 @@ pub enum WriteCause {
     /// Hints were not applied within the sender's margin.
     #[error("the hints timed out before they were applied")]
     HintsTimedOut,
+    /// The engine did not take a replayed write, for the reason that storage gives.
+    #[error("cannot import a write that is too large for the commit log: {0}")]
+    Import(Box<str>),
     /// Why the node cannot tell whether a stored write may still be sent.
     #[error("cannot tell whether an old write may be replayed: {0}")]
     ReplayUndecided(Box<str>),

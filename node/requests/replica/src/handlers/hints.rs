@@ -10,7 +10,6 @@ use crate::error::{MessageError, WriteCause, WriteError};
 use crate::messages::response::encode_write;
 use crate::messages::{hints, write};
 use crate::truncation::tables_of;
-use crate::write_routing::logged_bytes;
 
 pub(super) async fn serve(service: Rc<ReplicaService>, request: Request) -> HandlerResult {
     Ok(encode_write(
@@ -44,20 +43,8 @@ impl ReplicaService {
             if let Some(capture) = &mut mutation.update.capture {
                 capture.token = None;
             }
-            // Rejecting what this node's log can never take would hold up all hints behind it.
-            let fits = logged_bytes(std::slice::from_ref(&mutation)) <= self.local.batch_max();
-            if !fits {
-                // With the other lines about hints.
-                tracing::warn!(
-                    target: "node_coordinator",
-                    table = %mutation.table,
-                    bytes = mutation.encoded_len(),
-                    "discarding a hint that is too large for the commit log; raise commitlog_segment_size_in_mb"
-                );
-            }
-            if fits
-                && (truncation == state.last_truncation([mutation.table])
-                    || injected_bug!(self.bugs, ReplayTruncatedHints))
+            if truncation == state.last_truncation([mutation.table])
+                || injected_bug!(self.bugs, ReplayTruncatedHints)
             {
                 wanted.push(mutation);
             } else {
@@ -66,8 +53,6 @@ impl ReplicaService {
         }
         fence.truncation = Some(state.last_truncation(tables_of(&wanted)));
         drop(state);
-        self.local
-            .write_in_frames(wanted, fence.into(), deadline)
-            .await
+        self.local.replay(wanted, fence, deadline).await
     }
 }

@@ -10,13 +10,16 @@ use cql_mutation::Mutation;
 use cql_types::ShardId;
 use futures_util::future::join_all;
 use node_env::Deadline;
+use node_paxos::state_row;
 
 use super::LocalShards;
+use crate::cdc::{log_token, take_log_mutations};
 use crate::error::{ApplyError, WriteCause, WriteError};
-use crate::fencing::Origin;
+use crate::fencing::{Fence, FencingToken, Origin};
 use crate::request::{ReplicaRequest, Write};
-use crate::view_updates::deletes_ranges;
-use crate::write_routing::{ShardWrite, group_by_shard, split_into_frames};
+use crate::truncation::tables_of;
+use crate::view_updates::{LossCause, deletes_ranges};
+use crate::write_routing::{ShardWrite, group_by_shard, logged_bytes, split_into_frames};
 
 impl LocalShards {
     /// Writes mutations to the shards of this node, whoever else keeps their tables.
@@ -39,6 +42,56 @@ impl LocalShards {
     ) -> Result<(), WriteError> {
         let parts = split_into_frames(group_by_shard(&self.state(), mutations)?, self.batch_max());
         self.write_shards(parts, origin, deadline).await
+    }
+
+    /// The same for hints and logged batches. A larger commit log may have accepted them, and they cannot be refused any more.
+    pub async fn replay(
+        &self,
+        mutations: Vec<Mutation>,
+        fence: Fence,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let fits = |one: &Mutation| logged_bytes(std::slice::from_ref(one)) <= self.batch_max();
+        let (small, large): (Vec<_>, Vec<_>) = mutations.into_iter().partition(fits);
+        self.write_in_frames(small, fence.into(), deadline).await?;
+        if large.is_empty() {
+            return Ok(());
+        }
+        Box::pin(self.import(large, fence)).await
+    }
+
+    /// Writes past the commit log, as repair does with such rows.
+    async fn import(&self, mutations: Vec<Mutation>, fence: Fence) -> Result<(), WriteError> {
+        self.replica.await_columns(&mutations).await?;
+        // A move that begins later waits for this hold, and so streams the rows.
+        let (state, _version) = (self.state(), self.replica.hold_version());
+        let tables = Vec::from_iter(tables_of(&mutations));
+        if !state.permits(FencingToken::Fenced(fence), tables.iter().copied()) {
+            return Err(WriteError::Stale);
+        }
+        let mut placed = Vec::new();
+        for mut write in mutations {
+            let route = state.route(write.table);
+            let route = route.ok_or_else(|| WriteError::no_table(write.table))?;
+            let tablet = route.tablet(write.token);
+            if tablet.transition.is_some() {
+                return Err(WriteError::Stale);
+            }
+            // A replica may lack the state of a Paxos commit, as long as it has the data.
+            drop(state_row::take(&mut write.update));
+            let token = log_token(write.token, tablet.last_token);
+            for record in take_log_mutations(&route, &mut write, token) {
+                let space = state.space(record.table, token);
+                placed.push((space.ok_or(WriteError::Stale)?, record));
+            }
+            placed.push((route.space(write.token).ok_or(WriteError::Stale)?, write));
+        }
+        let imported = self.replica.store().import(placed).await;
+        for table in tables.into_iter().filter(|table| state.has_views(*table)) {
+            let losses = &self.replica.view_backlog().losses;
+            losses.note(Some(table), LossCause::TooLarge);
+        }
+        imported.map_err(|error| WriteError::Unknown(WriteCause::Import(error.to_string().into())))
     }
 
     /// Writes each part on its shard, and what has moved away from there on the shard where it is then.

@@ -12,6 +12,7 @@ use crate::flush::CopiedRows;
 use crate::memtable::{Memtable, Origin};
 use crate::node::Node;
 use crate::spaces::watermark::PurgeWatermarks;
+use crate::store::ShardStore;
 
 /// Rows of a stream or a repair, for [`Storage::install`](crate::Storage::install). Nothing reads them before.
 #[derive(Debug)]
@@ -76,6 +77,23 @@ impl ImportBatch {
             flush(node, node.flush_workers.copy(rows, large).await?).await?;
         }
         Ok(())
+    }
+}
+
+impl ShardStore {
+    /// As [`Storage::import`](crate::Storage::import), for mutations that no frame of the commit log can hold.
+    ///
+    /// # Errors
+    /// The engine's; giving them again is right.
+    ///
+    /// # Cancel safety
+    /// Safe; the rows may or may not come in.
+    pub async fn import(&self, mutations: Vec<(Space, Mutation)>) -> Result<(), StorageError> {
+        let mut batch = ImportBatch::new(self.node());
+        for (space, mutation) in mutations {
+            batch.add(space, mutation);
+        }
+        batch.install(self.node()).await
     }
 }
 
