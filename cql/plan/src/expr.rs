@@ -17,6 +17,7 @@ mod literals;
 mod markers;
 mod masked;
 mod meter;
+mod native_calls;
 mod number;
 mod overload;
 #[cfg(test)]
@@ -33,6 +34,7 @@ mod values;
 pub use literals::{LiteralTypes, LiteralValues};
 pub use markers::{Variable, check_count};
 pub use meter::{Computation, Meter};
+pub use native_calls::NativeCalls;
 pub use user_functions::UserFunctions;
 pub use values::{BindContext, BindValues, KeyLimits};
 

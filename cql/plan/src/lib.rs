@@ -31,7 +31,7 @@ pub use compile::{BatchContents, PlanSummary, UserCode, prepare, prepare_paramet
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{
     BindContext, BindValues, Computation, KeyLimits, LiteralTypes, LiteralValues, Meter,
-    UserFunctions, Variable, check_count,
+    NativeCalls, UserFunctions, Variable, check_count,
 };
 pub use pattern::Pattern;
 pub use plan::{

@@ -84,6 +84,7 @@ pub(super) fn prepare_with_markers(
         functions.timeouts = timeouts(&kind);
         Arc::new(functions)
     });
+    let native_calls = std::mem::take(&mut variables.native_calls);
     let (variables, pk_indexes) = variables.finish()?;
     let markers = variables.iter().map(|variable| &variable.ty);
     let results = columns.iter().flat_map(|columns| columns.iter());
@@ -99,6 +100,7 @@ pub(super) fn prepare_with_markers(
         pk_indexes,
         columns,
         functions,
+        native_calls,
         tables: tables(&kind, schema),
         kind,
     })

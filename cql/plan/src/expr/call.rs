@@ -48,14 +48,10 @@ pub(crate) fn resolve<'e, C, A: Arguments<C>>(
             .at(name.span())
             .help("user-defined functions can be called only in SELECT, INSERT, UPDATE and DELETE"));
     }
-    let keyspace = variables
-        .keyspace(name.keyspace.as_ref())
-        .filter(|keyspace| !keyspace.functions.is_empty());
-    let mut overloads =
-        keyspace.map_or_else(Vec::new, |keyspace| Callee::overloads(keyspace, text));
-    let Some(keyspace) = keyspace.filter(|_| !overloads.is_empty()).cloned() else {
+    let Some(keyspace) = variables.defining_keyspace(name) else {
         return Ok(Resolved::Native(None));
     };
+    let mut overloads = Callee::overloads(&keyspace, text);
     variables.functions.note_name(&keyspace, text);
     narrow(name, &mut overloads, written.len(), wanted)?;
     let marker = |position| A::marker_name(&keyspace.name, text, position).to_lowercase();

@@ -402,14 +402,14 @@ impl<N: Names> Compiler<'_, N> {
         }
     }
 
-    fn is_user_defined(&self, name: &QualifiedName) -> bool {
-        let keyspace = self.variables.keyspace(name.keyspace.as_ref());
-        keyspace.is_some_and(|keyspace| {
-            keyspace
-                .functions_named(name.name.as_str())
-                .next()
-                .is_some()
-        })
+    /// Whether a function, and not only an aggregate, has the name. Either way the statement depends on the answer.
+    fn is_user_defined(&mut self, name: &QualifiedName) -> bool {
+        let Some(keyspace) = self.variables.defining_keyspace(name) else {
+            return false;
+        };
+        let text = name.name.as_str();
+        self.variables.functions.note_name(&keyspace, text);
+        keyspace.functions_named(text).next().is_some()
     }
 
     fn function_call(

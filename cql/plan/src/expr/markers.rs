@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use cql_schema::{ColumnKind, Keyspace, Schema, Table};
-use cql_syntax::{Marker, Name};
+use cql_syntax::{Marker, Name, QualifiedName};
 use cql_types::CqlType;
 
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::label::Labels;
+use crate::expr::native_calls::NativeCalls;
 use crate::expr::references::References;
 use crate::expr::term::Term;
 use crate::expr::user_call::UserCall;
@@ -68,6 +69,7 @@ pub(crate) struct Variables {
     /// The schema in which functions are looked up; `None` where only native ones may be called.
     pub(crate) schema: Option<Schema>,
     pub(crate) functions: UserFunctions,
+    pub(crate) native_calls: NativeCalls,
     pub(crate) labels: Labels,
 }
 
@@ -82,6 +84,7 @@ impl Variables {
             references: None,
             schema: None,
             functions: UserFunctions::default(),
+            native_calls: NativeCalls::default(),
             labels: Labels::default(),
         }
     }
@@ -159,6 +162,20 @@ impl Variables {
             .map(Name::as_str)
             .or(self.table.as_ref().map(|table| &*table.keyspace));
         self.schema.as_ref()?.keyspace(name?)
+    }
+
+    /// The keyspace that has user-defined functions or aggregates of a name. If there is none, the name is noted, because the
+    /// statement depends on that too.
+    pub(super) fn defining_keyspace(&mut self, name: &QualifiedName) -> Option<Arc<Keyspace>> {
+        let keyspace = Arc::clone(self.keyspace(name.keyspace.as_ref())?);
+        let text = name.name.as_str();
+        if keyspace.functions_named(text).next().is_some()
+            || keyspace.aggregates_named(text).next().is_some()
+        {
+            return Some(keyspace);
+        }
+        self.native_calls.note(&keyspace, text);
+        None
     }
 
     /// Notes the call of a user-defined function, and gives the marker to which its result is bound.

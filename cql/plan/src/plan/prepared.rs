@@ -7,7 +7,7 @@ use cql_schema::{Change, Table};
 use cql_syntax::DescribeTarget;
 use cql_types::{TableId, Uuid};
 
-use crate::expr::{UserFunctions, Variable};
+use crate::expr::{NativeCalls, UserFunctions, Variable};
 use crate::plan::projection::ResultColumn;
 use crate::plan::read::ReadPlan;
 use crate::plan::transaction::TransactionPlan;
@@ -27,6 +27,8 @@ pub struct Prepared {
     pub tables: Vec<(TableId, Uuid)>,
     /// The user-defined functions that the statement calls. When one changes, the statement must be prepared again.
     pub functions: Option<Arc<UserFunctions>>,
+    /// Its calls of native functions. When a user-defined one takes such a name, the statement must be prepared again.
+    pub native_calls: NativeCalls,
     /// The plan of the statement.
     pub kind: PreparedKind,
 }

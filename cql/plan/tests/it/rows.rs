@@ -332,6 +332,36 @@ fn a_statement_is_outdated_only_by_its_own_functions() {
 }
 
 #[test]
+fn a_statement_is_outdated_by_a_function_that_shadows_a_native_one() {
+    let function = |signature: &str| {
+        format!(
+            "CREATE FUNCTION {signature} CALLED ON NULL INPUT RETURNS int LANGUAGE java AS 'return 0;'"
+        )
+    };
+    let aggregate = "CREATE AGGREGATE sum(int) SFUNC step STYPE int".to_owned();
+    let insert = "INSERT INTO t (id, v) VALUES (1, from_json(?))";
+    for (statement, definition, is_current) in [
+        ("SELECT abs(v) FROM t", function("abs(a int)"), false),
+        ("SELECT abs(v) FROM t", function("other(a int)"), true),
+        ("SELECT system.abs(v) FROM t", function("abs(a int)"), true),
+        ("SELECT sum(v) FROM t", aggregate, false),
+        (insert, function("from_json(a text)"), false),
+    ] {
+        let mut session = Session::new();
+        session.run("CREATE TABLE t (id int PRIMARY KEY, v int)");
+        session.run(&function("step(a int, b int)"));
+        let prepared = session.prepare(statement);
+        assert!(prepared.functions.is_none(), "{statement}");
+        assert!(matches!(session.run(&definition), Outcome::Changed(_)));
+        assert_eq!(
+            prepared.native_calls.are_current(&session.schema),
+            is_current,
+            "{statement} after {definition}"
+        );
+    }
+}
+
+#[test]
 fn changes_of_lists_by_index_are_bounded() {
     let mut session = Session::new();
     session.run("CREATE TABLE t (id int PRIMARY KEY, l list<int>)");

@@ -4,9 +4,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_plan::{
-    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, LiteralTypes, PlanSummary, Prepared,
-    PreparedKind, ReadPlan, ResultColumn, TransactionPlan, UserCode, UserFunctions, Variable,
-    WritePlan,
+    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, LiteralTypes, NativeCalls, PlanSummary,
+    Prepared, PreparedKind, ReadPlan, ResultColumn, TransactionPlan, UserCode, UserFunctions,
+    Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Schema, Table};
@@ -46,6 +46,8 @@ pub(crate) struct Statement {
     tables: Vec<(TableId, Uuid)>,
     /// Its user-defined functions, if it has any.
     pub(crate) functions: Option<Arc<UserFunctions>>,
+    /// The names that a user-defined function may yet take from a native one.
+    native_calls: NativeCalls,
     /// The patterns and function bodies that it runs or defines, if there are any.
     pub(crate) code: Option<Arc<UserCode>>,
     /// The schema it was planned against.
@@ -238,6 +240,7 @@ impl Statement {
             columns,
             tables,
             functions,
+            native_calls,
             kind,
         } = prepared;
         let variables = metadata(&markers, |marker| ColumnSpec {
@@ -299,6 +302,7 @@ impl Statement {
             partition_key: pk_indexes,
             tables,
             functions,
+            native_calls,
             code,
             schema: schema.version(),
             redacted: OnceLock::new(),
@@ -384,6 +388,7 @@ impl Statement {
                 .functions
                 .as_ref()
                 .is_none_or(|functions| functions.are_current(&state.schema))
+                && self.native_calls.are_current(&state.schema)
     }
 }
 
