@@ -26,6 +26,7 @@ pub(crate) fn decompressed(
             source: BufReader::with_capacity(BLOCK, source),
             context: DCtx::try_create().ok_or(ErrorKind::OutOfMemory)?,
             is_between_frames: true,
+            has_data_frame: false,
         }),
     })
 }
@@ -34,6 +35,8 @@ struct ZstdReader {
     source: BufReader<Box<dyn Read>>,
     context: DCtx<'static>,
     is_between_frames: bool,
+    /// Whether a frame has begun that is not skippable. `pzstd` writes a skippable one first, which is no stream by itself.
+    has_data_frame: bool,
 }
 
 impl Read for ZstdReader {
@@ -41,9 +44,14 @@ impl Read for ZstdReader {
         loop {
             let available = self.source.fill_buf()?;
             let is_at_end = available.is_empty();
+            if is_at_end && !self.has_data_frame {
+                return Err(ErrorKind::UnexpectedEof.into());
+            }
             if out.is_empty() || is_at_end && self.is_between_frames {
                 return Ok(0);
             }
+            self.has_data_frame |=
+                self.is_between_frames && !matches!(available, [0x50..=0x5f, ..]);
             let (mut input, mut output) =
                 (InBuffer::around(available), OutBuffer::around(&mut *out));
             let wanted = self.context.decompress_stream(&mut output, &mut input);

@@ -26,6 +26,29 @@ impl Compression {
             _ => None,
         }
     }
+
+    /// Whether these bytes are a magic number without its end, or nothing.
+    pub(crate) const fn is_cut_off(self, start: &[u8]) -> bool {
+        match self {
+            Self::Gzip => matches!(start, [] | [0x1f]),
+            Self::Zstd => matches!(
+                start,
+                [] | [0x28 | 0x50]
+                    | [0x28, 0xb5]
+                    | [0x28, 0xb5, 0x2f]
+                    | [0x50, 0x2a]
+                    | [0x50, 0x2a, 0x4d]
+            ),
+        }
+    }
+}
+
+/// The compression that a name promises, also with the number that `MAXOUTPUTSIZE` adds: gzip for `a.csv.gz.1`.
+pub(crate) fn promised(name: &str) -> Option<Compression> {
+    let numbered = name
+        .rsplit_once('.')
+        .filter(|(_, end)| end.parse::<u64>().is_ok());
+    split(numbered.map_or(name, |(first, _)| first)).1
 }
 
 /// The extension of the content in lower case, and the compression around it: `csv` and gzip for `a.csv.gz`.

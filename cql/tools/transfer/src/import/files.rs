@@ -171,7 +171,8 @@ fn boxed(source: impl Read + 'static) -> Box<dyn Read> {
 /// Empty unless it is a file that can be read.
 fn first_line(path: &Path) -> Vec<u8> {
     let read = || {
-        let mut input = Input::new(boxed(File::open(path).ok()?), None).ok()?;
+        let source = boxed(File::open(path).ok()?);
+        let mut input = Input::new(&path.to_string_lossy(), source, None).ok()?;
         input.fill(1).ok()?;
         let mut lines = input.window().0.split(|byte| b"\r\n".contains(byte));
         lines.next().map(<[u8]>::to_vec)

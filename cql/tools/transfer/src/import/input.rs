@@ -7,7 +7,7 @@ use std::rc::Rc;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::compress::decompressed;
-use crate::extension::Compression;
+use crate::extension::{Compression, promised};
 
 const BLOCK: usize = 256 << 10;
 
@@ -59,8 +59,20 @@ fn damaged(error: &io::Error) -> String {
     format!("the compressed data is damaged or cut off: {why}")
 }
 
+/// Whether a file without a magic number is what a failed write has left of a compressed one: less than that number, or
+/// zeros. Other content is read as it is, since downloads are often unpacked and keep their name.
+fn is_unwritten(name: &str, first: &[u8]) -> bool {
+    promised(name).is_some_and(|compression| {
+        compression.is_cut_off(first) || first.iter().all(|byte| *byte == 0)
+    })
+}
+
 impl Input {
-    pub(super) fn new(source: Box<dyn Read>, given: Option<&'static Encoding>) -> io::Result<Self> {
+    pub(super) fn new(
+        name: &str,
+        source: Box<dyn Read>,
+        given: Option<&'static Encoding>,
+    ) -> io::Result<Self> {
         let refuse = |what: &str| io::Error::new(ErrorKind::InvalidData, what);
         let unreported = Rc::default();
         let (mut first, mut source) = peek(Box::new(Counted(source, Rc::clone(&unreported))))?;
@@ -68,6 +80,10 @@ impl Input {
         if let Some(compression) = compression {
             (first, source) = peek(decompressed(source, compression)?)
                 .map_err(|error| refuse(&damaged(&error)))?;
+        } else if is_unwritten(name, &first) {
+            return Err(refuse(
+                "the compressed data is damaged or cut off: the file is empty or has no header; write or download it again",
+            ));
         }
         let packed = "it is compressed, but not once with gzip or zstd; unpack it, or pipe it to COPY FROM STDIN";
         let encoding = match (first.as_slice(), given) {

@@ -106,7 +106,7 @@ impl Reader {
     ) -> Result<Self, String> {
         let options = &target.options;
         let given = options.encoding.map(|charset| charset.encoding);
-        let mut input = Input::new(source, given).map_err(|e| e.to_string())?;
+        let mut input = Input::new(name, source, given).map_err(|e| e.to_string())?;
         input.fill(SAMPLE_BYTES).map_err(|e| e.to_string())?;
         let declared =
             u64::from(options.header == Some(true) && options.format != Some(Format::JsonLines));

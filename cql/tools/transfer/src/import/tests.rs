@@ -5,6 +5,7 @@ use proptest::test_runner::RngSeed;
 use rstest::rstest;
 
 use super::dry_run;
+use super::input::Input;
 use super::reader::{Limits, Reader};
 use super::rejects::Rejects;
 use super::target::Target;
@@ -322,6 +323,41 @@ fn compressed_files_are_read_unless_they_are_cut_off(
         let rows = read(COLUMNS, "", &file[..len]);
         assert!(rows[0].contains("damaged or cut off"), "{len}: {rows:?}");
     }
+}
+
+fn content(name: &str, file: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut input = Input::new(name, Box::new(std::io::Cursor::new(file.to_vec())), None)?;
+    input.fill(1 << 20)?;
+    Ok(input.window().0.to_vec())
+}
+
+#[rstest]
+#[case("a.csv.gz", Compression::Gzip, b"")]
+#[case("a.csv.GZ.1", Compression::Gzip, b"")]
+#[case("a.jsonl.zst", Compression::Zstd, b"")]
+#[case::pzstd("a.zst", Compression::Zstd, b"\x50\x2a\x4d\x18\x04\0\0\0\x10\0\0\0")]
+fn no_beginning_of_a_compressed_file_passes_for_all_of_it(
+    #[case] name: &str,
+    #[case] compression: Compression,
+    #[case] front: &[u8],
+) {
+    for text in ["", CLEAN] {
+        let mut compressor = Compressor::new(front.to_vec(), Some(compression)).unwrap();
+        compressor.write(text.as_bytes()).unwrap();
+        let file = compressor.finish().unwrap();
+        assert_eq!(content(name, &file).unwrap(), text.as_bytes());
+        let zeros = vec![0; file.len()];
+        for rest in (0..file.len()).map(|len| &file[..len]).chain([&zeros[..]]) {
+            let error = content(name, rest).unwrap_err().to_string();
+            assert!(error.contains("damaged or cut off"), "{rest:?}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_plain_file_may_be_empty_or_have_the_name_of_a_compressed_one() {
+    assert_eq!(content("a.csv", b"").unwrap(), b"");
+    assert_eq!(content("a.csv.gz", b"1\n").unwrap(), b"1\n");
 }
 
 const TRICKY: &str = "([,;|\t\r\n\"'\\\\ #={\u{feff}anxé]|NULL|\\\\\\\\n){0,5}";
