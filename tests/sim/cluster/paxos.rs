@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use backend_memory::EngineKind;
 use cql_mutation::{ClusteringKey, Mutation, PARTITION_END, PartitionUpdate, RowBuilder};
-use cql_protocol::{ErrorCode, ErrorKind, OutgoingParameters, Version, WriteType};
+use cql_protocol::{ErrorCode, ErrorKind, OutgoingParameters, OutgoingValues, Version, WriteType};
 use cql_schema::ColumnNumber;
 use cql_types::Consistency::{self, All, LocalQuorum, LocalSerial, One, Quorum, Serial};
-use cql_types::{PartitionKey, Token, WriteTime};
+use cql_types::{Bound, PartitionKey, Token, WriteTime};
 use futures_util::future::join_all;
 use messina_sim::tablets::token;
 use messina_tests::client::{ClientError, Connection, QueryResponse};
@@ -506,6 +506,33 @@ fn local_serial_needs_only_its_data_center() {
         assert_all_have(&members, &[7]).await;
         assert!(cas(&members[4], All, UPDATE).await.unwrap());
         assert_eq!(members[0].request(LocalSerial, SELECT).await.unwrap(), [8]);
+    });
+}
+
+#[test]
+fn a_value_that_exceeds_a_message_is_refused_and_blocks_no_partition() {
+    const MESSAGE_BYTES: usize = 20 << 20;
+    run(1, async {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, v int, b blob)";
+        let (_network, members) = cluster_with(3, 1, &[table], |number, machine| {
+            if number == 1 {
+                machine.options.storage.log.segment_bytes = 44 << 20;
+                machine.options.query.frame_bytes = MESSAGE_BYTES;
+                machine.options.query.request_bytes = 20 << 20;
+            }
+        })
+        .await;
+        let blob = vec![7; MESSAGE_BYTES - 400];
+        let values = [Bound::Value(blob.as_slice())];
+        let mut parameters = OutgoingParameters::new(Quorum);
+        parameters.values = OutgoingValues::Positional(&values);
+        let mut client = members[0].node.connect(0).await.unwrap();
+        let insert = "INSERT INTO k.t (p, b) VALUES (1, ?) IF NOT EXISTS";
+        let error = client.query_with(insert, &parameters).await.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::Invalid), "{error}");
+        assert!(error.to_string().contains("a message between nodes"));
+        assert!(cas(&members[0], All, INSERT).await.unwrap());
+        assert_all_have(&members, &[7]).await;
     });
 }
 

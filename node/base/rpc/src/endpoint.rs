@@ -157,6 +157,11 @@ impl Endpoint {
         &self.inner.hello.features
     }
 
+    /// This node's flow control window.
+    pub(crate) fn window(&self) -> usize {
+        self.inner.hello.max_in_flight_bytes
+    }
+
     /// The hello for a peer, or for whoever is at an address.
     pub(crate) fn hello_to(&self, peer: Option<HostId>) -> Hello {
         Hello {

@@ -12,6 +12,7 @@ use cql_types::{HostId, ShardId};
 use hashbrown::HashMap;
 use node_env::{Deadline, TaskGroup};
 
+use crate::client::CALL_OVERHEAD;
 use crate::endpoint::Endpoint;
 use crate::error::{CallError, SendError};
 use crate::handshake::Preamble;
@@ -75,6 +76,12 @@ impl Peers {
             connections: RefCell::default(),
             tasks: TaskGroup::new("outbound internode connections"),
         }
+    }
+
+    /// The longest request that this node takes, and so any peer with as much memory.
+    #[must_use]
+    pub fn request_max(&self) -> usize {
+        self.endpoint.window().saturating_sub(CALL_OVERHEAD)
     }
 
     /// Asks a peer for something.

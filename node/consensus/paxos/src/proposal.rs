@@ -122,6 +122,12 @@ impl Value {
         }
     }
 
+    /// As it is stored and sent.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// The level of its first proposal. Only majorities of that level are sure to see it.
     #[must_use]
     pub fn level(&self) -> Consistency {

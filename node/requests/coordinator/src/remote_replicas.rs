@@ -97,6 +97,11 @@ impl RemoteReplicas {
         down.version()
     }
 
+    /// See [`Peers::request_max`].
+    pub(crate) fn request_max(&self) -> usize {
+        self.peers.request_max()
+    }
+
     /// Follows the nodes that are marked down.
     pub(crate) fn watch_down(&self) -> Reader<BTreeSet<HostId>> {
         self.down.borrow().clone()

@@ -260,6 +260,8 @@ impl Attempt<'_> {
             self.paxos.proposer_id(),
             &update,
         );
+        self.paxos
+            .check_request_size(&self.acceptors.partition, &value)?;
         memory.proposer.propose(&value);
         self.propose(Some(value.clone())).await?;
         Ok(Progress::Done(self.applied(

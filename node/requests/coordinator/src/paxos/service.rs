@@ -8,7 +8,7 @@ use cql_mutation::PageLimit;
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Token};
 use node_env::{InjectedBugs, Setting};
-use node_paxos::ProposerId;
+use node_paxos::{ProposerId, Value};
 use node_replica::{ApplyError, LocalShards, LogError, PartitionLocks, WriteCause, WriteError};
 
 use super::ballots::Ballots;
@@ -53,6 +53,35 @@ impl Paxos {
         );
         if bytes > max {
             return Err(ApplyError::Storage(LogError::TooLarge { bytes, max }.into()).into());
+        }
+        Ok(())
+    }
+
+    /// Refuses a value if its proposal, its commit or the hint of that would not fit into a request to another replica.
+    /// This node's acceptor would take it all the same, and every later round would fail to finish it.
+    pub(super) fn check_request_size(
+        &self,
+        partition: &Partition,
+        value: &Value,
+    ) -> Result<(), WriteError> {
+        /// The headers of a hint, and the state row.
+        const OVERHEAD: usize = 512;
+        let (bytes, max) = (
+            value.as_bytes().len() + partition.key.as_bytes().len() + OVERHEAD,
+            self.remote.request_max(),
+        );
+        if bytes <= max {
+            return Ok(());
+        }
+        let state = self.local.state();
+        let is_sent = state.route(partition.table.id).is_some_and(|route| {
+            let sets = route.replica_sets(partition.token);
+            let mut replicas = sets.write.iter().chain(sets.pending.unwrap_or_default());
+            replicas.any(|replica| replica.host != state.local.host_id)
+        });
+        if is_sent {
+            let cause = WriteCause::ProposalTooLarge(bytes, max);
+            return Err(WriteError::Rejected(cause));
         }
         Ok(())
     }

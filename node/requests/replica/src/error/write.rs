@@ -257,6 +257,11 @@ pub enum WriteCause {
         "the write to one partition takes {0} bytes, and a strongly consistent table allows {1}; write less at a time"
     )]
     EntryTooLarge(usize, usize),
+    /// The bytes of a Paxos value with its headers, and the most that a request to another node has.
+    #[error(
+        "the conditional write takes {0} bytes, and a message between nodes allows {1}; write less at a time, or give the nodes more `memory`"
+    )]
+    ProposalTooLarge(usize, usize),
     /// The rows that a Raft leader must read for it exceed so many bytes.
     #[error(
         "the rows that the statement must read exceed {0} bytes or the tombstone limit; test fewer rows or smaller columns"
