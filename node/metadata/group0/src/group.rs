@@ -404,7 +404,7 @@ impl Group0 {
             {
                 continue;
             }
-            if self.raft.has_unpersisted() {
+            if self.raft.has_unpersisted() || self.machine.has_many_rows() {
                 return self.persist_log();
             }
             if self.inbox.is_empty() {

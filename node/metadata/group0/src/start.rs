@@ -384,7 +384,7 @@ impl Start<'_> {
         let log = RetainedLog::after(index, self.log_retention);
         let applied = Applied {
             tables: state.spaces.keys().copied().cold_collect(),
-            dead: Vec::new(),
+            dead: dead_spaces(&state.system_cache)?,
             spaces_used: 0,
             state,
         };

@@ -301,6 +301,13 @@ impl StateMachine {
         self.frame.write(rows)
     }
 
+    /// Whether the rows that wait for the next frame, such as one tombstone for each discarded space, are worth their own.
+    pub(crate) fn has_many_rows(&self) -> bool {
+        /// About four times what such a tombstone takes. Counting spares a look at all of them after each event.
+        const MUTATION_BYTES: usize = 512;
+        self.frame.mutations().len() > self.frame_max / MUTATION_BYTES
+    }
+
     /// Takes the frame, whose newest rows have the time `at`, and begins the next one.
     pub(crate) fn seal_frame(&mut self, at: WriteTime, now: Now) -> Result<LocalFrame, TableError> {
         // The next start must continue after these rows, and the node's clock will not tell it where that is.

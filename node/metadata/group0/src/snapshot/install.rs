@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use cql_mutation::Mutation;
 use cql_types::WriteTime;
-use node_cluster::{SystemTableCache, load};
+use node_cluster::{ClusterState, SystemTableCache, load};
 use node_env::{ColdCollect as _, injected_bug};
 use node_local::LocalFrame;
 use node_raft::{HardState, Snapshot};
@@ -27,8 +27,12 @@ use crate::rows::peers::peer_rows;
 use crate::rows::raft::{Hosts, applied_rows, hard_state_rows, member_rows, snapshot_rows};
 use crate::state_id::write_time;
 use crate::state_machine::apply::{Applied, SpaceUpdate, version_rows};
-use crate::state_machine::{StateMachine, Update};
+use crate::state_machine::spaces::DeadSpace;
+use crate::state_machine::{StateMachine, Update, entries_max};
 use crate::time::Now;
+
+/// More than a frame gains when it is sealed.
+const SEAL_BYTES: usize = 512;
 
 /// What one step of an installation has put into the frame.
 pub(crate) enum InstallStep {
@@ -50,6 +54,8 @@ pub(super) struct SnapshotInstall {
     hard_state: Option<HardState>,
     /// Whether the tables are marked as incomplete.
     is_marked: bool,
+    /// The spaces that were given up before the last frame.
+    dead: Vec<DeadSpace>,
 }
 
 impl SnapshotInstall {
@@ -85,6 +91,7 @@ impl SnapshotInstall {
             mutations: mutations.into(),
             hard_state,
             is_marked: hard_state.is_some(),
+            dead: Vec::new(),
         }
     }
 
@@ -98,14 +105,15 @@ impl SnapshotInstall {
     ) -> Result<InstallStep, FatalError> {
         self.write_some(&mut machine.frame, machine.frame_max / 2);
         let (at, index) = (machine.clock.next(now.local), self.meta.snapshot.index);
-        let is_last = self.mutations.is_empty();
+        let mut is_last = self.mutations.is_empty();
         if is_last && !machine.spaces.is_short() {
             let digest = machine.frame.system_cache().group0_part().digest();
             if digest != self.meta.digest && !machine.bugs.any() {
                 return Err(FatalError::SnapshotDigest);
             }
             match self.finish(machine, raft, peers, at) {
-                Ok(update) => return Ok(InstallStep::Complete(Box::new(update), index)),
+                Ok(Some(update)) => return Ok(InstallStep::Complete(Box::new(update), index)),
+                Ok(None) => is_last = false,
                 Err(ApplyError::NeedsSpaces(count)) => machine.spaces.want(count),
                 Err(error) => return Err(FatalError::Snapshot(error)),
             }
@@ -138,13 +146,15 @@ impl SnapshotInstall {
     }
 
     /// Adds the local rows that go with the complete tables, and loads the state. An error leaves the frame as it was.
+    ///
+    /// `None` if they do not fit, and the frame must be persisted first.
     fn finish(
         &mut self,
         machine: &mut StateMachine,
         raft: &mut RaftGroup,
         peers: &mut Peers,
         at: WriteTime,
-    ) -> Result<Update, ApplyError> {
+    ) -> Result<Option<Update>, ApplyError> {
         let local = Arc::clone(&machine.state().local);
         let load_state =
             |frame: &LocalFrame| load(Arc::new(frame.system_cache().clone()), Arc::clone(&local));
@@ -159,9 +169,16 @@ impl SnapshotInstall {
         let free = machine.spaces.free();
         let mut spaces = SpaceUpdate::new(free.iter().copied(), at);
         spaces.after_snapshot(&mut frame, &state)?;
-        let (dead, spaces_used) = spaces.finish(free.len())?;
+        let (mut dead, spaces_used) = spaces.finish(free.len())?;
         let state_id = history::newest(frame.system_cache())?;
         self.write_raft_rows(&mut frame, raft, peers.hosts(), at)?;
+        if frame.bytes() + SEAL_BYTES > machine.frame_max
+            && (machine.frame.bytes() > entries_max(machine.frame_max)
+                || self.give_up_some_spaces(machine, &state, at)?)
+        {
+            return Ok(None);
+        }
+        dead.append(&mut self.dead);
         let old = machine.state();
         let state = load_state(&frame)?.replacing(old);
         let applied = Applied {
@@ -183,10 +200,26 @@ impl SnapshotInstall {
             machine.clock.follow(state_id);
         }
         raft.members = self.meta.snapshot.members.clone();
-        Ok(Update {
+        Ok(Some(Update {
             snapshot: Some(self.meta.snapshot.clone()),
             ..Update::new(applied, state_id)
-        })
+        }))
+    }
+
+    /// Fills half of the frame with the rows that end the spaces of dropped tables; returns whether there were any.
+    /// Every later snapshot lacks these tables too, so a crash needs no undo.
+    fn give_up_some_spaces(
+        &mut self,
+        machine: &mut StateMachine,
+        state: &ClusterState,
+        at: WriteTime,
+    ) -> Result<bool, ApplyError> {
+        let mut spaces = SpaceUpdate::new([], at);
+        spaces.give_up_dropped(&mut machine.frame, state, machine.frame_max / 2)?;
+        let (dead, _) = spaces.finish(0)?;
+        let has_any = !dead.is_empty();
+        self.dead.extend(dead);
+        Ok(has_any)
     }
 
     fn write_raft_rows(

@@ -14,6 +14,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use cql_mutation::Mutation;
 use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
 use node_cluster::{
     ClusterFeature, ClusterState, Reloaded, RetainedRange, SCHEMA_VERSION_KEY, SystemTableCache,
@@ -289,17 +290,32 @@ impl SpaceUpdate {
         self.follow(frame, (!is_replaced()).then_some(before), state, table)
     }
 
+    /// Gives up the spaces of the tables that `state` lacks, until about `budget` bytes were added to the frame.
+    pub(crate) fn give_up_dropped(
+        &mut self,
+        frame: &mut LocalFrame,
+        state: &ClusterState,
+        budget: usize,
+    ) -> Result<(), TableError> {
+        let mut bytes = 0;
+        for table in tables_with_spaces(&state.system_cache)? {
+            if bytes < budget && state.schema.table_by_id(table).is_none() {
+                let first = frame.mutations().len();
+                self.replace(frame, table, None)?;
+                let added = frame.mutations().iter().skip(first);
+                bytes += added.map(Mutation::encoded_len).sum::<usize>();
+            }
+        }
+        Ok(())
+    }
+
     /// After a snapshot: no table keeps a space that is older than its last truncation, and each has those of its tablets.
     pub(crate) fn after_snapshot(
         &mut self,
         frame: &mut LocalFrame,
         state: &ClusterState,
     ) -> Result<(), TableError> {
-        for table in tables_with_spaces(&state.system_cache)? {
-            if state.schema.table_by_id(table).is_none() {
-                self.replace(frame, table, None)?;
-            }
-        }
+        self.give_up_dropped(frame, state, usize::MAX)?;
         for range in RetainedRange::all(&state.system_cache) {
             self.release(frame, state, range.table)?;
         }

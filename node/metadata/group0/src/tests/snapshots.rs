@@ -1,6 +1,6 @@
 //! A node that was down catches up, by a snapshot or by the log.
 
-use cql_schema::{Change, PropertyValue};
+use cql_schema::{Change, DropKeyspace, PropertyValue};
 use cql_types::WriteTime;
 use node_env::InjectedBugs;
 use node_local::LocalFrame;
@@ -11,6 +11,7 @@ use crate::request::ChangeKind;
 use crate::rows::markers::required_snapshot_index;
 use crate::state_id::write_time;
 use crate::state_machine::apply::spaces_of;
+use crate::state_machine::spaces::tables_with_spaces;
 
 const FRAME_MAX: usize = 128 << 10;
 
@@ -30,6 +31,17 @@ fn commented_table(number: usize) -> Change {
     let comment = PropertyValue::Literal("x".repeat(COMMENT_BYTES));
     table.properties.push(("comment".to_owned(), comment));
     Change::CreateTable(table)
+}
+
+fn keyspace_on_all_nodes() -> Change {
+    let Change::CreateKeyspace(mut keyspace) = create_keyspace("k") else {
+        unreachable!("the change creates a keyspace")
+    };
+    let replication = [("class", "SimpleStrategy"), ("replication_factor", "3")];
+    let replication = replication.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let replication = PropertyValue::Map(replication.into());
+    keyspace.properties = vec![("replication".to_owned(), replication)];
+    Change::CreateKeyspace(keyspace)
 }
 
 fn commit(world: &mut World, change: Change) {
@@ -119,6 +131,48 @@ fn a_partition_that_exceeds_a_frame_is_installed_in_frames_that_fit() {
     assert!(largest_frame(bug) > FRAME_MAX);
 }
 
+#[test]
+fn the_spaces_of_very_many_dropped_tables_are_given_up_in_frames_that_fit() {
+    const SMALL_FRAME_MAX: usize = 16 << 10;
+    const DROPPED: usize = 256;
+    let mut world = World::new(1);
+    for id in 1..=3 {
+        world.add(id, 0);
+        world.run(50 * TICK);
+    }
+    commit(&mut world, keyspace_on_all_nodes());
+    for number in 0..DROPPED {
+        commit(&mut world, create_table(&format!("k.t{number}"), "int"));
+    }
+    let stored_tables = |world: &World| {
+        let state = world.nodes[&LAGGARD].state.clone().unwrap();
+        tables_with_spaces(&state.system_cache).unwrap().len()
+    };
+    let before = stored_tables(&world);
+    world.crash(LAGGARD, u64::MAX / 2);
+    let keyspace = DropKeyspace {
+        name: "k".into(),
+        if_exists: false,
+    };
+    commit(&mut world, Change::DropKeyspace(keyspace));
+    compact_logs(&mut world);
+
+    world.frame_max = SMALL_FRAME_MAX;
+    let mut sizes = Vec::from_iter(restart(&mut world).iter().map(|(frame, _)| frame.bytes()));
+    assert_eq!(stored_tables(&world), before - DROPPED);
+    // Each discard leaves a tombstone too, which the frame of the next change would have to take.
+    for tick in 0..100 * TICK {
+        if tick == 50 * TICK {
+            world.change(LEADER, create_keyspace("next"), 60).unwrap();
+        }
+        world.step();
+        let keeping = world.nodes[&LAGGARD].keeping.iter();
+        sizes.extend(keeping.map(|(_, frame)| frame.bytes()));
+    }
+    let bytes = sizes.into_iter().max().unwrap();
+    assert!(bytes <= SMALL_FRAME_MAX, "a frame has {bytes} bytes");
+}
+
 /// The time that the local store records for a frame. The node's next start continues after it.
 fn assigned_time(frame: &LocalFrame) -> Option<WriteTime> {
     let mutations = frame.mutations().iter();
@@ -144,14 +198,7 @@ fn no_frame_of_a_snapshot_from_a_clock_that_is_ahead_moves_the_local_clock() {
 /// The node's clock is ahead, so by that clock each truncation is older than the snapshot before it.
 #[test]
 fn a_truncation_that_is_older_than_the_installation_of_a_snapshot_empties_the_table() {
-    let Change::CreateKeyspace(mut keyspace) = create_keyspace("k") else {
-        unreachable!("the change creates a keyspace")
-    };
-    let replication = [("class", "SimpleStrategy"), ("replication_factor", "3")];
-    let replication = replication.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let replication = PropertyValue::Map(replication.into());
-    keyspace.properties = vec![("replication".to_owned(), replication)];
-    let mut world = cluster(Change::CreateKeyspace(keyspace), InjectedBugs::NONE);
+    let mut world = cluster(keyspace_on_all_nodes(), InjectedBugs::NONE);
     commit(&mut world, create_table("k.t", "int"));
     world.nodes.get_mut(&LAGGARD).unwrap().skew = 600 * SECOND;
     let state = |world: &World| world.nodes[&LAGGARD].state.clone().unwrap();
