@@ -283,6 +283,16 @@ impl Driver {
         }
     }
 
+    /// Takes a message of the last [`Driver::poll`] whose receiver has left for good, and counts that as agreeing, if the group
+    /// [can spare](Members::can_spare) it. A majority of the other voters then suffices.
+    ///
+    /// Among one set of voters, all members must only ever do this for the same one. That voter must then be removed.
+    pub fn answer_for_retired(&mut self, group: GroupId, message: &PeerMessage) {
+        if let Ok(group) = self.group(group) {
+            group.answer_for_retired(message);
+        }
+    }
+
     /// Time has passed: to be called once a tick, with monotonic time.
     pub fn tick(&mut self, now: Duration) {
         self.now = self.now.max(now);

@@ -71,6 +71,15 @@ impl Members {
         self.voters.union(&self.outgoing).copied().collect()
     }
 
+    /// Whether it votes, and only in sets of an even size. Every majority of such a set contains a majority of the other
+    /// voters, and any two majorities of those intersect. So they can decide alone, beside members that still count this voter.
+    #[must_use]
+    pub fn can_spare(&self, voter: MemberId) -> bool {
+        let sets = [&self.voters, &self.outgoing];
+        sets.iter().any(|set| set.contains(&voter))
+            && (sets.iter()).all(|set| !set.contains(&voter) || set.len().is_multiple_of(2))
+    }
+
     pub(crate) fn to_conf_state(&self) -> ConfState {
         let ids =
             |set: &BTreeSet<MemberId>| set.iter().map(|member| member.get()).collect::<Vec<u64>>();

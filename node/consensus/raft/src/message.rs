@@ -41,6 +41,22 @@ const KINDS: [(MessageType, u8); 12] = [
     (MessageType::MsgRequestPreVoteResponse, 12),
 ];
 
+/// What a receiver that agrees responds to each kind.
+const AGREEING_RESPONSES: [(MessageType, MessageType); 6] = [
+    (
+        MessageType::MsgRequestPreVote,
+        MessageType::MsgRequestPreVoteResponse,
+    ),
+    (
+        MessageType::MsgRequestVote,
+        MessageType::MsgRequestVoteResponse,
+    ),
+    (MessageType::MsgAppend, MessageType::MsgAppendResponse),
+    (MessageType::MsgSnapshot, MessageType::MsgAppendResponse),
+    (MessageType::MsgHeartbeat, MessageType::MsgAppendResponse),
+    (MessageType::MsgHeartbeat, MessageType::MsgHeartbeatResponse),
+];
+
 fn kind_byte(kind: MessageType) -> Option<u8> {
     KINDS
         .iter()
@@ -52,6 +68,22 @@ impl PeerMessage {
     /// `None` for kinds that do not travel.
     pub(crate) fn new(message: Message) -> Option<Self> {
         kind_byte(message.get_msg_type()).map(|_| Self(message))
+    }
+
+    /// The responses of a receiver that grants every vote, and has the sender's log up to an index.
+    pub(crate) fn agreeing_responses(&self, index: u64) -> Vec<Message> {
+        let request = &self.0;
+        let response = |kind: MessageType| {
+            let mut response = Message::default();
+            response.set_msg_type(kind);
+            (response.from, response.to) = (request.to, request.from);
+            (response.term, response.index) = (request.term, index);
+            response.context.clone_from(&request.context);
+            response
+        };
+        let responses = AGREEING_RESPONSES.iter();
+        let responses = responses.filter(|(kind, _)| *kind == request.get_msg_type());
+        responses.map(|(_, kind)| response(*kind)).collect()
     }
 
     /// Who it is for.

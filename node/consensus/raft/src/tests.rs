@@ -5,6 +5,7 @@ mod codec;
 mod edge_cases;
 mod faults;
 mod invariants;
+mod retired;
 mod single;
 
 use crate::*;

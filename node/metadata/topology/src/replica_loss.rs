@@ -4,8 +4,8 @@
 //! and the balancer builds a new one, only when a majority without it has all that is committed. If no such majority can
 //! exist, the tablet goes on from its best replica.
 //!
-//! The member id of a replica that has left is *retired*. It counts toward the group's majority until the leader has removed it.
-//! If another replica is lost before, the group is left without a majority although its tablet has one. That loses no write,
+//! The member id of a replica that has left is *retired*, and the leader removes it. Until then a group can do without one such voter.
+//! With several, the loss of another replica can leave the group without a majority although its tablet has one. That loses no write,
 //! since a majority of the tablet's replicas has each, so the tablet goes on from its best replica then too.
 
 use std::collections::{BTreeMap, BTreeSet};

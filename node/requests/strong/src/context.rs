@@ -192,24 +192,27 @@ impl Context {
     }
 
     /// Sends to a member, unless the tablet does not name it yet or any more.
+    /// Gives the content back if the member is no replica of the tablet.
     pub(crate) fn send(
         &mut self,
         group: GroupId,
         identity: Identity,
         to: MemberId,
         content: Content,
-    ) {
+    ) -> Option<Content> {
         let route = self.route(identity);
-        if let Some(replica) = replica_of(route.tablet(identity.last), to) {
-            let envelope = Envelope {
-                group,
-                truncation: route.truncation(),
-                versions: Versions::for_content(&self.state, identity.table, &content),
-                content,
-            };
-            self.outbox
-                .push(&self.peers, &self.state, replica, &envelope);
-        }
+        let Some(replica) = replica_of(route.tablet(identity.last), to) else {
+            return Some(content);
+        };
+        let envelope = Envelope {
+            group,
+            truncation: route.truncation(),
+            versions: Versions::for_content(&self.state, identity.table, &content),
+            content,
+        };
+        self.outbox
+            .push(&self.peers, &self.state, replica, &envelope);
+        None
     }
 
     /// The node that leads a group, as far as this member knows.

@@ -543,7 +543,7 @@ impl Groups {
             Some(_) => self.moving.insert(id),
             None => self.moving.remove(&id),
         };
-        // Until its leader removes a retired voter, the group tolerates one failure less than its tablet shows.
+        // A group can spare only one retired voter, so its leader must remove each at once.
         let retired = (cx.driver.members(id))
             .and_then(|members| remove_retired(tablet, members, cx.state.topology.version));
         if has_moved

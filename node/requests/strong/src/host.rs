@@ -39,6 +39,7 @@ use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
 use crate::membership::new_voters;
 use crate::receive::Receiver;
 use crate::request::Header;
+use crate::retired::spared_voter;
 use crate::survey::{Survey, has_records};
 use crate::{client, copy, dispatch, fence, log_store, rewrite, shard_move};
 
@@ -432,12 +433,12 @@ impl GroupHost {
         }
         for outgoing in output.messages {
             if let Some(group) = groups.running.get(&outgoing.group) {
-                cx.send(
-                    group.id,
-                    group.identity,
-                    outgoing.to,
-                    Content::Raft(outgoing.message),
-                );
+                let (to, content) = (outgoing.to, Content::Raft(outgoing.message));
+                if let Some(Content::Raft(message)) = cx.send(group.id, group.identity, to, content)
+                    && spared_voter(group, cx) == Some(to)
+                {
+                    cx.driver.answer_for_retired(group.id, &message);
+                }
             }
         }
         for committed in output.committed {

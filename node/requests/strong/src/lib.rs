@@ -57,6 +57,7 @@ mod participant;
 mod receive;
 mod recovery;
 mod request;
+mod retired;
 mod rewrite;
 mod service;
 mod shard_move;

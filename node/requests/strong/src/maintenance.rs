@@ -102,8 +102,10 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
         }
         return;
     }
-    let retired = || membership::remove_retired(tablet, &status.members, cx.state.topology.version);
-    match membership::next_step(tablet, &status.members, group.identity.member).or_else(retired) {
+    // A retired voter goes first, because other voters may not be able to spare it.
+    let retired = membership::remove_retired(tablet, &status.members, cx.state.topology.version);
+    let next = || membership::next_step(tablet, &status.members, group.identity.member);
+    match retired.or_else(next) {
         Some(Step::Change(steps)) => {
             let change = MembersChange {
                 steps,

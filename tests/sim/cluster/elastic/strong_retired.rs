@@ -35,12 +35,13 @@ async fn four_replicas() -> Cluster {
 async fn give_up(member: &Member, host: HostId) {
     let state = member.state();
     let table = state.schema.table("k", "t").unwrap().id;
+    let left = tablets(&state).iter().next().unwrap().replicas.len() - 1;
     let losses = tablets(&state).iter();
     let losses = losses.map(|tablet| ReplicaLoss::without(table, tablet, host).unwrap());
     let group0 = &member.node.shared.group0;
     group0.give_up_replicas(losses.collect()).await.unwrap();
     let state = member.state();
-    assert!(tablets(&state).iter().all(|one| one.replicas.len() == 3));
+    assert!(tablets(&state).iter().all(|one| one.replicas.len() == left));
 }
 
 #[test]
@@ -71,9 +72,29 @@ fn a_group_that_loses_another_voter_before_that_goes_on_with_all_writes() {
         let first = cluster.node(1);
         let counts = Vec::from_iter(tablets(&first.state()).iter().map(|one| one.replicas.len()));
         assert_eq!(counts, [3, 3], "a node that is only down may come back");
+        assert_eq!(first.run(Quorum, VALUES).await, all(1));
+        set_all(&cluster, 2).await;
 
         first.complete(first.removal(dead, true)).await.unwrap();
-        assert_eq!(first.run(Quorum, VALUES).await, all(1));
+        assert_eq!(first.run(Quorum, VALUES).await, all(2));
+        set_all(&cluster, 3).await;
+    });
+}
+
+#[test]
+fn a_group_with_two_retired_voters_goes_on_from_its_best_replica() {
+    run(1, async {
+        let cluster = four_replicas().await;
+        for member in &cluster.members {
+            member.inject(TABLET_RAFT, Action::Fail);
+        }
+        for number in [4, 3] {
+            give_up(cluster.node(1), cluster.node(number).host()).await;
+        }
+        sleep(SECOND).await;
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(20 * SECOND).await;
+        assert_eq!(cluster.node(1).run(Quorum, VALUES).await, all(1));
         set_all(&cluster, 2).await;
     });
 }

@@ -39,6 +39,22 @@ impl Group {
         self.propose_pending();
     }
 
+    /// The library's quorum cannot be replaced. A voter that always agrees gives the same one as leaving it out of an even set.
+    pub(crate) fn answer_for_retired(&mut self, message: &PeerMessage) {
+        if !message.to().is_some_and(|to| self.members.can_spare(to)) {
+            return;
+        }
+        // Other voters decide on the entries behind a change of members, and may not be able to spare this one.
+        let log = self.raw.store();
+        let mut pending = log.entries_after(self.delivered).into_iter();
+        let change = pending.find(|entry| matches!(entry.payload, Payload::Members(_)));
+        let index = change.map_or(log.last(), |entry| entry.index);
+        for response in message.agreeing_responses(index) {
+            self.call_and_observe(|raw| drop(raw.step(response)));
+        }
+        self.propose_pending();
+    }
+
     pub(crate) fn tick(&mut self, now: Duration, dead: &BTreeMap<MemberId, String>) {
         self.ticks += 1;
         if !self.must_not_campaign() {

@@ -113,6 +113,8 @@ pub(super) struct World {
     network: BTreeMap<(u64, u64), (u64, u64, Bytes)>,
     messages: u64,
     pub(super) blocked: BTreeSet<(u64, u64)>,
+    /// Members that answer for a retired voter, each with that voter. They get no messages from it.
+    pub(super) retired: BTreeSet<(u64, u64)>,
     /// One in so many messages is lost, or doubled; 0 for none.
     pub(super) loss: u64,
     pub(super) delay: u64,
@@ -141,6 +143,7 @@ impl World {
             network: BTreeMap::new(),
             messages: 0,
             blocked: BTreeSet::new(),
+            retired: BTreeSet::new(),
             loss: 0,
             delay: 5,
             sync_time: 3,
@@ -314,7 +317,7 @@ impl World {
             && *at <= self.now
         {
             let (_, (from, to, bytes)) = self.network.pop_first().unwrap();
-            let cut = self.blocked.contains(&(from, to));
+            let cut = self.blocked.contains(&(from, to)) || self.retired.contains(&(to, from));
             if cut
                 || self
                     .nodes
@@ -488,6 +491,11 @@ impl World {
     fn send(&mut self, from: u64, messages: Vec<Outgoing>) {
         for outgoing in messages {
             let to = outgoing.to.get();
+            if self.retired.contains(&(from, to)) {
+                let driver = &mut self.nodes.get_mut(&from).unwrap().driver;
+                driver.answer_for_retired(GROUP, &outgoing.message);
+                continue;
+            }
             let bytes = Bytes::from(outgoing.message.encode());
             let copies = match self.loss {
                 0 => 1,

@@ -178,7 +178,10 @@ async fn examine(
     // No other node reports before all are upgraded: a leader of release 0.4 would keep the voter of a replica that is given up.
     let up = holders.into_iter().filter(|host| !down.contains(host));
     let reports = BTreeMap::from_iter(join_all(up.map(ask)).await.into_iter().flatten());
-    let sound = reports.iter().filter(|(_, one)| !one.is_suspended);
+    // One voter at a time: a group that counts two retired ones needs more than a majority of its tablet's replicas.
+    let sound = reports.iter();
+    let sound = sound
+        .filter(|(_, one)| !one.is_suspended && !one.has_retired_voter(tablet, &state.topology));
     let majority = tablet.replica_sets().write.len() / 2 + 1;
     if own.is_suspended && sound.clone().count() >= majority {
         let deadline = Deadline::after(TIMEOUT);
