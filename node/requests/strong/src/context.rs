@@ -10,7 +10,7 @@ use cql_mutation::ReadResult;
 use cql_types::{HostId, Uuid, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
-use node_cluster::{Tablet, TabletReplica};
+use node_cluster::{RaftGroup, Tablet, TabletReplica};
 use node_env::scheduler::Scheduler;
 use node_env::{Deadline, InjectedBugs, Injections, NodeClock, Published};
 use node_raft::{Driver, GroupId, MemberId, Snapshot};
@@ -25,6 +25,7 @@ use crate::handle::{Request, Responder, StrongHandle};
 use crate::holders::Holders;
 use crate::log_store::Identity;
 use crate::membership::replica_of;
+use crate::merge_votes::MergeVotes;
 use crate::operation::{Outcome, Response};
 use crate::transaction::overdue::Overdue;
 use crate::transaction::shared::ShardTransactions;
@@ -116,6 +117,7 @@ pub(crate) struct Context {
     /// The latest archive time of a transaction on this shard, with which a merged tablet begins.
     pub(crate) archive_time: i64,
     pub(crate) overdue: Overdue,
+    pub(crate) merge_votes: MergeVotes,
 }
 
 impl Context {
@@ -150,10 +152,19 @@ impl Context {
     /// Takes a group out of the driver. Its write numbers begin again with its next start, so no earlier sync may count for them.
     pub(crate) fn stop(&mut self, group: GroupId) {
         self.driver.stop(group);
+        self.merge_votes.forget(group);
         let earlier = self.unsynced.iter_mut().map(|(_, all)| all);
         for all in earlier.chain([&mut self.after_sync]) {
             all.retain(|one| !matches!(one, AfterSync::Persisted(id, _) if *id == group));
         }
+    }
+
+    /// Whether a merge keeps this member of a group from taking writes.
+    pub(crate) fn is_frozen(&self, group: &RaftGroup) -> bool {
+        group.merge.is_some_and(|merge| {
+            let (id, now) = (GroupId(group.id.as_u128()), self.clock.monotonic());
+            !self.merge_votes.has_thawed(id, merge, now)
+        })
     }
 
     pub(crate) fn is_up(&self, host: HostId) -> bool {

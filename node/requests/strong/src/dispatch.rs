@@ -70,7 +70,7 @@ pub(crate) fn dispatch(mut request: Request, groups: &mut Groups, cx: &mut Conte
         | Operation::Advance(_) => {
             // A merge founds its group on the rows that the replicas had when they were asked.
             // It also needs the transactions to end, for which the leader refuses their prepares.
-            let takes_writes = recorded.merge.is_none()
+            let takes_writes = !cx.is_frozen(recorded)
                 || request.operation.is_transaction() && request.operation.lock().is_none()
                 || injected_bug!(cx.bugs, WriteWhileFrozen);
             match groups.running.get_mut(&id) {
@@ -115,16 +115,18 @@ fn serve_held(
         (Operation::Standing, _) => {
             survivor::standing(groups, table, token, cx).map(Outcome::Standing)
         }
-        (&Operation::Frozen(merge), _) => {
-            freeze::frozen_log(groups, tablet, merge, cx).map(Outcome::Frozen)
-        }
+        (&Operation::Frozen(asked), _) => freeze::respond(groups, tablet, asked, cx),
         // The rows may be of transactions that came after the cut of a backup.
         (Operation::Raise(_), _) if cx.handle.transactions().delays_imports() => {
             return request.responder.retry(Some(local));
         }
         // The merge may have been told the last write time already.
         (&Operation::Raise(time), Some(group))
-            if tablet.merge().is_some() && time > group.last_time() =>
+            if time > group.last_time()
+                && tablet
+                    .raft_group
+                    .as_deref()
+                    .is_some_and(|one| cx.is_frozen(one)) =>
         {
             return request.responder.retry(Some(local));
         }

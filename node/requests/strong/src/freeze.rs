@@ -1,7 +1,8 @@
 //! What a replica says of a tablet that is frozen for a merge.
 //!
 //! Group 0 freezes the tablet, and a member that has applied that takes no further write. So
-//! the freeze needs no entry and no state of its own, and the next command of group 0 ends it.
+//! the freeze needs no entry and no stored state, and the next command of group 0 ends it. A member
+//! thaws before that only while no attempt can count on its log; see `merge_votes`.
 //!
 //! If all members have applied the freeze, have no write left to propose, and have applied logs
 //! with the same last entry, then they have the same rows, and no later write can be committed: it
@@ -11,7 +12,7 @@
 use std::sync::Arc;
 
 use cql_schema::Table;
-use cql_types::{HostId, Token, Uuid};
+use cql_types::{HostId, Token};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, injected_bug};
 use node_replica::{WriteCause, WriteError};
@@ -19,7 +20,7 @@ use node_replica::{WriteCause, WriteError};
 use crate::context::Context;
 use crate::groups::{Groups, id_of};
 use crate::handle::StrongHandle;
-use crate::operation::{FrozenLog, Operation, Outcome, Refusal};
+use crate::operation::{FrozenLog, MergeRequest, Operation, Outcome, Refusal, Response};
 
 /// How far a replica is with the freeze of its tablet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,13 +33,17 @@ pub enum Freezing {
     Unable,
 }
 
-/// The log of this shard's replica of a tablet, if that is frozen for a merge and at rest.
-pub(crate) fn frozen_log(
+/// Takes a withdrawal, or votes with the log of this shard's replica, if that is frozen for the merge and at rest.
+pub(crate) fn respond(
     groups: &mut Groups,
     tablet: &Tablet,
-    merge: Uuid,
+    MergeRequest {
+        merge,
+        attempt,
+        is_withdrawn,
+    }: MergeRequest,
     cx: &mut Context,
-) -> Result<FrozenLog, Refusal> {
+) -> Response {
     let pending = || Refusal::Retry(None);
     let unable = || Refusal::Failed(WriteError::Failed(WriteCause::ReplicaStopped));
     let recorded = tablet.raft_group.as_deref();
@@ -50,6 +55,11 @@ pub(crate) fn frozen_log(
         return Err(unable());
     }
     let group = groups.running.get_mut(&id).ok_or_else(pending)?;
+    cx.merge_votes.follow(id, Some(merge), cx.clock.monotonic());
+    if is_withdrawn {
+        cx.merge_votes.withdraw(id, attempt);
+        return Ok(Outcome::Done);
+    }
     let machine = group.machine.filter(|_| !group.is_copying);
     let machine = machine.ok_or_else(unable)?;
     // Its leader may have to bring another member up to date.
@@ -72,7 +82,10 @@ pub(crate) fn frozen_log(
         index: position.last_index,
         last_time: group.last_time(),
     };
-    is_at_rest.then_some(log).ok_or_else(pending)
+    let has_voted = is_at_rest && cx.merge_votes.vote(id, attempt);
+    has_voted
+        .then_some(Outcome::Frozen(log))
+        .ok_or_else(pending)
 }
 
 impl StrongHandle {
@@ -84,15 +97,34 @@ impl StrongHandle {
         &self,
         state: &ClusterState,
         (table, token): (&Arc<Table>, Token),
-        (host, merge): (HostId, Uuid),
+        (host, asked): (HostId, MergeRequest),
         deadline: Deadline,
     ) -> Freezing {
-        let operation = Arc::new(Operation::Frozen(merge));
+        let operation = Arc::new(Operation::Frozen(asked));
         let response = self.ask(state, (table, token), host, &operation, deadline);
         match response.await {
             Ok(Outcome::Frozen(log)) => Freezing::Frozen(log),
             Ok(_) | Err(Refusal::Retry(_)) => Freezing::Pending,
             Err(Refusal::Failed(_)) => Freezing::Unable,
         }
+    }
+
+    /// Tells a node's replica that an attempt will never complete its merge; returns whether it has heard that.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn withdraw_merge(
+        &self,
+        state: &ClusterState,
+        (table, token): (&Arc<Table>, Token),
+        (host, asked): (HostId, MergeRequest),
+        deadline: Deadline,
+    ) -> bool {
+        let operation = Arc::new(Operation::Frozen(MergeRequest {
+            is_withdrawn: true,
+            ..asked
+        }));
+        let response = self.ask(state, (table, token), host, &operation, deadline);
+        response.await.is_ok()
     }
 }

@@ -4,12 +4,12 @@
 mod transactions;
 
 use bytes::Bytes;
-use cql_types::{Uuid, WriteTime};
+use cql_types::WriteTime;
 use node_transactions::TransactionId;
 
 use crate::command::{Command, Machine};
 use crate::envelope::Envelope;
-use crate::operation::{FlushRequest, Operation};
+use crate::operation::{FlushRequest, MergeRequest, Operation};
 use crate::request;
 use crate::transaction::step::Step;
 
@@ -38,7 +38,7 @@ pub fn tablet_raft(bytes: &[u8]) {
     let flush = Operation::Flush(FlushRequest::default());
     let mut operations = vec![Operation::Barrier, flush, Operation::LogEnd];
     operations.extend([Operation::Advance(WriteTime(0)), Operation::Standing]);
-    operations.push(Operation::Frozen(Uuid::nil()));
+    operations.push(Operation::Frozen(MergeRequest::default()));
     operations.push(Operation::Transaction(
         TransactionId(1),
         Step::Query(WriteTime(0)),
@@ -66,7 +66,7 @@ pub fn tablet_raft(bytes: &[u8]) {
 mod tests {
     use cql_mutation::{ClusteringKey, CounterUpdate, Mutation, PartitionUpdate, RowBuilder};
     use cql_schema::{ColumnNumber, Table};
-    use cql_types::{CqlType, PartitionKey, Token};
+    use cql_types::{CqlType, PartitionKey, Token, Uuid};
     use node_env::{Rng as _, SeededRng};
     use node_raft::GroupId;
 
@@ -137,7 +137,15 @@ mod tests {
                 log: Some((Uuid::from_u128(3), Token(-4))),
             }),
             Operation::LogEnd,
-            Operation::Frozen(Uuid::from_u128(3)),
+            Operation::Frozen(MergeRequest {
+                merge: Uuid::from_u128(3),
+                ..MergeRequest::default()
+            }),
+            Operation::Frozen(MergeRequest {
+                merge: Uuid::from_u128(3),
+                attempt: 4,
+                is_withdrawn: true,
+            }),
         ];
         let header = Header::new(&table, WriteTime(1));
         let requests = operations.iter().map(|operation| {

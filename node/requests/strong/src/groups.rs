@@ -531,6 +531,8 @@ impl Groups {
             }
             group.first = first;
         }
+        cx.merge_votes
+            .follow(id, tablet.merge(), cx.clock.monotonic());
         match home(tablet, cx).filter(|home| *home != cx.replica.shard()) {
             Some(to) => {
                 let drained_by = Deadline::after(DRAIN_TIMEOUT);

@@ -172,6 +172,7 @@ impl GroupHost {
             record_bytes: Rc::default(),
             archive_time: 0,
             overdue: Default::default(),
+            merge_votes: Default::default(),
         };
         Self {
             cx,

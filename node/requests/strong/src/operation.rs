@@ -60,8 +60,19 @@ pub enum Operation {
     Flush(FlushRequest),
     /// Asks where the replica's log ends.
     LogEnd,
-    /// Asks whether the replica is frozen for the merge with this ID, and has applied its whole log.
-    Frozen(Uuid),
+    /// Asks whether the replica is frozen for a merge, and has applied its whole log; or withdraws that question.
+    Frozen(MergeRequest),
+}
+
+/// What the leader of group 0 sends to the replicas of a merge.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MergeRequest {
+    /// The ID of the merge.
+    pub merge: Uuid,
+    /// Tells this attempt to complete it from all others; 0 if it comes from release 0.5.
+    pub attempt: u64,
+    /// Whether that attempt will never propose the completion.
+    pub is_withdrawn: bool,
 }
 
 /// The log of a replica that is frozen for a merge. All of it is applied and synced.

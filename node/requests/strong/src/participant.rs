@@ -124,7 +124,8 @@ fn accepts_write(request: &Request, id: TransactionId, cx: &Context) -> bool {
             return false;
         }
         // A truncation has deleted the rows that were read, and a merge waits for the last record.
-        route.truncation() <= id.change_time() && route.tablet(request.token).merge().is_none()
+        let group = route.tablet(request.token).raft_group.as_deref();
+        route.truncation() <= id.change_time() && !group.is_some_and(|one| cx.is_frozen(one))
     })
 }
 

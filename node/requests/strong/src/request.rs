@@ -17,7 +17,7 @@ use node_replica::{MessageError, WriteCause, WriteError};
 use node_transactions::TransactionId;
 
 use crate::operation::{
-    FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Refusal, Response, Standing,
+    FlushRequest, FrozenLog, LogEnd, MergeRequest, Operation, Outcome, Refusal, Response, Standing,
 };
 use crate::transaction::encoding::{
     FORGET, decode_outcome, decode_step, encode_outcome, encode_step,
@@ -131,9 +131,14 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
             }
         }
         Operation::LogEnd => out.push(LOG_END),
-        Operation::Frozen(merge) => {
+        Operation::Frozen(asked) => {
             out.push(ASK_FROZEN);
-            out.extend(merge.as_bytes());
+            out.extend(asked.merge.as_bytes());
+            // Release 0.5 reads no further, and stays frozen.
+            if asked.attempt != 0 || asked.is_withdrawn {
+                out.extend(asked.attempt.to_le_bytes());
+                out.push(asked.is_withdrawn.into());
+            }
         }
     }
     out
@@ -191,13 +196,27 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         BARRIER => Operation::Barrier,
         FLUSH => Operation::Flush(decode_flush(bytes)?),
         LOG_END => Operation::LogEnd,
-        ASK_FROZEN => Operation::Frozen(Uuid::from_u128(bytes.try_get_u128()?)),
+        ASK_FROZEN => Operation::Frozen(decode_merge(bytes)?),
         other => return Err(MessageError::UnknownVersion(other.into())),
     };
     if !operation.key().is_none_or(has_token) {
         return Err(MessageError::Inconsistent);
     }
     Ok((header, token, operation))
+}
+
+fn decode_merge(mut bytes: &[u8]) -> Result<MergeRequest, MessageError> {
+    let merge = Uuid::from_u128(bytes.try_get_u128()?);
+    let (attempt, is_withdrawn) = if bytes.is_empty() {
+        (0, false)
+    } else {
+        (bytes.try_get_u64_le()?, bytes.try_get_u8()? != 0)
+    };
+    Ok(MergeRequest {
+        merge,
+        attempt,
+        is_withdrawn,
+    })
 }
 
 fn decode_flush(mut bytes: &[u8]) -> Result<FlushRequest, MessageError> {
@@ -350,6 +369,7 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
         (
             DONE,
             Operation::Write(_)
+            | Operation::Frozen(_)
             | Operation::Increment(_)
             | Operation::Logged(..)
             | Operation::Replay(_)

@@ -376,3 +376,60 @@ fn a_node_that_loses_its_logs_after_it_has_agreed_is_rebuilt() {
         heals(&cluster, 3, 1).await
     });
 }
+
+/// Takes the quorum from group 0, and leaves the tablets theirs.
+fn silence_group_0(cluster: &Cluster) {
+    for member in &cluster.members {
+        member.inject("rpc_receive_group0", Action::Fail);
+    }
+}
+
+#[test]
+fn a_merge_is_called_off_without_group_0() {
+    run(1, async {
+        let cluster = halves(InjectedBugs::NONE).await;
+        let (leader, other) = hold_merge(&cluster).await;
+        silence_group_0(&cluster);
+        let refused = cluster.node(other).request(One, UPDATE).await.unwrap_err();
+        assert!(refused.to_string().contains("frozen"), "{refused}");
+        for member in &cluster.members {
+            let injections = &member.node.shared.env.injections;
+            injections.disable(BEFORE_ENDING).unwrap();
+        }
+        sleep(5 * SECOND).await;
+        set_all(&cluster, 1).await;
+        assert!(all_read(&cluster, VALUES, &all(1)).await);
+        assert_eq!(cluster.node(leader).state().tablets.frozen().count(), 2);
+
+        cluster.members.iter().for_each(Member::end_injections);
+        until_thawed(cluster.node(leader)).await;
+        sleep(3 * SECOND).await;
+        assert!(all_read(&cluster, VALUES, &all(1)).await);
+    });
+}
+
+#[test]
+fn replicas_that_no_leader_has_asked_thaw_and_a_later_one_keeps_their_writes() {
+    run(1, async {
+        let mut cluster = halves(InjectedBugs::NONE).await;
+        for member in &cluster.members {
+            member.inject("rpc_receive_tablet_operation", Action::Fail);
+        }
+        let (leader, other) = hold_merge(&cluster).await;
+        silence_group_0(&cluster);
+        let (_, machine) = cluster.lose(leader).await;
+        for member in &cluster.members {
+            let injections = &member.node.shared.env.injections;
+            injections.disable("rpc_receive_tablet_operation").unwrap();
+        }
+        sleep(5 * SECOND).await;
+        set_all(&cluster, 1).await;
+        assert_eq!(cluster.node(other).state().tablets.frozen().count(), 2);
+
+        cluster.members.iter().for_each(Member::end_injections);
+        cluster.start(leader, machine).await;
+        until_thawed(cluster.node(other)).await;
+        sleep(10 * SECOND).await;
+        assert!(all_read(&cluster, VALUES, &all(1)).await);
+    });
+}

@@ -36,7 +36,7 @@ impl Freezes {
             kind: "frozen".to_owned(),
             subject: String::new(),
             text: format!(
-                "Data is read-only: a merge of strongly consistent tablets has frozen {} for {}",
+                "Data may be read-only: a merge of strongly consistent tablets has frozen {} for {}",
                 words::tables(tables.into_iter()),
                 words::duration(now.saturating_sub(*since))
             ),
