@@ -46,6 +46,9 @@ const RETRIED: [&str; 2] = ["] timed out", "is up; decommission it"];
 
 const HAS_LEFT: &str = "it has left the cluster";
 
+/// A node that crashes at the end of its decommission learns at its next start that it has left.
+const LEFT_WHILE_DOWN: &str = "this node was decommissioned";
+
 /// A machine, as faults and clients reach it.
 pub(crate) struct Host {
     pub(crate) address: IpAddr,
@@ -612,7 +615,7 @@ impl World {
                 () = sleep(Duration::from_secs(2)), if is_cut_short => host.expect_crash(),
                 why = self.run_node(host, &mut machine, shards) => {
                     tracing::info!(%address, why, "node exited");
-                    if why == HAS_LEFT {
+                    if why == HAS_LEFT || why.contains(LEFT_WHILE_DOWN) {
                         assert!(host.is_leaving.get(), "node {address} has left unasked");
                         self.forget(host);
                     } else if host.override_refusal(&why, &mut machine) {
