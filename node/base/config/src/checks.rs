@@ -133,7 +133,7 @@ checks! {
         "a node that starts with an empty directory could create a second cluster, or join another one of the same name",
         "set cluster_id on all nodes to the ID that `messina nodetool clusterid` prints";
     ANSWERS_ALONE = "answers-alone", WARNING,
-        "a node that is cut off goes on answering at ONE, even after its removal or from a dropped index",
+        "a node that is cut off goes on answering at ONE, even after it has lost its replicas or from a dropped index",
         "set require_lease_to_answer_alone to true";
     REPLICATION = "replication", WARNING,
         "keyspaces have fewer than three replicas, so the loss of one node costs their quorum or their data",

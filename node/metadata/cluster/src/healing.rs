@@ -19,8 +19,6 @@ pub struct Healing {
     pub out: BTreeMap<HostId, Seconds>,
     /// The nodes whose maintenance is announced, and when that expires.
     pub maintenance: BTreeMap<HostId, Seconds>,
-    /// For each member that was out of touch during a join, the nodes of which it may not know.
-    pub missed_joins: BTreeMap<HostId, BTreeSet<HostId>>,
     /// The nodes that answer alone only while they have a lease.
     pub lease_holders: BTreeSet<HostId>,
 }
@@ -45,13 +43,8 @@ impl Healing {
                 Some((HostId(row.host_id), second))
             }))
         };
-        let missed = rows.iter().filter_map(|row| {
-            let joined = row.missed_joins.as_ref()?.iter().copied().map(HostId);
-            Some((HostId(row.host_id), BTreeSet::cold_from_iter(joined)))
-        });
         let holders = rows.iter().filter(|row| row.holds_lease == Some(true));
         Ok(Self {
-            missed_joins: BTreeMap::cold_from_iter(missed),
             lease_holders: BTreeSet::cold_from_iter(holders.map(|row| HostId(row.host_id))),
             is_enabled: statics.is_enabled == Some(true),
             out: times(|row| row.out_since),

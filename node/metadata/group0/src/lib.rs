@@ -55,7 +55,6 @@ mod log_retention;
 mod lost_tables;
 mod membership;
 mod message;
-mod missed_joins;
 mod options;
 mod peers;
 mod raft_group;

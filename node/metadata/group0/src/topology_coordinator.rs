@@ -9,9 +9,8 @@ use node_cluster::{ClusterNode, ClusterState, LocalProgress, NodeMap, Topology};
 use node_env::injected_bug;
 use node_raft::{GroupStatus, Members};
 use node_topology::{
-    HealingChange, JoinRejection, JoinRequest, JoinStatus, LeaderView, NodeReport, Obstacle,
-    StageChange, Step, TabletStep, TopologyStep, TransitionView, check_join, member_id, next_step,
-    next_tablet_step, obstacles,
+    JoinRejection, JoinRequest, JoinStatus, LeaderView, NodeReport, Obstacle, StageChange, Step,
+    TabletStep, TransitionView, check_join, member_id, next_step, next_tablet_step, obstacles,
 };
 use system_tables::types::{NodeRequest, NodeState, TabletStage};
 
@@ -19,7 +18,6 @@ use crate::changes::PendingChanges;
 use crate::context::Context;
 use crate::event::{Effect, Output};
 use crate::message::Body;
-use crate::missed_joins::Admissions;
 use crate::recovery::markers::UpgradeState;
 use crate::request::{ChangeKind, ChangeRequest, Requester};
 use crate::status::STATUS_TICKS;
@@ -77,7 +75,6 @@ pub(crate) struct TopologyCoordinator {
     awaited: BTreeSet<HostId>,
     /// The tick, nodes and members with which the leader last found no step of the topology.
     settled: Option<(u64, NodeMap<ClusterNode>, Members)>,
-    admissions: Admissions,
 }
 
 /// Whether a node has drained the versions before that of a state, and has applied its fence.
@@ -138,14 +135,8 @@ impl TopologyCoordinator {
 
     /// Takes the next step, if this member is the leader and no other step is in flight.
     pub(crate) fn poll(&mut self, changes: &mut PendingChanges, cx: &mut Context<'_>) {
-        let is_stepping = |kind: &ChangeKind| {
-            matches!(
-                kind,
-                ChangeKind::Step(_)
-                    | ChangeKind::AdvanceTablets(_)
-                    | ChangeKind::Healing(HealingChange::MissJoin(..))
-            )
-        };
+        let is_stepping =
+            |kind: &ChangeKind| matches!(kind, ChangeKind::Step(_) | ChangeKind::AdvanceTablets(_));
         if !self.is_woken || cx.is_awaiting_snapshot || changes.contains(is_stepping) {
             return;
         }
@@ -163,16 +154,7 @@ impl TopologyCoordinator {
         };
         let live = cx.peers.live_members(state, cx.now.tick);
         self.awaited = live.filter(is_behind).collect();
-        self.admissions.observe(state, cx.machine.applied());
         let step = self.next_topology_step(status, cx);
-        if let Some(Step::Topology(TopologyStep::CompleteJoin(host))) = &step {
-            let unaware = self.admissions.unaware_of(*host, state, cx.peers);
-            if !unaware.is_empty() {
-                let change = HealingChange::MissJoin(*host, unaware);
-                let description = change.to_string();
-                return changes.enqueue(request(ChangeKind::Healing(change), description, cx.now));
-            }
-        }
         if let Some(Step::Topology(step)) = step {
             let description = step.to_string();
             return changes.enqueue(request(ChangeKind::Step(step), description, cx.now));

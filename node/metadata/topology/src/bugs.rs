@@ -11,8 +11,6 @@ node_env::declare_bugs! {
     HealSeveralRacks,
     /// It puts a replica into the rack of another one, which leaves the tablet in fewer racks.
     HealIntoUsedRack,
-    /// Self-healing takes the replicas of a node that knows of no other node that could get them.
-    HealAfterMissedJoin,
     /// It ignores an announced maintenance.
     HealDuringMaintenance,
     /// A transition goes on although its new replica is marked out.

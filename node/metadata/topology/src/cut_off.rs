@@ -6,7 +6,6 @@ use std::sync::Arc;
 use cql_schema::Replication;
 use cql_types::HostId;
 use node_cluster::{ClusterNode, ClusterState};
-use system_tables::types::NodeState;
 
 use crate::healing::REPLICAS_MIN;
 
@@ -34,30 +33,20 @@ pub fn healable_keyspaces(
         // For the others, nodes are down in several racks.
         return BTreeSet::new();
     }
-    // A join may have ended since, and records only the members that have missed its beginning.
-    let joining = Vec::from_iter(
-        topology
-            .present()
-            .filter(|(_, node)| node.state == NodeState::Bootstrapping && !node.is_excluded),
-    );
-    let joining_here = joining.iter().filter(|(_, node)| is_local(node)).count();
-    let may_have_free_node = hears_quorum || joining_here > 0;
     let is_rack_cut_off =
-        !may_have_free_node && (members.iter()).all(|(host, node)| hears(*host) || !is_near(node));
+        !hears_quorum && (members.iter()).all(|(host, node)| hears(*host) || !is_near(node));
     let local = Vec::from_iter(members.iter().filter(|(_, node)| is_local(node)));
     let racks = BTreeSet::from_iter(local.iter().map(|(_, node)| &node.rack)).len();
     // A replica is rebuilt only in its own data center.
-    let may_have_receiver = may_have_free_node || local.iter().any(|(host, _)| !hears(*host));
+    let may_have_receiver = hears_quorum || local.iter().any(|(host, _)| !hears(*host));
     let is_healable = |replication: &Replication| match replication {
         Replication::Local | Replication::Everywhere => false,
-        Replication::Simple { rf } => {
-            (REPLICAS_MIN..members.len() + joining.len()).contains(&(*rf as usize))
-        }
+        Replication::Simple { rf } => (REPLICAS_MIN..members.len()).contains(&(*rf as usize)),
         Replication::NetworkTopology { per_dc } => {
             let factor = per_dc.get(own.data_center.as_str()).copied().unwrap_or(0) as usize;
             let has_free_rack = !is_rack_cut_off || racks != factor;
             per_dc.values().sum::<u32>() as usize >= REPLICAS_MIN
-                && (2..local.len() + joining_here).contains(&factor)
+                && (2..local.len()).contains(&factor)
                 && has_free_rack
                 && may_have_receiver
         }
@@ -97,21 +86,6 @@ mod tests {
             let hears = |one: HostId| heard.iter().any(|number| host(*number) == one);
             let found = healable_keyspaces(&model.state, hears, hears_quorum);
             assert_eq!(found.contains("k"), expected, "{case:?}");
-        }
-    }
-
-    #[test]
-    fn a_node_that_is_joining_may_get_the_replicas() {
-        for (places, factors, expected) in [
-            ("a/1 a/1 a/1 a/1", "3", true),
-            ("a/1 a/2 a/3 a/1", "a=3", true),
-            ("a/1 a/2 a/3 b/1", "a=3", false),
-        ] {
-            let mut model = Model::new(places, 4);
-            model.keyspace("k", factors, None);
-            model.node(4).state = NodeState::Bootstrapping;
-            let found = healable_keyspaces(&model.state, |one| one == host(1), false);
-            assert_eq!(found.contains("k"), expected, "{places}");
         }
     }
 }

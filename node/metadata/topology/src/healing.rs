@@ -26,8 +26,6 @@ pub enum HealingChange {
     MarkOut(HostId),
     /// The proposing node is back. To propose this, it has had to apply all that it missed.
     MarkIn,
-    /// These members have not confirmed that they know of the joining node.
-    MissJoin(HostId, BTreeSet<HostId>),
     /// Whether the proposing node answers alone only while it has a lease.
     HoldLease(bool),
     /// The node is in maintenance for so many seconds from now.
@@ -45,7 +43,6 @@ impl fmt::Display for HealingChange {
         match self {
             Self::MarkOut(host) => write!(f, "mark node {host} out"),
             Self::MarkIn => f.write_str("mark a node in"),
-            Self::MissJoin(host, _) => write!(f, "note who has missed the join of node {host}"),
             Self::HoldLease(true) => f.write_str("a node requires a lease"),
             Self::HoldLease(false) => f.write_str("a node no longer requires a lease"),
             Self::BeginMaintenance(host, _) => write!(f, "begin the maintenance of node {host}"),
@@ -144,7 +141,7 @@ pub fn may_mark_out(state: &ClusterState, host: HostId) -> bool {
 pub struct Expiries {
     /// The nodes whose maintenance ends.
     pub maintenance: Vec<HostId>,
-    /// Excluded nodes that are still marked out or in maintenance, or have missed a join.
+    /// Excluded nodes that are still marked out or in maintenance.
     pub excluded: BTreeSet<HostId>,
     /// The holds that stop keeping tombstones.
     pub released: Vec<PurgeHold>,
@@ -159,7 +156,6 @@ impl Expiries {
         let (topology, mut due) = (&*state.topology, Self::default());
         let healing = &topology.healing;
         let known = healing.out.keys().chain(healing.maintenance.keys());
-        let known = known.chain(healing.missed_joins.keys());
         due.excluded
             .extend(known.filter(|host| topology.is_excluded(**host)));
         for (host, until) in &healing.maintenance {

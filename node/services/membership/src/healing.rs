@@ -47,7 +47,6 @@ async fn follow_cluster(node: BalancerContext) {
         let is_idle = down_now.is_empty()
             && healing.out.is_empty()
             && healing.maintenance.is_empty()
-            && healing.missed_joins.is_empty()
             && !PurgeHold::any(&state.system_cache);
         drop(state);
         tokio::select! {
@@ -106,9 +105,8 @@ impl Watch {
             healing: topology.healing.clone(),
         };
         let is_assessed = self.assess(node, state, subject, options).await;
-        let is_out = topology.is_out(local);
-        if is_out || topology.healing.missed_joins.contains_key(&local) {
-            if self.propose(node, HealingChange::MarkIn).await && is_out {
+        if topology.is_out(local) {
+            if self.propose(node, HealingChange::MarkIn).await {
                 tracing::info!(target: LOGGER, "this node was marked out by self-healing, and is back");
             }
         } else if is_available && is_assessed && node.group0.leader() == local {

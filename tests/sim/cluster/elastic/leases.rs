@@ -105,22 +105,14 @@ fn a_replaced_node_answers_nothing_alone() {
 }
 
 #[test]
-fn a_node_that_has_missed_a_join_keeps_its_replicas() {
-    assert_needed(node_topology::bugs::HealAfterMissedJoin, async |bugs| {
-        let mut cluster = cluster(bugs, "111", 3, TABLE).await;
+fn a_dead_node_is_healed_on_a_node_that_is_added_later() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "111", 3, TABLE).await;
         cluster.node(1).run(All, UPDATE).await;
-        isolate(&cluster.network, 3);
+        let (host, _machine) = cluster.lose(3).await;
         join_healing(&mut cluster).await;
-        sleep(30 * SECOND).await;
-        let is_deleted = cluster.node(1).request(All, DELETE).await.is_ok();
-        assert_eq!(cluster.node(3).run(One, SELECT).await, [7]);
-        cluster.network.heal();
-        until("it has learned of the join", || {
-            let state = cluster.node(1).state();
-            state.topology.healing.missed_joins.is_empty()
-        })
-        .await;
-        !is_deleted
+        await_healed(&cluster, host).await;
+        assert_eq!(cluster.node(4).run(All, SELECT).await, [7]);
     });
 }
 

@@ -23,35 +23,16 @@ pub(crate) fn healing_rows(
 ) -> Change<Group0> {
     let (topology, local, key) = (&state.topology, state.local.host_id, Healing::key());
     let row = |host: HostId| healing::Clustering { host_id: host.0 };
-    let (missed, has_columns) = (
-        &topology.healing.missed_joins,
-        state.feature_enabled(ClusterFeature::DataFormat6),
-    );
     match change {
         HealingChange::MarkOut(host) if may_mark_out(state, *host) => {
             healing::set_out_since(&key, &row(*host), Timestamp::from(at), at)
         }
-        HealingChange::MarkIn => {
-            let mut rows = Change::new();
-            if topology.is_out(local) {
-                rows.add(healing::clear_out_since(&key, &row(local), at));
-            }
-            if missed.contains_key(&local) {
-                rows.add(healing::clear_missed_joins(&key, &row(local), at));
-            }
-            rows
-        }
-        HealingChange::MissJoin(joining, hosts) if has_columns => {
-            let mut rows = Change::new();
-            for host in hosts {
-                let all = missed.get(host).into_iter().flatten().chain([joining]);
-                let ids = BTreeSet::from_iter(all.map(|one| one.0));
-                rows.add(healing::set_missed_joins(&key, &row(*host), &ids, at));
-            }
-            rows
+        HealingChange::MarkIn if topology.is_out(local) => {
+            healing::clear_out_since(&key, &row(local), at)
         }
         HealingChange::HoldLease(holds)
-            if has_columns && topology.healing.lease_holders.contains(&local) != *holds =>
+            if state.feature_enabled(ClusterFeature::DataFormat6)
+                && topology.healing.lease_holders.contains(&local) != *holds =>
         {
             healing::set_holds_lease(&key, &row(local), *holds, at)
         }
@@ -89,7 +70,7 @@ pub(crate) fn healing_rows(
             done.map(|hold| hold.deletion(at)).unwrap_or_default()
         }
         HealingChange::MarkOut(_)
-        | HealingChange::MissJoin(..)
+        | HealingChange::MarkIn
         | HealingChange::HoldLease(_)
         | HealingChange::BeginMaintenance(..)
         | HealingChange::EndMaintenance(_) => Change::new(),

@@ -27,8 +27,6 @@ pub enum Blocker {
     NoFreeNode,
     /// The tablet would be in fewer racks.
     Racks,
-    /// The node may know of none that could take it, and so go on answering alone.
-    MissedJoin,
     /// The nodes that could take it are too full.
     DiskSpace,
 }
@@ -42,9 +40,6 @@ impl fmt::Display for Blocker {
             Self::OtherReplicaDown => "another replica is down too",
             Self::NoFreeNode => "no other live node is free to take them",
             Self::Racks => "every free node is in the rack of another replica",
-            Self::MissedJoin => {
-                "every free node has joined since that node went down, so it may still answer alone"
-            }
             Self::DiskSpace => "the free nodes would have less than 10 % of their disk space left",
         })
     }
@@ -128,15 +123,6 @@ fn receiver(
         .peekable();
     if candidates.peek().is_none() {
         return Err(Blocker::Racks);
-    }
-    // One receiver that it knows of is enough to keep it from answering alone.
-    if let Some(missed) = topology.healing.missed_joins.get(&from)
-        && !injected_bug!(bugs, HealAfterMissedJoin)
-        && !domain.free(replicas).any(|(host, node)| {
-            !missed.contains(&host) && !planner.is_down(host) && (may_share || !is_rack_used(node))
-        })
-    {
-        return Err(Blocker::MissedJoin);
     }
     let has_space = |host: HostId| {
         let load = planner.input.loads.get(&host);
@@ -250,22 +236,6 @@ mod tests {
         assert!(tablets.all(|tablet| hosts(&tablet.replicas).contains(&host(4))));
         lose(&mut model, 4);
         assert_eq!(blockers(&mut model), [Some(Blocker::Racks)].into());
-    }
-
-    #[test]
-    fn a_node_keeps_its_replicas_if_it_knows_of_no_receiver() {
-        for (places, joined, expected) in [
-            ("a/1 a/1 a/1 a/1", 4, Some(Blocker::MissedJoin)),
-            ("a/1 a/2 a/3 a/2 a/1", 5, Some(Blocker::MissedJoin)),
-            ("a/1 a/2 a/3 a/1 a/2", 5, None),
-        ] {
-            let (mut model, _) = cluster(places, "a=3");
-            lose(&mut model, 1);
-            let missed = &mut model.topology().healing.missed_joins;
-            missed.insert(host(1), [host(joined)].into());
-            let expected = BTreeSet::from_iter(expected.map(Some));
-            assert_eq!(blockers(&mut model), expected, "{places}");
-        }
     }
 
     #[test]
