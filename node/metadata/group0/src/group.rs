@@ -213,6 +213,14 @@ impl Group0 {
         (is_local || !self.peers.is_silent(host, self.now.tick, ticks)).then_some(host)
     }
 
+    /// Whether the leader acts as one. A learner that cannot reach a new leader still names the old
+    /// one, whose statuses keep coming.
+    pub(crate) fn is_led(&self) -> bool {
+        let (local, tick) = (self.machine.state().local.host_id, self.now.tick);
+        self.leader()
+            .is_some_and(|host| host == local || self.peers.sends_raft(host, tick))
+    }
+
     /// `None` before the node is a member.
     #[cfg(test)]
     pub(crate) fn status(&self) -> Option<node_raft::GroupStatus> {
@@ -748,7 +756,10 @@ impl Group0 {
                     self.out.send(from, Body::SnapshotChunk(chunk));
                 }
             }
-            Body::Raft(message) if is_member => self.raft.receive(from, message),
+            Body::Raft(message) if is_member => {
+                self.peers.record_raft(from, now.tick);
+                self.raft.receive(from, message);
+            }
             Body::Propose(command) if is_member => self.on_forwarded_command(from, command),
             Body::Status(status) if is_member => self.on_status(from, status),
             Body::Admitted

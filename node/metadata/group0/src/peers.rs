@@ -28,6 +28,8 @@ struct Peer {
     applied: u64,
     /// It reports a lower one since a restart.
     has_regressed: bool,
+    /// The tick of its last Raft message.
+    raft_tick: Option<u64>,
 }
 
 impl Peer {
@@ -36,6 +38,7 @@ impl Peer {
             start,
             applied,
             has_regressed: false,
+            raft_tick: None,
         }
     }
 }
@@ -147,6 +150,19 @@ impl Peers {
     /// Whether a node has been silent for `ticks`.
     pub(crate) fn is_silent(&self, host: HostId, tick: u64, ticks: u64) -> bool {
         self.detector.is_down(host, duration(tick), duration(ticks))
+    }
+
+    /// Notes that an accepted message was one of Raft.
+    pub(crate) fn record_raft(&mut self, from: HostId, tick: u64) {
+        if let Some(peer) = self.peers.get_mut(&from) {
+            peer.raft_tick = Some(tick);
+        }
+    }
+
+    /// Whether a node has sent a Raft message within [`DOWN_TICKS`].
+    pub(crate) fn sends_raft(&self, host: HostId, tick: u64) -> bool {
+        let last = self.peers.get(&host).and_then(|peer| peer.raft_tick);
+        last.is_some_and(|last| tick.saturating_sub(last) < DOWN_TICKS)
     }
 
     /// The ticks since the last message of a node, if there was one.

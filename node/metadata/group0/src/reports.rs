@@ -36,6 +36,8 @@ pub struct Reports {
     /// The keyspaces in which this node's requests need a quorum at every level, because it is cut
     /// off and self-healing may have rebuilt its replicas.
     pub quorum_keyspaces: Published<BTreeSet<Arc<str>>>,
+    /// Whether this node leads group 0, or gets the Raft messages of its leader.
+    pub is_led: Published<bool>,
     /// Until when this node may answer alone, by its monotonic clock; `None` if it needs no lease.
     pub lease: Published<Option<Duration>>,
 }
@@ -77,6 +79,7 @@ impl Default for Reports {
             healing: Published::new(HealingStatus::default()),
             delivery: Published::new(DeliveryStatus::default()),
             quorum_keyspaces: Published::new(BTreeSet::new()),
+            is_led: Published::new(false),
             lease: Published::new(None),
         }
     }

@@ -716,6 +716,10 @@ impl Group0Task {
         if leader != *self.leader.load() {
             self.leader.publish(leader);
         }
+        let is_led = self.group0.is_led();
+        if is_led != *self.reports.is_led.load() {
+            self.reports.is_led.publish(is_led);
+        }
         // The relays follow from the leader and the voters.
         let relays = self.group0.relays();
         if relays != *self.reports.relays.load() {

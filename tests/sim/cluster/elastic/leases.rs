@@ -5,7 +5,7 @@ use node_env::InjectedBugs;
 use rstest::rstest;
 use tokio::time::sleep;
 
-use super::super::{Member, isolate};
+use super::super::{Member, address, isolate};
 use super::healing::{SELECT, UPDATE, await_delivered, await_healed, cluster, victim};
 use super::injected_bugs::assert_needed;
 use super::{Cluster, SECOND, TABLE, until};
@@ -101,6 +101,62 @@ fn a_replaced_node_answers_nothing_alone() {
         let state = || cluster.node(other).state();
         until("it is replaced", || state().tablets_naming(host) == 0).await;
         assert!(refuses(cluster.node(number)).await);
+    });
+}
+
+/// It still hears the old leader and most voters, and no election tells it of the new one.
+#[test]
+fn a_learner_that_cannot_reach_a_new_leader_loses_its_lease() {
+    run(1, async {
+        let cluster = Cluster::new(6, 3, TABLE).await;
+        let voters = || cluster.node(1).state().voters();
+        let has_five = || voters().iter().all(|set| set.len() == 5);
+        until("five nodes vote", has_five).await;
+        let is_learner = |member: &&Member| !voters()[0].contains(&member.host());
+        let learner = cluster.members.iter().find(is_learner).unwrap();
+        require_lease(learner, true);
+        sleep(5 * SECOND).await;
+        assert!(has_lease(learner));
+
+        let cut_all_but = |reached: &dyn Fn(u8) -> bool| {
+            for other in (1..=6).filter(|other| *other != learner.number) {
+                let (one, is_cut) = (address(learner.number), !reached(other));
+                cluster.network.set_cut(one, address(other), is_cut);
+            }
+        };
+        let old = cluster.leader().await;
+        cut_all_but(&|other| other == old);
+        let group0 = &cluster.node(old).node.shared.group0;
+        group0.step_down(5 * SECOND).await.unwrap();
+        let new = cluster.leader().await;
+        assert_ne!(new, old);
+        cut_all_but(&|other| other != new);
+        sleep(8 * SECOND).await;
+        assert!(!has_lease(learner));
+    });
+}
+
+#[test]
+fn a_lease_outlasts_an_election_and_a_stall_of_the_disk() {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 3, TABLE).await;
+        let leader = cluster.leader().await;
+        let number = 1 + leader % 3;
+        require_lease(cluster.node(number), true);
+        sleep(2 * SECOND).await;
+        let stays = async |member: &Member| {
+            for _ in 0..120 {
+                assert!(has_lease(member));
+                sleep(SECOND / 10).await;
+            }
+        };
+        cluster.node(number).machine.stall.hold(8 * SECOND);
+        let creating = cluster
+            .node(leader)
+            .run(One, "CREATE TABLE k.u (p int PRIMARY KEY)");
+        tokio::join!(creating, stays(cluster.node(number)));
+        let _machine = cluster.kill(leader).await;
+        stays(cluster.node(number)).await;
     });
 }
 

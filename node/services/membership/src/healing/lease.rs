@@ -26,6 +26,9 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// After a longer pause, what the failure detector says may be old.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// While a write of group 0 hangs, the node learns of no other leader.
+const STALL_MAX: Duration = Duration::from_secs(2);
+
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The last acquisition or extension of the lease.
@@ -50,7 +53,12 @@ fn grantor(node: &BalancerContext) -> Option<HostId> {
     };
     let (topology, local) = (&state.topology, state.local.host_id);
     let is_lost = topology.is_out(local) || topology.is_excluded(local);
-    (!is_lost && contact.hears_leader(leader, &state)).then_some(leader)
+    let writing_since: Option<Duration> = *node.group0.writing_since().load();
+    let is_stalled = writing_since.is_some_and(|at| at + STALL_MAX < node.env.clock.monotonic());
+    // A full disk can stall it for long, so that counts only if a voter could lead unheard.
+    let hears_voters = || (state.voters().iter().flatten()).all(|host| contact.hears(*host));
+    let is_led = *node.group0.reports().is_led.load() && (!is_stalled || hears_voters());
+    (!is_lost && is_led && contact.hears_leader(leader, &state)).then_some(leader)
 }
 
 /// Leaves a node that is about to serve without a lease, and returns the work of keeping one, which
