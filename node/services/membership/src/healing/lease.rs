@@ -43,6 +43,13 @@ fn needs_lease(node: &BalancerContext, state: &ClusterState) -> bool {
     node.balancing.load().requires_lease && state.topology.present().nth(1).is_some()
 }
 
+/// Whether group 0 can record that this node needs a lease or none, and has not.
+fn must_record(state: &ClusterState, is_needed: bool) -> bool {
+    let holders = &state.topology.healing.lease_holders;
+    state.feature_enabled(ClusterFeature::DataFormat6)
+        && holders.contains(&state.local.host_id) != is_needed
+}
+
 /// The leader, if this node is in touch with it and is not losing its replicas.
 fn grantor(node: &BalancerContext) -> Option<HostId> {
     let (state, leader) = (node.published.load(), node.group0.leader());
@@ -67,30 +74,56 @@ pub fn start(node: BalancerContext) -> LocalBoxFuture<'static, ()> {
     if needs_lease(&node, &node.published.load()) {
         node.group0.reports().lease.publish(Some(Duration::ZERO));
     }
-    Box::pin(keep(node))
+    Box::pin(async move {
+        tokio::join!(keep(&node), record(&node));
+    })
 }
 
-async fn keep(node: BalancerContext) {
+/// Tells group 0 whether this node requires a lease, so that any leader waits for its end.
+async fn record(node: &BalancerContext) {
     let (mut states, mut options) = (node.published.subscribe(), node.balancing.subscribe());
-    let (lease, clock) = (&node.group0.reports().lease, &node.env.clock);
-    let (mut last, mut is_logged) = (None::<Grant>, false);
     loop {
         let state = states.load();
-        let is_needed = needs_lease(&node, state);
-        let holders = &state.topology.healing.lease_holders;
-        let must_record = state.feature_enabled(ClusterFeature::DataFormat6)
-            && holders.contains(&state.local.host_id) != is_needed;
+        let is_needed = needs_lease(node, state);
+        let is_due = must_record(state, is_needed);
+        if is_due && grantor(node).is_some() {
+            let change = HealingChange::HoldLease(is_needed);
+            let recording = node.group0.change_healing(change);
+            // The next state shows whether it has worked.
+            _ = Deadline::after(BARRIER_TIMEOUT).run(recording).await;
+        }
+        tokio::select! {
+            biased;
+            _ = options.changed() => {}
+            _ = states.changed(), if !is_due => {}
+            () = sleep(PERIOD), if is_due => {}
+        }
+    }
+}
+
+async fn keep(node: &BalancerContext) {
+    let (mut states, mut options) = (node.published.subscribe(), node.balancing.subscribe());
+    let (lease, clock) = (&node.group0.reports().lease, &node.env.clock);
+    let (mut last, mut has_held, mut is_logged) = (None::<Grant>, false, false);
+    loop {
+        let state = states.load();
+        let is_needed = needs_lease(node, state);
+        // When an upgrade is finalized, all nodes propose their records at once, which may outlast
+        // the leases that they have.
+        let may_hold = is_needed && (has_held || !must_record(state, true));
         if lease.load().is_some() != is_needed {
             // A node that has answered alone until now gets the time to acquire its first lease.
             lease.publish(is_needed.then(|| clock.monotonic() + LEASE));
         }
-        if is_needed || must_record {
-            let record = must_record.then_some(is_needed);
-            last = renew(&node, last, record).await;
-            if let Some(grant) = last.filter(|_| is_needed) {
-                lease.publish(Some(grant.at + LEASE));
-            }
+        last = if may_hold {
+            renew(node, last).await
+        } else {
+            None
+        };
+        if let Some(grant) = last {
+            lease.publish(Some(grant.at + LEASE));
         }
+        has_held = is_needed && (has_held || last.is_some());
         // One that a node has never had since its start does not expire.
         let until: Option<Duration> = *lease.load();
         let has_expired = until.is_some_and(|at| !at.is_zero() && at <= clock.monotonic());
@@ -100,27 +133,18 @@ async fn keep(node: BalancerContext) {
         tokio::select! {
             biased;
             _ = options.changed() => {}
-            _ = states.changed(), if !is_needed && !must_record => {}
-            () = sleep(PERIOD), if is_needed || must_record => {}
+            _ = states.changed(), if !may_hold => {}
+            () = sleep(PERIOD), if is_needed => {}
         }
     }
 }
 
-/// Extends the lease, or acquires it anew. With `record`, it first tells group 0 whether this node
-/// requires one, so that any leader waits for its end.
-async fn renew(node: &BalancerContext, last: Option<Grant>, record: Option<bool>) -> Option<Grant> {
+/// Extends the lease, or acquires it anew.
+async fn renew(node: &BalancerContext, last: Option<Grant>) -> Option<Grant> {
     let (leader, at) = (grantor(node)?, node.env.clock.monotonic());
     let is_unbroken = |last: Grant| last.leader == leader && at <= last.at + PAUSE_MAX;
-    if record.is_some() || !last.is_some_and(is_unbroken) {
-        let catching_up = async {
-            match record {
-                Some(holds) => {
-                    let change = HealingChange::HoldLease(holds);
-                    node.group0.change_healing(change).await
-                }
-                None => node.group0.read_barrier(BARRIER_TIMEOUT).await,
-            }
-        };
+    if !last.is_some_and(is_unbroken) {
+        let catching_up = node.group0.read_barrier(BARRIER_TIMEOUT);
         let outcome = Deadline::after(BARRIER_TIMEOUT).run(catching_up).await;
         // It may have learned just now that it is out.
         if !matches!(outcome, Ok(Ok(()))) || grantor(node).is_none() {
