@@ -306,7 +306,19 @@ impl<'a> Operator<'a> {
     }
 
     /// Gives the cluster the replicas and nodes that self-healing needs, and takes a node away.
+    /// If only a free node is lacking, that joins meanwhile.
     async fn absent_node(&self, rng: &mut SeededRng) {
+        let staying = self.staying();
+        if staying.len() == 3 && self.factor.get() == 3 && !self.world.is_damaged() {
+            let (host, mut other) = (&staying[rng.index(staying.len())], rng.fork("late join"));
+            let joining = async {
+                sleep(random_duration(&mut other, 6_000)).await;
+                self.world.count(healing::LATE_JOINS);
+                self.join(None, &mut other).await;
+            };
+            tokio::join!(healing::absence(self.world, host, rng), joining);
+            return;
+        }
         self.ensure_free_node(rng).await;
         if self.factor.get() < 3 {
             self.set_factor(3, rng).await;
@@ -358,7 +370,7 @@ impl<'a> Operator<'a> {
         let mut machine =
             Machine::in_network(&self.world.network, self.last_number.get(), rng.next_u64());
         if let Some(dead) = replaced {
-            if rng.one_in(2) {
+            if rng.one_in(2) && !self.world.is_cut_off(dead) {
                 let std::net::IpAddr::V4(address) = dead.address else {
                     unreachable!()
                 };
@@ -470,8 +482,13 @@ impl<'a> Operator<'a> {
     }
 
     async fn lose(&self, host: &Host, rng: &mut SeededRng) {
-        tracing::info!(node = %host.address, "operator: a node dies for good");
-        self.world.lose(host);
+        if host.requires_lease && !self.world.is_damaged() && !rng.fork("cut off").one_in(4) {
+            tracing::info!(node = %host.address, "operator: a node is cut off for good");
+            self.world.cut_off(host);
+        } else {
+            tracing::info!(node = %host.address, "operator: a node dies for good");
+            self.world.lose(host);
+        }
         if self.world.variant.has_damage && host.damage().is_none() {
             // The rebuild reads cold data, so it is what finds bad blocks.
             Box::pin(damage::strike_any(self.world, rng)).await;
@@ -489,6 +506,16 @@ impl<'a> Operator<'a> {
             },
         )
         .await;
+        if self.world.is_cut_off(host) {
+            self.wait("a removal or replacement has ended", async || {
+                let state = self.world.state();
+                let mut requests = state.topology.nodes.values().filter_map(|one| one.request);
+                !requests.any(|one| matches!(one, NodeRequest::Remove | NodeRequest::Replace))
+            })
+            .await;
+            Box::pin(healing::assert_refuses(self.world, host)).await;
+            self.world.end_cut_off(host);
+        }
     }
 
     pub(crate) async fn replace(&self, host: &Host, rng: &mut SeededRng) {

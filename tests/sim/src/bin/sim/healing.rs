@@ -3,10 +3,13 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use cql_protocol::OutgoingParameters;
+use cql_types::Consistency::One;
 use messina_sim::machine::Machine;
+use messina_tests::client::SUPERUSER;
 use node_cluster::{ClusterState, PurgeHold, RetainedRange, Tablet};
 use node_env::{Deadline, Rng as _, SeededRng};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::world::{Host, World, random_duration};
 
@@ -19,6 +22,7 @@ const ABSENCE_MAX: Duration = Duration::from_secs(25);
 const POLL: Duration = Duration::from_millis(20);
 
 pub(crate) const ABSENCES: &str = "absences";
+pub(crate) const LATE_JOINS: &str = "joins during an absence";
 
 /// In a quarter of the seeds all nodes require a lease, and in an eighth every other node does.
 pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
@@ -85,6 +89,32 @@ pub(crate) async fn absence(world: &World, host: &Host, rng: &mut SeededRng) {
     set_cut(false);
     if let Some(machine) = machine {
         host.start(machine);
+    }
+}
+
+/// A node that requires a lease answers no read at ONE once its removal or replacement has ended.
+pub(crate) async fn assert_refuses(world: &World, host: &Host) {
+    // It may not know that its Raft groups have more members by now.
+    if world.variant.is_strong && world.least_factor.get() == 1 {
+        return;
+    }
+    for key in 0..8 {
+        let select = format!("SELECT p FROM k.t WHERE p = {key}");
+        let asking = async {
+            let mut client = host.log_in(key, SUPERUSER).await?;
+            client
+                .query_with(&select, &OutgoingParameters::new(One))
+                .await
+        };
+        let response = timeout(ABSENCE_MAX, asking).await;
+        assert!(
+            !matches!(response, Ok(Ok(_))),
+            "{} has answered alone after its removal: {select}",
+            host.address
+        );
+    }
+    if host.shared().is_some() {
+        world.count("removed nodes that still ran");
     }
 }
 

@@ -23,9 +23,14 @@ pub(crate) struct Purges {
 impl Purges {
     async fn read(&self, world: &World, node: usize) -> bool {
         let (kept, deleted) = (self.kept.borrow().clone(), self.deleted.borrow().clone());
+        let may_be_stale = world.host(node).may_answer_from_old_data();
         let Ok(cells) = world.request(node, One, "SELECT c FROM k.t").await else {
             return false;
         };
+        if may_be_stale {
+            world.count("reads on a node that has missed a join");
+            return true;
+        }
         let rows: BTreeSet<i32> = ints(cells);
         let missing = &(&kept & &self.kept.borrow()) - &rows;
         assert!(missing.is_empty(), "lost acknowledged writes: {missing:?}");

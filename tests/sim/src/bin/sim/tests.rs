@@ -116,6 +116,17 @@ fn churn_changes_nodes_factors_and_tablets() {
     assert_covers(churn_runs(), |counts, _| has_all(counts, &events));
 }
 
+/// Only the second requires a lease.
+const LATE_JOIN_RUNS: [Run; 2] = [("healing-purge", 4), ("healing-purge", 19)];
+
+#[test]
+fn a_node_joins_while_another_is_away() {
+    assert_passes("healing-purge", LATE_JOIN_RUNS);
+    assert_covers(LATE_JOIN_RUNS, |counts, _| {
+        has_all(counts, &[healing::LATE_JOINS])
+    });
+}
+
 const HEALING_RUNS: [Run; 3] = [
     ("healing-hints", 1),
     ("healing-counter", 2),

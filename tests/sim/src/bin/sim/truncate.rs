@@ -62,15 +62,11 @@ impl Workload for Truncations {
             self.read(world, node, Quorum).await;
         } else {
             let key = self.last.replace(self.last.get() + 1);
-            if world
-                .request(
-                    node,
-                    world.durable_level(),
-                    &format!("INSERT INTO k.t (p, c) VALUES ({}, {key})", key % 3),
-                )
-                .await
-                .is_ok()
-            {
+            let level = world.durable_level();
+            // It may also have missed a truncation, which discards what it takes alone.
+            let may_be_lost = level == One && world.host(node).may_answer_from_old_data();
+            let insert = format!("INSERT INTO k.t (p, c) VALUES ({}, {key})", key % 3);
+            if world.request(node, level, &insert).await.is_ok() && !may_be_lost {
                 self.acknowledged.borrow_mut().insert(key);
             }
         }

@@ -5,7 +5,7 @@ mod tally;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -44,6 +44,9 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(200);
 /// others must have noticed the death of a node that it replaces.
 const RETRIED: [&str; 2] = ["] timed out", "is up; decommission it"];
 
+/// No scenario has so many machines, those that are gone included.
+const MACHINES_MAX: u8 = 64;
+
 const HAS_LEFT: &str = "it has left the cluster";
 
 /// A node that crashes at the end of its decommission learns at its next start that it has left.
@@ -53,6 +56,7 @@ const LEFT_WHILE_DOWN: &str = "this node was decommissioned";
 pub(crate) struct Host {
     pub(crate) address: IpAddr,
     pub(crate) engine: EngineKind,
+    pub(crate) requires_lease: bool,
     pub(crate) files: RefCell<SimFiles>,
     pub(crate) disk: RefCell<MemoryDisk>,
     pub(crate) clock: Arc<SimClock>,
@@ -96,6 +100,10 @@ pub(crate) struct Host {
     node: RefCell<Option<Node>>,
     /// The version of the topology and the fence that it has had.
     versions: Cell<(i64, i64)>,
+    /// The members in the last state that it has served with.
+    known_members: RefCell<BTreeSet<HostId>>,
+    /// Whether it is marked out, and has been without knowing of some member.
+    has_missed_join: Cell<bool>,
 }
 
 /// How the nodes and the keyspace of a scenario are set up.
@@ -157,6 +165,8 @@ pub(crate) struct World {
     pub(crate) running_requests: Tally,
     /// The machines that have not left or died for good.
     hosts: RefCell<Vec<Rc<Host>>>,
+    /// Machines that were given up and still run, behind a cut that is not healed.
+    cut_off: RefCell<BTreeSet<IpAddr>>,
     /// The newest state that any node has published.
     newest: RefCell<Option<Arc<ClusterState>>>,
     /// Notified when that changes.
@@ -213,7 +223,25 @@ pub(crate) fn voters(state: &ClusterState) -> BTreeSet<HostId> {
     voters.map(|member| HostId(member.server_id)).collect()
 }
 
+fn members(state: &ClusterState) -> BTreeSet<HostId> {
+    let hosts = state.topology.present().map(|(id, _)| id);
+    hosts.filter(|id| state.topology.is_member(*id)).collect()
+}
+
 impl Host {
+    /// Whether it may answer alone for replicas that self-healing has moved to a node of which it
+    /// does not know. Only a lease rules that out.
+    pub(crate) fn may_answer_from_old_data(&self) -> bool {
+        !self.requires_lease && self.has_missed_join.get()
+    }
+
+    fn note_missed_join(&self, newest: &ClusterState) {
+        let is_out = self.id.get().is_some_and(|id| newest.topology.is_out(id));
+        let is_unaware = || !members(newest).is_subset(&self.known_members.borrow());
+        self.has_missed_join
+            .set(is_out && (self.has_missed_join.get() || is_unaware()));
+    }
+
     /// `None` unless it serves.
     pub(crate) fn shared(&self) -> Option<NodeShared> {
         Some(self.node.borrow().as_ref()?.shared.clone())
@@ -384,6 +412,7 @@ impl World {
             request_holds: Tally::default(),
             running_requests: Tally::default(),
             hosts: RefCell::default(),
+            cut_off: RefCell::default(),
             newest: RefCell::default(),
             has_advanced: Notify::new(),
             transitions: RefCell::default(),
@@ -409,6 +438,7 @@ impl World {
         let host = Rc::new(Host {
             address: machine.options.identity.listen_address,
             engine: machine.engine,
+            requires_lease: machine.options.balancing.requires_lease,
             files: RefCell::new(machine.sim.files.clone()),
             disk: RefCell::new(machine.disk.clone()),
             clock: Arc::clone(&machine.sim.clock),
@@ -436,6 +466,8 @@ impl World {
             killed: Notify::new(),
             node: RefCell::default(),
             versions: Cell::default(),
+            known_members: RefCell::default(),
+            has_missed_join: Cell::new(false),
         });
         self.hosts.borrow_mut().push(Rc::clone(&host));
         let (world, running) = (Rc::clone(self), Rc::clone(&host));
@@ -449,6 +481,34 @@ impl World {
         host.is_lost.set(true);
         self.forget(host);
         host.kill();
+    }
+
+    /// A machine is cut off for good, also from those that come later. It runs until it crashes, or
+    /// until [`World::end_cut_off`].
+    pub(crate) fn cut_off(&self, host: &Host) {
+        host.is_lost.set(true);
+        self.forget(host);
+        host.expect_crash();
+        self.cut_off.borrow_mut().insert(host.address);
+        self.renew_cuts();
+    }
+
+    pub(crate) fn is_cut_off(&self, host: &Host) -> bool {
+        self.cut_off.borrow().contains(&host.address)
+    }
+
+    pub(crate) fn end_cut_off(&self, host: &Host) {
+        self.cut_off.borrow_mut().remove(&host.address);
+        host.kill();
+    }
+
+    fn renew_cuts(&self) {
+        for address in self.cut_off.borrow().iter().copied() {
+            let all = (1..=MACHINES_MAX).map(|last| IpAddr::V4(Ipv4Addr::new(127, 0, 0, last)));
+            for other in all.filter(|other| *other != address) {
+                self.network.set_cut(address, other, true);
+            }
+        }
     }
 
     /// Machines die together, with the states that only they have.
@@ -704,6 +764,7 @@ impl World {
         );
         loop {
             self.check(host, states.load());
+            host.known_members.replace(members(states.load()));
             self.observe(states.load());
             if **has_left.load() {
                 return HAS_LEFT.to_owned();
@@ -748,6 +809,9 @@ impl World {
             }
         }
         tracing::debug!(version = state.topology.version, tablets = ?tablets(state), "new state");
+        for host in self.hosts() {
+            host.note_missed_join(state);
+        }
         self.newest.replace(Some(Arc::clone(state)));
         self.has_advanced.notify_waiters();
     }
@@ -874,6 +938,7 @@ impl World {
     /// Ends all faults of the network.
     pub(crate) fn heal_network(&self) {
         self.network.heal();
+        self.renew_cuts();
         self.has_slow_links.set(false);
     }
 
