@@ -13,7 +13,7 @@ pub const SUB_PART: u8 = 1;
 
 /// The byte after the clustering of a piece of a long value; the length of its cell's place, the place and the number
 /// of the piece follow.
-const SUB_PIECE: u8 = 2;
+pub(crate) const SUB_PIECE: u8 = 2;
 
 /// Stands for the clustering in the keys of the parts of a large static row: no encoded clustering and no position
 /// begins with so small a byte.

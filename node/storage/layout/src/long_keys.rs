@@ -15,8 +15,9 @@ use std::collections::VecDeque;
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 
-use backend::{Direction, Engine, Entry, Ingest, Ingested, Scan, Snapshot, SstableVisitor};
+use backend::{Direction, Engine, Entry, Gc, Ingest, Ingested, Scan, Snapshot, SstableVisitor};
 use bytes::Bytes;
+use cql_types::length_u32;
 use node_commitlog::frame::u32_at;
 
 use super::value::{CUT_LIST, put_bytes, take_bytes};
@@ -59,21 +60,61 @@ fn piece_number(key: &[u8]) -> u32 {
 /// The entries of a piece: rest of the key, value; sorted.
 fn decode_list(value: &Bytes) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
     let corrupt = || StorageError::corrupt("a list of entries with long keys");
-    let (Some(&CUT_LIST), Some(count)) = (value.first(), u32_at(value, 1)) else {
-        return Err(corrupt());
-    };
+    let entries = split_list(value).ok_or_else(corrupt)?.into_iter();
+    Ok(entries
+        .map(|(rest, entry)| (value.slice_ref(rest), value.slice_ref(entry)))
+        .collect())
+}
+
+fn split_list(piece: &[u8]) -> Option<Vec<(&[u8], &[u8])>> {
+    let count = u32_at(piece, 1).filter(|_| piece.first() == Some(&CUT_LIST))?;
     let mut at = 5;
     let mut entries = Vec::new();
     for _ in 0..count {
-        let rest = value.slice_ref(take_bytes(value, &mut at).ok_or_else(corrupt)?);
-        let value = value.slice_ref(take_bytes(value, &mut at).ok_or_else(corrupt)?);
-        entries.push((rest, value));
+        entries.push((take_bytes(piece, &mut at)?, take_bytes(piece, &mut at)?));
     }
-    if at == value.len() {
-        Ok(entries)
-    } else {
-        Err(corrupt())
+    (at == piece.len()).then_some(entries)
+}
+
+/// Whether an entry of the engine is a piece of a cut list.
+#[inline]
+pub fn is_list(key: &[u8], value: &[u8]) -> bool {
+    is_cut(key) && value.first() == Some(&CUT_LIST)
+}
+
+/// Shows `visit` the entries of a piece with their whole keys, and returns what its decisions make of the piece. A damaged
+/// piece is kept unseen.
+///
+/// A removed piece leaves a gap, at which release 0.5 would end the list.
+pub fn filter_list(key: &[u8], piece: &[u8], mut visit: impl FnMut(&[u8], &[u8]) -> Gc) -> Gc {
+    let (Some(cut), Some(entries)) = (key.get(..CUT_KEY_BYTES), split_list(piece)) else {
+        return Gc::Keep;
+    };
+    let (mut whole, mut left, mut is_changed) = (cut.to_vec(), Vec::new(), false);
+    for (rest, value) in entries {
+        whole.truncate(CUT_KEY_BYTES);
+        whole.extend_from_slice(rest);
+        let verdict = visit(&whole, value);
+        is_changed |= verdict != Gc::Keep;
+        match verdict {
+            Gc::Keep => left.push((rest, Cow::Borrowed(value))),
+            Gc::Replace(value) => left.push((rest, Cow::Owned(value))),
+            Gc::Remove => {}
+        }
     }
+    if !is_changed {
+        return Gc::Keep;
+    }
+    if left.is_empty() {
+        return Gc::Remove;
+    }
+    let mut piece = vec![CUT_LIST];
+    piece.extend_from_slice(&length_u32(left.len()).to_le_bytes());
+    for (rest, value) in left {
+        put_bytes(rest, &mut piece);
+        put_bytes(&value, &mut piece);
+    }
+    Gc::Replace(piece)
 }
 
 /// The rest of the first key in a piece.
@@ -182,7 +223,7 @@ impl Reader {
         )
     }
 
-    /// The first piece from a number on. Only a lost block leaves a gap.
+    /// The first piece from a number on. Lost blocks and compactions leave gaps.
     fn piece_from(&self, cut: &[u8], number: u32) -> Result<Option<(u32, Bytes)>, StorageError> {
         if let Some(piece) = self.piece(cut, number)? {
             return Ok(Some((number, piece)));

@@ -184,6 +184,23 @@ pub fn encode_gc_index_key(due: Seconds, partition: &PartitionPrefix) -> Vec<u8>
     out
 }
 
+/// The key of an index entry for a large row. Release 0.5 takes it for one of its partition.
+pub fn encode_gc_row_key(due: Seconds, partition: &PartitionPrefix, clustering: &[u8]) -> Vec<u8> {
+    let mut out = encode_gc_index_key(due, partition);
+    out.push(GC_ROW);
+    out.extend_from_slice(clustering);
+    out
+}
+
+/// The clustering in an index entry of this partition, if the entry is for a large row.
+pub fn decode_gc_row<'a>(entry: &'a [u8], partition: &PartitionPrefix) -> Option<&'a [u8]> {
+    let front = size_of::<u32>() + size_of::<i64>() + partition.as_bytes().len();
+    entry.get(front..)?.strip_prefix(&[GC_ROW])
+}
+
+/// It separates the partition from the clustering, which may be empty.
+const GC_ROW: u8 = 2;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,11 +9,11 @@
 
 use backend::Direction;
 use cql_mutation::{IndexedRow, PartitionHeader, RowRef, prefix_end};
-use cql_schema::Table;
+use cql_schema::{ColumnNumber, Table};
 use cql_types::{ClusteringDecoder, Space, split_partition_key};
 
 use crate::error::StorageError;
-use crate::key::{Kind, STATIC_ROW, SUB_PART, SUB_ROW};
+use crate::key::{Kind, STATIC_ROW, SUB_PART, SUB_PIECE, SUB_ROW, prefix_len};
 use crate::long_keys::Reader;
 
 const SPACE_BYTES: usize = size_of::<u32>();
@@ -24,6 +24,22 @@ const TOKEN_BYTES: usize = size_of::<u64>();
 pub fn partition_of(position: &[u8]) -> Option<&[u8]> {
     let (key, _) = split_partition_key(position.get(TOKEN_BYTES..)?).ok()?;
     position.get(..TOKEN_BYTES + key.len())
+}
+
+/// The column of the long value that an entry is a piece of; `None` for any other entry.
+pub fn column_of_piece(table: &Table, key: &[u8]) -> Option<ColumnNumber> {
+    let rest = key.get(prefix_len(key)?..)?;
+    let rest = rest.strip_prefix(&[Kind::Part.byte()])?;
+    let rest = match rest.strip_prefix(STATIC_ROW) {
+        Some(rest) => rest,
+        None => ClusteringDecoder::new(table.clustering_types(), rest)
+            .skip_key()
+            .ok()?,
+    };
+    let (length, rest) = rest.strip_prefix(&[SUB_PIECE])?.split_first_chunk::<4>()?;
+    let (place, _number) = rest.split_last_chunk::<4>()?;
+    let column = ColumnNumber(u16::from_be_bytes(*place.first_chunk::<2>()?));
+    (place.len() == u32::from_be_bytes(*length) as usize).then_some(column)
 }
 
 /// The row that an entry of a table's space, or a position, belongs to.

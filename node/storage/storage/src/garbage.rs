@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `compaction_filter` | dead ranges, and tombstones and expired cells inside rows, while the engine compacts |
 //! | `sstable_hooks` | whole SSTables that have expired |
-//! | `tombstone_gc` | range and partition tombstones, as a job of the flush workers |
+//! | `tombstone_gc` | range and partition tombstones and dead large rows, as a job of the flush workers |
 //! | `expiry` | nothing itself: it estimates whether a compaction is worth its cost |
 //! | `stretch` | nothing itself: it finds the tombstones that slow a read down, and that a merge can purge |
 //! | `deadline` | nothing itself: it says what has to be merged, however little that frees |

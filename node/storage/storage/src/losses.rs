@@ -91,10 +91,16 @@ impl SinceLoss {
 
     /// Whether a range may have stored rows that this reader leaves out.
     pub(crate) fn may_hide_rows(&self, range: SpaceRange) -> bool {
+        let is_replicated = |losses: &Arc<Losses>| !losses.rules.is_sole_replica(range.space);
+        self.losses.as_ref().is_some_and(is_replicated) && self.has_loss_in(range)
+    }
+
+    /// Whether the engine has lost keys of a range.
+    pub(crate) fn has_loss_in(&self, range: SpaceRange) -> bool {
         self.losses.as_ref().is_some_and(|losses| {
             let (start, end) = key_bounds(range);
             let overlaps = |lost: &Range<Vec<u8>>| lost.start < end && start < lost.end;
-            !losses.rules.is_sole_replica(range.space) && losses.ranges.iter().any(overlaps)
+            losses.ranges.iter().any(overlaps)
         })
     }
 

@@ -173,6 +173,7 @@ impl Node {
         let cpu_priority = Arc::new(CpuPriority::default());
         let backlog = Arc::new(CompactionBacklog::default());
         let filter = FilterContext {
+            format: Arc::clone(&format),
             bugs: env.bugs,
             backlog: Arc::clone(&backlog),
             cpu_priority: Arc::clone(&cpu_priority),

@@ -10,6 +10,7 @@ pub(crate) mod file;
 pub(crate) mod garbage_reads;
 pub(crate) mod histogram;
 pub(crate) mod large_data;
+pub(crate) mod large_rows;
 pub(crate) mod observer;
 pub(crate) mod reclaimer;
 pub(crate) mod row_summary;

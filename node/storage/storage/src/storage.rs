@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use backend::{CompactionGoal, Engine, Factory, Snapshot};
 use cql_mutation::Mutation;
@@ -273,6 +274,7 @@ impl Storage {
                 .lock()
                 .define_table(*space, table);
             (self.node.catalogs.statistics).define_deadline(*space, &table.options);
+            (self.node.catalogs.statistics.large_rows).define(*space, table);
             if self.node.compresses_rows {
                 self.node.catalogs.compression.define(*space, table);
             }
@@ -672,9 +674,25 @@ impl Storage {
         for _ in 0..self.node.catalogs.compression.schedule_written() {
             self.node.flush_workers.train_dictionary().await?;
         }
+        let removed = &self.node.catalogs.statistics.large_rows.removed;
+        self.purge_large_rows().await;
+        let before = removed.load(Ordering::Relaxed);
         self.node.compactor.compact_everything().await?;
+        self.purge_large_rows().await;
+        if removed.load(Ordering::Relaxed) != before {
+            // The compaction has found dead rows that the GC index lacked, and has rewritten them.
+            self.node.compactor.compact_everything().await?;
+        }
         self.refresh_statistics().await;
         Ok(())
+    }
+
+    /// Tombstone GC logs its failures and tries again, so it neither fails a compaction nor holds it up for long.
+    async fn purge_large_rows(&self) {
+        const WAIT_MAX: Duration = Duration::from_secs(300);
+        if self.node.catalogs.statistics.large_rows.has_any() {
+            drop(tokio::time::timeout(WAIT_MAX, self.purge_tombstones()).await);
+        }
     }
 
     /// The running and the latest compactions.

@@ -100,6 +100,7 @@ impl FileJob {
             changed,
             observer,
             tombstones,
+            large_rows,
             ..
         } = entries;
         let reader = Reader::of(import.snapshot()?);
@@ -113,6 +114,9 @@ impl FileJob {
                 let due = gc_due(earliest.deleted_at, grace_s, now);
                 sink.put_index(encode_gc_index_key(due, &prefix));
             }
+        }
+        for (prefix, clustering) in large_rows {
+            sink.index_large_row(&prefix, &clustering);
         }
         Ok(FileInstall::Flushing(Box::new(Flushing {
             space,

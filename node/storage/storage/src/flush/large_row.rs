@@ -27,6 +27,7 @@ use cql_mutation::{
     RowBuilder, RowPart, RowParts, RowRef, Shadowed, WHOLE_ROW_PARTS_MAX, generation_of_parts,
     merge_heads, merge_window, row_of_head, shadow, shadow_part,
 };
+use cql_schema::ColumnNumber;
 use cql_types::Space;
 use node_env::FlushPermit;
 
@@ -36,6 +37,7 @@ use crate::layout::key::{PartitionPrefix, STATIC_ROW};
 use crate::layout::long_keys::KeyScan;
 use crate::layout::parts::{StoredParts, long_value};
 use crate::memtable::{Partition, Row};
+use crate::statistics::row_summary::RowSummary;
 
 /// A row without anything.
 const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
@@ -59,6 +61,16 @@ pub(super) struct PartChange {
     pub(super) newer: Option<Bytes>,
 }
 
+impl PartChange {
+    /// Whether the row may have no permanent cell afterwards.
+    fn may_end_row(&self) -> bool {
+        self.newer.as_ref().is_none_or(|part| {
+            let summary = RowSummary::of(RowRef::trusted(part));
+            summary.has_ttl || summary.tombstones.is_some()
+        })
+    }
+}
+
 /// The large rows of a partition whose parts are not written yet.
 pub(super) struct LargeRows {
     space: Space,
@@ -67,6 +79,8 @@ pub(super) struct LargeRows {
     /// In key order.
     pending: VecDeque<PendingRow>,
     open: Option<OpenRow>,
+    /// The clustering of the open row, until it has an entry in the index of tombstone GC or needs none.
+    unindexed: Option<ClusteringKey>,
     /// It is held from the first large row to the end of the partition. A job that has begun waits for no other.
     permit: Option<Arc<FlushPermit>>,
 }
@@ -102,6 +116,7 @@ impl LargeRows {
             part_bytes,
             pending: VecDeque::new(),
             open: None,
+            unindexed: None,
             permit: None,
         }
     }
@@ -148,13 +163,22 @@ impl LargeRows {
         };
         let mut windows =
             self.windows(&pending, RowParts::of(old, self.part_bytes), newer, sink)?;
+        let needs_liveness = sink.statistics.large_rows.needs_liveness(self.space);
         let purge = |cells: RowRef<'_>| sink.purge(self.space, policy, cells);
         if let Some(cells) = windows.all_if_below(most * self.part_bytes, purge)? {
             if old.is_head() {
                 pending.change = PartsAffected::Removed;
                 self.pending.push_back(pending);
             }
-            return Ok(row_of_head(head.as_ref()).merged(&cells));
+            let front = row_of_head(head.as_ref());
+            // In a whole row, cells that have outlived the liveness column would stay, and join the next generation.
+            let is_dead = needs_liveness
+                && front.as_ref().liveness().is_none()
+                && cells.as_ref().cell(ColumnNumber::VIEW_LIVENESS).is_none();
+            return Ok(if is_dead { front } else { front.merged(&cells) });
+        }
+        if needs_liveness || new.has_deletions() {
+            sink.index_large_row(&self.prefix, clustering);
         }
         if !old.is_head() || new.has_deletions() || windows.is_stored_outdated {
             pending.change = PartsAffected::All;
@@ -216,9 +240,12 @@ impl LargeRows {
                         parts.next(|cells, sink| sink.purge(self.space, policy, cells), sink)?
                     }
                 };
-                if change.is_some() {
+                if let Some(change) = change {
+                    if let Some(row) = self.unindexed.take_if(|_| change.may_end_row()) {
+                        sink.index_large_row(&self.prefix, row.as_bytes());
+                    }
                     self.open = Some(open);
-                    return Ok(change);
+                    return Ok(Some(change));
                 }
             }
             let Some(pending) = self.pending.pop_front() else {
@@ -226,6 +253,8 @@ impl LargeRows {
             };
             let (start, end) = self.prefix.parts_of(pending.clustering.as_bytes());
             sink.delete_hidden(&start, &end)?;
+            let stays_large = pending.change != PartsAffected::Removed;
+            self.unindexed = stays_large.then(|| pending.clustering.clone());
             self.open = Some(self.open(pending, partition, sink)?);
         }
     }

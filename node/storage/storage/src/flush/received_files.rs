@@ -10,7 +10,7 @@ use cql_types::WriteTime;
 use node_env::spawn::MinimumShare;
 
 use crate::error::StorageError;
-use crate::layout::key::{Kind, PartitionPrefix, parse_front, prefix_len};
+use crate::layout::key::{Kind, PartitionPrefix, STATIC_ROW, parse_front, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::read::row_cache::{ChangedKeys, RowCache};
 use crate::scheduling::cpu_priority::YIELD_BYTES;
@@ -21,6 +21,9 @@ use crate::statistics::shared::Statistics;
 
 /// About what an entry of the tombstone GC index takes in memory besides its partition, until it is written.
 const INDEX_ENTRY_BYTES: usize = 128;
+
+/// The memory for the keys of large rows. Compactions find those beyond it.
+const LARGE_ROWS_BYTES: usize = 16 << 20;
 
 /// Why files are not installed. Nothing of them is visible then.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +57,9 @@ pub(crate) struct FileEntries {
     pub(super) tombstones: BTreeMap<PartitionPrefix, Deletion>,
     /// The memory that is left for those, and then for this node's own rows of the range.
     pub(super) memory_bytes: usize,
+    /// The partition and clustering of each large row, and the memory that is left for them.
+    pub(super) large_rows: Vec<(PartitionPrefix, Vec<u8>)>,
+    large_rows_bytes: usize,
     /// The largest write time, if it is wanted.
     newest: Option<WriteTime>,
     bytes_since_yield: usize,
@@ -73,6 +79,8 @@ impl FileEntries {
             observer: Observer::of_ingest(statistics),
             tombstones: BTreeMap::new(),
             memory_bytes,
+            large_rows: Vec::new(),
+            large_rows_bytes: LARGE_ROWS_BYTES,
             newest: finds_newest.then_some(WriteTime::MIN),
             bytes_since_yield: 0,
             share: MinimumShare::default(),
@@ -103,12 +111,12 @@ impl FileEntries {
         }
         let Some(value) = value else { return Ok(()) };
         match kind {
-            Kind::Row | Kind::Part => self.add_row(RowRef::trusted(value)),
+            Kind::Row | Kind::Part => self.add_row(key, RowRef::trusted(value)),
             Kind::Header => {
                 let header = PartitionHeader::decode(value);
                 let header = header.map_err(|_| malformed("partition header"))?;
                 if let Some(row) = header.static_row {
-                    self.add_row(row);
+                    self.add_row(key, row);
                 }
                 if let Some(deletion) = header.deletion {
                     self.add_tombstone(key, deletion)?;
@@ -127,9 +135,25 @@ impl FileEntries {
     }
 
     #[inline]
-    fn add_row(&mut self, row: RowRef<'_>) {
+    fn add_row(&mut self, key: &[u8], row: RowRef<'_>) {
         if self.newest.is_some() {
             self.newest = self.newest.max(row.max_timestamp());
+        }
+        if row.is_head() {
+            self.add_head(key);
+        }
+    }
+
+    #[cold]
+    fn add_head(&mut self, key: &[u8]) {
+        let bytes = key.len() + INDEX_ENTRY_BYTES;
+        if let Some(left) = self.large_rows_bytes.checked_sub(bytes)
+            && let Some((.., prefix)) = parse_front(key)
+        {
+            let range = prefix.clustering_of_row(key);
+            let clustering = range.and_then(|range| key.get(range)).unwrap_or(STATIC_ROW);
+            self.large_rows.push((prefix, clustering.to_vec()));
+            self.large_rows_bytes = left;
         }
     }
 

@@ -24,14 +24,16 @@ use crate::engine::operands::rule::OperandRule;
 use crate::error::StorageError;
 use crate::index::flush::PostingsBuffer;
 use crate::layout::VALUE_MAX;
+use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::{CUT_KEY_BYTES, Reader, Writer};
-use crate::layout::metadata_keys::{MetadataKey, encode_damaged};
+use crate::layout::metadata_keys::{MetadataKey, encode_damaged, encode_gc_row_key};
 use crate::layout::value::{decode_number, encode_number};
 use crate::losses::SinceLoss;
 use crate::metrics::stats::NodeCounters;
 use crate::read::row_cache::{ChangedKeys, RowCache};
 use crate::scheduling::cpu_priority::{TimeSlice, Urgency};
 use crate::statistics::observer::Observer;
+use crate::statistics::shared::Statistics;
 
 /// The output of one merge, and its state of the engine.
 pub(crate) struct Sink {
@@ -58,6 +60,7 @@ pub(crate) struct Sink {
     /// For each space the largest write time of anything that was purged.
     purged: BTreeMap<Space, WriteTime>,
     pub(crate) stats: MergeStats,
+    pub(super) statistics: Arc<Statistics>,
     observer: Observer,
     slice: TimeSlice,
     /// The row that was merged last.
@@ -165,6 +168,7 @@ impl Sink {
             metadata: Vec::new(),
             purged: BTreeMap::new(),
             stats: MergeStats::default(),
+            statistics: Arc::clone(&context.catalogs.statistics),
             observer: Observer::of_ingest(&context.catalogs.statistics),
             slice: TimeSlice::new(&context.cpu_priority, Urgency::NONE),
             scratch: Vec::new(),
@@ -266,6 +270,13 @@ impl Sink {
     /// Adds an entry of the tombstone GC index.
     pub(crate) fn put_index(&mut self, entry: Vec<u8>) {
         self.last.insert(entry, Some(encode_number(0).to_vec()));
+    }
+
+    /// Has the next round of tombstone GC find out when a large row dies.
+    pub(crate) fn index_large_row(&mut self, prefix: &PartitionPrefix, clustering: &[u8]) {
+        self.statistics.large_rows.note_any();
+        let now = self.statistics.clock.purge_seconds();
+        self.put_index(encode_gc_row_key(now, prefix, clustering));
     }
 
     /// Removes an entry that lies behind all partitions, such as one of the tombstone GC index.

@@ -19,7 +19,7 @@ impl Turn {
     }
 
     /// Blocks unless the job has the permit already. It goes with its last holder.
-    pub(super) fn permit(&mut self) -> Arc<FlushPermit> {
+    pub(crate) fn permit(&mut self) -> Arc<FlushPermit> {
         let held = self.held.upgrade();
         let permit = held.unwrap_or_else(|| Arc::new(self.memory.flush_permit()));
         self.held = Arc::downgrade(&permit);

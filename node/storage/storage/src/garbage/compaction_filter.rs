@@ -4,6 +4,7 @@
 //! log can still bring counts, which is the purge watermark. The same holds for static rows, which lie in the header of their
 //! partition, and for the parts of large rows. With operands, the other SSTables count too: see [`row_purger`](super::row_purger).
 //! The pieces of a long value are rows with its times: they go by the same rules as the reference to it, each for itself.
+//! So do the entries in a list of long keys. The head of a large row is left to tombstone GC, which can see all its parts.
 //! Deletions of ranges and partitions are never dropped here: the rows that they shadow lie elsewhere, and only a scan
 //! can prove that they are gone.
 //!
@@ -22,14 +23,14 @@ use cql_types::{Seconds, Space};
 use super::context::FilterContext;
 use super::row_purger::RowPurger;
 use super::sstable_hooks::SstableHooks;
+use crate::disk::directories::FINALIZED_VERSION;
 use crate::engine::compression::catalog::CompressionCatalog;
 use crate::engine::compression::compaction::{PlainRun, Recompression};
 use crate::engine::operands::operator::{PARTITION_PREFIX, RowMerge};
 use crate::index::catalog::Indexes;
 use crate::index::layout::{IndexId, StoredPosting};
-use crate::layout::key::{Kind, parse_space_token, prefix_len};
-use crate::layout::long_keys::CUT_KEY_BYTES;
-use crate::layout::value::CUT_LIST;
+use crate::layout::key::{Kind, STATIC_ROW, parse_space_token, prefix_len};
+use crate::layout::long_keys::{engine_keys, filter_list, is_list};
 use crate::metrics::compaction_log::{CompactionLog, StepProgress};
 use crate::scheduling::cpu_priority::{TimeSlice, Urgency};
 use crate::spaces::range_options::KeyRanges;
@@ -168,7 +169,11 @@ impl Run {
         let Some(row) = header.static_row else {
             return Gc::Keep;
         };
-        let left = match self.purger.purge(Kind::Header, row, None, &self.parts) {
+        let purged = self.purger.purge(Kind::Header, row, None, &self.parts);
+        if row.is_head() {
+            self.note_head(prefix, STATIC_ROW, row, &purged);
+        }
+        let left = match purged {
             Purged::Unchanged => return Gc::Keep,
             Purged::Changed(row) => Some(row),
             Purged::Nothing => None,
@@ -200,7 +205,14 @@ impl Run {
             Some(Shadowed::Untouched) | None => None,
         };
         let row = rest.as_ref().map_or(row, RowBuf::as_ref);
-        match (self.purger.purge(kind, row, others, &self.parts), rest) {
+        let purged = self.purger.purge(kind, row, others, &self.parts);
+        if row.is_head()
+            && let Some((prefix, behind)) = prefix_len(key).and_then(|at| key.split_at_checked(at))
+            && let [_kind, clustering @ .., _sub] = behind
+        {
+            self.note_head(prefix, clustering, row, &purged);
+        }
+        match (purged, rest) {
             (Purged::Unchanged, None) => Gc::Keep,
             (Purged::Unchanged, Some(rest)) => {
                 self.counts.shadowed += 1;
@@ -217,6 +229,55 @@ impl Run {
         }
     }
 
+    /// Has tombstone GC look at a large row of which nothing may be left but the head, or cells that no read returns.
+    fn note_head(&self, prefix: &[u8], clustering: &[u8], head: RowRef<'_>, purged: &Purged) {
+        let is_empty = match purged {
+            Purged::Unchanged => head.is_empty(),
+            Purged::Changed(rest) => rest.as_ref().is_empty(),
+            Purged::Nothing => return,
+        };
+        let notes = &self.parts.catalogs.statistics.large_rows;
+        if is_empty || notes.needs_liveness(self.purger.space) {
+            notes.note(prefix, clustering);
+        }
+    }
+
+    fn part(&mut self, key: &[u8], part: RowRef<'_>) -> Gc {
+        let verdict = match self.purger.purge_dropped_part(key, part, &self.parts) {
+            Purged::Unchanged => return self.row(Kind::Part, key, part, None),
+            Purged::Changed(rest) => match self.row(Kind::Part, key, rest.as_ref(), None) {
+                Gc::Keep => Gc::Replace(rest.into_bytes().into_vec()),
+                less => return less,
+            },
+            Purged::Nothing => Gc::Remove,
+        };
+        self.counts.purged += 1;
+        verdict
+    }
+
+    /// Filters the entries in a piece of a list of long keys.
+    ///
+    /// Release 0.5 misreads a list that lacks a piece. And entries move between the pieces, so one that a loss hides may
+    /// have the version that a tombstone in this one is for.
+    #[cold]
+    fn list(&mut self, space: Space, key: &[u8], piece: &[u8]) -> Gc {
+        let (catalogs, list) = (&self.parts.catalogs, engine_keys(key, key));
+        let has_loss = catalogs.spaces.has_losses()
+            && (catalogs.spaces.known_losses().iter())
+                .any(|lost| lost.start < list.end && list.start < lost.end);
+        if !has_loss && self.parts.format.is_at_least(FINALIZED_VERSION) {
+            return filter_list(key, piece, |key, value| self.entry(key, value, None));
+        }
+        // The properties promise garbage that stays, and a deadline has to know of it.
+        if space.is_for_data() {
+            catalogs.statistics.unpurged.note_loss(space, self.now);
+        }
+        filter_list(key, piece, |key, value| {
+            self.observer.observe_entry(key, Some(value), Some(value));
+            Gc::Keep
+        })
+    }
+
     fn entry(&mut self, key: &[u8], value: &[u8], others: Others<'_, '_>) -> Gc {
         self.slice.count_entry();
         let Some((space, token)) = parse_space_token(key) else {
@@ -226,7 +287,10 @@ impl Run {
             step.count_visit(space);
         }
         if space == Space::POSTINGS {
-            return self.posting(key, value);
+            return match self.posting(key, value) {
+                Gc::Keep if is_list(key, value) => self.list(space, key, value),
+                verdict => verdict,
+            };
         }
         if !space.is_for_data() {
             return Gc::Keep;
@@ -246,16 +310,18 @@ impl Run {
             }
         }
         self.purger.token = token;
-        let is_cut_list = key.len() >= CUT_KEY_BYTES && value.first() == Some(&CUT_LIST);
-        if is_cut_list || !self.purger.is_described {
+        if !self.purger.is_described {
             return Gc::Keep;
+        }
+        if is_list(key, value) {
+            return self.list(space, key, value);
         }
         let split = prefix_len(key).and_then(|at| key.split_at_checked(at));
         let kind = split.and_then(|(_, rest)| Kind::from_byte(*rest.first()?));
         let verdict = match (split, kind) {
             (Some((prefix, _)), Some(Kind::Header)) => self.header(space, prefix, value),
             (Some(_), Some(Kind::Row)) => self.row(Kind::Row, key, RowRef::trusted(value), others),
-            (Some(_), Some(Kind::Part)) => self.row(Kind::Part, key, RowRef::trusted(value), None),
+            (Some(_), Some(Kind::Part)) => self.part(key, RowRef::trusted(value)),
             (_, Some(Kind::Chunk) | None) | (None, _) => Gc::Keep,
         };
         let left = match &verdict {

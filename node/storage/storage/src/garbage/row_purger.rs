@@ -8,15 +8,18 @@
 //!
 //! A flush drops its pin only after its install, so in this order each write is seen by one of the two steps.
 
+use std::sync::Arc;
+
 use backend::{Age, OtherVersions};
 use cql_mutation::{PurgePolicy, Purged, RowRef, purge, purge_dropped};
-use cql_schema::ColumnNumber;
+use cql_schema::{ColumnNumber, Table};
 use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::injected_bug;
 
 use super::context::FilterContext;
 use crate::engine::properties::format::Properties;
 use crate::layout::key::Kind;
+use crate::layout::row_key::{RowKey, column_of_piece};
 use crate::spaces::rules::SpaceRules;
 use crate::spaces::watermark::SpaceWatermark;
 
@@ -32,6 +35,8 @@ pub(super) struct RowPurger {
     /// It has no floor.
     policy: PurgePolicy,
     dropped: Vec<(ColumnNumber, WriteTime)>,
+    /// It is looked up for the first part that may have a dropped column.
+    table: Option<Arc<Table>>,
     paxos_settled_before: Option<WriteTime>,
     watermark: SpaceWatermark,
     /// That of the partition whose rows come next.
@@ -50,11 +55,50 @@ impl RowPurger {
             now,
             policy: rules.policy(space, now, WriteTime::MAX),
             dropped: rules.dropped_columns(space).to_vec(),
+            table: None,
             paxos_settled_before: rules.paxos_settled_before(space),
             watermark: SpaceWatermark::nothing(space),
             token: Token::MIN,
             rows_left: 0,
             has_noted_loss: false,
+        }
+    }
+
+    /// Removes the values of dropped columns from a part of a large row, or from a piece of a long value.
+    pub(super) fn purge_dropped_part(
+        &mut self,
+        key: &[u8],
+        part: RowRef<'_>,
+        context: &FilterContext,
+    ) -> Purged {
+        if self.dropped.is_empty() {
+            return Purged::Unchanged;
+        }
+        if self.table.is_none() {
+            self.table = context.catalogs.statistics.large_rows.table(self.space);
+        }
+        let Some(table) = &self.table else {
+            return Purged::Unchanged;
+        };
+        // A piece says column 0 whatever column it belongs to, so only its key tells.
+        if let Some(column) = column_of_piece(table, key) {
+            let written = part.max_timestamp();
+            let is_void = |&(number, until): &(ColumnNumber, WriteTime)| {
+                number == column && written.is_some_and(|time| time <= until)
+            };
+            return if self.dropped.iter().any(is_void) {
+                Purged::Nothing
+            } else {
+                Purged::Unchanged
+            };
+        }
+        if RowKey::of_entry(table, key).is_none() {
+            return Purged::Unchanged;
+        }
+        match purge_dropped(part, &self.dropped) {
+            // Its only cell stays, and written anew it would pass for the value.
+            Purged::Changed(_) if part.is_reference() => Purged::Unchanged,
+            purged => purged,
         }
     }
 
@@ -148,7 +192,7 @@ impl RowPurger {
             return Purged::Unchanged;
         }
         if kind == Kind::Part {
-            // It may be a piece of a long value, which says column 0 whatever column it belongs to.
+            // Its dropped columns are for `purge_dropped_part`, which has the key.
             return purge(row, &policy);
         }
         match purge_dropped(row, &self.dropped) {

@@ -17,11 +17,14 @@
 //! Flushes go first. Only when they have merged as many rows as a batch looks at, batches go before the next flush,
 //! for half a second at most. That slows writers down without refusing them; if they delete faster still, tombstones stay longer.
 //!
+//! The index also names large rows that may die, since no compaction can remove one as a whole: see [`large_row`].
+//!
 //! It also forgets the marks of dead spaces of which nothing is left: neither in the engine nor pinned, so neither in a
 //! memtable nor in a log that a replay would read. Numbers never come back, so nobody asks for such a space again.
 
 mod batch;
 mod index;
+mod large_row;
 mod partition;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -217,7 +220,8 @@ impl TombstoneGc {
         });
         let dropped = dropped.map(|range| range.space).collect();
         let reader = Reader::for_flush(&*context.engine);
-        let mut page = IndexPage::read(&reader, from, context.clock.purge_seconds())?;
+        let notes = &context.catalogs.statistics.large_rows;
+        let mut page = IndexPage::read(&reader, from, context.clock.purge_seconds(), notes)?;
         schedule.round = page.next.map_or(Round::Ends, Round::IndexPage);
         let share = page.due.len().div_ceil(self.workers);
         let share = share.max(PARTITIONS_PER_WORKER_MIN);

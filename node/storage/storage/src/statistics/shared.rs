@@ -17,6 +17,7 @@ use super::file::Saved;
 use super::garbage_reads::GarbageReads;
 use super::histogram::ExpiryHistogram;
 use super::large_data::tracker::Tracker;
+use super::large_rows::LargeRowNotes;
 use super::reclaimer::Reclaimer;
 use super::unpurged::UnpurgedSpaces;
 use crate::options::StorageOptions;
@@ -43,6 +44,7 @@ pub(crate) struct Statistics {
     pub(crate) log_renewal_wanted: Notify,
     pub(crate) deadlines: Deadlines,
     pub(crate) garbage_reads: GarbageReads,
+    pub(crate) large_rows: LargeRowNotes,
     pub(crate) worker: OnceLock<Waker>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
@@ -92,6 +94,7 @@ impl Statistics {
             log_renewal_wanted: Notify::new(),
             deadlines: Deadlines::new(supports_merge),
             garbage_reads: GarbageReads::default(),
+            large_rows: LargeRowNotes::default(),
             worker: OnceLock::new(),
             spaces: Arc::clone(spaces),
             watermarks: Arc::clone(watermarks),
@@ -151,6 +154,7 @@ impl Statistics {
         self.large_data.lock().forget_range(range);
         if range == SpaceRange::whole(range.space) {
             self.unpurged.forget(range.space);
+            self.large_rows.forget(range.space);
             self.deadlines
                 .forget(range.space, self.clock.expiry_seconds());
             let reclaimer = &mut *self.reclaimer.lock();

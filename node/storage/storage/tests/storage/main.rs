@@ -35,6 +35,7 @@ mod injected_bugs;
 mod key_value_scans;
 mod keyring;
 mod large_data;
+mod large_garbage;
 mod large_rows;
 mod long_keys;
 mod losses;

@@ -4,7 +4,7 @@
 
 use std::ops::RangeInclusive;
 
-use backend::PropertyCollector;
+use backend::{Gc, PropertyCollector};
 use cql_mutation::{PartitionHeader, RowRef};
 use cql_types::{Seconds, Space, WriteTime};
 
@@ -14,7 +14,7 @@ use super::format::{
 };
 use crate::index::layout::StoredPosting;
 use crate::layout::key::{Kind, prefix_len};
-use crate::layout::long_keys::CUT_KEY_BYTES;
+use crate::layout::long_keys::{CUT_KEY_BYTES, filter_list, is_list};
 use crate::statistics::earliest::Earliest;
 use crate::statistics::histogram::{Bucket, add_to_buckets, join_buckets};
 use crate::statistics::row_summary::{RowSummary, RowsSummary};
@@ -86,6 +86,28 @@ impl OpenRecord {
             self.bucket_spaces = Some(space..=space);
             self.earliest.add(earliest);
         }
+    }
+
+    /// Counts the garbage in a piece of a list of long keys.
+    #[cold]
+    fn add_list(&mut self, key: &[u8], piece: &[u8], now: Seconds) {
+        let space = space_of(key);
+        filter_list(key, piece, |key, value| {
+            let kind = prefix_len(key).and_then(|at| Kind::from_byte(*key.get(at)?));
+            if space == Space::POSTINGS {
+                if let Some(stored) = StoredPosting::parse(key, value) {
+                    self.add_earliest(Earliest::expiring_at(stored.posting.expires_at));
+                }
+            } else if let Some(row) = row_of(kind.filter(|_| space.is_for_data()), value) {
+                let summary = RowSummary::of(row);
+                if summary.has_ttl || summary.tombstones.is_some() {
+                    // The entries share the front of their keys.
+                    let own_key = key.get(CUT_KEY_BYTES..).unwrap_or_default();
+                    self.add_garbage(own_key, row, &summary, now);
+                }
+            }
+            Gc::Keep
+        });
     }
 
     /// Counts what a compaction will purge from a row some day. The node's own tables start no compaction.
@@ -192,6 +214,14 @@ impl Collector {
     }
 }
 
+fn row_of(kind: Option<Kind>, value: &[u8]) -> Option<RowRef<'_>> {
+    match kind? {
+        Kind::Row | Kind::Part => Some(RowRef::trusted(value)),
+        Kind::Header => PartitionHeader::decode(value).ok()?.static_row,
+        Kind::Chunk => None,
+    }
+}
+
 /// Returns `None` for what is no entry of a partition, as a cut list is not.
 #[inline]
 fn kind_of(key: &[u8], known_prefix_len: Option<usize>) -> Option<Kind> {
@@ -250,19 +280,18 @@ impl Collector {
             record.deletions += u64::from(kind.is_some());
             return;
         };
+        if is_list(key, value) {
+            open.add_list(key, value, self.now);
+            return;
+        }
         if space == Space::POSTINGS
             && let Some(stored) = StoredPosting::parse(key, value)
         {
             open.add_earliest(Earliest::expiring_at(stored.posting.expires_at));
         }
-        let row = match kind {
-            Some(Kind::Row | Kind::Part) => Some(RowRef::trusted(value)),
-            Some(Kind::Header) => PartitionHeader::decode(value)
-                .ok()
-                .and_then(|header| header.static_row),
-            Some(Kind::Chunk) | None => None,
+        let Some(row) = row_of(kind, value) else {
+            return;
         };
-        let Some(row) = row else { return };
         let summary = RowSummary::of(row);
         if summary.has_ttl || summary.tombstones.is_some() {
             open.add_garbage(key, row, &summary, self.now);

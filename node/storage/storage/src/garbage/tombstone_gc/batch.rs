@@ -10,6 +10,7 @@ use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::injected_bug;
 
 use super::index::DuePartition;
+use super::large_row::{RowSweep, Swept};
 use super::partition::{GcProgress, PartitionGc};
 use crate::engine::compression::stored;
 use crate::error::StorageError;
@@ -62,6 +63,10 @@ pub(super) struct GcBatch {
     cursors: Vec<(PartitionPrefix, Option<GcState>)>,
     /// The partitions in which it has purged, with the largest write time that went.
     purged: Vec<(Space, Token, WriteTime)>,
+    /// The partition that it has begun last. Keys must ascend, so it begins none twice.
+    last: Option<PartitionPrefix>,
+    /// What it has done to the large rows of each space.
+    swept: Vec<(Space, Swept)>,
     /// Dead spaces of which nothing is left.
     forgotten: BTreeSet<Space>,
     /// Something that is due needs another batch.
@@ -80,6 +85,8 @@ impl GcBatch {
             visit: None,
             cursors: Vec::new(),
             purged: Vec::new(),
+            last: None,
+            swept: Vec::new(),
             forgotten: BTreeSet::new(),
             again: false,
         }
@@ -169,7 +176,15 @@ impl GcBatch {
                 (due, visited)
             }
             None => match page.pop_front() {
-                Some(due) if !self.left.is_spent() && self.has_time(context) => {
+                Some(due)
+                    if self.last.as_ref() != Some(&due.prefix)
+                        && !self.left.is_spent()
+                        && self.has_time(context) =>
+                {
+                    self.last = Some(due.prefix.clone());
+                    if !due.rows.is_empty() {
+                        return self.sweep(context, due, page);
+                    }
                     let opened = self.open(context, &due);
                     (due, opened)
                 }
@@ -198,6 +213,28 @@ impl GcBatch {
                 self.reschedule(due, Some(self.now.after(RETRY_DAMAGED_S)), None);
             }
             Err(error) => return Err(error),
+        }
+        Ok(Step::More)
+    }
+
+    /// Looks at large rows of a partition. Those beyond the budget of the batch go back to the page.
+    fn sweep(
+        &mut self,
+        context: &FlushContext,
+        mut due: DuePartition,
+        page: &mut VecDeque<DuePartition>,
+    ) -> Result<Step, StorageError> {
+        let (space, token) = (due.space, due.token);
+        let mut rows = std::mem::take(&mut due.rows);
+        let floor = watermark(context, space, token);
+        let sweep = RowSweep::new(context, &self.rules, &due, self.now, floor);
+        let swept = sweep.run(&mut rows, &mut self.sink, &mut self.left)?;
+        // The watermark does not count in such a space.
+        let newest = swept.newest.filter(|_| !self.rules.is_append_only(space));
+        self.purged.extend(newest.map(|time| (space, token, time)));
+        self.swept.push((space, swept));
+        if !rows.is_empty() {
+            page.push_front(DuePartition { rows, ..due });
         }
         Ok(Step::More)
     }
@@ -305,6 +342,9 @@ impl GcBatch {
             return Ok(());
         }
         self.sink.finish(context)?;
+        for (space, swept) in &self.swept {
+            swept.installed(context, *space, self.now);
+        }
         for (partition, cursor) in std::mem::take(&mut self.cursors) {
             context.tombstone_gc.cursors.lock().set(partition, cursor);
         }

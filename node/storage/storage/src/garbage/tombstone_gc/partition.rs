@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_mutation::{
     Deletion, PARTITION_END, PartitionHeader, PurgePolicy, RangeChunks, RangeTombstoneRef,
-    RangeTombstones, RowBuf, Slice,
+    RangeTombstones, RowBuf, RowRef, Slice,
 };
 use cql_types::{Seconds, WriteTime};
 
@@ -112,6 +112,12 @@ impl PartitionGc {
             for budget in [&mut step_budget, &mut self.share, &mut *batch] {
                 budget.spend(row.1.len());
             }
+            // The deletion may have taken the last permanent cell of a large row.
+            if RowRef::trusted(&row.1).is_head()
+                && let Some((_, clustering)) = due.prefix.split(&row.0)
+            {
+                sink.index_large_row(&due.prefix, clustering);
+            }
             self.wrote_rows |=
                 shadow_entry(&due.prefix, self.deletion, &self.tombstones, row, sink)?;
             self.rows.take();
@@ -145,6 +151,9 @@ impl PartitionGc {
             && is_empty_head(row, &due.prefix, STATIC_ROW, &sink.reader)?
         {
             static_row = None;
+        }
+        if self.deletion.is_some() && static_row.is_some_and(RowRef::is_head) {
+            sink.index_large_row(&due.prefix, STATIC_ROW);
         }
         let is_last = self.is_last_slice();
         let (mut cursor, mut newest) = (self.cursor, None);
