@@ -219,7 +219,7 @@ impl IncompleteRange {
         self.awaited(state).is_some_and(|host| {
             PurgeHold::find(&state.system_cache, table, host).is_none()
                 && map.overlapping_ranges(first, last).all(|(first, tablet)| {
-                    let repaired = map.repair_times(first).repaired;
+                    let repaired = map.repair_times(first).compared();
                     tablet.replicas.len() == 1
                         || repaired.is_some_and(|time| {
                             time.0 > self.since && !self.times_ahead.contains(&time.0)

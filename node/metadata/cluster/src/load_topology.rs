@@ -89,6 +89,9 @@ fn load_tablet(
         repaired: row
             .repair_time
             .map(|time| Seconds(time.0.div_euclid(1_000))),
+        held_repair: row
+            .held_repair_time
+            .map(|time| Seconds(time.0.div_euclid(1_000))),
         paxos_settled_before: row.paxos_settled_before.map(WriteTime),
     };
     let replicas = |rows: Vec<TabletReplicaRow>| -> Result<Vec<TabletReplica>, LoadError> {

@@ -297,8 +297,11 @@ impl<'a> TabletDiff<'a> {
 /// What repairs have established about a tablet. It holds through moves and splits; a merge keeps the earlier times.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RepairTimes {
-    /// All replicas have what any of them had at this second.
+    /// All replicas have what any of them had at this second, and no node has an earlier write left to deliver.
+    /// Purging goes by this time, and all else by [`Self::compared`].
     pub repaired: Option<Seconds>,
+    /// When the last repair began, if undelivered writes have kept `repaired` earlier.
+    pub held_repair: Option<Seconds>,
     /// No value below this ballot is undecided, or can still be proposed.
     pub paxos_settled_before: Option<WriteTime>,
 }
@@ -316,11 +319,20 @@ impl RepairTimes {
             .max(AGE_MIN_S)
     }
 
+    /// All replicas have what any of them had at this second.
+    #[must_use]
+    pub fn compared(self) -> Option<Seconds> {
+        self.held_repair.or(self.repaired)
+    }
+
     /// What holds for both.
     #[must_use]
     pub fn earliest(self, other: Self) -> Self {
+        let repaired = self.repaired.min(other.repaired);
+        let compared = self.compared().min(other.compared());
         Self {
-            repaired: self.repaired.min(other.repaired),
+            repaired,
+            held_repair: compared.filter(|_| compared > repaired),
             paxos_settled_before: self.paxos_settled_before.min(other.paxos_settled_before),
         }
     }

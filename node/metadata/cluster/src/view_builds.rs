@@ -154,7 +154,7 @@ impl ClusterState {
         };
         let ended = Some(self.truncation(view).seconds());
         let unrepaired = map.ranges().filter(|(first, tablet)| {
-            tablet.replicas.len() > 1 && map.repair_times(*first).repaired <= ended
+            tablet.replicas.len() > 1 && map.repair_times(*first).compared() <= ended
         });
         TokenRanges::from_iter(unrepaired.map(|(first, tablet)| (first, tablet.last_token)))
     }

@@ -382,6 +382,7 @@ mod tests {
             let [put, removed, time] = [0; 3].map(|_| rng.below(40).cast_signed());
             let times = RepairTimes {
                 repaired: (!rng.one_in(9)).then_some(Seconds(time)),
+                held_repair: None,
                 paxos_settled_before: (!rng.one_in(9)).then_some(WriteTime(time)),
             };
             let hosts = [0..3, 0..3, 0..1, 1..3][rng.index(4)].clone();

@@ -89,7 +89,7 @@ impl IncompleteRanges {
         }
         if let Some(map) = state.tablets.get(table) {
             let tablets = map.overlapping_ranges(Token(new.first), Token(new.last));
-            let times = tablets.filter_map(|(first, _)| map.repair_times(first).repaired);
+            let times = tablets.filter_map(|(first, _)| map.repair_times(first).compared());
             let ahead = times.map(|time| time.0).filter(|time| *time > new.since);
             new.times_ahead = ahead.collect();
         }

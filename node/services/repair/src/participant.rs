@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{HostId, TableId, Token, Uuid};
+use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_rpc::body;
 use serde::Serialize;
@@ -237,7 +238,12 @@ impl Participant {
 
     async fn own_only_copies(&self) -> Result<OnlyCopies, NodeError> {
         // Before the hints, since a batch at ANY becomes hints before its entry is removed.
-        let batches = self.node.coordinator.batchlog().oldest_entries().await;
+        let state = self.node.states.load();
+        let batches = if state.feature_enabled(ClusterFeature::FINALIZED) {
+            self.node.coordinator.batchlog().oldest_entries().await
+        } else {
+            Ok(BTreeMap::new())
+        };
         let batches = batches.map_err(NodeError::Failed)?.into_iter();
         let batches = batches.map(|(table, second)| (table.0.as_u128(), second.0));
         // A hint is stored when its write has timed out at the latest.

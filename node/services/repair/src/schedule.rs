@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_schema::Table;
-use cql_types::{HostId, Seconds, TableId, Token};
+use cql_types::{Seconds, TableId, Token};
 use node_cluster::{ClusterState, Tablet, TokenRanges, empty_at};
 use node_env::{Backoff, Deadline, SeededRng, Stopwatch};
 
@@ -27,15 +27,47 @@ struct TableSchedule {
     /// The attempts that have failed in a row.
     failures: u32,
     not_before: Option<Deadline>,
-    /// While a node that is down holds the repair times back: when tablets were last compared, by their first and last tokens.
-    compared: BTreeMap<(Token, Token), Seconds>,
 }
 
-/// Whether no repair advances the times of a table, because a node that is down may keep undelivered writes.
-pub(crate) fn is_held(node: &RepairContext, state: &ClusterState, table: &Table) -> bool {
-    let is_up = |host: HostId| node.is_up(host);
-    let hosts = reporters(state, table, node.env.clock.purge_seconds(), is_up);
-    !hosts.into_iter().all(is_up)
+/// Whether a time is at least an interval away. One in the future is from clocks that were ahead.
+fn is_old(time: Option<Seconds>, interval_s: u32, now: Seconds) -> bool {
+    time.is_none_or(|time| time.0.abs_diff(now.0) >= interval_s.into())
+}
+
+/// Whether another repair would leave the repair times of a table old, because a node that is down may keep older writes.
+fn is_held(node: &RepairContext, state: &ClusterState, table: &Table, interval_s: u32) -> bool {
+    let (now, reports) = (node.env.clock.purge_seconds(), &node.repairs.only_copies);
+    let hosts = reporters(state, table, now, |host| node.is_up(host));
+    let mut down = hosts.into_iter().filter(|host| !node.is_up(*host));
+    down.any(|host| {
+        let holder = reports.absent((state, table.id), host, now);
+        holder.since.after(interval_s) <= now
+    })
+}
+
+/// Whether a repair that began in the state `before` has left all its tablets due, as an undecided Paxos value or an
+/// undelivered write does.
+pub(crate) fn is_stuck(
+    node: &RepairContext,
+    before: &ClusterState,
+    table: &Table,
+    tablets: &[(Token, Token)],
+) -> bool {
+    let (after, now) = (node.states.load(), node.env.clock.expiry_seconds());
+    let interval = interval_s(table, (node.options)().interval_s);
+    let is_free = !is_held(node, &after, table, interval);
+    let Some((old, new)) = before
+        .tablets
+        .get(table.id)
+        .zip(after.tablets.get(table.id))
+    else {
+        return false;
+    };
+    tablets.iter().all(|(token, _)| {
+        let (old, new) = (old.repair_times(*token), new.repair_times(*token));
+        old.compared() == new.compared()
+            || is_free && old.repaired == new.repaired && is_old(new.repaired, interval, now)
+    })
 }
 
 pub(crate) struct Schedule {
@@ -107,18 +139,12 @@ impl Schedule {
         );
         let is_periodic = self.uptime.elapsed().as_secs() >= interval.min(START_DELAY_S).into()
             && empty_at(state, table).0.abs_diff(now.0) >= interval.into();
-        if !schedule.compared.is_empty() && !is_held(node, state, table) {
-            schedule.compared.clear();
-        }
-        let compared = &schedule.compared;
-        let last_repair = |first: Token, tablet: &Tablet| {
-            let unrecorded = compared.get(&(first, tablet.last_token)).copied();
-            unrecorded.or(map.repair_times(first).repaired)
-        };
+        // Repairs repeat until tombstones may be purged, unless that waits for a node that is down.
+        let awaits_node = is_periodic && is_held(node, state, table, interval);
         schedule.loss.take_if(|(ranges, at)| {
             let is_open = |first: Token, tablet: &Tablet| {
                 // A time in the future is from clocks that were ahead, and the repair corrects it.
-                let repaired = last_repair(first, tablet);
+                let repaired = map.repair_times(first).compared();
                 tablet.replicas.len() > 1 && (repaired <= Some(*at) || repaired > Some(now))
             };
             *ranges = ranges.intersection(
@@ -134,20 +160,20 @@ impl Schedule {
         let emptied = views.filter(|view| state.truncation(*view).seconds() < now);
         let awaited = Vec::from_iter(emptied.map(|view| state.tokens_awaiting_repair(view)));
         let due = map.ranges().filter(|(first, tablet)| {
-            let is_old = || {
-                last_repair(*first, tablet)
-                    .is_none_or(|time| time.0.abs_diff(now.0) >= interval.into())
+            let needs_repair = || {
+                let times = map.repair_times(*first);
+                is_old(times.compared(), interval, now)
+                    || !awaits_node && is_old(times.repaired, interval, now)
             };
             let has_loss = schedule.loss.as_ref().is_some_and(|(ranges, _)| {
                 ranges.first_gap(*first, tablet.last_token) != Some((*first, tablet.last_token))
             });
-            let is_awaited = !compared.contains_key(&(*first, tablet.last_token))
-                && awaited
-                    .iter()
-                    .any(|tokens| tokens.first_gap(*first, tablet.last_token).is_none());
+            let is_awaited = awaited
+                .iter()
+                .any(|tokens| tokens.first_gap(*first, tablet.last_token).is_none());
             tablet.replicas.len() > 1
                 && (has_loss
-                    || (is_awaited || is_periodic && is_old())
+                    || (is_awaited || is_periodic && needs_repair())
                         && primary_replica(table.id, tablet) == Some(state.local.host_id))
                 && tablet.transition.is_none()
                 && tablet
@@ -157,13 +183,6 @@ impl Schedule {
         });
         due.map(|(first, tablet)| (first, tablet.last_token))
             .collect()
-    }
-
-    /// Notes a repair that `began` then, and could record no time because the table [`is_held`].
-    pub(crate) fn compared(&mut self, table: TableId, tablets: &[(Token, Token)], began: Seconds) {
-        let compared = &mut self.tables.entry(table).or_default().compared;
-        compared.extend(tablets.iter().map(|tokens| (*tokens, began)));
-        self.attempted(table, false);
     }
 
     pub(crate) fn attempted(&mut self, table: TableId, has_failed: bool) {

@@ -27,7 +27,7 @@ use crate::lost_paxos::LostPaxosState;
 use crate::notices;
 use crate::participant::Participant;
 use crate::remedies::{is_leaving, unshared_notices};
-use crate::schedule::{Schedule, is_held};
+use crate::schedule::{Schedule, is_stuck};
 use crate::session::BEFORE_CLOSE;
 use crate::status::RepairStatus;
 use crate::tasks::{RepairJob, RepairScope, RepairTask};
@@ -302,7 +302,6 @@ impl RepairService {
                 continue;
             }
             let task = node.repairs.begin_automatic(id);
-            let began = node.env.clock.expiry_seconds();
             let outcome = self
                 .repair(&task, table, &count_into(&task, due.clone()))
                 .await;
@@ -310,20 +309,7 @@ impl RepairService {
             match outcome {
                 Err(RepairError::Aborted) => return,
                 Err(error) => schedule.attempted(id, !error.is_transient()),
-                Ok(()) if is_held(node, &state, table) => schedule.compared(id, &due, began),
-                Ok(()) => {
-                    // An undecided Paxos value or an undelivered write holds the time back.
-                    let maps = state
-                        .tablets
-                        .get(id)
-                        .zip(node.states.load().tablets.get(id).cloned());
-                    let is_stuck = maps.is_some_and(|(old, new)| {
-                        due.iter().all(|(token, _)| {
-                            old.repair_times(*token).repaired == new.repair_times(*token).repaired
-                        })
-                    });
-                    schedule.attempted(id, is_stuck);
-                }
+                Ok(()) => schedule.attempted(id, is_stuck(node, &state, table, &due)),
             }
         }
     }

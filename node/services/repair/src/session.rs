@@ -276,7 +276,7 @@ impl<'s> Session<'s> {
             };
             node.repairs
                 .only_copies
-                .hold(table, &hosts, is_up, ask)
+                .hold(table, &hosts, now, is_up, ask)
                 .await
         }
     }
@@ -684,6 +684,7 @@ impl<'s> Session<'s> {
             held: Some(held).filter(|held| *held < self.began()),
             times: RepairTimes {
                 repaired: Some(began).filter(|began| *began > Seconds(0)),
+                held_repair: None,
                 paxos_settled_before: Some(settled).filter(|ballot| *ballot > WriteTime::MIN),
             },
         };

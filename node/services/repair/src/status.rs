@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds};
-use node_cluster::{ClusterFeature, ClusterState, PurgeHold, empty_at};
+use node_cluster::{ClusterFeature, ClusterState, PurgeHold, RepairTimes, empty_at};
 use node_storage::Storage;
 
 use crate::local_session::stored_ranges;
-use crate::only_copies::{Cause, Holder, reporters};
+use crate::only_copies::{Cause, Holder};
 use crate::tasks::Repairs;
 
 /// So many tables are named for one cause.
@@ -53,8 +53,7 @@ pub struct RepairStatus {
     pub age_s: u64,
     /// Whether that is more than twice the interval.
     pub is_overdue: bool,
-    /// The nodes that a repair needs and that are down or not upgraded, and the one at which this node's last attempt has failed
-    /// or whose undelivered writes have held it back.
+    /// The nodes that a repair needs and that are down or not upgraded, and the one at which this node's last attempt has failed.
     pub blocked_by: BTreeSet<HostId>,
 }
 
@@ -79,17 +78,11 @@ impl RepairStatus {
                 .iter()
                 .filter(|tablet| tablet.replicas.len() > 1)
         };
-        let oldest = tablets()
-            .map(|tablet| map.repair_times(tablet.last_token).repaired)
-            .min()?;
-        let since = oldest.into_iter().fold(empty_at(state, table), Ord::max);
-        let age_s = now.0.saturating_sub(since.0).max(0).unsigned_abs();
+        let age_s = oldest_age_s(table, state, RepairTimes::compared, now)?;
         let interval = u64::from(interval_s(table, configured_interval_s));
         let needs_all = table.options.tombstone_gc.mode == TombstoneGcMode::Repair;
-        let reporters = reporters(state, table, now, |host| !down.contains(&host));
         let is_needed = |host: HostId| {
-            reporters.contains(&host)
-                || needs_all && topology.is_member(host) && !is_long_out(state, table, host, now)
+            needs_all && topology.is_member(host) && !is_long_out(state, table, host, now)
                 || tablets().any(|tablet| tablet.storage_on(host).is_some())
         };
         let blockers = topology.present().filter(|(host, node)| {
@@ -101,17 +94,28 @@ impl RepairStatus {
             .get(&table.id)
             .copied()
             .filter(|_| age_s > interval);
-        let holder = lasting_holder(table, state, repairs, configured_interval_s, now)
-            .filter(|_| age_s > interval);
-        let last_attempt = failed_at
-            .into_iter()
-            .chain(holder.map(|holder| holder.host));
         Some(Self {
             age_s,
             is_overdue: age_s > 2 * interval,
-            blocked_by: blockers.map(|(host, _)| host).chain(last_attempt).collect(),
+            blocked_by: blockers.map(|(host, _)| host).chain(failed_at).collect(),
         })
     }
+}
+
+/// The greatest age of one of the repair times of a table's replicated tablets, but at most the age of its rows.
+fn oldest_age_s(
+    table: &Table,
+    state: &ClusterState,
+    time: impl Fn(RepairTimes) -> Option<Seconds>,
+    now: Seconds,
+) -> Option<u64> {
+    let map = state.tablets.get(table.id)?;
+    let replicated = map.tablets().iter().filter(|one| one.replicas.len() > 1);
+    let oldest = replicated
+        .map(|tablet| time(map.repair_times(tablet.last_token)))
+        .min()?;
+    let since = oldest.into_iter().fold(empty_at(state, table), Ord::max);
+    Some(now.0.saturating_sub(since.0).max(0).unsigned_abs())
 }
 
 /// The node that has held back this node's last repair of a table by more than the time between repairs.
@@ -130,11 +134,10 @@ fn lasting_holder(
     })
 }
 
-/// For health: the tables whose repair is overdue because of undelivered writes, in one sentence for each cause.
+/// For health: the tables whose repair time undelivered writes have held back for two intervals, in one sentence for each cause.
 #[must_use]
 pub fn purge_problems(
     state: &ClusterState,
-    down: &BTreeSet<HostId>,
     repairs: &Repairs,
     configured_interval_s: u32,
     now: Seconds,
@@ -146,8 +149,8 @@ pub fn purge_problems(
         .filter_map(|id| state.schema.table_by_id(id))
     {
         if let Some(holder) = lasting_holder(table, state, repairs, configured_interval_s, now)
-            && RepairStatus::of(table, state, down, repairs, configured_interval_s, now)
-                .is_some_and(|status| status.is_overdue)
+            && oldest_age_s(table, state, |times| times.repaired, now)
+                > Some(2 * u64::from(interval_s(table, configured_interval_s)))
         {
             let names = by_cause.entry(cause_and_remedy(state, holder)).or_default();
             names.push(format!("{}.{}", table.keyspace, table.name));

@@ -2,7 +2,7 @@
 
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{TableId, Token, WriteTime};
-use node_cluster::{ClusterState, RepairRecord, RepairTimes, Tablet};
+use node_cluster::{ClusterFeature, ClusterState, RepairRecord, RepairTimes, Tablet};
 use system_tables::system::tablets;
 use system_tables::{Change, Group0, Timestamp};
 
@@ -22,13 +22,16 @@ pub(crate) fn repair_rows(
     }) else {
         return Change::new();
     };
+    let has_held_times = state.feature_enabled(ClusterFeature::FINALIZED);
     let mut rows = Vec::new();
     let ranges = record.ranges.iter();
     for (first, tablet) in ranges.flat_map(|(first, last)| map.overlapping_ranges(first, last)) {
         if record.ranges.first_gap(first, tablet.last_token).is_none() {
             let old = map.repair_times(first);
+            let (repaired, compared) = (record.repair_time(old.repaired), record.times.repaired);
             let new = RepairTimes {
-                repaired: record.repair_time(old.repaired),
+                repaired,
+                held_repair: compared.filter(|_| has_held_times && compared > repaired),
                 paxos_settled_before: record
                     .times
                     .paxos_settled_before
@@ -83,7 +86,7 @@ pub(crate) fn mode_change_rows(
     else {
         return (Change::new(), false);
     };
-    let is_repaired = |tablet: &&Tablet| map.repair_times(tablet.last_token).repaired.is_some();
+    let is_repaired = |tablet: &&Tablet| map.repair_times(tablet.last_token).compared().is_some();
     let mut repaired = map.tablets().iter().filter(is_repaired);
     let rows = rows_for_each(repaired.by_ref().take(tablets_max), &|tablet| {
         let old = map.repair_times(tablet.last_token);
@@ -93,6 +96,7 @@ pub(crate) fn mode_change_rows(
             old,
             RepairTimes {
                 repaired: None,
+                held_repair: None,
                 ..old
             },
             at,
@@ -122,7 +126,14 @@ pub(super) fn time_rows(
         }
         None => tablets::clear_repair_time(&key, &row, at),
     };
-    repaired.and(match new.paxos_settled_before {
+    let held = match new.held_repair {
+        same if same == old.held_repair => Change::new(),
+        Some(time) => {
+            tablets::set_held_repair_time(&key, &row, Timestamp(time.0.saturating_mul(1_000)), at)
+        }
+        None => tablets::clear_held_repair_time(&key, &row, at),
+    };
+    repaired.and(held).and(match new.paxos_settled_before {
         same if same == old.paxos_settled_before => Change::new(),
         Some(ballot) => tablets::set_paxos_settled_before(&key, &row, ballot.0, at),
         None => tablets::clear_paxos_settled_before(&key, &row, at),

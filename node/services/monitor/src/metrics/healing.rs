@@ -23,7 +23,6 @@ pub(super) fn notices(node: &MonitorContext) -> Vec<String> {
     notices.extend(recovery.problems());
     notices.extend(purge_problems(
         recovery.state,
-        recovery.down,
         recovery.repairs,
         node.config.load().options.auto_repair_interval_in_seconds,
         recovery.now,

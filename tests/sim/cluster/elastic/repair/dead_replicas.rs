@@ -403,6 +403,7 @@ async fn record_time_ahead(member: &Member) {
         held: None,
         times: RepairTimes {
             repaired: Some(shared.env.clock.expiry_seconds().after(3_000)),
+            held_repair: None,
             paxos_settled_before: None,
         },
     };
@@ -729,5 +730,36 @@ fn a_damaged_replica_still_counts_toward_a_raft_majority() {
         assert!(matches!(lacking(cluster.node(1)), [count, 0] if count > 0));
         let _dead = cluster.lose(3).await;
         assert!(matches!(lacking(cluster.node(1)), [count, 0] if count > 0));
+    });
+}
+
+#[test]
+fn only_purging_waits_for_a_dead_node_that_is_no_replica() {
+    run(1, async {
+        let mut cluster = Cluster::for_repair(InjectedBugs::NONE, 4, TABLE).await;
+        let (replicas, others) = cluster.replicas(0);
+        let (reporter, absent, dead) = (replicas[0].number, replicas[1].host(), others[0].number);
+        let (dead, _machine) = cluster.lose(dead).await;
+        let (node, state) = (cluster.node(reporter), cluster.node(reporter).state());
+        let table = state.schema.table("k", "t").unwrap().id;
+        let token = messina_sim::tablets::token(&state, 0);
+        let incomplete = &node.node.shared.repairs.incomplete;
+        incomplete.add(&state, table, (token, token), Some(absent));
+        assert_says(node, INCOMPLETE);
+        cluster.repair_automatically(PERIOD_S);
+        assert!(within(120, || problems(node).is_empty()).await);
+        assert!(node.repair_times().iter().all(Option::is_none));
+
+        let repaired = || -> u64 {
+            let nodes = cluster.members.iter().map(|one| &one.node.shared);
+            nodes.map(|one| one.repairs.counters.tablets.get()).sum()
+        };
+        let before = repaired();
+        cluster.repair_automatically(60);
+        sleep(200 * SECOND).await;
+        let tablets = state.tablets.get(table).unwrap().tablets().iter();
+        let whole = tablets.filter(|one| one.storage_on(dead).is_none()).count() as u64;
+        let count = repaired() - before;
+        assert!((whole..=4 * whole).contains(&count), "{count} of {whole}");
     });
 }

@@ -357,6 +357,7 @@ fn a_repair_time_ahead_of_the_clocks_needs_a_full_repair() {
                 held: None,
                 times: RepairTimes {
                     repaired: Some(shared.env.clock.expiry_seconds().after(30)),
+                    held_repair: None,
                     paxos_settled_before: None,
                 },
             };

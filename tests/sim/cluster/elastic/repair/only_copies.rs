@@ -27,8 +27,8 @@ async fn with_spare_node(factor: u8, options: &str) -> Cluster {
 /// What health says if repairs are due every second.
 fn problems(member: &Member) -> String {
     let (node, state) = (&member.node.shared, member.state());
-    let (down, now) = (node.liveness.down.load(), node.env.clock.expiry_seconds());
-    node_repair::purge_problems(&state, &down, &node.repairs, 1, now).join("\n")
+    let now = node.env.clock.expiry_seconds();
+    node_repair::purge_problems(&state, &node.repairs, 1, now).join("\n")
 }
 
 #[track_caller]
@@ -400,5 +400,41 @@ fn no_repair_covers_a_logged_batch_that_is_not_replayed() {
         assert_eq!(node.run(All, SELECT).await, [0, 1]);
         node.repair_all().await;
         assert_eq!(problems(node), "");
+    });
+}
+
+#[test]
+fn repair_times_advance_although_some_node_is_always_down() {
+    run(1, async {
+        let mut cluster = Cluster::with_bugs(InjectedBugs::NONE, 4, 2, TABLE).await;
+        cluster.stop_balancer().await;
+        let (replicas, others) = cluster.replicas(0);
+        let (replica, first, second) = (replicas[0].number, others[0].number, others[1].number);
+        let repair = async |node: &Member| {
+            let token = messina_sim::tablets::token(&node.state(), 0);
+            let request = node_api::RepairRequest {
+                tablets: node_api::RepairTablets::Owning(vec![token]),
+                ..super::whole()
+            };
+            node.try_repair(request).await.unwrap();
+            let state = node.state();
+            let table = state.schema.table("k", "t").unwrap().id;
+            state.tablets.get(table).unwrap().repair_times(token)
+        };
+        let (_, machine) = cluster.lose(first).await;
+        sleep(10 * SECOND).await;
+        let earlier = repair(cluster.node(replica)).await;
+        assert!(earlier.repaired.is_none() && earlier.compared().is_some());
+
+        cluster.start(first, machine).await;
+        sleep(15 * SECOND).await;
+        let _stopped = cluster.lose(second).await;
+        sleep(10 * SECOND).await;
+        let later = repair(cluster.node(replica)).await;
+        // The second node may have taken a write after its report.
+        assert!(
+            later.repaired.is_some() && later.repaired <= earlier.compared().map(|at| at.after(1))
+        );
+        assert!(later.compared() > earlier.compared());
     });
 }
