@@ -220,6 +220,31 @@ fn a_value_that_a_node_does_not_take_blocks_no_hint_and_is_read_through_it() {
 }
 
 #[test]
+fn a_write_at_any_is_kept_although_no_replica_takes_a_message_of_its_size() {
+    run(1, async {
+        let table = "CREATE TABLE k.files (p int PRIMARY KEY, v blob)";
+        let (network, _members) = cluster(1, &[table]).await;
+        let mut machine = Machine::in_network(&network, 4, 1);
+        machine.set_num_tokens(0);
+        let options = &mut machine.options;
+        options.storage.part_bytes = PART_BYTES;
+        options.storage.log = LogOptions::with_segments(42 << 20);
+        options.storage.memtable_bytes = 256 << 20;
+        (options.query.frame_bytes, options.query.request_bytes) = (32 << 20, 64 << 20);
+        let large = Member::start(4, machine).await;
+        sleep(HEAL_TIMEOUT).await;
+        large.inject("rpc_send_write", Action::Fail);
+        let insert = "INSERT INTO k.files (p, v) VALUES (1, ?)";
+        write(&large, Consistency::Any, insert, (20 << 20) + 1)
+            .await
+            .unwrap();
+        sleep(Duration::from_secs(4)).await;
+        assert!(large.counters().hint_send_errors.get() > 0);
+        assert_eq!(large.counters().hints_discarded.get(), 0);
+    });
+}
+
+#[test]
 fn a_paxos_commit_is_applied_when_its_view_updates_nearly_fill_the_frame() {
     run(1, async {
         let schema = [

@@ -176,7 +176,7 @@ fn cause_and_remedy(state: &ClusterState, holder: Holder) -> String {
             "node {node}, which did not respond to the last repair and may keep undelivered writes; start or reconnect it, {IF_LOST}"
         ),
         Cause::Hints(target) => format!(
-            "the hints that node {node} keeps for node {}, which may be writes at ANY; start or reconnect the latter, {IF_LOST}",
+            "the hints that node {node} keeps for node {}, which may be writes at ANY; correct the error that the former logs, or start or reconnect the latter, {IF_LOST}",
             name(target)
         ),
         Cause::Batchlog => format!(

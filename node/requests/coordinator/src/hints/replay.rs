@@ -294,6 +294,7 @@ impl HintManager {
     }
 
     /// Sends hints, and returns how many. One that its node will never take is left out, or it would block the queue.
+    /// But an only copy waits until its node has the memory for it.
     async fn send_deliverable(
         &self,
         target: HostId,
@@ -306,6 +307,11 @@ impl HintManager {
             let sending = self.send_hints(target, hints, version, deadline);
             match (sending.await, hints) {
                 (Ok(()), _) => sent += hints.len() as u64,
+                (Err(error @ WriteError::TooLarge(_)), [hint])
+                    if hint.retention == Retention::OnlyCopy =>
+                {
+                    return Err(error);
+                }
                 (Err(error), [hint]) if error.is_rejection() => tracing::warn!(
                     node = %target,
                     table = %hint.mutation.table,
@@ -366,8 +372,18 @@ impl HintManager {
             began: self.clock.newest_time(),
             retention: Retention::OnlyCopy,
         }));
-        self.send_hints(host, &hints, state.topology.version, deadline)
-            .await
+        let mut unsent = vec![hints.as_slice()];
+        while let Some(part) = unsent.pop() {
+            let sending = self.send_hints(host, part, state.topology.version, deadline);
+            match sending.await {
+                Err(WriteError::TooLarge(_)) if part.len() > 1 => {
+                    let (first, second) = part.split_at(part.len() / 2);
+                    unsent.extend([second, first]);
+                }
+                sent => sent?,
+            }
+        }
+        Ok(())
     }
 
     /// Sends what a replay of the only copies of all shards would deliver. It reads only the queues that may have one.
