@@ -13,6 +13,7 @@ mod changelog;
 mod cycles;
 mod edges;
 mod exempt_cycles;
+mod guarantees;
 mod layers;
 mod log_messages;
 mod methods;
@@ -55,6 +56,11 @@ fn the_picture_of_the_layers_shows_every_crate() {
 #[test]
 fn named_paths_exist() {
     check(paths::stale_paths);
+}
+
+#[test]
+fn every_guarantee_names_checks_that_exist() {
+    check(guarantees::unchecked_promises);
 }
 
 #[test]
