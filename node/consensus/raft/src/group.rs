@@ -72,6 +72,8 @@ pub(crate) struct Group {
     applied: u64,
     /// The members as of `delivered`.
     members: Members,
+    /// The retired voter that was counted as agreeing since the last change of members.
+    spared: Option<MemberId>,
     /// The members after each change that is delivered and not applied.
     changes: VecDeque<(u64, Members)>,
     /// The members as of `applied`.
@@ -167,6 +169,7 @@ impl Group {
             delivered: state.applied,
             applied: state.applied,
             members: state.members.clone(),
+            spared: None,
             changes: VecDeque::new(),
             applied_members: state.members,
             restoring: None,

@@ -41,14 +41,12 @@ impl Group {
 
     /// The library's quorum cannot be replaced. A voter that always agrees gives the same one as leaving it out of an even set.
     pub(crate) fn answer_for_retired(&mut self, message: &PeerMessage) {
-        if !message.to().is_some_and(|to| self.members.can_spare(to)) {
+        let Some(voter) = message.to().filter(|to| self.members.can_spare(*to)) else {
             return;
-        }
-        // Other voters decide on the entries behind a change of members, and may not be able to spare this one.
-        let log = self.raw.store();
-        let mut pending = log.entries_after(self.delivered).into_iter();
-        let change = pending.find(|entry| matches!(entry.payload, Payload::Members(_)));
-        let index = change.map_or(log.last(), |entry| entry.index);
+        };
+        self.spared = Some(voter);
+        // The whole log, because a leader commits the change of an earlier term only with a later entry of its own.
+        let index = self.raw.store().last();
         for response in message.agreeing_responses(index) {
             self.call_and_observe(|raw| drop(raw.step(response)));
         }

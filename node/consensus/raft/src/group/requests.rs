@@ -229,6 +229,13 @@ impl Group {
     }
 
     pub(super) fn apply_conf_change(&mut self, index: u64, change: &MembersChange) {
+        // The new voters decide on all that is not committed yet, and may not be able to spare the retired one.
+        let committed = self.raw.raft.raft_log.committed;
+        if let Some(voter) = self.spared.take()
+            && let Some(progress) = self.raw.raft.mut_prs().get_mut(voter.get())
+        {
+            progress.matched = progress.matched.min(committed);
+        }
         let change = change.to_proto();
         match self.call_and_observe(|raw| raw.apply_conf_change(&change)) {
             Some(Ok(state)) => {

@@ -44,10 +44,40 @@ fn a_change_to_an_odd_set_ends_the_answers() {
     let leader = world.leader().unwrap();
     let addition = vec![MemberStep::AddVoter(member(5))];
     world.change(leader, addition).unwrap();
+    let (follower, index) = (3 - leader, world.status(leader).last_index);
+    while world.status(follower).last_index < index {
+        world.step();
+    }
+    // The retired voter agrees to this command before the change is committed, and the follower after that.
+    world.blocked.insert((leader, follower));
     world.propose(leader);
+    world.run(20);
+    world.blocked.clear();
     world.run(1_000);
     assert!(world.status(leader).members.is_joint());
     assert_eq!(world.acknowledged(), 0);
+}
+
+#[test]
+fn a_new_leader_commits_the_removal_that_a_dead_one_has_proposed() {
+    let mut world = World::new(1, &[1, 2, 3, 4]);
+    world.run(400);
+    let dead = world.leader().unwrap();
+    let [retired, one, other] = [0, 1, 2].map(|ahead| 1 + (dead + ahead) % 4);
+    world.crash(retired, FOR_GOOD);
+    world.blocked.extend([(one, dead), (other, dead)]);
+    let removal = vec![MemberStep::Remove(member(retired))];
+    world.change(dead, removal).unwrap();
+    world.run(20);
+    assert_eq!(world.status(one).last_index, world.status(dead).last_index);
+    world.crash(dead, FOR_GOOD);
+    world.retired.extend([(one, retired), (other, retired)]);
+    world.run(2_000);
+    let leader = world.leader().unwrap();
+    world.propose(leader);
+    world.run(200);
+    assert_eq!(world.acknowledged(), 1);
+    assert_eq!(world.status(leader).members, voters([dead, one, other]));
 }
 
 /// The world checks all the time for two leaders in a term, two entries in one place, and stale reads.
