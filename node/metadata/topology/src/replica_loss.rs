@@ -38,6 +38,8 @@ pub struct ReplicaReport<L> {
     pub log: L,
     /// The sets of member ids of which it needs a majority each; none if it cannot lead.
     pub voters: Vec<BTreeSet<u64>>,
+    /// Whether it does without a single retired voter of even sets, once it knows of that.
+    pub may_spare: bool,
 }
 
 impl<L> ReplicaReport<L> {
@@ -51,7 +53,9 @@ impl<L> ReplicaReport<L> {
 }
 
 /// Whether retired voters leave every replica short of a majority for good. No log of the group can grow then.
-fn is_blocked<L>(
+///
+/// The asker judges who can spare a voter, because a replica may learn of the retirement just after it has reported.
+fn is_blocked<L: Ord>(
     tablet: &Tablet,
     topology: &Topology,
     reports: &BTreeMap<HostId, ReplicaReport<L>>,
@@ -65,11 +69,29 @@ fn is_blocked<L>(
         }
         None => group.is_retired(**id, topology.version),
     };
-    let is_lost =
-        |voters: &BTreeSet<u64>| 2 * voters.iter().filter(is_gone).count() >= voters.len();
+    let log_of = |id: &u64| Some(&reports.get(&group.host(*id)?)?.log);
+    let is_stuck = |one: &ReplicaReport<L>| {
+        let all = one.voters.iter().flatten();
+        let retired =
+            BTreeSet::from_iter(all.filter(|id| group.is_retired(**id, topology.version)));
+        let has_retired = |voters: &BTreeSet<u64>| retired.iter().any(|id| voters.contains(*id));
+        let spares = one.may_spare
+            && retired.len() == 1
+            && (one.voters.iter()).all(|set| !has_retired(set) || set.len().is_multiple_of(2));
+        one.voters.iter().any(|set| {
+            let gone = set.iter().filter(is_gone).count();
+            if spares && has_retired(set) && 2 * gone == set.len() {
+                // It needs the vote of each that is left, and one with a longer log refuses that.
+                let mut left = set.iter().filter(|id| !is_gone(id));
+                left.any(|id| log_of(id) > Some(&one.log))
+            } else {
+                2 * gone >= set.len()
+            }
+        })
+    };
     let mut candidates = reports.values().filter(|one| !one.voters.is_empty());
     (candidates.clone()).any(|one| one.has_retired_voter(tablet, topology))
-        && candidates.all(|one| one.voters.iter().any(is_lost))
+        && candidates.all(is_stuck)
 }
 
 fn hosts(replicas: &[TabletReplica]) -> BTreeSet<HostId> {
@@ -155,5 +177,64 @@ impl ReplicaLoss {
             new_replicas: None,
             is_lossless,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cql_types::{ShardId, Token, Uuid};
+    use node_cluster::RaftGroup;
+    use system_tables::types::NodeState;
+
+    use super::*;
+    use crate::fixtures::{host, topology};
+
+    const EVEN: &[u64] = &[1, 2, 3, 4];
+
+    fn report(log: u64, voters: &[&[u64]]) -> ReplicaReport<u64> {
+        ReplicaReport {
+            is_suspended: false,
+            log,
+            voters: Vec::from_iter(voters.iter().map(|set| set.iter().copied().collect())),
+            may_spare: true,
+        }
+    }
+
+    /// The members 1 and 2 report, the node of 3 is excluded, and 4 and 5 are retired. The voter 1,000,000 is new.
+    fn are_blocked(first: ReplicaReport<u64>, second: ReplicaReport<u64>) -> bool {
+        let hosts = [1, 2, 3].map(|number| host(number, 1));
+        let mut topology = topology(&[1, 2, 3].map(|number| (number, NodeState::Normal)));
+        topology.nodes.get_mut(&host(3, 1)).unwrap().is_excluded = true;
+        let group = RaftGroup::founded(Uuid::nil(), Token::MIN, hosts.into_iter());
+        let shard = ShardId(0);
+        let tablet = Tablet {
+            last_token: Token::MAX,
+            replicas: Vec::from(hosts.map(|host| TabletReplica { host, shard })),
+            transition: None,
+            raft_group: Some(Arc::new(group)),
+        };
+        let reports = BTreeMap::from([(host(1, 1), first), (host(2, 1), second)]);
+        is_blocked(&tablet, &topology, &reports)
+    }
+
+    #[test]
+    fn a_group_that_spares_its_retired_voter_is_not_blocked() {
+        assert!(!are_blocked(report(1, &[EVEN]), report(2, &[EVEN])));
+        let unable = ReplicaReport {
+            may_spare: false,
+            ..report(1, &[EVEN])
+        };
+        assert!(are_blocked(unable.clone(), unable));
+        let two_retired = report(1, &[&[1, 2, 4, 5]]);
+        assert!(are_blocked(two_retired.clone(), two_retired));
+    }
+
+    #[test]
+    fn a_member_that_spares_a_voter_is_of_no_use_beside_a_longer_log() {
+        let joint = report(2, &[&[1, 2, 3, 4, 1_000_000], EVEN]);
+        assert!(are_blocked(report(1, &[EVEN]), joint.clone()));
+        assert!(!are_blocked(report(2, &[EVEN]), joint));
     }
 }

@@ -161,6 +161,7 @@ mod tests {
             Outcome::Covered(WriteTime(5), Token(7)),
             Outcome::Standing(crate::Standing {
                 voters: vec![[1, 2].into(), [1, 2, 3].into()],
+                may_spare: true,
                 ..crate::Standing::default()
             }),
             Outcome::Time(WriteTime(5)),

@@ -125,6 +125,8 @@ pub struct Standing {
     pub end: LogEnd,
     /// The sets of member ids of which it needs a majority each: two during a change of members, and none if it cannot lead.
     pub voters: Vec<BTreeSet<u64>>,
+    /// Whether it does without a single retired voter of even sets, once it knows of that. Never while a node of release 0.5 may ask.
+    pub may_spare: bool,
 }
 
 /// The result of an [`Operation`].

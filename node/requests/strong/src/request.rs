@@ -309,7 +309,8 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
         }
         Ok(Outcome::Standing(one)) => {
             let (voters, end) = (encode_voters(&one.voters), encode_end(one.end));
-            with(STANDING, &[&[one.is_suspended.into()], &voters, &end])
+            let flags = u8::from(one.is_suspended) | (u8::from(one.may_spare) << 1);
+            with(STANDING, &[&[flags], &voters, &end])
         }
         Ok(Outcome::Frozen(log)) => {
             let (term, index) = (log.term.to_le_bytes(), log.index.to_le_bytes());
@@ -357,6 +358,16 @@ pub(crate) fn decode_response(response: &Bytes, operation: &Operation) -> Respon
     })
 }
 
+fn decode_standing(body: &mut Bytes) -> Result<Standing, MessageError> {
+    let flags = body.try_get_u8()?;
+    Ok(Standing {
+        is_suspended: flags & 1 != 0,
+        may_spare: flags & 2 != 0,
+        voters: decode_voters(body)?,
+        end: decode_end(body)?,
+    })
+}
+
 fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, MessageError> {
     let failed = |error| Outcome::Conditional(Err(error));
     Ok(Ok(match (body.try_get_u8()?, operation) {
@@ -387,11 +398,7 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             WriteTime(body.try_get_i64_le()?),
             Token(body.try_get_i64_le()?),
         ),
-        (STANDING, Operation::Standing) => Outcome::Standing(Standing {
-            is_suspended: body.try_get_u8()? != 0,
-            voters: decode_voters(&mut body)?,
-            end: decode_end(&mut body)?,
-        }),
+        (STANDING, Operation::Standing) => Outcome::Standing(decode_standing(&mut body)?),
         (FROZEN, Operation::Frozen(_)) => Outcome::Frozen(FrozenLog {
             term: body.try_get_u64_le()?,
             index: body.try_get_u64_le()?,

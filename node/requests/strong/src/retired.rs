@@ -13,6 +13,12 @@ use node_raft::MemberId;
 use crate::context::Context;
 use crate::group::Group;
 
+/// Whether a member spares a single retired voter as soon as that has left its tablet, whatever becomes of other tablets.
+pub(crate) fn may_spare(group: &Group, cx: &Context) -> bool {
+    cx.state.feature_enabled(ClusterFeature::DataFormat6)
+        && group.machine.is_some_and(|one| one.first == group.first)
+}
+
 /// The retired voter that a member counts as agreeing.
 pub(crate) fn spared_voter(group: &Group, cx: &Context) -> Option<MemberId> {
     // A member of release 0.5 with the longest log could neither lead nor let another member lead.

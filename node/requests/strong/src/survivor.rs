@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::groups::{Groups, id_of, wanted};
 use crate::log_store::Identity;
 use crate::operation::{LogEnd, Refusal, Standing};
-use crate::retired::spared_voter;
+use crate::retired::may_spare;
 
 /// Where this shard's replica of a tablet stands. `last` is its last token as the asker knows it: this node may not even have
 /// applied the split in group 0.
@@ -61,17 +61,14 @@ pub(crate) fn standing(
     let members = log.and_then(|log| cx.driver.members(log.id));
     let voters = members.iter().flat_map(|all| [&all.voters, &all.outgoing]);
     let voters = voters.filter(|set| !set.is_empty());
+    let voters = Vec::from_iter(voters.map(|set| set.iter().map(|id| id.get()).collect()));
     let running = log.and_then(|log| groups.running.get(&log.id));
-    let spared = running.and_then(|group| spared_voter(group, cx));
-    let voters = Vec::from_iter(voters.map(|set| {
-        let needed = set.iter().filter(|id| Some(**id) != spared);
-        needed.map(|id| id.get()).collect()
-    }));
     // What is kept of a former member says nothing about a new one.
     let left = groups.suspended.get(&id_of(group));
     Ok(Standing {
         is_suspended: left.is_some_and(|left| left.0.identity.member == member),
         end: end.unwrap_or_default(),
         voters,
+        may_spare: running.is_some_and(|group| may_spare(group, cx)),
     })
 }

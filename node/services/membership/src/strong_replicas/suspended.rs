@@ -153,6 +153,7 @@ async fn examine(
             is_suspended: standing.is_suspended,
             log: standing.end.rank(),
             voters: standing.voters,
+            may_spare: standing.may_spare,
         };
         Some((host, report))
     };
