@@ -442,7 +442,10 @@ impl Leader {
         }
         // A merge may have been told the last write time already.
         let route = cx.state.route(scope.table);
-        let is_frozen = route.is_some_and(|route| route.tablet(request.token).merge().is_some());
+        let is_frozen = route.is_some_and(|route| {
+            let group = route.tablet(request.token).raft_group.as_deref();
+            group.is_some_and(|one| cx.is_frozen(one))
+        });
         let Some(clock) = clock_time(request, cx).filter(|_| !is_frozen) else {
             return false;
         };

@@ -388,6 +388,8 @@ fn silence_group_0(cluster: &Cluster) {
 fn a_merge_is_called_off_without_group_0() {
     run(1, async {
         let cluster = halves(InjectedBugs::NONE).await;
+        let expiring = "UPDATE k.t USING TTL 3 SET v = 7 WHERE p = 0";
+        cluster.node(1).run(One, expiring).await;
         let (leader, other) = hold_merge(&cluster).await;
         silence_group_0(&cluster);
         let refused = cluster.node(other).request(One, UPDATE).await.unwrap_err();
@@ -397,6 +399,10 @@ fn a_merge_is_called_off_without_group_0() {
             injections.disable(BEFORE_ENDING).unwrap();
         }
         sleep(5 * SECOND).await;
+        // This condition must first put the expiry into the log.
+        let conditional = "UPDATE k.t SET v = 8 WHERE p = 0 IF v = null";
+        answer(cluster.node(other), conditional).await.unwrap();
+        assert!(all_read(&cluster, SELECT, &[8]).await);
         set_all(&cluster, 1).await;
         assert!(all_read(&cluster, VALUES, &all(1)).await);
         assert_eq!(cluster.node(leader).state().tablets.frozen().count(), 2);
