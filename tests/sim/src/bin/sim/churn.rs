@@ -172,6 +172,10 @@ impl<'a> Operator<'a> {
             sleep(random_duration(&mut rng, 1_000)).await;
             if rng.one_in(3) {
                 self.resize(&mut rng).await;
+                let mut own = rng.fork("merge");
+                if !self.has_many_tablets.get() && own.one_in(3) {
+                    strong::lose_group_0_in_a_merge(self.world, own).await;
+                }
             } else if let Some(node) = self.any_node(&mut rng) {
                 strong::move_between_shards(self.world, &node, &mut rng).await;
             }

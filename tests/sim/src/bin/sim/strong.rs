@@ -8,13 +8,14 @@ use cql_types::Consistency::{One, Quorum};
 use cql_types::ShardId;
 use messina::boot::NodeShared;
 use messina_sim::machine::Machine;
-use messina_sim::tablets::{migration, replicas};
-use node_env::injection::{Action, Parameters, Times};
+use messina_sim::tablets::{migration, replicas, tablets};
+use node_cluster::ClusterState;
+use node_env::injection::{Action, Parameters, Scope, Times};
 use node_env::{Rng as _, SeededRng};
-use node_rpc::verb;
+use node_rpc::verb::{self, Verb};
 use tokio::time::{sleep, timeout};
 
-use crate::world::{World, random_duration, until};
+use crate::world::{Host, World, random_duration, until};
 use crate::{faults, update};
 
 pub(crate) const KEYSPACE_OPTIONS: &str =
@@ -170,6 +171,57 @@ pub(crate) fn delay_merge_or_move(world: &World, rng: &mut SeededRng) {
         let injections = &node.env.injections;
         let enabled = injections.enable(point, action, times, Parameters::new());
         enabled.unwrap();
+    }
+}
+
+/// Whether the newest state of group 0 soon has a property, which may last only for a few messages.
+async fn catch_state(world: &World, holds: impl Fn(&ClusterState) -> bool) -> bool {
+    let caught = async {
+        while !holds(&world.state()) {
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(Duration::from_secs(10), caught).await.is_ok()
+}
+
+/// A node receives nothing of a verb until the guard is dropped.
+fn drop_received(node: &NodeShared, verb: &Verb) -> Scope {
+    let (injections, point) = (&node.env.injections, verb.receive_point.name);
+    let scope = injections.enable_within(point, Action::Fail, Times::Always, Parameters::new());
+    scope.unwrap()
+}
+
+/// Takes the quorum from group 0 when the next merge has begun, mostly for long enough that its tablets thaw by themselves.
+pub(crate) async fn lose_group_0_in_a_merge(world: &World, mut rng: SeededRng) {
+    let is_frozen = |state: &ClusterState| state.tablets.frozen().next().is_some();
+    if !catch_state(world, is_frozen).await {
+        return;
+    }
+    tracing::info!("silencing group 0 during a merge");
+    let nodes = world.serving();
+    let _guards = Vec::from_iter(nodes.iter().map(|node| drop_received(node, &verb::GROUP0)));
+    drop(nodes);
+    sleep(Duration::from_secs(2) + random_duration(&mut rng, 4_000)).await;
+    if is_frozen(&world.state()) {
+        world.count("merges without group 0");
+    }
+}
+
+/// When a node gives up one of four replicas, cuts another one off, before or while the leader removes the retired voter.
+pub(crate) async fn cut_beside_a_retired_voter(world: &World, host: &Host, mut rng: SeededRng) {
+    let has_left = |state: &ClusterState| tablets(state).iter().any(|one| one.replicas.len() == 3);
+    if !catch_state(world, has_left).await {
+        return;
+    }
+    // A leader proposes the removal at its next tick.
+    sleep(random_duration(&mut rng, 60)).await;
+    let victim = world.host(leader(world, &mut rng));
+    if let Some(node) = victim.shared().filter(|_| victim.address != host.address) {
+        tracing::info!(victim = %victim.address, "cutting a replica off beside a retired voter");
+        let _guard = drop_received(&node, &verb::TABLET_RAFT);
+        drop(node);
+        sleep(Duration::from_secs(2) + random_duration(&mut rng, 3_000)).await;
+        world.count("cuts beside a retired voter");
     }
 }
 

@@ -127,6 +127,21 @@ fn a_node_joins_while_another_is_away() {
     });
 }
 
+#[test]
+fn merges_meet_a_group_0_without_a_quorum() {
+    assert_covers(first_seeds("churn-strong-cas", 30), |counts, _| {
+        counts.contains_key("merges without group 0")
+    });
+}
+
+#[test]
+fn a_replica_fails_beside_a_retired_voter() {
+    let seeds = seeds_of(OPERATIONS, 0, 6, &["forced-start", "strong", "factor-4"]);
+    assert_covers(seeds.map(|seed| (OPERATIONS, seed)), |counts, _| {
+        counts.contains_key("cuts beside a retired voter")
+    });
+}
+
 const HEALING_RUNS: [Run; 3] = [
     ("healing-hints", 1),
     ("healing-counter", 2),

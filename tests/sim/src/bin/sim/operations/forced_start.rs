@@ -11,7 +11,9 @@ use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND};
 use super::node_loss::allow_losses;
+use super::plan::Feature;
 use super::steps::repeat;
+use crate::strong;
 use crate::world::{random_duration, until};
 
 pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
@@ -47,6 +49,9 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     })
     .await;
     host.lacks_writes.set(true);
+    if cluster.plan.has(Feature::Strong) && cluster.operator.factor() == 4 {
+        strong::cut_beside_a_retired_voter(world, &host, rng.fork("retired voter")).await;
+    }
     cluster.allow_damage(rng).await;
     cluster.catch_up().await;
     let repair = async || {
