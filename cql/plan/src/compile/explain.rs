@@ -37,7 +37,7 @@ impl PlanSummary {
     /// Of an INSERT, UPDATE or DELETE.
     #[must_use]
     pub fn of_write(plan: &WritePlan) -> Self {
-        Self::new(write(plan))
+        Self::new(write(plan, may_span_partitions(plan)))
     }
 
     /// The summary of a transaction.
@@ -101,7 +101,7 @@ pub(crate) fn explain(
 fn lines(kind: &PreparedKind) -> Vec<String> {
     match kind {
         PreparedKind::Read(plan) => read(plan),
-        PreparedKind::Write(plan) => write(plan),
+        PreparedKind::Write(plan) => write(plan, may_span_partitions(plan)),
         PreparedKind::Batch(batch) => {
             let word = match batch.statements.first() {
                 _ if batch.is_conditional() => "conditional",
@@ -111,7 +111,9 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
             };
             let mut lines = vec![format!("{word} batch of {}", batch.statements.len())];
             for statement in &batch.statements {
-                lines.extend(write(statement).into_iter().map(|line| format!("  {line}")));
+                let may_span = batch.statements.len() > 1 || may_span_partitions(statement);
+                let part = write(statement, batch.logged && may_span);
+                lines.extend(part.into_iter().map(|line| format!("  {line}")));
             }
             lines
         }
@@ -335,7 +337,12 @@ fn reads_images(plan: &WritePlan) -> bool {
         }
 }
 
-fn write(plan: &WritePlan) -> Vec<String> {
+fn may_span_partitions(plan: &WritePlan) -> bool {
+    !plan.partition.iter().all(ValueSet::is_single_valued)
+}
+
+/// `is_atomic_group` says that it may write several partitions, or be one of several statements, that must change together.
+fn write(plan: &WritePlan, is_atomic_group: bool) -> Vec<String> {
     let (table, mut lines) = (&*plan.table, rows_written(plan));
     if let Some(conditions) = &plan.conditions {
         let columns = Vec::from_iter(conditions.terms().iter().map(|term| &*term.column.name));
@@ -355,7 +362,11 @@ fn write(plan: &WritePlan) -> Vec<String> {
         } else {
             ""
         };
-        lines.push(format!("strongly consistent: {first}one Raft round for each partition, at any consistency level"));
+        lines.push(if is_atomic_group && !table.is_counter() {
+            format!("strongly consistent: one transaction if several partitions are written; otherwise {first}one Raft round, at any consistency level")
+        } else {
+            format!("strongly consistent: {first}one Raft round for each partition, at any consistency level")
+        });
         lines.extend(strong_views(plan));
         return lines;
     }
