@@ -799,6 +799,9 @@ impl<'c> Reconciler<'c> {
                     .command
                     .passes(self.table, &subject, &mut self.stats.rejected));
         if !passes || self.command.distinct {
+            if live && self.table.is_strongly_consistent {
+                self.stats.note_hidden(&subject);
+            }
             self.out.truncate(start);
             current.announced = was_announced;
         }
@@ -835,6 +838,8 @@ impl<'c> Reconciler<'c> {
             self.out.push(ITEM_STATIC_ONLY);
             self.rows += 1;
             self.rows_left = self.rows_left.saturating_sub(1);
+        } else if self.table.is_strongly_consistent {
+            self.stats.note_hidden(&subject);
         }
     }
 

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use cql_types::{PartitionKey, Seconds, Token, length_u32, length_usize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::Position;
+use super::{FilterRow, Position};
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
 use crate::digest::digest_128;
 use crate::row::{ColumnRef, RowRef};
@@ -59,6 +59,32 @@ pub struct ReadStats {
     /// The latest second at which something has expired that the read would otherwise have seen, or 0. It stays on the
     /// node that has read, and so takes no part in comparisons.
     pub last_expiry: Seconds,
+    /// In a strongly consistent table: the first second at which a cell expires that a filter or DISTINCT has looked at and left
+    /// out, or 0. It stays on that node too.
+    pub hidden_expiry: Seconds,
+}
+
+fn next_expiry_of(row: RowRef<'_>, after: Seconds) -> Seconds {
+    let mut next = Seconds::MAX;
+    let mut note = |ttl: u32, expires_at: Seconds| {
+        if ttl > 0 && expires_at > after {
+            next = next.min(expires_at);
+        }
+    };
+    if let Some(marker) = row.liveness() {
+        note(marker.ttl, marker.expires_at);
+    }
+    for (_, column) in row.cells() {
+        match column {
+            ColumnRef::Simple(cell) => note(cell.ttl, cell.expires_at),
+            ColumnRef::Complex(complex) => {
+                for (_, cell) in complex.elements() {
+                    note(cell.ttl, cell.expires_at);
+                }
+            }
+        }
+    }
+    next
 }
 
 impl PartialEq for ReadStats {
@@ -87,6 +113,27 @@ impl ReadStats {
         self.rejected = self.rejected.wrapping_add(other.rejected);
         self.is_index_building |= other.is_index_building;
         self.note_expiry(other.last_expiry);
+        self.note_hidden_expiry(other.hidden_expiry);
+    }
+
+    /// Notes a row that has decided the result, and is not a part of it.
+    pub(super) fn note_hidden(&mut self, subject: &FilterRow<'_>) {
+        for row in subject.row.into_iter().chain(subject.static_row) {
+            self.note_hidden_expiry(next_expiry_of(row, Seconds::MIN));
+        }
+    }
+
+    fn note_hidden_expiry(&mut self, second: Seconds) {
+        let is_first = self.hidden_expiry.0 == 0 || second < self.hidden_expiry;
+        if is_first && second.0 != 0 && second != Seconds::MAX {
+            self.hidden_expiry = second;
+        }
+    }
+
+    /// Whether a cell that was left out has expired by a second.
+    #[must_use]
+    pub const fn has_hidden_expiry_by(&self, second: Seconds) -> bool {
+        self.hidden_expiry.0 != 0 && self.hidden_expiry.0 <= second.0
     }
 
     #[inline]
@@ -143,32 +190,14 @@ impl ReadResult {
         }
     }
 
-    /// The first second after `after` at which one of its cells or row markers expires, or [`Seconds::MAX`].
+    /// The first second after `after` at which a cell or row marker expires that it depends on, or [`Seconds::MAX`].
     #[must_use]
     pub fn next_expiry(&self, after: Seconds) -> Seconds {
-        let mut next = Seconds::MAX;
-        let mut note = |ttl: u32, expires_at: Seconds| {
-            if ttl > 0 && expires_at > after {
-                next = next.min(expires_at);
-            }
-        };
+        let hidden = Some(self.stats.hidden_expiry).filter(|one| one.0 != 0 && *one > after);
         let rows = self.iter();
-        for row in rows.flat_map(|one| one.row.into_iter().chain(one.partition.static_row)) {
-            if let Some(marker) = row.liveness() {
-                note(marker.ttl, marker.expires_at);
-            }
-            for (_, column) in row.cells() {
-                match column {
-                    ColumnRef::Simple(cell) => note(cell.ttl, cell.expires_at),
-                    ColumnRef::Complex(complex) => {
-                        for (_, cell) in complex.elements() {
-                            note(cell.ttl, cell.expires_at);
-                        }
-                    }
-                }
-            }
-        }
-        next
+        rows.flat_map(|one| one.row.into_iter().chain(one.partition.static_row))
+            .map(|row| next_expiry_of(row, after))
+            .fold(hidden.unwrap_or(Seconds::MAX), Ord::min)
     }
 
     /// The key of a partition of this answer, sharing its memory.
@@ -311,6 +340,7 @@ impl ReadResult {
             rejected,
             is_index_building: flags & FLAG_INDEX_BUILDING != 0,
             last_expiry: Seconds(0),
+            hidden_expiry: Seconds(0),
         };
         let items = reader.bytes().or_truncated(WHAT)?;
         reader.finish(WHAT)?;

@@ -25,7 +25,7 @@ use crate::client::StrongClient;
 use crate::coordinator::attempt_bytes::AttemptBytes;
 use crate::coordinator::lock_set::{LockSet, Use, reads_of, short_read};
 use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
-use crate::tablet_time::second_of;
+use crate::tablet_time::{hides_cells, second_of};
 use crate::transaction::step::{
     READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
 };
@@ -157,9 +157,9 @@ impl Transaction {
                 ..LockSet::default()
             };
             for ((table, read), rows) in locks.reads.iter().zip(&mut results).take(current) {
-                // Such a result need not have the cells that have decided it.
-                let hides_cells = round == 0 && (read.distinct || !read.filter.is_empty());
-                if read.now < now && (hides_cells || rows.next_expiry(Seconds::MIN) <= now) {
+                // Only its leader knows when such cells expire, and it checks them against the time of its own tablet.
+                let is_unknown = round == 0 && hides_cells(read);
+                if read.now < now && (is_unknown || rows.next_expiry(Seconds::MIN) <= now) {
                     self.read_bytes -= rows.byte_count();
                     let later = ReadCommand {
                         now,

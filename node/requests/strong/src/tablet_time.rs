@@ -7,6 +7,7 @@
 //!
 //! So only a request that is the first to meet an expired cell pays for an entry.
 
+use cql_mutation::ReadCommand;
 use cql_types::{Seconds, TableId, Token, WriteTime};
 use node_env::NodeClock;
 use node_replica::ShardView;
@@ -64,6 +65,11 @@ pub(crate) fn second_of(time: WriteTime, agreed: Option<WriteTime>) -> Seconds {
 /// Whether a client has asked what the rows will be later, with `now_in_seconds`. That must not move the time of a tablet.
 pub(crate) fn is_future(asked: Seconds, agreed: WriteTime) -> bool {
     asked > agreed.seconds().after(SKEW_SECONDS)
+}
+
+/// Whether the result of a read need not have the cells that have decided it.
+pub(crate) fn hides_cells(read: &ReadCommand) -> bool {
+    read.distinct || !read.filter.is_empty()
 }
 
 /// The first write time of a second.

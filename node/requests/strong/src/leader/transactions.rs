@@ -3,18 +3,19 @@
 //! A request first waits for the lock of its partition, and then in the queue of that partition. That queue is first in, first out,
 //! so the holder of a lock reads behind all earlier writes. Its own write passes the queue, because no other can be ahead of it.
 
-use cql_mutation::{Mutation, Order, ReadResult};
+use cql_mutation::{Mutation, Order, ReadCommand, ReadResult};
 use cql_types::{Seconds, WriteTime};
 use node_replica::{WriteCause, WriteError};
 use node_transactions::Grant;
 
-use super::{ENTRY_OVERHEAD, Leader, Scope, next_time, reads, unapplied_batches};
+use super::{ENTRY_OVERHEAD, Leader, Scope, clock_time, next_time, reads, unapplied_batches};
 use crate::barriers::Waiter;
 use crate::context::Context;
 use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal};
 use crate::participant::archive_time;
 use crate::participant::{Action, LoggedChange, Participant};
+use crate::tablet_time::{hides_cells, second_of};
 use crate::transaction::step::{StepOutcome, bytes_of};
 
 /// A request with more reads does not get them within one turn.
@@ -137,7 +138,8 @@ impl Leader {
             self.refuse(request, Refusal::Failed(error));
             return None;
         }
-        let commands = request.operation.transaction_reads();
+        let later = self.later_reads(&request, scope, cx);
+        let commands = (later.as_deref()).unwrap_or_else(|| request.operation.transaction_reads());
         let has_unapplied = self.has_unapplied(request.token);
         let short = commands.iter().map(|command| match command.order {
             _ if commands.len() > SHORT_READS_MAX => None,
@@ -161,6 +163,36 @@ impl Leader {
         None
     }
 
+    /// The time of a grant that is given now, and the second by which it judges expiry.
+    fn grant_time(
+        &self,
+        request: &Request,
+        scope: &Scope<'_>,
+        cx: &Context,
+    ) -> (WriteTime, Seconds) {
+        let time = next_time(request, self.last_time.max(scope.last_time), cx);
+        (time, second_of(time, clock_time(request, cx)))
+    }
+
+    /// The reads of a request, if some [hide cells](hides_cells). Their coordinator cannot tell that those have expired, so they
+    /// get the second of the grant.
+    fn later_reads(
+        &self,
+        request: &Request,
+        scope: &Scope<'_>,
+        cx: &Context,
+    ) -> Option<Vec<ReadCommand>> {
+        let asked = request.operation.transaction_reads();
+        if !asked.iter().any(hides_cells) {
+            return None;
+        }
+        let ((_, second), mut later) = (self.grant_time(request, scope, cx), asked.to_vec());
+        for read in later.iter_mut().filter(|read| hides_cells(read)) {
+            read.now = read.now.max(second);
+        }
+        Some(later)
+    }
+
     /// Gives the holder of a lock its rows.
     pub(super) fn grant(
         &mut self,
@@ -176,7 +208,13 @@ impl Leader {
             let prepared = participant.records().prepared_since(&(token..=token));
             prepared.seconds() < expiry
         });
-        if is_early || !self.log_expiry(&request, expiry, scope, cx) {
+        let is_logged = !is_early && self.log_expiry(&request, expiry, scope, cx);
+        let (time, second) = self.grant_time(&request, scope, cx);
+        if !is_logged
+            || rows
+                .iter()
+                .any(|one| one.stats.has_hidden_expiry_by(second))
+        {
             return self.refuse(request, Refusal::Retry(Some(cx.state.local.host_id)));
         }
         let has_uncommitted = self.has_uncommitted(token, scope);
@@ -200,7 +238,7 @@ impl Leader {
         } else {
             let grant = Grant {
                 ticket: participant.ticket_of(&request),
-                time: next_time(&request, self.last_time.max(scope.last_time), cx),
+                time,
                 archive_time: archive_time::for_grant(scope.records, cx),
                 has_uncommitted,
             };

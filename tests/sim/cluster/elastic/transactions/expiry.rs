@@ -25,9 +25,18 @@ fn buy(key: i32) -> String {
     ))
 }
 
+/// The same, with a read whose result lacks the cell.
+fn buy_if_row_exists(key: i32) -> String {
+    transaction(&format!(
+        "LET seat = (SELECT DISTINCT p FROM k.t WHERE p = {key}); \
+         IF seat IS NOT NULL THEN UPDATE k.t USING TIMEOUT 20s SET v = 2 WHERE p = {key}; END IF"
+    ))
+}
+
 #[rstest::rstest]
 fn a_delayed_transaction_finds_no_hold_that_was_seen_expired(
     #[values(LOCK, PREPARE)] point: &'static str,
+    #[values(buy, buy_if_row_exists)] purchase: fn(i32) -> String,
 ) {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
@@ -40,7 +49,7 @@ fn a_delayed_transaction_finds_no_hold_that_was_seen_expired(
             sleep(4 * SECOND).await;
             bank.node(2).run(Quorum, &select(key)).await
         };
-        let buying = buy(key);
+        let buying = purchase(key);
         let (_, seen) = tokio::join!(node.run(Quorum, &buying), reading);
         assert!(seen.is_empty(), "{seen:?}");
         assert!(node.run(Quorum, &select(key)).await.is_empty());
