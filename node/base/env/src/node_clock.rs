@@ -74,6 +74,8 @@ pub struct NodeClock {
     is_outvoted: AtomicBool,
     /// [`NodeClock::agreed_time`] minus monotonic time, [`OWN_TIME`] or [`UNKNOWN_TIME`].
     agreed_offset: AtomicI64,
+    /// The highest offset among the other clocks that agree with the majority, or `i64::MIN`.
+    fastest_offset: AtomicI64,
     conditional: ConditionalTimes,
     wall: Mutex<WallState>,
 }
@@ -153,6 +155,7 @@ impl NodeClock {
             unchecked_limit: AtomicI64::new(UNLIMITED),
             is_outvoted: AtomicBool::new(false),
             agreed_offset: AtomicI64::new(OWN_TIME),
+            fastest_offset: AtomicI64::new(i64::MIN),
             conditional: ConditionalTimes::default(),
             wall: Mutex::new(WallState {
                 jump_timeout: JUMP_TIMEOUT,
@@ -313,6 +316,16 @@ impl NodeClock {
         self.agreed_offset.load(Ordering::Acquire) != UNKNOWN_TIME
     }
 
+    /// By how many microseconds this clock is behind the fastest one that agrees with the majority, at least. It takes no
+    /// lock, and does not read the clock.
+    #[must_use]
+    #[inline]
+    pub fn lag(&self) -> i64 {
+        let fastest = self.fastest_offset.load(Ordering::Acquire);
+        let lag = fastest.saturating_sub(self.offset.load(Ordering::Acquire));
+        lag.clamp(0, 2 * micros(STEP_MAX))
+    }
+
     /// How long a jumped wall clock must keep to its new time before it is followed.
     pub fn set_jump_timeout(&self, jump_timeout: Duration) {
         self.lock().jump_timeout = jump_timeout;
@@ -439,6 +452,9 @@ impl NodeClock {
             self.unchecked_limit.fetch_min(self.now(), Ordering::AcqRel);
         }
         self.publish_agreed_offset(wall);
+        let settled = wall.peers().filter(PeerClock::is_settled);
+        let offsets = settled.map(|peer| peer.time.saturating_sub(micros(peer.received)));
+        (self.fastest_offset).store(offsets.max().unwrap_or(i64::MIN), Ordering::Release);
         let is_outvoted = wall.status == ClockStatus::Outvoted;
         match (
             self.is_outvoted.swap(is_outvoted, Ordering::AcqRel),

@@ -27,6 +27,7 @@ mod describe;
 mod direct_rows;
 mod execution;
 mod executor;
+mod expiry;
 mod explain;
 mod explain_path;
 mod feed;

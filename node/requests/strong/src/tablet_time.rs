@@ -62,7 +62,8 @@ pub(crate) fn second_of(time: WriteTime, agreed: Option<WriteTime>) -> Seconds {
     instead.unwrap_or(time.seconds())
 }
 
-/// Whether a client has asked what the rows will be later, with `now_in_seconds`. That must not move the time of a tablet.
+/// Whether a second is later than any clock that agrees. It must not move the time of a tablet. A coordinator of release 0.5
+/// passes on such a `now_in_seconds` of its client.
 pub(crate) fn is_future(asked: Seconds, agreed: WriteTime) -> bool {
     asked > agreed.seconds().after(SKEW_SECONDS)
 }

@@ -177,3 +177,22 @@ fn the_agreed_time_is_never_that_of_one_wrong_clock() {
     node.compare(vec![peer(START + SECOND), peer(START + DAY)]);
     assert_eq!(node.agreed_time(), Some(WriteTime(START)));
 }
+
+#[test]
+fn only_a_clock_that_agrees_with_the_majority_gives_a_lag() {
+    let (_, node) = node();
+    let peer = |time, status| PeerClock {
+        time,
+        jump: 0,
+        status,
+        sent: node.monotonic(),
+        received: node.monotonic(),
+    };
+    node.compare(vec![
+        peer(START + 3 * SECOND, ClockStatus::Agreed),
+        peer(START + DAY, ClockStatus::Outvoted),
+    ]);
+    assert_eq!(node.lag(), 3 * SECOND);
+    node.compare(vec![peer(START - SECOND, ClockStatus::Agreed)]);
+    assert_eq!(node.lag(), 0);
+}

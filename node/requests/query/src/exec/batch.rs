@@ -22,6 +22,7 @@ use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
 use crate::exec::calls::TermCalls;
 use crate::exec::compilation::compile;
 use crate::exec::conditional::{self, Conditionals};
+use crate::exec::expiry;
 use crate::exec::offload::OffloadQueue;
 use crate::exec::outcome::Outcome;
 use crate::exec::pacer::Pacer;
@@ -286,6 +287,8 @@ impl BatchBinder {
             Some((_, literals)) => MarkerValues::Literals(literals),
             None => MarkerValues::new(&one.values, &statement.markers).map_err(failed)?,
         };
+        let lag = self.writing.coordinator.clock().lag();
+        expiry::follow_batch(&mut self.context, plan.table(), index, lag);
         let context = &self.context.of_statement(index).map_err(failed)?;
         let writes = &mut self.writes;
         if let Some(functions) = statement.term_functions() {

@@ -5,6 +5,7 @@ use cql_protocol::{ColumnsMetadata, Described, ErrorBody, QueryParameters};
 use cql_types::{Seconds, WriteTime};
 use node_cluster::ClusterState;
 
+use super::expiry::takes_client_time;
 use crate::authorization::Caller;
 use crate::failure;
 use crate::limits::QueryLimits;
@@ -96,6 +97,7 @@ impl<'r> Execution<'r> {
                 timestamp: parameters.timestamp.map_or(context.timestamp, WriteTime),
                 now: parameters
                     .now
+                    .filter(|_| takes_client_time(&statement.kind))
                     .map_or(context.now, |now| Seconds(now.into())),
                 ..context
             },

@@ -127,6 +127,12 @@ impl Executor {
         }
     }
 
+    /// The same for a statement.
+    fn context_for(&self, statement: &Statement) -> BindContext {
+        let lag = self.coordinator.clock().lag();
+        super::expiry::for_statement(&statement.kind, self.context(), lag)
+    }
+
     /// Counts the request for this statement; `used` is the keyspace of the session.
     #[inline]
     fn begin(&self, statement: &Statement, used: Option<&str>, state: &ShardView) {
@@ -171,7 +177,7 @@ impl Executor {
         }
         let (statement, caller) = (&*planned.statement, &session.caller);
         self.begin(statement, keyspace, &state);
-        let context = self.context();
+        let context = self.context_for(statement);
         let Some(literals) = planned.literals.as_deref() else {
             if let StatementKind::Explain(explain) = &statement.kind
                 && !explain.analyzes
@@ -247,7 +253,7 @@ impl Executor {
             &state,
             statement,
             parameters,
-            self.context(),
+            self.context_for(statement),
         )?;
         if let Some(deferred) = DeferredExecution::of(statement, &execution) {
             return Ok(self.run_deferred(state, deferred));

@@ -20,6 +20,7 @@ use node_coordinator::ShardView;
 
 use super::bound::Bound;
 use super::calls::DeferredExecution;
+use super::expiry;
 use super::offload::VALUES_PER_SLICE;
 use crate::authorization::Caller;
 use crate::exec::execution::Execution;
@@ -53,6 +54,8 @@ struct Parser {
     statements: StatementCache,
     keyspace: Option<Arc<str>>,
     context: BindContext,
+    /// That of the node's clock.
+    lag: i64,
     limits: QueryLimits,
 }
 
@@ -114,7 +117,7 @@ impl Parser {
             &self.state,
             statement,
             parameters,
-            self.context,
+            expiry::for_statement(&statement.kind, self.context, self.lag),
         )?;
         let describe = |subject| (subject, statement.describe(&self.state.schema, false));
         if let Some(deferred) = DeferredExecution::of(statement, &execution) {
@@ -145,6 +148,7 @@ impl Executor {
             statements: self.clients.statements.clone(),
             keyspace: session.keyspace.clone(),
             context: self.context(),
+            lag: self.coordinator.clock().lag(),
             limits: self.limits.get(),
         };
         let (executor, frame) = (self.clone(), frame.clone());

@@ -1,7 +1,8 @@
 //! What one request has seen expire, no later one sees alive.
 
-use cql_protocol::OutgoingParameters;
+use cql_protocol::{OutgoingParameters, Version};
 use cql_types::Consistency::Quorum;
+use messina_tests::client::Connection;
 use node_env::InjectedBugs;
 use node_env::injection::{Action, Parameters, Times};
 use tokio::time::sleep;
@@ -86,6 +87,54 @@ fn what_a_fast_clock_has_seen_expire_stays_expired(
         assert!(node.run(Quorum, &select(key)).await.is_empty());
         node.run(Quorum, &buy(key)).await;
         assert!(node.run(Quorum, &select(key)).await.is_empty());
+    });
+}
+
+#[test]
+fn a_client_that_says_what_time_it_is_expires_nothing() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key) = (bank.node(3), bank.from);
+        node.run(Quorum, &hold(key, 10)).await;
+        let pipe = node.node.pipe(0, 1 << 10);
+        let mut client = Connection::start(pipe, Version::V5, None).await.unwrap();
+        let later = node.node.shared.env.clock.expiry_seconds().after(15);
+        let mut parameters = OutgoingParameters::new(Quorum);
+        parameters.now = Some(later.0.try_into().unwrap());
+        for statement in [
+            select(key),
+            format!("UPDATE k.t SET v = 3 WHERE p = {key} IF v = 7"),
+            transaction(&format!("{};", select(key))),
+        ] {
+            client.query_with(&statement, &parameters).await.unwrap();
+            assert_eq!(bank.node(2).run(Quorum, &select(key)).await, [1]);
+        }
+    });
+}
+
+#[rstest::rstest]
+#[case::table_first("k.t", "k.by_v")]
+#[case::view_first("k.by_v", "k.t")]
+fn a_cell_and_its_copy_in_a_view_expire_together(#[case] first: &str, #[case] second: &str) {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let view = "CREATE MATERIALIZED VIEW k.by_v AS SELECT p, v FROM k.t \
+                    WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)";
+        bank.node(2).run(Quorum, view).await;
+        bank.node(3).machine.sim.clock.jump_wall_micros(SKEW);
+        sleep(4 * SECOND).await;
+        bank.node(2).run(Quorum, &hold(bank.from, 12)).await;
+        let is_shown = async |number: u8, table: &str| {
+            let read = format!("SELECT v FROM {table} WHERE p = {} AND v = 1", bank.from);
+            let read = read + " ALLOW FILTERING";
+            !bank.node(number).run(Quorum, &read).await.is_empty()
+        };
+        assert!(is_shown(2, second).await);
+        while is_shown(3, first).await {
+            sleep(SECOND / 4).await;
+        }
+        sleep(SECOND / 4).await;
+        assert!(!is_shown(2, second).await);
     });
 }
 
