@@ -81,6 +81,9 @@ fn for_all_row(host: HostId) -> Uuid {
 /// The key of the row with the tokens whose replicas must be repaired before a rebuild reads them. No node has this ID.
 const REPAIR_ROW: Uuid = Uuid::nil();
 
+/// The key of the row which says that a client relies on a unique index in its first build. No node has this ID either.
+const KEPT_ROW: Uuid = Uuid::from_u128(u128::MAX);
+
 fn reported_ranges(row: &extended::Row) -> TokenRanges {
     let ranges = row.ranges.iter();
     TokenRanges::from_iter(ranges.map(|(first, last)| (Token(*first), Token(*last))))
@@ -138,6 +141,27 @@ impl ClusterState {
         };
         self.view_build_rows(view)
             .find_map(|row| row.violation.filter(|_| counts(HostId(row.host_id))))
+    }
+
+    /// Whether the CREATE of a unique index may no longer drop it, because another one has succeeded or it is built.
+    #[must_use]
+    pub fn is_index_kept(&self, index: TableId) -> bool {
+        self.is_view_built(index)
+            || self
+                .view_build_rows(index)
+                .any(|row| row.host_id == KEPT_ROW)
+    }
+
+    /// The rows by which the table of a unique index [is kept](Self::is_index_kept). Release 0.5 would drop it regardless.
+    pub fn keep_index_rows(&self, index: TableId, at: WriteTime) -> Change<Group0> {
+        if self.is_index_kept(index) || !self.builds_views_for_all() {
+            return Change::new();
+        }
+        let row = Row {
+            host_id: KEPT_ROW,
+            ranges: std::iter::empty::<(i64, i64)>().collect(),
+        };
+        messina_view_builds::upsert(&Key { view_id: index.0 }, &row, at)
     }
 
     /// The base tokens that a rebuild does not read yet, because an abandoned restore may have left rows on only some replicas.

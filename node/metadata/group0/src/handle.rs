@@ -304,6 +304,20 @@ impl Group0Handle {
             .map(drop)
     }
 
+    /// Keeps the CREATE of a unique index, which has this table, from dropping it for rows that violate it.
+    ///
+    /// # Errors
+    /// The index is gone; otherwise as [`Group0Handle::report_view_build`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn keep_index(&self, index: TableId) -> Result<(), Group0Error> {
+        let (description, timeout) = (format!("keep index {index}"), self.timeouts.load().change);
+        self.request(ChangeKind::KeepIndex(index), &description, timeout)
+            .await
+            .map(drop)
+    }
+
     /// Advances the repair times of tablets.
     ///
     /// # Errors

@@ -54,6 +54,8 @@ pub(crate) enum ChangeKind {
     Truncate(TableId),
     /// Reports the base tokens from which this node has built a view.
     ViewBuild(TableId, BuiltTokens),
+    /// Keeps the unique index with this table, whatever its build finds.
+    KeepIndex(TableId),
     /// Records a repair.
     Repair(RepairRecord),
     /// Changes the possibly incomplete ranges.

@@ -32,7 +32,7 @@ use super::restores::Marking;
 use super::role_ids::with_role_ids;
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
-use super::view_rebuilds::Rebuilds;
+use super::view_rebuilds::{Rebuilds, keep_index};
 use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
@@ -182,6 +182,7 @@ pub(super) fn propose(
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
+        ChangeKind::KeepIndex(index) => only(keep_index(*index, state, at)?),
         ChangeKind::Repair(record) => only(repair_rows(state, record, at)),
         ChangeKind::Incomplete(change) => incomplete_draft(change, state, frame_max, at),
         ChangeKind::Healing(change) => only(healing_rows(state, change, at)),

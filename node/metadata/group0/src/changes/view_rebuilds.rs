@@ -105,19 +105,33 @@ fn check_no_begin(
     Ok(())
 }
 
+/// The rows for a `CREATE UNIQUE INDEX IF NOT EXISTS` that is about to succeed, although its index is not built.
+pub(super) fn keep_index(
+    index: TableId,
+    state: &ClusterState,
+    at: WriteTime,
+) -> Result<Change<Group0>, SchemaError> {
+    if state.schema.table_by_id(index).is_none() {
+        return Err(SchemaError::invalid(
+            "The unique index was dropped before it was built; if rows violate it, build_failure in system.messina_indexes names them",
+        ));
+    }
+    Ok(state.keep_index_rows(index, at))
+}
+
 fn check_statement(
     statement: &Statement,
     author: &Author,
     state: &ClusterState,
 ) -> Result<(), SchemaError> {
     let is_in_rebuild = |view: &TableId| state.view_rebuild(*view).is_some();
-    // Its first build may have found the rows just before the restore began.
+    // Its first build may have found the rows just before a restore began, or before another CREATE succeeded.
     if let Statement::DropIndex(drop) = statement
         && let Some(build) = &drop.failed_build
-        && is_in_rebuild(&build.table)
+        && (is_in_rebuild(&build.table) || state.is_index_kept(build.table))
     {
         return Err(SchemaError::invalid(
-            "a unique index that a restore rebuilds is not dropped",
+            "a unique index that clients rely on is not dropped",
         ));
     }
     // That command would wait for ever for builds that wait for it.

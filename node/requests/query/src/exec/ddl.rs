@@ -183,7 +183,7 @@ impl DdlExecutor {
         if let Some(build) = build {
             outcome.warnings.extend(match &outcome.done {
                 Some(done) => Box::pin(build.wait(coordinator, &self.group0, done, text)).await?,
-                None => build.wait_for_existing(coordinator).await?,
+                None => Box::pin(build.wait_for_existing(coordinator, &self.group0, text)).await?,
             });
         }
         Ok(outcome)

@@ -192,6 +192,38 @@ fn a_second_create_of_an_index_that_is_given_up_fails_too() {
 }
 
 #[test]
+fn an_index_stays_if_a_second_create_succeeds_while_the_first_gives_it_up() {
+    run(1, async {
+        let cluster = cluster_with(1, 1, &[]).await;
+        cluster.stop_balancer().await;
+        let (node, mut keys) = (cluster.node(1), all_keys());
+        keys.sort_by_key(|key| tablets::token(&node.state(), *key));
+        let (first, last) = (keys[0], keys[keys.len() - 1]);
+        let expiring = format!("UPDATE k.t USING TTL 3600 SET v = 1 WHERE p = {first}");
+        node.run(One, &expiring).await;
+        node.inject("view_build_step", Action::Fail);
+        // The first CREATE waits for this transaction before it drops the index.
+        let write = async {
+            sleep(SECOND / 2).await;
+            node.inject("transaction_before_resolve", Action::Fail);
+            let _may_time_out = node.request(One, &set(last, 2)).await;
+        };
+        let second = async {
+            sleep(SECOND).await;
+            let injections = &node.node.shared.env.injections;
+            injections.disable("view_build_step").unwrap();
+            let create = "CREATE UNIQUE INDEX IF NOT EXISTS one_v ON k.t (v)";
+            assert!(node.warnings(create).await.contains("still being built"));
+            node.end_injections();
+        };
+        let (warning, (), ()) = tokio::join!(node.warnings(UNIQUE), write, second);
+        assert!(warning.contains("still being built"), "{warning}");
+        sleep(10 * SECOND).await;
+        assert!(violation(node).unwrap().contains("has a TTL"));
+    });
+}
+
+#[test]
 fn a_node_whose_clock_is_ahead_leaves_no_live_row_out_of_a_view() {
     const DAY_MICROS: i64 = 86_400_000_000;
     run(1, async {

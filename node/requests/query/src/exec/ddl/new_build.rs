@@ -62,10 +62,13 @@ impl NewBuild {
 
     /// As [`Self::wait`], for a statement that has done nothing. Its client must not wrongly take the values for unique.
     ///
-    /// The CREATE of another client may still give the index up, so this one waits for as long.
+    /// The CREATE of another client may still give the index up, so this one waits for as long. Then group 0 decides between
+    /// the two.
     pub(super) async fn wait_for_existing(
         &self,
         coordinator: &Coordinator,
+        group0: &Group0Handle,
+        text: &str,
     ) -> Result<Option<String>, ErrorBody> {
         let Some((keyspace, name)) = self.indexed.as_ref().filter(|_| !self.unique.is_empty())
         else {
@@ -77,20 +80,26 @@ impl NewBuild {
         {
             return Ok(Some(NAME_TAKEN.to_owned()));
         }
-        let has_ended = |state: &ClusterState| {
-            let unbuilt = table_in(state).and_then(|table| self.index(&table)?.table);
-            unbuilt.is_none_or(|id| state.is_view_built(id) || state.view_rebuild(id).is_some())
+        let in_first_build = |state: &ClusterState| {
+            let id = table_in(state).and_then(|table| self.index(&table)?.table);
+            id.filter(|id| !state.is_view_built(*id) && state.view_rebuild(*id).is_none())
         };
-        let waited = Deadline::after(SHORT_STRONG_BUILD)
+        let has_ended = |state: &ClusterState| in_first_build(state).is_none();
+        let _may_go_on = Deadline::after(SHORT_STRONG_BUILD)
             .run(coordinator.await_state(has_ended))
             .await;
         let state = coordinator.local_shards().state();
-        match table_in(&state) {
-            Some(table) if self.index(&table).is_none() => {
-                Err(failure::invalid(self.failure(&state, &table)))
-            }
-            Some(_) | None => Ok(waited.is_err().then(|| self.warning(&state).to_owned())),
+        if let Some(table) = table_in(&state).filter(|table| self.index(table).is_none()) {
+            return Err(failure::invalid(self.failure(&state, &table)));
         }
+        let Some(index) = in_first_build(&state) else {
+            return Ok(None);
+        };
+        let warning = self.warning(&state);
+        drop(state);
+        let kept = group0.keep_index(index).await;
+        kept.map_err(|error| failure::group0(&error, text))?;
+        Ok(Some(warning.to_owned()))
     }
 
     /// Returns a warning if a build goes on that the client must know of, and an error if it has failed.
@@ -226,7 +235,8 @@ impl NewBuild {
     }
 }
 
-/// Drops a new unique index that rows violate. Returns false if it stays, because its transactions have not ended.
+/// Drops a new unique index that rows violate. Returns false if it stays, because its transactions have not ended or
+/// clients rely on it.
 async fn give_up(
     coordinator: &Coordinator,
     group0: &Group0Handle,
@@ -242,9 +252,13 @@ async fn give_up(
         "drop the unique index {}.{}, whose build has failed",
         drop.keyspace, drop.name
     );
-    group0
+    let dropped = group0
         .change_schema(Change::DropIndex(drop), Author::default(), &description)
-        .await?;
+        .await;
+    if matches!(dropped, Err(Group0Error::Schema(_))) {
+        return Ok(false);
+    }
+    dropped?;
     // A leader that has not applied the DROP would prepare again once the pause ends.
     let _unconfirmed = coordinator
         .schema_agreement()
