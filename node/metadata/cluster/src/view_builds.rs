@@ -31,8 +31,19 @@ pub struct BuiltTokens {
     pub own: TokenRanges,
     /// The view has the rows of all their replicas. That stays true wherever their tablets move.
     pub for_all: TokenRanges,
-    /// The rows that keep this node from building a unique index. It quotes their keys.
+    /// The rows that keep this node from building a unique index, with their keys, or [one that is too large](Self::large_row).
     pub violation: Option<String>,
+}
+
+/// It begins the report of a row that violates nothing. No report of a violation begins so.
+const LARGE_ROW: &str = "a row is too large for a transaction";
+
+impl BuiltTokens {
+    /// The report of a base row that stops the build of a view of a strongly consistent table.
+    #[must_use]
+    pub fn large_row(token: Token) -> String {
+        format!("{LARGE_ROW}, in the partition with token {}", token.0)
+    }
 }
 
 /// How far a view is that a restore of its base table has made incomplete.
@@ -135,12 +146,25 @@ impl ClusterState {
     /// Some rows that keep a unique index from being built, if a node has found any. It quotes their keys.
     #[must_use]
     pub fn view_violation(&self, view: TableId) -> Option<String> {
+        self.stopping_rows(view)
+            .find(|rows| !rows.starts_with(LARGE_ROW))
+    }
+
+    /// Whether the build of a view waits for a base row to be shortened or deleted.
+    #[must_use]
+    pub fn has_large_row(&self, view: TableId) -> bool {
+        self.stopping_rows(view)
+            .any(|rows| rows.starts_with(LARGE_ROW))
+    }
+
+    /// What the nodes say of the rows that stop their builds of a view.
+    fn stopping_rows(&self, view: TableId) -> impl Iterator<Item = String> {
         // A node that has gone cannot take its report back.
-        let counts = |host: HostId| {
+        let counts = move |host: HostId| {
             !self.topology.is_excluded(host) && self.topology.present().any(|(one, _)| one == host)
         };
         self.view_build_rows(view)
-            .find_map(|row| row.violation.filter(|_| counts(HostId(row.host_id))))
+            .filter_map(move |row| row.violation.filter(|_| counts(HostId(row.host_id))))
     }
 
     /// Whether the CREATE of a unique index may no longer drop it, because another one has succeeded or it is built.

@@ -91,13 +91,14 @@ pub(super) async fn build_strong_page(
             stale: None,
         })
     }));
-    let mut refused = rewriter.rewrite(&rows).await?;
+    let refused = rewriter.rewrite(&rows).await?;
     check_clock()?;
     if !refused.violations.is_empty() {
         cursor.violated_to = Some(page.more.as_ref().map_or(end, |more| more.token));
         return Err(BuildError::Violated(refused.violations));
     }
-    if let Some(token) = refused.too_large.pop() {
+    // The same rows make the same report at each retry.
+    if let Some(token) = refused.too_large.iter().copied().min() {
         return Err(BuildError::RowTooLarge(token));
     }
     let counters = &local.replica().view_backlog().counters;

@@ -1,4 +1,4 @@
-//! The views and indexes that are not rebuilt yet after a restore, and the unique indexes that rows violate.
+//! The views and indexes that are not rebuilt yet after a restore, and those whose builds rows have stopped.
 
 use cql_schema::{Table, ViewKind};
 use node_api::DataProblem;
@@ -64,5 +64,14 @@ pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
         ),
         remedy: remedy.to_owned(),
     });
-    violated.into_iter().chain(running).collect()
+    let stopped = state.views().filter(|view| state.has_large_row(view.id));
+    let stopped = list(stopped.map(|view| name(view)).collect()).map(|names| DataProblem {
+        kind: "view_build_stopped".to_owned(),
+        subject: String::new(),
+        text: format!(
+            "The build of {names} has stopped at a row that is too large for a transaction"
+        ),
+        remedy: "shorten or delete the row whose token the column violation of system.messina_view_builds names; the build then ends by itself".to_owned(),
+    });
+    violated.into_iter().chain(stopped).chain(running).collect()
 }

@@ -38,7 +38,7 @@ struct Part {
 /// The right to build the next page of a part.
 pub(super) struct Claim {
     pub(super) cursor: BuildCursor,
-    /// Set if rows of the page violate a unique index.
+    /// Set if rows of the page violate a unique index, or one is too large.
     pub(super) violation: Option<String>,
     first: Token,
     last: Token,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cql_schema::{Change, DropIndex, FailedBuild};
 use cql_types::TableId;
 use futures_util::future::{LocalBoxFuture, join_all};
+use node_cluster::BuiltTokens;
 use node_coordinator::{BuildError, Coordinator, TablePause};
 use node_env::ColdSort as _;
 use node_group0::Author;
@@ -37,6 +38,11 @@ async fn build_pages(node: &ViewBuildContext, coordinator: &Coordinator) {
         while let Some((view, mut claim)) = next {
             let built = builder.build_page(view, &mut claim.cursor).await;
             let mut outcome = built.as_ref().copied().map_err(ToString::to_string);
+            if let Err(BuildError::RowTooLarge(token)) = &built
+                && node.published.load().builds_views_for_all()
+            {
+                claim.violation = Some(BuiltTokens::large_row(*token));
+            }
             if let Err(BuildError::Violated(mut reasons)) = built {
                 if node.published.load().builds_views_for_all() {
                     // Only its CREATE may give an index up. The same rows make the same report at each retry.

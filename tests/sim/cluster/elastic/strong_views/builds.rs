@@ -321,8 +321,15 @@ fn a_build_names_a_row_that_fits_no_transaction_and_goes_on_without_it() {
         );
         let cluster =
             cluster_with(1, 1, &["ALTER TABLE k.t ADD l list<text>", &large, &large]).await;
+        serve(&cluster).await;
         let node = cluster.node(1);
         node.run(One, VIEW).await;
+        let is_told = || {
+            let problems = monitor(node).data().problems().join("\n");
+            problems.contains("k.by_v has stopped at a row")
+        };
+        until("health tells", is_told).await;
+        assert_eq!(violation(node), None);
         let why = format!("token {} is too large", tablets::token(&node.state(), 0).0);
         let builds = node.node.shared.view_builds.list();
         assert!(
@@ -332,6 +339,7 @@ fn a_build_names_a_row_that_fits_no_transaction_and_goes_on_without_it() {
         );
         node.run(One, "DELETE l FROM k.t WHERE p = 0").await;
         await_builds(&cluster.members).await;
+        assert!(!is_told());
         assert_eq!(node.run(Quorum, "SELECT p FROM k.by_v").await, [0]);
     });
 }
