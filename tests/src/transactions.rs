@@ -5,6 +5,7 @@
 //! | Appends to lists | The history is strictly serializable |
 //! | Transfers between accounts | The sum stays the same, and each acknowledged transfer is in both accounts |
 //! | [`Holds`], which run by themselves | The history is strictly serializable, although cells expire |
+//! | [`Pairs`], which run by themselves too | A statement under a constraint changes both of its partitions or none |
 //! | Users with unique names | The index and the view never differ from their base |
 //!
 //! A violation is a panic.
@@ -18,6 +19,7 @@ mod bank;
 mod context;
 mod holds;
 mod lists;
+mod pairs;
 mod users;
 
 use std::collections::BTreeMap;
@@ -30,6 +32,7 @@ use context::Context;
 pub use context::{COLUMNS, Client, Failure, Response, Rows, Setup, insist};
 pub use holds::Holds;
 use lists::Lists;
+pub use pairs::Pairs;
 use users::Users;
 
 /// Counts the transactions and logged batches that are known to have written several rows.

@@ -8,7 +8,7 @@ mod load;
 use std::time::Duration;
 
 use messina_sim::machine::Machine;
-use messina_tests::transactions::{COLUMNS, Client as _, Holds, Setup, insist};
+use messina_tests::transactions::{COLUMNS, Client as _, Holds, Pairs, Setup, insist};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng, TaskGroup};
 use node_rpc::verb;
@@ -107,6 +107,10 @@ impl Scenario<'_> {
         if self.config.seed % 3 == 1 {
             holds = Some(Holds::create(load.setup, load).await);
         }
+        let mut pairs = None;
+        if self.config.seed % 3 == 2 {
+            pairs = Some(Pairs::create(load).await);
+        }
         if rng.one_in(2) {
             let ahead = world.host(rng.index(world.hosts().len()));
             faults::move_clock(&ahead, SKEW_MICROS);
@@ -143,6 +147,7 @@ impl Scenario<'_> {
             biased;
             _ = remedies::beside_damage(operator, self.config.damage_seed, disturbing) => {}
             () = self.run_holds(holds.as_ref()) => {}
+            () = self.run_pairs(pairs.as_ref()) => {}
         }
         holds.iter().for_each(Holds::check);
         if self.config.has_churn {
@@ -166,6 +171,18 @@ impl Scenario<'_> {
         loop {
             holds.run_round(&self.load, &mut rng).await;
             sleep(random_duration(&mut rng, 4_000)).await;
+        }
+    }
+
+    /// Never ends.
+    async fn run_pairs(&self, pairs: Option<&Pairs>) {
+        let Some(pairs) = pairs else {
+            return std::future::pending().await;
+        };
+        let mut rng = SeededRng::new(self.config.seed).fork("pairs");
+        loop {
+            pairs.run_round(&self.load, &mut rng).await;
+            sleep(random_duration(&mut rng, 2_000)).await;
         }
     }
 
