@@ -26,18 +26,9 @@ fn buy(key: i32) -> String {
     ))
 }
 
-/// The same, with a read whose result lacks the cell.
-fn buy_if_row_exists(key: i32) -> String {
-    transaction(&format!(
-        "LET seat = (SELECT DISTINCT p FROM k.t WHERE p = {key}); \
-         IF seat IS NOT NULL THEN UPDATE k.t USING TIMEOUT 20s SET v = 2 WHERE p = {key}; END IF"
-    ))
-}
-
 #[rstest::rstest]
 fn a_delayed_transaction_finds_no_hold_that_was_seen_expired(
     #[values(LOCK, PREPARE)] point: &'static str,
-    #[values(buy, buy_if_row_exists)] purchase: fn(i32) -> String,
 ) {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
@@ -50,10 +41,35 @@ fn a_delayed_transaction_finds_no_hold_that_was_seen_expired(
             sleep(4 * SECOND).await;
             bank.node(2).run(Quorum, &select(key)).await
         };
-        let buying = purchase(key);
+        let buying = buy(key);
         let (_, seen) = tokio::join!(node.run(Quorum, &buying), reading);
         assert!(seen.is_empty(), "{seen:?}");
         assert!(node.run(Quorum, &select(key)).await.is_empty());
+    });
+}
+
+/// The result of DISTINCT lacks the cell by which its row exists.
+#[rstest::rstest]
+fn a_delayed_transaction_finds_no_partition_that_was_seen_expired(
+    #[values(LOCK, PREPARE)] point: &'static str,
+) {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key) = (bank.node(3), bank.from);
+        node.run(Quorum, &hold(key, 3)).await;
+        let (delay, once) = (Action::Delay(6 * SECOND), Times::Once { skip: 0 });
+        let injections = &bank.node(1).node.shared.env.injections;
+        (injections.enable(point, delay, once, Parameters::new())).unwrap();
+        let reading = async {
+            sleep(4 * SECOND).await;
+            bank.node(2).run(Quorum, &select(key)).await
+        };
+        let replacing = transaction(&format!(
+            "SELECT DISTINCT p FROM k.t WHERE p = {key}; \
+             UPDATE k.t USING TIMEOUT 20s SET v = 2 WHERE p = {key};"
+        ));
+        let (found, seen) = tokio::join!(node.run(Quorum, &replacing), reading);
+        assert!(seen.is_empty() && found.is_empty(), "{seen:?}, {found:?}");
     });
 }
 
