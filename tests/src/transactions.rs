@@ -97,6 +97,12 @@ impl Workload {
         self.context.is_checked.set(false);
     }
 
+    /// Whether the cluster may have lost writes.
+    #[must_use]
+    pub fn allows_losses(&self) -> bool {
+        !self.context.is_checked.get()
+    }
+
     /// Requires that every partition can be written and read, and checks everything. No other request may be running.
     pub async fn finish(&self, client: &dyn Client) {
         self.lists.finish(client).await;

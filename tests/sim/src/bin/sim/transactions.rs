@@ -5,6 +5,8 @@
 mod late_index;
 mod load;
 
+use std::future::{pending, poll_fn};
+use std::task::Poll;
 use std::time::Duration;
 
 use messina_sim::machine::Machine;
@@ -146,8 +148,7 @@ impl Scenario<'_> {
         tokio::select! {
             biased;
             _ = remedies::beside_damage(operator, self.config.damage_seed, disturbing) => {}
-            () = self.run_holds(holds.as_ref()) => {}
-            () = self.run_pairs(pairs.as_ref()) => {}
+            () = self.run_rounds(holds.as_ref(), pairs.as_ref()) => {}
         }
         holds.iter().for_each(Holds::check);
         if self.config.has_churn {
@@ -162,28 +163,34 @@ impl Scenario<'_> {
         strong::check(world).await;
     }
 
-    /// Never ends.
-    async fn run_holds(&self, holds: Option<&Holds>) {
-        let Some(holds) = holds else {
-            return std::future::pending().await;
-        };
+    /// Runs one of them until the cluster may have lost writes, which they would take for a violation. Never ends.
+    async fn run_rounds(&self, holds: Option<&Holds>, pairs: Option<&Pairs>) {
         let mut rng = SeededRng::new(self.config.seed).fork("holds");
-        loop {
-            holds.run_round(&self.load, &mut rng).await;
-            sleep(random_duration(&mut rng, 4_000)).await;
-        }
-    }
-
-    /// Never ends.
-    async fn run_pairs(&self, pairs: Option<&Pairs>) {
-        let Some(pairs) = pairs else {
-            return std::future::pending().await;
+        let running = async {
+            while holds.is_some() || pairs.is_some() {
+                if let Some(holds) = holds {
+                    holds.run_round(&self.load, &mut rng).await;
+                }
+                if let Some(pairs) = pairs {
+                    pairs.run_round(&self.load, &mut rng).await;
+                }
+                sleep(random_duration(&mut rng, 4_000)).await;
+            }
         };
-        let mut rng = SeededRng::new(self.config.seed).fork("pairs");
-        loop {
-            pairs.run_round(&self.load, &mut rng).await;
-            sleep(random_duration(&mut rng, 2_000)).await;
+        // It needs no waker, because it is polled before each step of a round.
+        let losing = poll_fn(|_| {
+            if self.load.workload().allows_losses() {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        });
+        tokio::select! {
+            biased;
+            () = losing => {}
+            () = running => {}
         }
+        pending::<()>().await;
     }
 
     /// `k.t` is strongly consistent by its keyspace, and a table in `other` by its own option.
