@@ -16,7 +16,7 @@ use cql_schema::{ColumnId, ColumnNumber, MaterializedView, Table, View, ViewKind
 use cql_types::{PartitionKey, Seconds, Space, WriteTime};
 use node_env::Rng as _;
 use node_env::simulation::run;
-use node_storage::{SpaceOptions, WriteBatch};
+use node_storage::{SpaceOptions, SpaceRange, WriteBatch};
 use rstest::rstest;
 
 use crate::expiry::pass;
@@ -299,6 +299,24 @@ fn expired_rows_go_without_a_compaction(
         instance.storage.pause_compactions(true);
         pass(3 * GRACE_S).await;
         assert_eq!(stored(&instance, SPACE).len(), 0);
+        assert_eq!(stored(&instance, Space::CLEANUP).len(), 0);
+    });
+}
+
+#[test]
+fn the_key_of_a_row_leaves_the_index_after_its_table_is_forgotten() {
+    run(async {
+        let mut world = world(EngineKind::Memory, 1, false);
+        let instance = boot(&mut world).await;
+        let (storage, at) = (&instance.storage, now(&instance));
+        import(&instance, key(1), of_row(1, &mut elements(MAP, at, 1_000))).await;
+        storage.purge_tombstones().await.unwrap();
+        assert_eq!(stored(&instance, Space::CLEANUP).len(), 1);
+        storage.drop_range(SpaceRange::whole(SPACE)).await.unwrap();
+        storage.compact().await.unwrap();
+        pass(200).await;
+        assert_eq!(storage.dead_ranges(), []);
+        pass(1_200).await;
         assert_eq!(stored(&instance, Space::CLEANUP).len(), 0);
     });
 }

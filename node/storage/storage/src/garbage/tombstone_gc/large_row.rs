@@ -195,9 +195,7 @@ impl<'a> RowSweep<'a> {
             return Ok(Fate::NotLarge);
         }
         // A lost part may be the one that keeps the row alive.
-        if self.rules.gc_grace_s(space).is_none()
-            || sink.stored.has_loss_in(SpaceRange { space, first, last })
-        {
+        if sink.stored.has_loss_in(SpaceRange { space, first, last }) {
             return Ok(Fate::Unknown);
         }
         let is_static = clustering == STATIC_ROW;
@@ -217,6 +215,10 @@ impl<'a> RowSweep<'a> {
         let Some(head) = head.filter(|row| row.is_head()) else {
             return Ok(Fate::NotLarge);
         };
+        // A dropped table has no grace either once it is forgotten, so this is asked only of a row that exists.
+        if self.rules.gc_grace_s(space).is_none() {
+            return Ok(Fate::Unknown);
+        }
         let front = row_of_head(head);
         let mut newest = self.policy.newest_purged(front.as_ref());
         let notes = &self.context.catalogs.statistics.large_rows;
