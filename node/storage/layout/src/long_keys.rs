@@ -20,6 +20,7 @@ use bytes::Bytes;
 use cql_types::length_u32;
 use node_commitlog::frame::u32_at;
 
+use super::key::{Kind, parse_space_token, prefix_len};
 use super::value::{CUT_LIST, put_bytes, take_bytes};
 use crate::error::StorageError;
 use crate::panic::catch_panic;
@@ -82,8 +83,16 @@ pub fn is_list(key: &[u8], value: &[u8]) -> bool {
     is_cut(key) && value.first() == Some(&CUT_LIST)
 }
 
-/// Shows `visit` the entries of a piece with their whole keys, and returns what its decisions make of the piece. A damaged
-/// piece is kept unseen.
+/// [`filter_list`] shows so much of the rest of a part's key. More is the path of a long element, which would be copied.
+const SHOWN_REST_BYTES: usize = 1 << 20;
+
+fn is_part(key: &[u8]) -> bool {
+    parse_space_token(key).is_some_and(|(space, _)| space.is_for_data())
+        && prefix_len(key).and_then(|at| key.get(at)) == Some(&Kind::Part.byte())
+}
+
+/// Shows `visit` the entries of a piece with their keys, and returns what its decisions make of the piece. A damaged piece
+/// is kept unseen. The keys are whole, but for those of parts above a megabyte.
 ///
 /// A removed piece leaves a gap, at which release 0.5 would end the list.
 pub fn filter_list(key: &[u8], piece: &[u8], mut visit: impl FnMut(&[u8], &[u8]) -> Gc) -> Gc {
@@ -93,7 +102,11 @@ pub fn filter_list(key: &[u8], piece: &[u8], mut visit: impl FnMut(&[u8], &[u8])
     let (mut whole, mut left, mut is_changed) = (cut.to_vec(), Vec::new(), false);
     for (rest, value) in entries {
         whole.truncate(CUT_KEY_BYTES);
-        whole.extend_from_slice(rest);
+        let (front, back) = rest.split_at(rest.len().min(SHOWN_REST_BYTES));
+        whole.extend_from_slice(front);
+        if !back.is_empty() && !is_part(&whole) {
+            whole.extend_from_slice(back);
+        }
         let verdict = visit(&whole, value);
         is_changed |= verdict != Gc::Keep;
         match verdict {
@@ -582,8 +595,10 @@ impl Writer {
 mod tests {
     use backend::{Factory as _, KeepAll, OpenOptions};
     use backend_memory::{MemoryDisk, MemoryFactory};
+    use cql_types::{PartitionKey, Space, Token};
 
     use super::*;
+    use crate::key::PartitionPrefix;
 
     #[test]
     fn the_entries_behind_a_lost_piece_are_found() {
@@ -615,6 +630,26 @@ mod tests {
             let found = std::iter::from_fn(|| scan.next().unwrap()).count();
             assert_eq!(found, usize::from(PIECES - 1));
         }
+    }
+
+    #[test]
+    fn a_filter_does_not_copy_the_long_element_in_the_key_of_a_part() {
+        let partition = PartitionKey::from_slice(b"k").unwrap();
+        let prefix = PartitionPrefix::new(Space::FIRST_DYNAMIC, Token(1), &partition);
+        let (mut key, _) = prefix.parts_of(&[]);
+        key.resize(CUT_KEY_BYTES + 2 * SHOWN_REST_BYTES, 7);
+        let (cut, rest) = key.split_at(CUT_KEY_BYTES);
+        let piece_with = |value: &[u8]| {
+            let mut piece = vec![CUT_LIST, 1, 0, 0, 0];
+            put_bytes(rest, &mut piece);
+            put_bytes(value, &mut piece);
+            piece
+        };
+        let verdict = filter_list(cut, &piece_with(b"old"), |shown, _| {
+            assert_eq!(shown.len(), CUT_KEY_BYTES + SHOWN_REST_BYTES);
+            Gc::Replace(b"new".to_vec())
+        });
+        assert_eq!(verdict, Gc::Replace(piece_with(b"new")));
     }
 
     #[test]

@@ -23,7 +23,7 @@ use crate::error::StorageError;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, WorkBudget};
 use crate::layout::key::STATIC_ROW;
-use crate::layout::long_keys::Reader;
+use crate::layout::long_keys::{KeyScan, Reader};
 use crate::layout::metadata_keys::encode_gc_row_key;
 use crate::layout::parts::StoredParts;
 use crate::layout::value::decode_header;
@@ -74,14 +74,12 @@ enum Fate {
     Dead(DeadRow),
 }
 
-/// All that the removal of a row needs. Nothing is written until it is read, so damage never leaves a row half removed.
+/// A row whose parts and pieces have all been read, so that damage among them fails no batch.
 struct DeadRow {
     /// That of the row, or of the header that has it.
     key: Vec<u8>,
     older: Bytes,
     newer: Option<Vec<u8>>,
-    /// The keys of its parts and pieces.
-    parts: Vec<Vec<u8>>,
     newest: Option<WriteTime>,
 }
 
@@ -147,7 +145,7 @@ impl<'a> RowSweep<'a> {
                 Fate::Dead(row) => {
                     swept.newest = swept.newest.max(row.newest);
                     swept.noted_rows += u64::from(!is_indexed);
-                    dead.push(row);
+                    dead.push((clustering.clone(), row));
                     None
                 }
             };
@@ -163,13 +161,16 @@ impl<'a> RowSweep<'a> {
                 }
             }
         }
-        for row in &dead {
+        for (_, row) in &dead {
             sink.replace(&row.key, Some(&row.older[..]), row.newer.as_deref())?;
             sink.stats.dropped += u64::from(row.newer.is_none());
         }
-        // Their postings, if they have any, expire by themselves.
-        for key in dead.iter().flat_map(|row| &row.parts) {
-            sink.delete(key)?;
+        // The keys are read again, since each may hold a set element of megabytes. Postings expire by themselves.
+        for (clustering, _) in &dead {
+            let mut scan = self.parts_and_pieces(clustering, &sink.reader)?;
+            while let Some((key, _)) = scan.next()? {
+                sink.delete(&key)?;
+            }
         }
         Ok(swept)
     }
@@ -245,11 +246,14 @@ impl<'a> RowSweep<'a> {
             }),
             None => left.map(|row| row.as_bytes().to_vec()),
         };
+        let mut scan = self.parts_and_pieces(clustering, &sink.reader)?;
+        while let Some((key, value)) = scan.next()? {
+            budget.spend(key.len() + value.len());
+        }
         Ok(Fate::Dead(DeadRow {
             key: key.to_vec(),
             older,
             newer,
-            parts: self.keys_of_parts(clustering, &sink.reader, budget)?,
             newest,
         }))
     }
@@ -296,21 +300,14 @@ impl<'a> RowSweep<'a> {
         Some(summary.latest_expiry.after(OLDEST_READ_S).max(after_grace))
     }
 
-    fn keys_of_parts(
+    fn parts_and_pieces(
         &self,
         clustering: &[u8],
         reader: &Reader,
-        budget: &mut WorkBudget,
-    ) -> Result<Vec<Vec<u8>>, StorageError> {
+    ) -> Result<KeyScan, StorageError> {
         let (start, _) = self.due.prefix.parts_of(clustering);
         let (_, end) = self.due.prefix.pieces_of(clustering);
-        let mut scan = reader.scan(start, end, Direction::Forward)?;
-        let mut keys = Vec::new();
-        while let Some((key, value)) = scan.next()? {
-            budget.spend(key.len() + value.len());
-            keys.push(key.to_vec());
-        }
-        Ok(keys)
+        reader.scan(start, end, Direction::Forward)
     }
 }
 
