@@ -34,6 +34,7 @@ use crate::spaces::tablets::TabletLookup;
 use crate::spaces::watermark::PurgeWatermarks;
 use crate::statistics::estimate::{Sample, disk_bytes, sample};
 use crate::statistics::large_data::record::{LargeRecord, LargeThresholds};
+use crate::statistics::large_rows::is_worth_compacting;
 use crate::store::ShardStore;
 use crate::store::replay::{Owner, ReplayReport, Replayed, replay};
 use crate::system_losses::SystemLosses;
@@ -43,6 +44,9 @@ use crate::transfer::log_capture::ShardLogs;
 use crate::transfer::passed_deletions::add_passed_deletions;
 use crate::transfer::repair::RepairStorage;
 use crate::verification::Verifier;
+
+/// For so long a major compaction waits until tombstone GC has looked at the large rows that it has noted.
+const GC_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The storage of a node. Cloning shares it; it may be used from any thread.
 ///
@@ -674,25 +678,20 @@ impl Storage {
         for _ in 0..self.node.catalogs.compression.schedule_written() {
             self.node.flush_workers.train_dictionary().await?;
         }
-        let removed = &self.node.catalogs.statistics.large_rows.removed;
-        self.purge_large_rows().await;
-        let before = removed.load(Ordering::Relaxed);
+        let notes = &self.node.catalogs.statistics.large_rows;
+        let noted = notes.note_count.load(Ordering::Relaxed);
+        let before = notes.removed_bytes.load(Ordering::Relaxed);
         self.node.compactor.compact_everything().await?;
-        self.purge_large_rows().await;
-        if removed.load(Ordering::Relaxed) != before {
-            // The compaction has found dead rows that the GC index lacked, and has rewritten them.
-            self.node.compactor.compact_everything().await?;
+        if notes.note_count.load(Ordering::Relaxed) != noted {
+            // Tombstone GC logs its failures and tries again, so it neither fails a compaction nor holds it up for long.
+            drop(tokio::time::timeout(GC_WAIT_MAX, self.purge_tombstones()).await);
+            let removed_bytes = notes.removed_bytes.load(Ordering::Relaxed) - before;
+            if is_worth_compacting(removed_bytes, self.node.engine.stats().disk_bytes) {
+                self.node.compactor.compact_everything().await?;
+            }
         }
         self.refresh_statistics().await;
         Ok(())
-    }
-
-    /// Tombstone GC logs its failures and tries again, so it neither fails a compaction nor holds it up for long.
-    async fn purge_large_rows(&self) {
-        const WAIT_MAX: Duration = Duration::from_secs(300);
-        if self.node.catalogs.statistics.large_rows.has_any() {
-            drop(tokio::time::timeout(WAIT_MAX, self.purge_tombstones()).await);
-        }
     }
 
     /// The running and the latest compactions.

@@ -274,7 +274,6 @@ impl Sink {
 
     /// Has the next round of tombstone GC find out when a large row dies.
     pub(crate) fn index_large_row(&mut self, prefix: &PartitionPrefix, clustering: &[u8]) {
-        self.statistics.large_rows.note_any();
         let now = self.statistics.clock.purge_seconds();
         self.put_index(encode_gc_row_key(now, prefix, clustering));
     }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use cql_schema::Table;
 use cql_types::Space;
@@ -17,6 +17,12 @@ const NOTED_BYTES_MAX: usize = 16 << 20;
 
 /// About what a noted row takes besides its key.
 const NOTE_BYTES: usize = 64;
+
+/// So much data is compacted a second time for any removed row.
+const CHEAP_BYTES: u64 = 1 << 30;
+
+/// More is, if one in so many bytes was removed.
+const REPEAT_SHARE: u64 = 32;
 
 /// The prefix of a partition, and the clustering of a row in it.
 pub(crate) type NotedRow = (Vec<u8>, Vec<u8>);
@@ -31,10 +37,10 @@ struct Noted {
 pub(crate) struct LargeRowNotes {
     tables: RwLock<BTreeMap<Space, Arc<Table>>>,
     noted: Mutex<Noted>,
-    /// This run of the process has met a large row that may die.
-    has_any: AtomicBool,
-    /// How many rows tombstone GC has removed that only a note had named.
-    pub(crate) removed: AtomicU64,
+    /// How often a compaction has noted a row.
+    pub(crate) note_count: AtomicU64,
+    /// The bytes that tombstone GC has removed and that a compaction would have kept.
+    pub(crate) removed_bytes: AtomicU64,
 }
 
 impl LargeRowNotes {
@@ -58,7 +64,7 @@ impl LargeRowNotes {
     }
 
     pub(crate) fn note(&self, prefix: &[u8], clustering: &[u8]) {
-        self.note_any();
+        self.note_count.fetch_add(1, Ordering::Relaxed);
         let noted = &mut *self.noted.lock();
         if noted.bytes < NOTED_BYTES_MAX
             && noted.rows.insert((prefix.to_vec(), clustering.to_vec()))
@@ -70,12 +76,22 @@ impl LargeRowNotes {
     pub(crate) fn take(&self) -> BTreeSet<NotedRow> {
         std::mem::take(&mut *self.noted.lock()).rows
     }
+}
 
-    pub(crate) fn note_any(&self) {
-        self.has_any.store(true, Ordering::Relaxed);
-    }
+/// Whether a major compaction is repeated for the bytes that tombstone GC has removed since it began.
+pub(crate) const fn is_worth_compacting(removed_bytes: u64, disk_bytes: u64) -> bool {
+    removed_bytes > 0 && (disk_bytes <= CHEAP_BYTES || removed_bytes >= disk_bytes / REPEAT_SHARE)
+}
 
-    pub(crate) fn has_any(&self) -> bool {
-        self.has_any.load(Ordering::Relaxed)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_node_is_compacted_again_only_for_much_garbage() {
+        assert!(!is_worth_compacting(0, 1 << 20));
+        assert!(is_worth_compacting(100, 1 << 20));
+        assert!(!is_worth_compacting(1 << 30, 10 << 40));
+        assert!(is_worth_compacting(1 << 40, 10 << 40));
     }
 }

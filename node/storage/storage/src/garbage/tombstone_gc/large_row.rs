@@ -47,8 +47,8 @@ const WAIT_MAX_S: u32 = 14 * 86_400;
 pub(super) struct Swept {
     /// The largest write time that was purged.
     pub(super) newest: Option<WriteTime>,
-    /// The removed rows that had no entry in the index.
-    noted_rows: u64,
+    /// The sum of [`DeadRow::stuck_bytes`].
+    stuck_bytes: u64,
     /// An entry of the index is gone that had outlived its row, and so was the last copy of its key.
     has_outlived_row: bool,
 }
@@ -56,7 +56,7 @@ pub(super) struct Swept {
 impl Swept {
     pub(super) fn installed(&self, context: &FlushContext, space: Space, now: Seconds) {
         let statistics = &context.catalogs.statistics;
-        (statistics.large_rows.removed).fetch_add(self.noted_rows, Relaxed);
+        (statistics.large_rows.removed_bytes).fetch_add(self.stuck_bytes, Relaxed);
         if self.has_outlived_row {
             let reclaimer = &mut *statistics.reclaimer.lock();
             let is_new = (reclaimer.erasure).add(space.primary(), Earliest::expiring_at(now));
@@ -80,6 +80,8 @@ struct DeadRow {
     key: Vec<u8>,
     older: Bytes,
     newer: Option<Vec<u8>>,
+    /// What no compaction would have removed: the head, and in a view also the parts and pieces.
+    stuck_bytes: usize,
     newest: Option<WriteTime>,
 }
 
@@ -144,7 +146,7 @@ impl<'a> RowSweep<'a> {
                 Fate::Unknown => is_indexed.then(|| self.now.after(RETRY_UNKNOWN_S)),
                 Fate::Dead(row) => {
                     swept.newest = swept.newest.max(row.newest);
-                    swept.noted_rows += u64::from(!is_indexed);
+                    swept.stuck_bytes += row.stuck_bytes as u64;
                     dead.push((clustering.clone(), row));
                     None
                 }
@@ -156,7 +158,6 @@ impl<'a> RowSweep<'a> {
                 let entry = encode_gc_row_key(next.min(self.latest), &self.due.prefix, &clustering);
                 // Each compaction of a row notes it again, which must not cause a write and so the next compaction.
                 if is_indexed || !matches!(sink.reader.get(&entry), Ok(Some(_))) {
-                    self.context.catalogs.statistics.large_rows.note_any();
                     sink.put_index(entry);
                 }
             }
@@ -223,7 +224,8 @@ impl<'a> RowSweep<'a> {
         let front = row_of_head(head);
         let mut newest = self.policy.newest_purged(front.as_ref());
         let notes = &self.context.catalogs.statistics.large_rows;
-        let until = if notes.needs_liveness(space) && head.liveness().is_none() {
+        let needs_liveness = notes.needs_liveness(space) && head.liveness().is_none();
+        let until = if needs_liveness {
             let mut parts = StoredParts::new(&sink.reader, prefix, clustering);
             budget.spend(self.context.part_bytes);
             let liveness = liveness_of_parts(|place| parts.part(place))?;
@@ -247,13 +249,16 @@ impl<'a> RowSweep<'a> {
             None => left.map(|row| row.as_bytes().to_vec()),
         };
         let mut scan = self.parts_and_pieces(clustering, &sink.reader)?;
+        let mut stuck_bytes = key.len() + older.len();
         while let Some((key, value)) = scan.next()? {
             budget.spend(key.len() + value.len());
+            stuck_bytes += usize::from(needs_liveness) * (key.len() + value.len());
         }
         Ok(Fate::Dead(DeadRow {
             key: key.to_vec(),
             older,
             newer,
+            stuck_bytes,
             newest,
         }))
     }
