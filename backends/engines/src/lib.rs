@@ -121,6 +121,26 @@ mod tests {
         }
     }
 
+    /// A conversion and a stream write such files, which the strategy moves to the last level without a merge.
+    #[test]
+    fn lsm_compresses_files_that_overlap_nothing() {
+        let (engines, directory) = (engines(), tempfile::tempdir().unwrap());
+        let factory = engines.iter().find(|one| one.name() == "lsm").unwrap();
+        let options = OpenOptions::new(directory.path().join("data"));
+        let engine = factory.open(&options, Arc::new(KeepAll)).unwrap();
+        let value = vec![7; 64 << 10];
+        for file in 0..8_u8 {
+            let mut ingest = engine.ingest().unwrap();
+            (0..=u8::MAX).for_each(|row| ingest.put(&[file, row], &value).unwrap());
+            ingest.finish().unwrap();
+            while engine.compact(CompactionGoal::Due).unwrap() != Progress::Idle {}
+        }
+        assert!(engine.stats().disk_bytes < 80 << 20);
+        for file in 0..8_u8 {
+            assert_eq!(engine.get(&[file, 9]).unwrap().unwrap(), value);
+        }
+    }
+
     #[test]
     fn long_values_of_many_runs_are_scanned_and_merged() {
         for factory in engines().iter().filter(|one| one.name() != "memory") {

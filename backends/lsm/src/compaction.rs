@@ -12,7 +12,7 @@ use lsm_tree::compaction::CompactionStrategy;
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::discards::KeyRange;
-use crate::in_place::{Replacement, Step, Unlimited, is_dead};
+use crate::in_place::{CHEAP_IN_PLACE_TABLES_MAX, Replacement, Step, Unlimited, is_dead};
 use crate::opener::OpenTree;
 use crate::space_amplification::Levels;
 use crate::state::{EVERY_OLD_VERSION, LsmState};
@@ -24,10 +24,6 @@ const ALWAYS_REWRITE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// A larger one, when at least one in so many bytes lies in tables with discarded keys.
 const REWRITE_SHARE: u64 = 8;
-
-/// A step in place keeps flushes from being installed, for a time that grows with the square of the number of files: the tree
-/// searches a list for each file that it moves. That is a tenth of a second for so many, and seconds for 10 TB.
-const CHEAP_IN_PLACE_TABLES_MAX: usize = 20_000;
 
 impl LsmState {
     /// One step, on the caller's thread.
@@ -174,7 +170,7 @@ impl LsmState {
         )
     }
 
-    /// Installs what `prepare` has merged, as it does if there are long values, or else runs the tree's `work`.
+    /// Installs what `prepare` has merged, as it does for long values and uncompressed files, or else runs the tree's `work`.
     fn merge(
         &self,
         open: &OpenTree,

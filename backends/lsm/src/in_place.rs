@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use backend::suggestions::Suggestions;
 use backend::{DiskBudget, Error, GcHooks};
 use lsm_tree::compaction::{self, Choice, CompactionStrategy};
-use lsm_tree::{AbstractTree, AnyTree, SeqNo, Table, TableId};
+use lsm_tree::{AbstractTree, AnyTree, CompressionType, SeqNo, Table, TableId};
 use parking_lot::Mutex;
 
 pub use install::{Replacement, SKIPPED};
@@ -43,6 +43,13 @@ use crate::table::TableReader;
 use crate::view::{bytes_of, table_bytes};
 use layout::{Input, Layout};
 use rewrite::{Rewrite, Rewritten, Tools};
+
+/// A step in place keeps flushes from being installed, for a time that grows with the square of the number of files: the tree
+/// searches a list for each file that it moves. That is a tenth of a second for so many, and seconds for 10 TB.
+pub(crate) const CHEAP_IN_PLACE_TABLES_MAX: usize = 20_000;
+
+/// A smaller tree moves its files down without compressing them.
+const UNCOMPRESSED_TREE_BYTES: u64 = 64 << 20;
 
 /// With so many runs in the first level, neighbouring ones are merged.
 const FIRST_LEVEL_RUNS_MAX: usize = 12;
@@ -128,14 +135,16 @@ impl InPlace {
         &self.long_values
     }
 
-    /// Writes the files of the merge that `strategy` chooses, if the tree has long values. With `None`, the step is
-    /// left to the tree.
+    /// Writes the files of the merge that `strategy` chooses, if the tree has long values, or compresses the files that it
+    /// would move. With `None`, the step is left to the tree.
     pub(crate) fn prepare_merge(
         &self,
         tree: &AnyTree,
         strategy: &dyn CompactionStrategy,
     ) -> Result<Option<Replacement>, Error> {
-        if !self.long_values.are_in(tree) {
+        let has_long_values = self.long_values.are_in(tree);
+        let is_large = bytes_of(tree.current_version().iter_tables()) >= UNCOMPRESSED_TREE_BYTES;
+        if !has_long_values && !is_large {
             return Ok(None);
         }
         // No table is in another merge, and the type that would say so has no public name.
@@ -144,9 +153,27 @@ impl InPlace {
             tree.tree_config(),
             &Default::default(),
         ) {
-            Choice::Merge(input) => self.merge(tree, &input).map(Some),
-            Choice::DoNothing | Choice::Move(_) | Choice::Drop(_) => Ok(None),
+            Choice::Merge(input) if has_long_values => self.merge(tree, &input).map(Some),
+            Choice::Move(mut input) if is_large && self.needs_compression(tree, &input) => {
+                input.canonical_level = tree.tree_config().level_count - 1;
+                self.merge(tree, &input).map(Some)
+            }
+            Choice::DoNothing | Choice::Merge(_) | Choice::Move(_) | Choice::Drop(_) => Ok(None),
         }
+    }
+
+    /// Whether a move takes uncompressed files to a level where they may stay. The files of a stream or a conversion
+    /// overlap nothing, so no merge would ever compress them.
+    fn needs_compression(&self, tree: &AnyTree, input: &compaction::Input) -> bool {
+        let version = tree.current_version();
+        let is_moved = |table: &&Table| input.table_ids.contains(&table.id());
+        let moved = Vec::from_iter(version.iter_tables().filter(is_moved));
+        let is_plain =
+            |table: &&Table| table.metadata.data_block_compression == CompressionType::None;
+        (input.canonical_level > 1 || input.dest_level + 1 == tree.tree_config().level_count)
+            && tree.table_count() <= CHEAP_IN_PLACE_TABLES_MAX
+            && moved.iter().any(is_plain)
+            && bytes_of(moved.iter().copied()) <= self.merge_bytes_max(tree)
     }
 
     /// Does the next step of the levelled strategy in a tree with long values, but for the install of a merge.
