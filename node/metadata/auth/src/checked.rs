@@ -11,11 +11,11 @@ use crate::permission::Resource;
 use crate::user::visit_permissions;
 
 /// What one check was about.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug)]
 pub struct CheckedResource {
     /// The keyspace that it is or lies in.
     pub keyspace: Arc<str>,
-    /// Its own name, and then those of the other objects that the statement reaches through it. A keyspace has none.
+    /// Its own name, the one in the statement, and those of the tables that the statement alters through it. A keyspace has none.
     pub names: Vec<Arc<str>>,
     /// Whether no grant would have been enough.
     pub needs_superuser: bool,
@@ -56,6 +56,7 @@ impl CheckedResource {
         names.extend(name.map(Arc::from));
         let home = schema.keyspace(keyspace).into_iter();
         let tables = home.flat_map(|home| home.tables.values());
+        let tables = tables.filter(|table| !table.is_cdc_log());
         let altered = tables.filter(|table| table.columns().iter().any(|one| alters(change, one)));
         names.extend(altered.map(|table| Arc::clone(&table.name)));
         Self {

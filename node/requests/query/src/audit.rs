@@ -114,21 +114,24 @@ impl AuditTrail {
         if checks.is_empty() {
             self.record(category, text(), level, None, None);
         }
-        for resource in BTreeSet::from_iter(checks.iter().map(|check| check.resource(schema))) {
-            let category = if is_admin && resource.needs_superuser {
+        let resources = Vec::from_iter(checks.iter().map(|check| check.resource(schema)));
+        // Each name gets a record, so that a search finds it under a view as well as under the base table.
+        let mut subjects = BTreeSet::new();
+        for resource in &resources {
+            let names = resource.names.iter().map(|name| Some(&**name));
+            let names = names.chain(resource.names.is_empty().then_some(None));
+            subjects
+                .extend(names.map(|name| (&*resource.keyspace, name, resource.needs_superuser)));
+        }
+        for (keyspace, name, is_restricted) in subjects {
+            let category = if is_admin && is_restricted {
                 "ADMIN"
             } else {
                 category
             };
             // An attempt is of interest wherever it aims, and so is administration.
-            let ignores_filter = is_denied || resource.needs_superuser || category == "ADMIN";
-            let keyspace = &*resource.keyspace;
-            let names = resource.names.iter().map(|name| Some(&**name));
-            let mut names = names.chain(resource.names.is_empty().then_some(None));
-            if self.wants(category)
-                && let Some(name) =
-                    names.find(|name| ignores_filter || self.covers(keyspace, *name))
-            {
+            let ignores_filter = is_denied || is_restricted || category == "ADMIN";
+            if self.wants(category) && (ignores_filter || self.covers(keyspace, name)) {
                 self.record(category, text(), level, Some(keyspace), name);
             }
         }

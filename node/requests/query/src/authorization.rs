@@ -178,6 +178,10 @@ impl Caller {
             .authorize(&statement.kind, state, &mut checks)
             .and_then(|()| self.check_functions(statement));
         if let Some(trail) = &self.trail {
+            if result.is_err() {
+                // The checks have ended at the first denial, but a batch may aim at further tables.
+                checks = Self::all_checks(statement, state);
+            }
             trail.record_statement(
                 statement,
                 sent,
@@ -188,6 +192,13 @@ impl Caller {
             );
         }
         result.map_err(|error| failure::access(&error, sent.unwrap_or(&statement.text)))
+    }
+
+    /// What an execution checks if nothing is denied. A caller without a login gets through all of those checks.
+    fn all_checks<'s>(statement: &'s Statement, state: &'s ClusterState) -> Checks<'s> {
+        let mut checks = Checks::kept_if(true);
+        let _is_allowed = Self::default().authorize(&statement.kind, state, &mut checks);
+        checks
     }
 
     /// Authorizes what an admitted statement does in addition if its batch has conditions.
@@ -208,9 +219,7 @@ impl Caller {
         state: &ClusterState,
     ) -> Result<(), ErrorBody> {
         if let Some(trail) = &self.trail {
-            // The record names what an execution would check. A caller without a login gets through all of those checks.
-            let mut checks = Checks::kept_if(true);
-            let _is_allowed = Self::default().authorize(&statement.kind, state, &mut checks);
+            let checks = Self::all_checks(statement, state);
             trail.record_statement(statement, None, None, false, &checks, &state.schema);
         }
         self.check(User::check_login)
@@ -339,7 +348,10 @@ impl Caller {
         plan: &'s ReadPlan,
         checks: &mut Checks<'s>,
     ) -> Result<(), AccessError> {
-        self.check_noted(Permission::Select, plan.table(), checks)?;
+        // The table of a feed has the name of the CDC log, which the statement does not use.
+        let named = plan.changes_of().unwrap_or(plan.table());
+        checks.note_check(Check::Table(Permission::Select, named));
+        self.check_table(Permission::Select, plan.table())?;
         let tested = plan.restricted_masks().iter().map(|name| &**name);
         self.check(|user| user.check_masked_tests(plan.table(), tested))
     }

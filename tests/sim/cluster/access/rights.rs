@@ -156,3 +156,47 @@ fn a_waiting_poll_gets_no_row_that_its_role_may_not_see_any_more() {
         });
     }
 }
+
+#[test]
+fn the_audit_names_what_a_statement_names_and_what_was_checked() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let node = &members[0].node;
+        let mut admin = node.connect(0).await.unwrap();
+        for statement in [
+            "CREATE TABLE k.rooms (p int PRIMARY KEY, v int) WITH cdc = {'enabled': true}",
+            "CREATE MATERIALIZED VIEW k.by_v AS SELECT * FROM k.rooms WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)",
+            "CREATE INDEX named ON k.rooms (v)",
+            "GRANT SELECT ON k.rooms TO ann",
+            "GRANT ALTER ON k.rooms TO ann",
+        ] {
+            admin.query(statement).await.unwrap();
+        }
+        let mut ann = node.log_in(0, "ann").await.unwrap();
+        for (category, statement, expected) in [
+            ("QUERY", "SELECT v FROM k.by_v", &["by_v", "rooms"][..]),
+            (
+                "QUERY",
+                "SELECT v FROM CHANGES(k.rooms) WHERE position > now()",
+                &["rooms"],
+            ),
+            ("DDL", "ALTER TABLE k.rooms ADD w int", &["rooms"]),
+            ("DDL", "DROP INDEX k.named", &["named", "rooms"]),
+            // Its first statement is denied.
+            (
+                "AUTH",
+                "BEGIN BATCH DELETE FROM k.rooms WHERE p = 1; DELETE FROM k.t WHERE p = 1; APPLY BATCH",
+                &["rooms", "t"],
+            ),
+        ] {
+            audit(&members[0], category, None);
+            assert_eq!(ann.query(statement).await.is_err(), category == "AUTH");
+            let select = format!(
+                "SELECT table_name FROM system.audit_log WHERE operation = '{statement}' ALLOW FILTERING"
+            );
+            let mut names = texts(&mut admin, &select).await;
+            names.sort();
+            assert_eq!(names, expected, "{statement}");
+        }
+    });
+}
