@@ -99,6 +99,20 @@ impl<T> Published<T> {
         self.slot.version.load(Ordering::Acquire)
     }
 
+    /// Waits until it has another version than `seen`. Unlike a [`Reader`], this keeps no value alive.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn replaced_since(&self, seen: u64) {
+        loop {
+            let changed = self.slot.changed.notified();
+            if self.version() != seen {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     /// A reader with its own copy of the `Arc`, that has seen what is there now.
     #[must_use]
     pub fn subscribe(&self) -> Reader<T> {

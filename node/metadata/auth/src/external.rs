@@ -73,6 +73,14 @@ impl ExternalRoles {
     pub fn version(&self) -> u64 {
         self.0.version()
     }
+
+    /// Waits until it has another version than `seen`.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn replaced_since(&self, seen: u64) {
+        self.0.replaced_since(seen).await;
+    }
 }
 
 /// Why a provider did not authenticate a user. The text never holds a secret.

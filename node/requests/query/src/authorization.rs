@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_plan::{ReadBeforeWrite, ReadPlan, TransactionPlan, WritePlan};
+use cql_plan::{ReadBeforeWrite, ReadPlan, TransactionPlan, UserFunctions, WritePlan};
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::Table;
 use cql_syntax::Permission;
@@ -176,7 +176,7 @@ impl Caller {
         let mut checks = Checks::kept_if(self.trail.is_some());
         let result = self
             .authorize(&statement.kind, state, &mut checks)
-            .and_then(|()| self.check_functions(statement));
+            .and_then(|()| self.check_functions(statement.functions.as_deref()));
         if let Some(trail) = &self.trail {
             if result.is_err() {
                 // The checks have ended at the first denial, but a batch may aim at further tables.
@@ -317,11 +317,11 @@ impl Caller {
         }
     }
 
-    pub(crate) fn check_functions(&self, statement: &Statement) -> Result<(), AccessError> {
-        let mut executed = statement
-            .functions
-            .iter()
-            .flat_map(|functions| functions.executed());
+    pub(crate) fn check_functions(
+        &self,
+        functions: Option<&UserFunctions>,
+    ) -> Result<(), AccessError> {
+        let mut executed = functions.into_iter().flat_map(UserFunctions::executed);
         self.check(|user| {
             executed.try_for_each(|(keyspace, signature)| user.check_execute(keyspace, signature))
         })

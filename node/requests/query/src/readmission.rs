@@ -2,7 +2,7 @@
 //!
 //! A client chooses how long its request waits for a feed, a lock, a replica or a function, so its admission may be an hour old.
 
-use cql_plan::{BoundTransaction, TransactionPlan};
+use cql_plan::{BoundTransaction, TransactionPlan, UserFunctions};
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::{Column, Table};
 use cql_syntax::Permission;
@@ -35,6 +35,36 @@ impl Rights {
             };
             check_masks(caller, table, current, shows_masks)
         })
+    }
+
+    /// Before the page of a feed is sent, and its functions are called.
+    pub(crate) fn readmit_poll(
+        &self,
+        select: &Select,
+        functions: Option<&UserFunctions>,
+    ) -> Result<(), ErrorBody> {
+        self.readmit_select(select)?;
+        self.readmit(|caller, _| caller.check_functions(functions).map_err(denied))
+    }
+
+    /// Waits until the poll of a feed may not go on, and returns why.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub(crate) async fn revoked_poll(
+        &self,
+        select: &Select,
+        functions: Option<&UserFunctions>,
+    ) -> ErrorBody {
+        let base = select.plan.changes_of();
+        self.watch_changes(|| {
+            let error = self.readmit_poll(select, functions).err()?;
+            // A dropped table takes its grants along, and the poll then ends with a better error.
+            let state = self.states.load();
+            base.is_none_or(|base| state.schema.table_by_id(base.id).is_some())
+                .then_some(error)
+        })
+        .await
     }
 
     /// Before a transaction is evaluated.
@@ -74,7 +104,7 @@ impl Rights {
         self.readmit(|caller, state| {
             let checked = caller.authorize(&statement.kind, state, &mut Checks::default());
             checked
-                .and_then(|()| caller.check_functions(statement))
+                .and_then(|()| caller.check_functions(statement.functions.as_deref()))
                 .map_err(denied)
         })
     }
@@ -85,9 +115,22 @@ impl Rights {
         check: impl FnOnce(&Caller, &ClusterState) -> Result<(), ErrorBody>,
     ) -> Result<(), ErrorBody> {
         self.newer_user().map_or(Ok(()), |(user, state)| {
+            if user.login.direct_roles().is_empty() {
+                return Err(login_ended());
+            }
             check(&Caller::of_user(user), &state)
         })
     }
+}
+
+/// A token expires in ordinary operation. Drivers repeat a request that gets this code, and log in again when the node has
+/// closed the connection.
+#[cold]
+fn login_ended() -> ErrorBody {
+    ErrorBody::new(
+        ErrorKind::Overloaded,
+        "the login expired or was revoked while the statement waited; nothing was written, log in again and repeat the statement",
+    )
 }
 
 fn denied(error: AccessError) -> ErrorBody {

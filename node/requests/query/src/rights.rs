@@ -29,6 +29,30 @@ impl Rights {
         let state = self.states.load();
         Some((User::new(self.login.clone(), &state.access), state))
     }
+
+    /// Calls `check` now and after each change of the rights, until it returns something.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub(crate) async fn watch_changes<T>(&self, check: impl Fn() -> Option<T>) -> T {
+        loop {
+            let state_version = self.states.version();
+            let external = self.login.external.as_ref();
+            let external = external.map(|roles| (roles, roles.version()));
+            if let Some(found) = check() {
+                return found;
+            }
+            let new_state = self.states.replaced_since(state_version);
+            match external {
+                Some((roles, seen)) => tokio::select! {
+                    biased;
+                    () = new_state => {}
+                    () = roles.replaced_since(seen) => {}
+                },
+                None => new_state.await,
+            }
+        }
+    }
 }
 
 impl fmt::Debug for Rights {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cql_protocol::ErrorCode;
 use messina_sim::machine::Client;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{audit, cluster, texts};
 use crate::machine::run;
@@ -199,4 +199,37 @@ fn the_audit_names_what_a_statement_names_and_what_was_checked() {
             assert_eq!(names, expected, "{statement}");
         }
     });
+}
+
+#[test]
+fn a_poll_ends_with_its_rights_although_no_row_comes() {
+    const POLL: &str =
+        "SELECT k.same(v) FROM CHANGES(k.cards) WHERE position > 0x USING TIMEOUT 1h";
+    for change in [
+        "REVOKE SELECT ON k.cards FROM ann",
+        "REVOKE EXECUTE ON ALL FUNCTIONS FROM ann",
+        "DROP ROLE ann",
+    ] {
+        run(1, async {
+            let (_network, members) = cluster(1).await;
+            let node = &members[0].node;
+            let mut admin = node.connect(0).await.unwrap();
+            create_cards(&mut admin).await;
+            for statement in [
+                "CREATE FUNCTION k.same(v int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE java AS 'return v;'",
+                "GRANT EXECUTE ON ALL FUNCTIONS TO ann",
+            ] {
+                admin.query(statement).await.unwrap();
+            }
+            let mut ann = node.log_in(0, "ann").await.unwrap();
+            // The time is simulated.
+            let poll = timeout(Duration::from_secs(10), ann.query(POLL));
+            let (response, ()) = tokio::join!(poll, async {
+                sleep(Duration::from_secs(2)).await;
+                admin.query(change).await.unwrap();
+            });
+            let code = response.unwrap().unwrap_err().code();
+            assert_eq!(code, Some(ErrorCode::Unauthorized), "{change}");
+        });
+    }
 }

@@ -5,7 +5,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_plan::{BoundFeed, FeedFrom};
+use cql_plan::{BoundFeed, FeedFrom, UserFunctions};
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_coordinator::{Coordinator, FeedRequest, FeedStart};
 
@@ -23,6 +23,7 @@ pub(super) struct FeedPoll {
     pub(super) request: FeedRequest,
     reply: RowsReply,
     caller: Caller,
+    functions: Option<Arc<UserFunctions>>,
 }
 
 impl FeedPoll {
@@ -58,6 +59,7 @@ impl FeedPoll {
             },
             reply,
             caller: execution.caller.clone(),
+            functions: execution.statement.functions.clone(),
         }))
     }
 
@@ -72,6 +74,7 @@ impl FeedPoll {
             request,
             mut reply,
             caller,
+            functions,
         } = self;
         let checked = coordinator.check_clock([request.feed.id]);
         checked.map_err(failure::clock)?;
@@ -83,15 +86,23 @@ impl FeedPoll {
         reply.pace(coordinator, || coordinator.options().range_timeout);
         let reading = coordinator.read_changes(request, reply.options);
         Ok(Outcome::later(reply.responder, async move {
-            let page = caller
-                .stop
-                .run_until_cancelled(reading)
-                .await
-                .ok_or_else(stopping)?;
+            let (select, functions) = (&*reply.select, functions.as_deref());
+            let audit = |error: &ErrorBody| caller.audit_denial(&select.text, error);
+            let reading = caller.stop.run_until_cancelled(reading);
+            let page = match &caller.rights {
+                Some(rights) => tokio::select! {
+                    biased;
+                    page = reading => match &page {
+                        Some(Ok(_)) => rights.readmit_poll(select, functions).map(|()| page),
+                        Some(Err(_)) | None => Ok(page),
+                    },
+                    error = rights.revoked_poll(select, functions) => Err(error),
+                },
+                None => Ok(reading.await),
+            };
+            let page = page.inspect_err(audit)?.ok_or_else(stopping)?;
             recorder.read_page(page.as_ref());
             let page = page.map_err(|error| failure::read(&error, reply.options.level))?;
-            let checked = reply.check_rights();
-            checked.inspect_err(|error| caller.audit_denial(&reply.select.text, error))?;
             // The poll may have spent its whole timeout waiting for changes.
             if let Some(pacer) = &mut reply.pacer {
                 pacer.restart();
