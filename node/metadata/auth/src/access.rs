@@ -30,12 +30,20 @@ pub(crate) const LEVEL: &str = "service_level";
 pub(crate) const OPTION: &str = "option:";
 pub(crate) const IDENTITY: &str = "identity:";
 
+/// Tells a role from every earlier one of its name. It is comparable only among the states of one running node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RoleId {
+    /// A role from before the feature `role_ids` has none.
+    stored: Option<i64>,
+    /// The node numbers roles as they appear. That needs no feature, but misses a role that a snapshot replaces.
+    number: u64,
+}
+
 /// A role, without what it inherits.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Role {
     pub(crate) name: Arc<str>,
-    /// It differs from that of every earlier role of this name. A role from before the feature `role_ids` has none.
-    pub(crate) id: Option<i64>,
+    pub(crate) id: RoleId,
     pub(crate) can_login: bool,
     pub(crate) is_superuser: bool,
     pub(crate) member_of: BTreeSet<String>,
@@ -59,6 +67,8 @@ pub struct Access {
     pub(crate) network: Restrictions,
     /// How many roles have a level.
     attachments: usize,
+    /// That of the role which has appeared last.
+    last_number: u64,
     upgrade_state: UpgradeState,
 }
 
@@ -71,6 +81,7 @@ impl Default for Access {
             levels: levels.into_iter().collect(),
             network: Restrictions::default(),
             attachments: 0,
+            last_number: 0,
             upgrade_state: UpgradeState::Done,
         }
     }
@@ -115,6 +126,31 @@ impl Access {
         Ok(access)
     }
 
+    /// Makes what was loaded whole the successor of `before`, so that the logins of its roles stay valid.
+    #[must_use]
+    pub fn replacing(mut self, before: &Self) -> Self {
+        self.last_number = before.last_number;
+        let loaded = std::mem::take(&mut self.roles);
+        for (name, role) in &loaded {
+            let mut role = Role::clone(role);
+            role.id.number = self.number_role(before.number_of(name));
+            self.roles.insert_mut(Arc::clone(name), Arc::new(role));
+        }
+        self
+    }
+
+    fn number_of(&self, name: &str) -> Option<u64> {
+        self.roles.get(name).map(|role| role.id.number)
+    }
+
+    /// The number that a role had, or else a new one.
+    fn number_role(&mut self, known: Option<u64>) -> u64 {
+        known.unwrap_or_else(|| {
+            self.last_number += 1;
+            self.last_number
+        })
+    }
+
     /// Reads again what these mutations, of any tables, have changed.
     ///
     /// # Errors
@@ -127,7 +163,7 @@ impl Access {
         if changed.iter().any(|one| one.table == topology::TABLE.id())
             && stored_upgrade_state(tables)?.unwrap_or(UpgradeState::Done) != self.upgrade_state
         {
-            return Self::load(tables);
+            return Ok(Self::load(tables)?.replacing(self));
         }
         let version = self.version();
         let tables = &version.reader(tables);
@@ -223,9 +259,13 @@ impl Access {
                 None => {}
             }
         }
+        let known = self.number_of(&name);
         let role = Role {
             name: Arc::clone(&name),
-            id: id.map(|row| row.id),
+            id: RoleId {
+                stored: id.map(|row| row.id),
+                number: self.number_role(known),
+            },
             can_login: row.can_login == Some(true),
             is_superuser: row.is_superuser == Some(true),
             member_of: row.member_of,

@@ -36,7 +36,7 @@ mod signature;
 mod user;
 mod version;
 
-pub use access::Access;
+pub use access::{Access, RoleId};
 pub use change::AccessChange;
 pub use checked::{CheckedResource, needs_superuser};
 pub use cidr_groups::{CidrGroup, CidrGroups};

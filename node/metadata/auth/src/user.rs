@@ -12,7 +12,7 @@ use system_tables::{
     system, system_distributed, system_schema, system_traces, system_virtual_schema,
 };
 
-use crate::access::{Access, Role};
+use crate::access::{Access, Role, RoleId};
 use crate::error::AccessError;
 use crate::external::ExternalRoles;
 use crate::origin::{NetworkDenial, NetworkPolicy, Origin};
@@ -28,7 +28,7 @@ pub struct Login {
     /// The name of the role. For an external user it is a label such as `ldap:ann`, which must never be looked up as a role.
     pub role: Arc<str>,
     /// The ID that its own role had at the login.
-    pub role_id: Option<i64>,
+    pub role_id: Option<RoleId>,
     /// The roles of a user of an identity provider.
     pub external: Option<Arc<ExternalRoles>>,
     /// Where the client has connected. An operation of the node itself has none.
@@ -42,7 +42,7 @@ impl Login {
     #[must_use]
     pub fn new(role: Arc<str>, access: &Access, needs_permissions: bool) -> Self {
         Self {
-            role_id: access.roles.get(&role).and_then(|role| role.id),
+            role_id: access.roles.get(&role).map(|role| role.id),
             role,
             external: None,
             origin: None,
@@ -63,7 +63,7 @@ impl Login {
     #[must_use]
     pub fn is_of_former_role(&self, access: &Access) -> bool {
         let now = self.own_role().and_then(|name| access.roles.get(name));
-        now.is_some_and(|role| role.id != self.role_id)
+        now.is_some_and(|role| Some(role.id) != self.role_id)
     }
 
     /// Its own role. An external user has none.

@@ -152,6 +152,7 @@ impl ClusterState {
         Self {
             version: before.version + 1,
             tablets: self.tablets.moved_since(&before.tablets),
+            access: self.access.replacing(&before.access),
             ..self
         }
     }

@@ -4,6 +4,11 @@ use std::time::Duration;
 
 use cql_protocol::ErrorCode;
 use cql_types::Consistency::One;
+use messina_sim::machine::Machine;
+use node_cluster::ClusterFeature;
+use node_env::SeededRng;
+use node_env::injection::{Action, Parameters, Times};
+use node_rpc::simulation::SimNetwork;
 use tokio::time::sleep;
 
 use super::{HEAL_TIMEOUT, INSERT, Member, cluster, isolate, texts};
@@ -102,5 +107,30 @@ fn a_waiting_poll_gets_no_row_as_the_new_role() {
             member.request(One, insert).await.unwrap();
         });
         assert_eq!(response.unwrap_err().code(), Some(ErrorCode::Unauthorized));
+    });
+}
+
+#[test]
+fn roles_are_told_apart_before_the_cluster_stores_ids() {
+    const READ: &str = "SELECT key FROM system.local";
+    run(1, async {
+        let (network, feature) = (SimNetwork::new(SeededRng::new(1)), ClusterFeature::RoleIds);
+        let machine = Machine::in_network(&network, 1, 1).with_logins();
+        let value = Parameters::from([("value".to_owned(), feature.name().to_owned())]);
+        let injections = &machine.injections;
+        injections.enable_early("suppress_features", Action::Custom, Times::Always, value);
+        let member = Member::start(1, machine).await;
+        sleep(Duration::from_secs(2)).await;
+        let create = "CREATE USER ann WITH PASSWORD 'ann'";
+        member.request(One, create).await.unwrap();
+        let mut former = member.node.log_in(0, "ann").await.unwrap();
+        let alter = "ALTER USER ann WITH PASSWORD 'other'";
+        member.request(One, alter).await.unwrap();
+        former.query(READ).await.unwrap();
+        recreate_ann(&member).await;
+        assert_eq!(former.query(READ).await.unwrap_err().code(), None);
+        let mut current = member.node.log_in(0, "ann").await.unwrap();
+        let ids = "SELECT role FROM system.messina_role_ids";
+        assert!(texts(&mut current, ids).await.is_empty());
     });
 }
