@@ -15,6 +15,10 @@ from background import TIMEOUT
 from cassandra import Unauthorized
 from cassandra.auth import Authenticator, AuthProvider, PlainTextAuthProvider
 from cassandra.cluster import NoHostAvailable
+from cassandra.connection import ConnectionShutdown
+from cassandra.policies import FallthroughRetryPolicy
+from cassandra.protocol import OverloadedErrorMessage
+from cassandra.query import SimpleStatement
 from issuer import Issuer
 
 ROLES = {"group_roles": {"staff": "readers", "dba": "admins", "lost": "missing"}}
@@ -225,6 +229,21 @@ def test_a_connection_outlasts_its_token_unless_the_option_closes_it(client, iss
             assert roles_of(kept) == ["readers"]
             return
     pytest.fail("no session could be kept open")
+
+
+def test_a_poll_that_outlasts_its_token_gets_an_error_that_drivers_retry(client, issuer):
+    with client.session(issuer.token(groups="dba")) as admin:
+        admin.execute("CREATE KEYSPACE polled WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        admin.execute("CREATE TABLE polled.t (p int PRIMARY KEY) WITH cdc = {'enabled': true}")
+    poll = "SELECT p FROM CHANGES(polled.t) WHERE position > 0x USING TIMEOUT 1h"
+    # A slow machine can let the token expire before the poll has begun.
+    for lifetime in (3, 20, 120):
+        token = issuer.token(iss=f"{issuer.url}/closing", groups="dba", exp=int(time.time()) + lifetime)
+        with suppress(NoHostAvailable, ConnectionShutdown), client.session(token) as session:
+            with pytest.raises(OverloadedErrorMessage, match="log in again"):
+                session.execute(SimpleStatement(poll, FallthroughRetryPolicy()), timeout=lifetime + TIMEOUT)
+            return
+    pytest.fail("no poll could begin")
 
 
 def test_keys_follow_an_issuer_that_is_down_at_the_start(trusting, tmp_path):

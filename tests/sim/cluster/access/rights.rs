@@ -174,19 +174,19 @@ fn the_audit_names_what_a_statement_names_and_what_was_checked() {
         }
         let mut ann = node.log_in(0, "ann").await.unwrap();
         for (category, statement, expected) in [
-            ("QUERY", "SELECT v FROM k.by_v", &["by_v", "rooms"][..]),
+            ("QUERY", "SELECT v FROM k.by_v", "by_v rooms"),
             (
                 "QUERY",
                 "SELECT v FROM CHANGES(k.rooms) WHERE position > now()",
-                &["rooms"],
+                "rooms",
             ),
-            ("DDL", "ALTER TABLE k.rooms ADD w int", &["rooms"]),
-            ("DDL", "DROP INDEX k.named", &["named", "rooms"]),
+            ("DDL", "ALTER TABLE k.rooms ADD w int", "rooms"),
+            ("DDL", "DROP INDEX k.named", "named rooms"),
             // Its first statement is denied.
             (
                 "AUTH",
                 "BEGIN BATCH DELETE FROM k.rooms WHERE p = 1; DELETE FROM k.t WHERE p = 1; APPLY BATCH",
-                &["rooms", "t"],
+                "rooms t",
             ),
         ] {
             audit(&members[0], category, None);
@@ -196,7 +196,7 @@ fn the_audit_names_what_a_statement_names_and_what_was_checked() {
             );
             let mut names = texts(&mut admin, &select).await;
             names.sort();
-            assert_eq!(names, expected, "{statement}");
+            assert_eq!(names.join(" "), expected, "{statement}");
         }
     });
 }
