@@ -123,9 +123,9 @@ impl ReadStats {
         }
     }
 
-    fn note_hidden_expiry(&mut self, second: Seconds) {
-        let is_first = self.hidden_expiry.0 == 0 || second < self.hidden_expiry;
-        if is_first && second.0 != 0 && second != Seconds::MAX {
+    const fn note_hidden_expiry(&mut self, second: Seconds) {
+        let is_first = self.hidden_expiry.0 == 0 || second.0 < self.hidden_expiry.0;
+        if is_first && second.0 != 0 && second.0 != Seconds::MAX.0 {
             self.hidden_expiry = second;
         }
     }
