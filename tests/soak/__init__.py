@@ -1,0 +1,1 @@
+"""A soak of five real nodes; docs/internals/testing.md describes it."""

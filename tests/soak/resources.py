@@ -1,0 +1,66 @@
+"""Watches what the nodes use and what they leave in their files."""
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from soak import checkers
+from soak.journal import Journal
+from soak.nodes import Nodes
+from soak.workloads import SECRET
+
+MEGABYTE = 1 << 20
+# The growth in a third of the run that is still taken for noise: megabytes, files, and megabytes of all nodes.
+SLACK = {"memory": 12, "open files": 12, "disk space": 48}
+SAMPLES_MIN = 18
+
+
+def files(directory: Path) -> Iterator[Path]:
+    for folder, _, names in os.walk(directory):
+        yield from (Path(folder, name) for name in names)
+
+
+def disk_space(directory: Path) -> float:
+    # Snapshots share their files with the engine.
+    blocks = {}
+    for path in files(directory):
+        with suppress(FileNotFoundError):
+            status = path.stat()
+            blocks[status.st_ino] = status.st_blocks
+    return sum(blocks.values()) * 512 / MEGABYTE
+
+
+class Resources:
+    def __init__(self, journal: Journal, nodes: Nodes) -> None:
+        self._journal, self._nodes = journal, nodes
+        self.samples: dict[str, list[float]] = {kind: [] for kind in SLACK}
+
+    def sample(self) -> None:
+        """Memory and files are those of the process that no fault ends."""
+        process = self._nodes.members[0].process
+        assert process
+        # The mapped program is left out, because the page cache decides how much of it is resident.
+        anonymous = re.search(r"RssAnon:\s*(\d+) kB", Path(f"/proc/{process.pid}/status").read_text())
+        if anonymous is None:
+            return
+        self.samples["memory"].append(int(anonymous[1]) / 1024)
+        self.samples["open files"].append(len(os.listdir(f"/proc/{process.pid}/fd")))
+        self.samples["disk space"].append(sum(disk_space(one.workdir) for one in list(self._nodes.members.values())))
+        self._journal.record(f"resources { {kind: round(values[-1]) for kind, values in self.samples.items()} }")
+
+    def check_levels(self) -> None:
+        for kind, samples in self.samples.items():
+            if len(samples) >= SAMPLES_MIN:
+                self._journal.check(kind, f"{len(samples)} samples", checkers.levels_off(samples, SLACK[kind]))
+
+    def check_files(self) -> None:
+        for directory in (self._nodes.location, *(member.workdir for member in self._nodes.members.values())):
+            for path in files(directory):
+                if not path.name.endswith("reserve"):
+                    with suppress(FileNotFoundError):
+                        self._journal.check("encryption", str(path), "it has one" if SECRET in path.read_bytes() else None)
+        for log in self._nodes.directory.glob("node*/*.log"):
+            panic = re.search(".*panicked.*\n?.*", log.read_text(errors="replace"))
+            self._journal.check("no crash", str(log), panic[0] if panic else None)
