@@ -48,10 +48,10 @@ class Soak:
         client = self._start()
         end = time.monotonic() + duration
         for number, pair in enumerate(faults.plan(self.seed, chosen), 1):
+            self._round(client, number, pair)
             if time.monotonic() > end:
                 break
-            self._round(client, number, pair)
-            if number % ROUNDS_PER_AUDIT == 0 and time.monotonic() < end:
+            if number % ROUNDS_PER_AUDIT == 0:
                 self._audit(client)
         # Even a short run checks a restore.
         if not self.journal.checks["restore"]:
@@ -136,6 +136,9 @@ class Soak:
 
         def is_healthy() -> None:
             for member in self.nodes.members.values():
+                # The node leaves these files to its operator.
+                for damaged in member.workdir.glob("data/engine/*.damaged"):
+                    damaged.unlink()
                 if problems := self.nodes.problems(member):
                     raise NotYet(f"{member} reports {problems}")
 
@@ -164,7 +167,7 @@ def seconds(text: str) -> float:
 def parse_arguments() -> tuple[argparse.Namespace, list[Fault]]:
     parser = argparse.ArgumentParser("tests/soak/run", description=__doc__, allow_abbrev=False)
     parser.add_argument("--binary", type=Path, default=os.environ.get("NODE_BINARY"), help="default: NODE_BINARY")
-    parser.add_argument("--duration", type=seconds, default="10m", help="no round begins later; default: 10m")
+    parser.add_argument("--duration", type=seconds, default="10m", help="of the rounds of faults; default: 10m")
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6), help="default: a random one")
     parser.add_argument("--directory", type=Path, help="where the run creates its folder; default: TMPDIR")
     parser.add_argument("--keep", action="store_true", help="keep that folder after a run that passes, too")

@@ -138,11 +138,11 @@ def feed(writes: Sequence[Write], changes: Sequence[int | None], is_strong: bool
     return None
 
 
-def levels_off(samples: Sequence[float], slack: float) -> str | None:
-    """Rejects a use that still grows by more than `slack` in each half of the run's last two thirds."""
+def levels_off(samples: Sequence[float], slack: float, budget: float = 0) -> str | None:
+    """Rejects a use that grows by more than `slack` in both the second and the last third, and ends above `budget`."""
     ninth = len(samples) // 9
     early, middle, late = (median(samples[end - ninth : end]) for end in (3 * ninth, 6 * ninth, len(samples)))
     # What fills a cache or a log slows down, and a leak does not.
-    if middle - early > slack and late - middle > max(slack, (middle - early) / 2):
+    if late > budget and middle - early > slack and late - middle > max(slack, (middle - early) / 2):
         return f"it has grown from {early:.0f} over {middle:.0f} to {late:.0f}"
     return None

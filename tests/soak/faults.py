@@ -240,7 +240,7 @@ def compaction(turn: Turn) -> None:
 def tablets(turn: Turn) -> None:
     """Splits the tablets of a table, and lets them merge again."""
     table = turn.rng.choice(sorted({one.table for one in turn.workloads if one.has_table}))
-    for count in (8, 2):
+    for count in (16, 2):
         turn.client.insist(f"ALTER TABLE {table} WITH tablets = {{'min_tablet_count': {count}}}")
         turn.linger()
 

@@ -23,10 +23,13 @@ SIZE = 5
 # The nodes in these slots have a tmpfs, which can be made full. The others have the real file system.
 SMALL_DISKS = (0, 2)
 SMALL_DISK_BYTES = 1 << 30
-# What takes days by default happens within a run.
+MEMORY_MEGABYTES = 64
 OPTIONS = {
-    "memory": "128MB",
+    # Each token cuts every table, and each tablet costs CPU time.
+    "num_tokens": 1,
+    "memory": f"{MEMORY_MEGABYTES}MB",
     "commitlog_segment_size_in_mb": 4,
+    # What takes days by default happens within a run.
     "auto_snapshot_ttl": 60,
     "auto_repair_interval_in_seconds": 300,
     "tablet_load_stats_refresh_interval_in_seconds": 20,

@@ -107,7 +107,8 @@ def test_only_a_strong_feed_may_not_repeat_or_reorder() -> None:
 
 
 def test_a_leak_is_rejected_but_not_a_cache_that_fills() -> None:
-    assert checkers.levels_off(range(90), 10)
+    assert checkers.levels_off(range(90), 10, budget=50)
+    assert checkers.levels_off(range(90), 10, budget=100) is None
     assert checkers.levels_off([min(sample, 50) for sample in range(90)], 10) is None
     assert checkers.levels_off([sample % 5 * 20 for sample in range(90)], 10) is None
 

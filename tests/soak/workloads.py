@@ -239,11 +239,13 @@ class Feed(Workload):
     def audit(self) -> None:
         end = max((write.end for write in itertools.chain(*self._source.writes.values())), default=0)
         self._poll(1000)
-        if int.from_bytes(self._position[1:9]) / 1e6 < end + 2 * SKEW:
-            raise NotYet("the feed has not caught up")
+        # The position of an idle, strongly consistent table can stand still for a minute, so only an anomaly waits for it.
+        is_past_end = int.from_bytes(self._position[1:9]) / 1e6 > end + 2 * SKEW
         kind = "strong feed" if self.is_strong else "feed"
         for key, writes in self._source.writes.items():
             anomaly = checkers.feed(writes, self._changes[key], self.is_strong)
+            if anomaly and not is_past_end:
+                raise NotYet(f"row {key} of the feed: {anomaly}")
             self.journal.check(kind, f"row {key} of {self._source.table}", anomaly, 0)
         delivered = sum(map(len, self._changes.values()))
         self.journal.check(kind, self._source.table, None, delivered - self._checked)
