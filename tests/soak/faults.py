@@ -281,8 +281,15 @@ def restore(turn: Turn, at: str, read: Read) -> None:
     """Restores the keyspace under another name, and checks the copy. A restore that says it is partial is not checked."""
     copy = f"copy{turn.number}"
     turn.journal.event(f"restoring {at} as {copy}")
-    code, _ = turn.nodes.insist(turn.slot, "restore", KEYSPACE, "--at", at, "--as", copy, codes=(0, 2))
-    if code == 0:
+
+    def is_whole() -> bool:
+        code, output = turn.nodes.command(turn.member, "restore", KEYSPACE, "--at", at, "--as", copy, codes=(0, 1, 2))
+        # Beside an outage, the command does not wait for the builds of views.
+        if code == 1 and "all else is restored" not in output:
+            raise NotYet(output)
+        return code != 2
+
+    if turn.journal.until(f"the restore of {copy}", is_whole, 3):
         for workload in turn.workloads:
             workload.check_copy(copy, read)
     else:

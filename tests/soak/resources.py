@@ -16,6 +16,9 @@ MEGABYTE = 1 << 20
 SLACK = {"memory": 8, "open files": 24, "disk space": 24}
 # Commit logs grow and shrink by whole segments, and those of the system tables have 64 MB. So they get a bound instead.
 COMMIT_LOG_MEGABYTES_MAX = 5 * 64 + MEMORY_MEGABYTES
+# A node with so little `memory` has a budget of 64 MB more, and as much again is its overhead.
+BUDGET_MEGABYTES = MEMORY_MEGABYTES + 64
+RESIDENT_MEGABYTES_MAX = BUDGET_MEGABYTES + 64
 SAMPLES_MIN = 18
 
 
@@ -54,7 +57,9 @@ class Resources:
         anonymous = re.search(r"RssAnon:\s*(\d+) kB", Path(f"/proc/{process.pid}/status").read_text())
         if anonymous is None:
             return
-        self.samples["memory"].append(int(anonymous[1]) / 1024)
+        self.samples["memory"].append(memory := int(anonymous[1]) / 1024)
+        if memory > RESIDENT_MEGABYTES_MAX:
+            raise Violation("memory", f"{self._nodes.members[0]} has {memory:.0f} MB")
         self.samples["open files"].append(len(os.listdir(f"/proc/{process.pid}/fd")))
         members = list(self._nodes.members.values())
         self.samples["disk space"].append(sum(disk_space(member.workdir / "data") for member in members))
@@ -67,7 +72,7 @@ class Resources:
         for kind, samples in self.samples.items():
             if len(samples) >= SAMPLES_MIN:
                 # Caches and memtables may take their time to fill the node's budget.
-                budget = MEMORY_MEGABYTES if kind == "memory" else 0
+                budget = BUDGET_MEGABYTES if kind == "memory" else 0
                 self._journal.check(kind, f"{len(samples)} samples", checkers.levels_off(samples, SLACK[kind], budget))
 
     def check_files(self) -> None:

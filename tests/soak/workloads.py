@@ -161,16 +161,25 @@ class Registers(Workload):
     def audit(self) -> None:
         rows, read = self.read(f"SELECT k, v, g, h, pad FROM {self.table}", [], "ALL")
         self._check("acknowledged writes", self.table, self.writes, rows, read)
-        for lookup, group in itertools.product(self.lookups, range(GROUPS)):
-            expected = {(k, v) for k, v, g, *_ in rows if g == group}
-            if differences := expected ^ set(self.look_up(lookup, group)):
-                raise NotYet(f"{lookup} and its table differ in the rows {differences}")
+        self._compare(rows, self.look_up)
         for write in itertools.chain(*self.writes.values()):
             write.end = min(write.end, time.time())
 
     def check_copy(self, keyspace: str, read: Read) -> None:
         rows = self.client.insist(f"SELECT k, v, g, h, pad FROM {keyspace}.{self.name}")
         self._check("restore", f"{keyspace}.{self.name}", self.writes, rows, read)
+
+        def look_up(lookup: Lookup, group: int) -> list[Row]:
+            return self.client.insist(f"SELECT k, v FROM {keyspace}.{lookup.table} WHERE {lookup.column} = {group}")
+
+        self.journal.until(f"the views of {keyspace}.{self.name}", lambda: self._compare(rows, look_up))
+
+    def _compare(self, rows: list[Row], look_up: Callable[[Lookup, int], list[Row]]) -> None:
+        """Requires that the views and indexes have exactly the rows of a table that nobody writes."""
+        for lookup, group in itertools.product(self.lookups, range(GROUPS)):
+            expected = {(k, v) for k, v, g, *_ in rows if g == group}
+            if differences := expected ^ set(look_up(lookup, group)):
+                raise NotYet(f"{lookup} and its table differ in the rows {differences}")
 
     def _check(self, kind: str, table: str, writes: checkers.Writes, rows: list[Row], read: Read) -> None:
         torn = [k for k, v, *rest in rows if v is None or rest != [v % GROUPS, v % GROUPS, padding(v)]]
