@@ -1,6 +1,5 @@
 """The faults and procedures, and the plan that pairs them. Each one undoes its harm before it returns."""
 
-import itertools
 import math
 import re
 import secrets
@@ -363,7 +362,7 @@ def plan(seed: int, faults: Sequence[Fault]) -> Iterator[list[tuple[Fault, int]]
     rng = Random(seed)
     # Outages are what makes the procedures hard.
     partners = [*faults, *(fault for fault in faults if fault.run in (kill, pause) for _ in range(3))]
-    for _ in itertools.count():
+    while True:
         for first in rng.sample(faults, len(faults)):
             slot = rng.choice(first.slots)
             pair = [(first, slot)]

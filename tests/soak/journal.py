@@ -49,7 +49,11 @@ class Violation(Exception):
 
 
 class NotYet(Exception):
-    """An attempt has failed in a way that a fault explains."""
+    """An attempt has failed in a way that a fault explains. If that lasts, it violates the guarantee `kind`."""
+
+    def __init__(self, cause: str, kind: str = "progress") -> None:
+        super().__init__(cause)
+        self.kind = kind
 
 
 class Stopped(Exception):
@@ -126,5 +130,5 @@ class Journal:
                     last = str(error)
                     self.record(f"waiting for {what}: {last}")
                 if time.monotonic() > deadline:
-                    raise Violation("progress", f"waited {HANG_TIMEOUT} s for {what}: {error}") from None
+                    raise Violation(error.kind, f"waited {HANG_TIMEOUT} s for {what}: {error}") from None
             self.sleep(pause)

@@ -179,7 +179,7 @@ class Registers(Workload):
         for lookup, group in itertools.product(self.lookups, range(GROUPS)):
             expected = {(k, v) for k, v, g, *_ in rows if g == group}
             if differences := expected ^ set(look_up(lookup, group)):
-                raise NotYet(f"{lookup} and its table differ in the rows {differences}")
+                raise NotYet(f"{lookup} and its table differ in the rows {differences}", lookup.kind)
 
     def _check(self, kind: str, table: str, writes: checkers.Writes, rows: list[Row], read: Read) -> None:
         torn = [k for k, v, *rest in rows if v is None or rest != [v % GROUPS, v % GROUPS, padding(v)]]
@@ -254,7 +254,7 @@ class Feed(Workload):
         for key, writes in self._source.writes.items():
             anomaly = checkers.feed(writes, self._changes[key], self.is_strong)
             if anomaly and not is_past_end:
-                raise NotYet(f"row {key} of the feed: {anomaly}")
+                raise NotYet(f"row {key} of the feed: {anomaly}", kind)
             self.journal.check(kind, f"row {key} of {self._source.table}", anomaly, 0)
         delivered = sum(map(len, self._changes.values()))
         self.journal.check(kind, self._source.table, None, delivered - self._checked)
