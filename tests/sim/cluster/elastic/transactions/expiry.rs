@@ -18,6 +18,16 @@ fn hold(key: i32, ttl: u32) -> String {
     format!("UPDATE k.t USING TTL {ttl} SET v = 1 WHERE p = {key}")
 }
 
+/// A simulated node has no task that follows its wall clock.
+fn set_clock_ahead(bank: &Bank, number: u8) {
+    let member = bank.node(number);
+    let clock = &member.node.shared.env.clock;
+    let before = clock.expiry_seconds();
+    member.machine.sim.clock.jump_wall_micros(SKEW);
+    clock.follow_wall();
+    assert!(clock.expiry_seconds() > before);
+}
+
 /// Makes a hold permanent.
 fn buy(key: i32) -> String {
     transaction(&format!(
@@ -81,7 +91,7 @@ fn what_a_fast_clock_has_seen_expire_stays_expired(
     run(1, async {
         let mut bank = Bank::new(InjectedBugs::NONE).await;
         let key = bank.from;
-        bank.node(3).machine.sim.clock.jump_wall_micros(SKEW);
+        set_clock_ahead(&bank, 3);
         sleep(2 * SECOND).await;
         bank.node(2).run(Quorum, &hold(key, 7)).await;
         assert_eq!(bank.node(2).run(Quorum, &select(key)).await, [1]);
@@ -137,7 +147,7 @@ fn a_cell_and_its_copy_in_a_view_expire_together(#[case] first: &str, #[case] se
         let view = "CREATE MATERIALIZED VIEW k.by_v AS SELECT p, v FROM k.t \
                     WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)";
         bank.node(2).run(Quorum, view).await;
-        bank.node(3).machine.sim.clock.jump_wall_micros(SKEW);
+        set_clock_ahead(&bank, 3);
         sleep(4 * SECOND).await;
         bank.node(2).run(Quorum, &hold(bank.from, 12)).await;
         let is_shown = async |number: u8, table: &str| {
