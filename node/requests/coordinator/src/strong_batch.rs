@@ -33,6 +33,11 @@ fn may_use_batchlog(state: &ShardView, mutations: &[Mutation]) -> bool {
     })
 }
 
+/// Whether the records of so many bytes of writes may never have room in one tablet. That takes small segments.
+fn outgrows_records(local: &LocalShards, bytes: usize) -> bool {
+    bytes > local.batch_max() / 3 * 2
+}
+
 /// The records of a tablet get only a part of a commit log frame, and a batchlog entry all of it.
 /// With small segments, the batchlog therefore takes batches that a transaction cannot.
 #[inline(never)]
@@ -42,7 +47,7 @@ pub(crate) fn needs_batchlog(
     mutations: &[Mutation],
 ) -> bool {
     let bytes: usize = mutations.iter().map(Mutation::encoded_len).sum();
-    bytes > local.batch_max() / 3 * 2 && may_use_batchlog(state, mutations)
+    outgrows_records(local, bytes) && may_use_batchlog(state, mutations)
 }
 
 fn table_of(state: &ShardView, id: TableId) -> Result<&Arc<Table>, WriteError> {
@@ -119,6 +124,11 @@ impl StrongBatch {
         plain
             .chain(self.lists.iter().map(ConditionalUpdate::encoded_len))
             .sum()
+    }
+
+    /// Whether it is a statement that may fit neither the records of a tablet nor a batchlog entry.
+    fn is_large_statement(&self, local: &LocalShards) -> bool {
+        self.kind == WriteKind::Statement && outgrows_records(local, self.encoded_len())
     }
 
     /// How many transactions it waits behind, if it may give up its isolation under contention.
@@ -199,7 +209,17 @@ impl StrongBatch {
                 return Ok(None);
             };
             let state = batchlog.strong.views.local.state();
-            let cause = obstacle(&error).filter(|cause| match cause {
+            // A leader reports that it has no room even if the statement's own records take it all.
+            let has_no_room = matches!(
+                error,
+                WriteError::Overloaded(WriteCause::TooManyTransactions)
+            );
+            let cause = if has_no_room && batch.is_large_statement(&batchlog.strong.views.local) {
+                Some(NoTransaction::TooLarge)
+            } else {
+                obstacle(&error)
+            };
+            let cause = cause.filter(|cause| match cause {
                 // A table may have gained a view or a constraint during the wait.
                 NoTransaction::Contended => has_queue_max && batch.queue_max(&state).is_some(),
                 NoTransaction::TooLarge | NoTransaction::Disabled => {
@@ -243,7 +263,11 @@ impl StrongBatch {
             return written.map(|()| warning(true));
         }
         // The batchlog holds neither what depends on a read, nor a statement of any size.
-        if is_contended && self.lists.is_empty() && !state.captures_any(&self.mutations) {
+        if is_contended
+            && self.lists.is_empty()
+            && !self.is_large_statement(local)
+            && !state.captures_any(&self.mutations)
+        {
             note_contention();
             match batchlog
                 .write_strong(&state, self.mutations.clone(), context)

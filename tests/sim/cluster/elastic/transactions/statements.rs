@@ -7,7 +7,7 @@ use node_env::injection::Action;
 use tokio::time::sleep;
 
 use super::super::SECOND;
-use super::super::strong::too_many_deletes;
+use super::super::strong::{strong_with, too_many_deletes};
 use super::{Bank, PREPARE};
 use crate::machine::run;
 
@@ -97,6 +97,32 @@ fn a_write_above_the_limits_of_a_transaction_succeeds_with_a_warning() {
         assert!(warnings.contains("exceeds the limits"), "{warnings}");
         let values = node.run(Quorum, "SELECT v FROM k.t").await;
         assert_eq!(values.iter().filter(|value| **value == 3).count(), 200);
+    });
+}
+
+/// Each partition fits a commit log frame of the simulator, and both together do not.
+#[rstest::rstest]
+#[case::plain("", 10)]
+#[case::checked(", n = n - 1", 9)]
+fn a_statement_whose_records_outgrow_its_tablet_is_written_separately(
+    #[case] assignment: &str,
+    #[case] expected: i32,
+) {
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 1, 1, 1).await;
+        let node = cluster.node(1);
+        let table = "CREATE TABLE k.u (p int PRIMARY KEY, t text, n int CHECK n >= 0) \
+                     WITH transactional_mode = 'full'";
+        node.run(Quorum, table).await;
+        node.set_options(|options| options.write_timeout = 20 * SECOND);
+        node.run(Quorum, "UPDATE k.u SET n = 10 WHERE p IN (0, 1)")
+            .await;
+        let text = "x".repeat(20_000);
+        let update = format!("UPDATE k.u SET t = '{text}'{assignment} WHERE p IN (0, 1)");
+        let warnings = node.warnings(&update).await;
+        assert!(warnings.contains("exceeds the limits"), "{warnings}");
+        let select = format!("SELECT n FROM k.u WHERE t = '{text}' ALLOW FILTERING");
+        assert_eq!(node.run(Quorum, &select).await, [expected; 2]);
     });
 }
 
