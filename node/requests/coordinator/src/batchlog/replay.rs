@@ -423,9 +423,18 @@ impl BatchlogManager {
 
 /// Whether a replica has refused a write, as it does if its commit log is too small. Other nodes send only the text of a cause.
 fn may_be_too_large(error: &WriteError) -> bool {
-    error.is_rejection()
-        || matches!(error, WriteError::TooFewResponses { cause, .. }
-            if matches!(**cause, WriteCause::Remote(_) | WriteCause::Apply(_)))
+    let cause = if let WriteError::TooFewResponses { cause, .. } = error {
+        &**cause
+    } else if let WriteError::Unknown(cause) = error {
+        cause
+    } else {
+        return error.is_rejection();
+    };
+    // Once another replica or shard has applied the write, the rejection is only the cause of the error.
+    if let WriteCause::Nested(inner) | WriteCause::Partial(inner) = cause {
+        return may_be_too_large(inner);
+    }
+    matches!(cause, WriteCause::Remote(_) | WriteCause::Apply(_))
 }
 
 /// Whether other nodes keep some of a batch.
