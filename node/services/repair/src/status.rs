@@ -180,7 +180,7 @@ fn cause_and_remedy(state: &ClusterState, holder: Holder) -> String {
             name(target)
         ),
         Cause::Batchlog => format!(
-            "a logged batch that node {node} cannot deliver, and its log says why; start the replica that fails, {IF_LOST}"
+            "a logged batch that node {node} cannot deliver, and its log says why; if the batch is too large, give all nodes their former commitlog_segment_size_in_mb; otherwise start the replica that fails, {IF_LOST}"
         ),
     }
 }

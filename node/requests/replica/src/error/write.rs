@@ -254,7 +254,7 @@ pub enum WriteCause {
     TabletQueueFull,
     /// Its bytes, and the most that a Raft entry has.
     #[error(
-        "the write to one partition takes {0} bytes, and a strongly consistent table allows {1}; write less at a time"
+        "the write to one partition takes {0} bytes, and a strongly consistent table allows {1}; write less at a time, or, if commitlog_segment_size_in_mb was reduced, restore it on all nodes"
     )]
     EntryTooLarge(usize, usize),
     /// The bytes of a Paxos value with its headers, and the most that a request to another node has.
