@@ -88,11 +88,15 @@ fn a_late_write_at_any_undoes_no_purged_delete_and_still_deletes(
             .unwrap();
         replica.insert(All, "k.t", other).await.unwrap();
         let tablets = node_api::RepairTablets::Owning(vec![token(0), token(other)]);
+        sleep(SECOND).await;
         isolate(&cluster.network, holder.number);
+        // A write that is sent would time out too late for a hint, since the grace is so short.
+        holder.inject("rpc_send_write", Action::Fail);
         holder.run(Any, INSERT).await;
         holder
             .run(Any, &format!("DELETE FROM k.t WHERE p = {other}"))
             .await;
+        sleep(SECOND).await;
         replica.run(All, "DELETE FROM k.t WHERE p = 0").await;
         sleep(10 * SECOND).await;
         let request = node_api::RepairRequest {
@@ -101,6 +105,12 @@ fn a_late_write_at_any_undoes_no_purged_delete_and_still_deletes(
         };
         replica.try_repair(request).await.unwrap();
         cluster.purge_all().await;
+        // A cut link keeps what was sent, and would delay it for longer than the grace.
+        for member in &cluster.members {
+            cluster
+                .network
+                .reset(address(holder.number), address(member.number));
+        }
         holder.inject("rpc_receive_group0", Action::Fail);
         cluster.network.heal();
         sleep(5 * SECOND).await;
