@@ -503,7 +503,7 @@ mod tests {
     fn a_cluster_keeps_its_id_over_recoveries() {
         // The first bytes of a timeuuid are the lowest of its time.
         let [first, second, third] = [
-            0xffff_ffff_0001_11f0_8000_0000_0000_0000,
+            0xf000_0000_0001_11f0_8000_0000_0000_0000,
             0x0000_0001_0002_11f0_8000_0000_0000_0000,
             0x0000_0000_0003_11f0_8000_0000_0000_0000,
         ];
