@@ -250,11 +250,8 @@ impl ShardInit {
             injections: env.injections.clone(),
             virtual_tables,
         }));
-        spawn_until_stopped(
-            &tasks,
-            "writes to replicas",
-            Rc::clone(&coordinator).run_write_handlers(),
-        )?;
+        let writing = Rc::clone(&coordinator).run_write_handlers();
+        spawn_until_stopped(&tasks, "writes to replicas", writing)?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.register_handlers(answers, find_share(&shared));
         let answers = backups.start(&coordinator, answers, &tasks)?;

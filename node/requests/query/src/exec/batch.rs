@@ -3,6 +3,7 @@
 //! What it does to one partition is gathered first and becomes visible in one time slice, and so does all of a logged batch.
 
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -235,12 +236,12 @@ impl BatchBinder {
         one: &BatchStatement<'_>,
     ) -> Result<Added, ErrorBody> {
         let (state, recorder) = (&self.writing.state, &self.writing.recorder);
-        let reject =
-            |text: &str| recorder.begin_unplanned(text, self.keyspace.as_deref(), &state.schema);
+        let keyspace = self.keyspace.as_deref();
+        let reject = |text: &str| recorder.begin_unplanned(text, keyspace, &state.schema);
         let planned;
         let (statement, parameterized) = match one.source {
             StatementSource::Text(text) => {
-                let (keyspace, has_values) = (self.keyspace.as_deref(), !one.values.is_empty());
+                let has_values = !one.values.is_empty();
                 let found = if self.bypasses_plans {
                     Planned::exact(state, keyspace, text)
                 } else {
@@ -260,9 +261,7 @@ impl BatchBinder {
             reject(sent.unwrap_or(&statement.text));
             return Err(failure::invalid(why_not_in_batch(&statement.kind)));
         };
-        if index == 0
-            && let Some(subject) = statement.subject
-        {
+        if let Some(subject) = statement.subject.filter(|_| index == 0) {
             recorder.begin(subject, true, || statement.describe(&state.schema, true));
         }
         if index >= self.admitted {
@@ -274,8 +273,10 @@ impl BatchBinder {
         }
         let failed = |error| failure::plan(&error, &statement.text);
         let is_logged = self.kind == BatchKind::Logged;
-        let is_counter = self.kind == BatchKind::Counter;
-        (self.contents.add(plan, is_logged, is_counter)).map_err(failed)?;
+        (self
+            .contents
+            .add(plan, is_logged, self.kind == BatchKind::Counter))
+        .map_err(failed)?;
         if plan.is_conditional() && self.conditional.is_none() {
             self.conditional = Some(Box::new(ConditionalBinder::for_batch(is_logged)));
             (self.writes, self.drafts) = Default::default();
@@ -302,17 +303,15 @@ impl BatchBinder {
         let bound = match &mut self.conditional {
             Some(binder) => {
                 caller.admit_to_conditional_batch(plan, &statement.text)?;
-                self.writing.reply.is_masked |=
-                    plan.is_conditional() && caller.sees_masks(plan.table());
-                self.writing.reply.hides_lengths |= caller.sees_masks(plan.table());
+                let sees_masks = caller.sees_masks(plan.table());
+                self.writing.reply.is_masked |= sees_masks && plan.is_conditional();
+                self.writing.reply.hides_lengths |= sees_masks;
                 binder.add(plan, &values, context)
             }
             None => plan.bind(&values, context, writes),
         };
         if let Err(error) = bound {
-            if parameterized.is_none() {
-                return Err(failed(error));
-            }
+            parameterized.ok_or_else(|| failed(error))?;
             if let Some(binder) = &mut self.conditional {
                 **binder = ConditionalBinder::for_batch(is_logged);
             }
@@ -320,15 +319,13 @@ impl BatchBinder {
             (self.admitted, self.bypasses_plans) = (self.admitted.max(index + 1), true);
             return Ok(Added::Restart);
         }
-        if self.conditional.is_some() {
-            return Ok(Added::Bound);
+        if self.conditional.is_none() {
+            let (text, mut drafts) = (&statement.text, take(&mut writes.read_before_writes));
+            caller.conceal(&mut drafts, text)?;
+            self.drafts.extend(StatementDraft::all_of(text, drafts));
+            self.writing.reply.options.timeout = writes.timeout.or(caller.timeout);
+            self.writing.reply.is_limited = writes.is_limited;
         }
-        caller.conceal(&mut writes.read_before_writes, &statement.text)?;
-        self.writing.reply.options.timeout = writes.timeout.or(caller.timeout);
-        self.writing.reply.is_limited = writes.is_limited;
-        let drafts = std::mem::take(&mut writes.read_before_writes);
-        self.drafts
-            .extend(StatementDraft::all_of(&statement.text, drafts));
         Ok(Added::Bound)
     }
 
