@@ -53,6 +53,9 @@ const OWN_TIME: i64 = i64::MAX;
 /// In place of an offset: the node has heard no other clock since its start.
 const UNKNOWN_TIME: i64 = i64::MIN;
 
+/// In place of an offset: the clock that the node would go by is ahead of all others, and nothing speaks for it.
+const DISPUTED_TIME: i64 = i64::MIN + 1;
+
 /// The node's clock, one for all shards. All times are µs since 1970 unless their name says otherwise.
 ///
 /// Cost of a time: one reading of the monotonic clock and two or three atomics (tens of nanoseconds).
@@ -72,7 +75,7 @@ pub struct NodeClock {
     unchecked_limit: AtomicI64,
     /// The status is [`ClockStatus::Outvoted`]: for requests, which take no lock.
     is_outvoted: AtomicBool,
-    /// [`NodeClock::agreed_time`] minus monotonic time, [`OWN_TIME`] or [`UNKNOWN_TIME`].
+    /// [`NodeClock::agreed_time`] minus monotonic time, [`OWN_TIME`], [`UNKNOWN_TIME`] or [`DISPUTED_TIME`].
     agreed_offset: AtomicI64,
     /// The highest offset among the other clocks that agree with the majority, or `i64::MIN`.
     fastest_offset: AtomicI64,
@@ -114,6 +117,25 @@ impl WallState {
             ClockStatus::Outvoted => false,
             ClockStatus::Unchecked => self.peers.as_ref().is_none_or(|peers| !peers.is_empty()),
             ClockStatus::Confirmed | ClockStatus::Agreed => true,
+        }
+    }
+
+    /// Whether a clock that is ahead of all others has won a tie only because they have even less for them.
+    /// `offset` is that of this clock.
+    fn is_disputed(&self, offset: i64) -> bool {
+        let Some(first) = self.peers().next() else {
+            return false;
+        };
+        match self.status {
+            ClockStatus::Unchecked => self
+                .peers()
+                .all(|peer| peer.skew(offset) > micros(STEP_MAX)),
+            ClockStatus::Outvoted => {
+                self.peers().count() == 1
+                    && first.status < ClockStatus::Confirmed
+                    && first.skew(offset) < 0
+            }
+            ClockStatus::Confirmed | ClockStatus::Agreed => false,
         }
     }
 
@@ -297,22 +319,23 @@ impl NodeClock {
     }
 
     /// The time that no single wrong clock decides: [`NodeClock::newest_time`] if this clock [is checked](NodeClock::is_checked),
-    /// and the median of the others if they have outvoted it. It takes no lock.
+    /// and the median of the others if they have outvoted it. There is none while that would be the time of one unchecked clock
+    /// which is ahead of the others. It takes no lock.
     #[must_use]
     pub fn agreed_time(&self) -> Option<WriteTime> {
         match self.agreed_offset.load(Ordering::Acquire) {
             OWN_TIME => Some(self.newest_time()),
-            UNKNOWN_TIME => None,
+            UNKNOWN_TIME | DISPUTED_TIME => None,
             offset => Some(WriteTime(
                 offset.saturating_add(micros(self.clock.monotonic())),
             )),
         }
     }
 
-    /// Whether there is an [agreed time](NodeClock::agreed_time). It does not read the clock.
+    /// Whether there is an [agreed time](NodeClock::agreed_time), or other clocks dispute it. It does not read the clock.
     #[must_use]
     #[inline]
-    pub fn has_agreed_time(&self) -> bool {
+    pub fn is_compared(&self) -> bool {
         self.agreed_offset.load(Ordering::Acquire) != UNKNOWN_TIME
     }
 
@@ -472,7 +495,9 @@ impl NodeClock {
     }
 
     fn publish_agreed_offset(&self, wall: &WallState) {
-        let offset = if wall.is_checked() {
+        let offset = if wall.is_disputed(self.offset.load(Ordering::Acquire)) {
+            Some(DISPUTED_TIME)
+        } else if wall.is_checked() {
             Some(OWN_TIME)
         } else if wall.status == ClockStatus::Outvoted {
             // The last one stays while all others are silent.

@@ -537,7 +537,7 @@ impl StrongClient {
             }
             self.check_majority(&state, route.tablet(token), level)
                 .map_err(WriteError::Unavailable)?;
-            if !self.clock().has_agreed_time()
+            if !self.clock().is_compared()
                 && (operation.is_write() || operation.lock().is_some())
                 && route.tablet(token).replicas.len() > 1
             {
@@ -629,7 +629,7 @@ impl StrongClient {
             };
             self.check_majority(&state, route.tablet(token), level)
                 .map_err(ReadError::Unavailable)?;
-            if !self.clock().has_agreed_time() && route.tablet(token).replicas.len() > 1 {
+            if !self.clock().is_compared() && route.tablet(token).replicas.len() > 1 {
                 drop((route, state));
                 let checked = Box::pin(self.service.await_clock(deadline)).await;
                 checked.map_err(|error| ReadError::Timeout(ReadCause::Raft(Box::new(error))))?;

@@ -328,7 +328,7 @@ impl StrongService {
 
     /// Waits until the clock of this node has been compared with another. A request has taken its times from it.
     pub(crate) async fn await_clock(&self, deadline: Deadline) -> Result<(), WriteError> {
-        while !self.clock.has_agreed_time() && deadline.remaining() > 2 * POLL_INTERVAL {
+        while !self.clock.is_compared() && deadline.remaining() > 2 * POLL_INTERVAL {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let is_checked = self.clock.is_checked();

@@ -42,15 +42,17 @@ impl ReadTime {
     }
 }
 
-/// The time of the cluster, as far as a replica of a token knows it. A sole replica must serve without hearing another clock.
+/// The time of the cluster, as far as a replica of a token knows it. A sole replica must serve without hearing another clock,
+/// and two have no third clock to end a dispute.
 pub(crate) fn agreed_time(
     clock: &NodeClock,
     state: &ShardView,
     (table, token): (TableId, Token),
 ) -> Option<WriteTime> {
     clock.agreed_time().or_else(|| {
-        let is_sole = state.route(table)?.tablet(token).replicas.len() == 1;
-        is_sole.then(|| clock.newest_time())
+        let replicas = state.route(table)?.tablet(token).replicas.len();
+        let takes_own = replicas == 1 || replicas == 2 && clock.is_compared();
+        takes_own.then(|| clock.newest_time())
     })
 }
 

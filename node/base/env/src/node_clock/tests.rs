@@ -179,6 +179,38 @@ fn the_agreed_time_is_never_that_of_one_wrong_clock() {
 }
 
 #[test]
+fn an_unchecked_clock_that_is_ahead_of_the_only_other_gives_no_agreed_time() {
+    use ClockStatus::{Agreed, Outvoted, Unchecked};
+    let ahead = 30 * SECOND;
+    // This clock has jumped in the cases with a jump, so it loses the tie.
+    for (jump, other, status, expected) in [
+        (0, START - ahead, Outvoted, None),
+        (DAY, START + ahead, Unchecked, None),
+        (DAY, START + ahead, Agreed, Some(START + ahead)),
+        (0, START - ahead, Unchecked, Some(START - ahead)),
+        (0, START + ahead, Unchecked, Some(START)),
+    ] {
+        let (sim, node) = node();
+        let peer = |time, status| PeerClock {
+            time,
+            jump: 0,
+            status,
+            sent: node.monotonic(),
+            received: node.monotonic(),
+        };
+        node.expect_peers();
+        sim.jump_wall_micros(jump);
+        node.follow_wall();
+        node.compare(vec![peer(other, status)]);
+        let case = (jump, other, status);
+        assert_eq!(node.agreed_time(), expected.map(WriteTime), "{case:?}");
+        assert!(node.is_compared());
+        node.compare(vec![peer(other, status), peer(START, Unchecked)]);
+        assert_eq!(node.agreed_time(), Some(WriteTime(START)), "{case:?}");
+    }
+}
+
+#[test]
 fn only_a_clock_that_agrees_with_the_majority_gives_a_lag() {
     let (_, node) = node();
     let peer = |time, status| PeerClock {
