@@ -23,7 +23,7 @@ use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
 use crate::exec::calls::TermCalls;
 use crate::exec::compilation::compile;
 use crate::exec::conditional::{self, Conditionals};
-use crate::exec::expiry;
+use crate::exec::expiry::{self, IGNORED_NOW};
 use crate::exec::offload::OffloadQueue;
 use crate::exec::outcome::Outcome;
 use crate::exec::pacer::Pacer;
@@ -65,6 +65,8 @@ pub(super) struct BatchBinder {
     writing: WriteExecution,
     keyspace: Option<Arc<str>>,
     context: BindContext,
+    /// The client's `now_in_seconds`, until it is warned that this is ignored.
+    client_time: Option<Seconds>,
     writes: Writes,
     drafts: Vec<StatementDraft>,
     last_statement: LastStatement,
@@ -111,14 +113,16 @@ impl BatchBinder {
     ) -> Self {
         let mut writes = Writes::default();
         writes.uses_fast_paths = writing.coordinator.fast_paths().is_enabled();
+        let client_time = batch.now.map(|now| Seconds(now.into()));
         Self {
             writing,
             keyspace: batch.keyspace.map(Arc::from).or(session.keyspace.clone()),
             context: BindContext {
                 timestamp: batch.timestamp.map_or(context.timestamp, WriteTime),
-                now: batch.now.map_or(context.now, |now| Seconds(now.into())),
+                now: client_time.unwrap_or(context.now),
                 ..context
             },
+            client_time,
             writes,
             drafts: Vec::new(),
             last_statement: LastStatement::default(),
@@ -288,6 +292,10 @@ impl BatchBinder {
             Some((_, literals)) => MarkerValues::Literals(literals),
             None => MarkerValues::new(&one.values, &statement.markers).map_err(failed)?,
         };
+        if plan.table().is_strongly_consistent {
+            let warning = self.client_time.take().map(|_| IGNORED_NOW.to_owned());
+            self.writing.reply.warnings.extend(warning);
+        }
         let lag = self.writing.coordinator.clock().lag();
         expiry::follow_batch(&mut self.context, plan.table(), index, lag);
         let context = &self.context.of_statement(index).map_err(failed)?;

@@ -28,12 +28,13 @@ pub(super) fn admit(
         .coordinator
         .check_clock(parts.iter().map(|part| part.table.id))
         .map_err(failure::clock)?;
-    writing.reply.warnings = check_batch(
+    let warnings = check_batch(
         &mutations,
         WriteType::Cas,
         &writing.state.schema,
         &writing.limits,
     )?;
+    writing.reply.warnings.extend(warnings);
     writing.reply.is_limited = true;
     writing.check_limits(&mutations)
 }

@@ -5,7 +5,7 @@ use cql_protocol::{ColumnsMetadata, Described, ErrorBody, QueryParameters};
 use cql_types::{Seconds, WriteTime};
 use node_cluster::ClusterState;
 
-use super::expiry::takes_client_time;
+use super::expiry::{IGNORED_NOW, takes_client_time};
 use crate::authorization::Caller;
 use crate::failure;
 use crate::limits::QueryLimits;
@@ -44,6 +44,13 @@ impl<'r> Execution<'r> {
             },
             tombstones: limits.tombstone_fail + 1,
         }
+    }
+
+    /// The warning for a client that has said in vain what time it is.
+    #[inline]
+    pub(super) fn time_warning(&self) -> Option<String> {
+        let is_ignored = self.parameters.now.is_some() && !takes_client_time(&self.statement.kind);
+        is_ignored.then(|| IGNORED_NOW.to_owned())
     }
 
     /// Whether the response describes these columns.

@@ -9,6 +9,9 @@ use cql_types::WriteTime;
 
 use crate::statement::StatementKind;
 
+/// The warning for a client whose time [is not taken](takes_client_time).
+pub(super) const IGNORED_NOW: &str = "now_in_seconds was ignored, because a strongly consistent table expires cells at the same time for all clients";
+
 /// Whether a statement reads or writes the rows of a table that passes a test.
 fn uses(kind: &StatementKind, test: fn(&Table) -> bool) -> bool {
     match kind {

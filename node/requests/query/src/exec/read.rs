@@ -107,7 +107,9 @@ pub(super) fn fetch(
     let table = reply.select.plan.table();
     if (table.view.is_some() || !table.views().is_empty()) && command.nearest.is_none() {
         check_built(&state, table)?;
-        reply.unbuilt = unbuilt_warning(&state, table, command);
+        reply
+            .warnings
+            .extend(unbuilt_warning(&state, table, command));
     }
     if let Some(groups) = reply.groups.take() {
         let (coordinator, offload) = (Rc::clone(coordinator), Rc::clone(offload));

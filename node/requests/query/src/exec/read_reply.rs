@@ -50,8 +50,8 @@ pub(crate) struct RowsReply {
     pub(super) responder: Responder,
     pub(super) select: Arc<Select>,
     pub(super) options: RequestOptions,
-    /// Says that a view or an index that the read needs is still being built.
-    pub(super) unbuilt: Option<String>,
+    /// The warnings that are known before the read, such as that of a view which is still being built.
+    pub(super) warnings: Vec<String>,
     /// For a driver that has asked the wrong shard.
     pub(super) routing: Option<Routing>,
     /// The context for computing the result's cells.
@@ -137,7 +137,7 @@ impl RowsReply {
             select: Arc::clone(select),
             options,
             routing: None,
-            unbuilt: None,
+            warnings: Vec::from_iter(execution.time_warning()),
             full_page: None,
             pacer: None,
             context: select.plan.row_context(values, context),
@@ -482,7 +482,7 @@ impl RowsReply {
         }
         let plan = &self.select.plan;
         let mut warnings = plan.warnings().to_vec();
-        warnings.extend(self.unbuilt.clone());
+        warnings.extend_from_slice(&self.warnings);
         if response.stats.is_index_building && response.stats.visits() > NOTICEABLE_SCAN {
             warnings.push(format!(
                 "An index of {}.{} is still being built, so this query scanned the table",

@@ -59,6 +59,7 @@ impl TransactionRequest {
             bound.map_err(|error| failure::plan(&error, &execution.statement.text))?;
         let mut reply =
             WriteReply::new(execution.responder, parameters.consistency, WriteType::Cas);
+        reply.warnings.extend(execution.time_warning());
         reply.options.timeout = keys.timeout.or(caller.timeout);
         caller.check_wait(&mut reply.options, |node| node.cas_timeout())?;
         reply.rights.clone_from(&caller.rights);

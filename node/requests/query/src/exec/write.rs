@@ -24,6 +24,7 @@ use tokio::task::yield_now;
 use crate::clients::Clients;
 use crate::exec::batch_limits::check_batch;
 use crate::exec::execution::Execution;
+use crate::exec::expiry::IGNORED_NOW;
 use crate::exec::outcome::Outcome;
 use crate::exec::read::read_level;
 use crate::exec::write_reply::WriteReply;
@@ -96,6 +97,7 @@ impl Execution<'_> {
         self.caller
             .conceal(&mut writes.read_before_writes, &self.statement.text)?;
         let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
+        reply.warnings.extend(self.time_warning());
         reply.options.timeout = writes.timeout.or(self.caller.timeout);
         (reply.is_limited, reply.is_counter) = (writes.is_limited, writes.is_counter);
         reply.bypasses_guardrails = writes.is_limited && statement.bypasses_guardrails();
@@ -116,6 +118,7 @@ impl Execution<'_> {
         let bound = bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
         let mut reply =
             WriteReply::new(self.responder, self.parameters.consistency, WriteType::Cas);
+        reply.warnings.extend(self.time_warning());
         reply.options.timeout = bound.timeout.or(self.caller.timeout);
         self.caller
             .check_wait(&mut reply.options, |node| node.cas_timeout())?;
@@ -219,7 +222,10 @@ impl WriteExecution {
             } else {
                 self.reply.kind
             };
-            self.reply.warnings = check_batch(mutations, kind, &self.state.schema, &self.limits)?;
+            let warnings = check_batch(mutations, kind, &self.state.schema, &self.limits)?;
+            // A write that reads first is admitted again, and must not get these twice.
+            self.reply.warnings.retain(|one| one == IGNORED_NOW);
+            self.reply.warnings.extend(warnings);
         }
         if self.reply.is_limited | self.limits.guards_write_levels {
             self.check_limits(mutations)?;

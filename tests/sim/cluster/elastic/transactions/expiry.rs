@@ -132,7 +132,12 @@ fn a_client_that_says_what_time_it_is_expires_nothing() {
             format!("UPDATE k.t SET v = 3 WHERE p = {key} IF v = 7"),
             transaction(&format!("{};", select(key))),
         ] {
-            client.query_with(&statement, &parameters).await.unwrap();
+            let response = client.query_with(&statement, &parameters).await.unwrap();
+            let warnings = response.warnings.join("\n");
+            assert!(
+                warnings.contains("now_in_seconds was ignored"),
+                "{statement}"
+            );
             assert_eq!(bank.node(2).run(Quorum, &select(key)).await, [1]);
         }
     });
