@@ -30,7 +30,7 @@ use crate::envelope::peer;
 use crate::handle::StrongHandle;
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header};
-use crate::service::{StrongService, lowest_tokens};
+use crate::service::{POLL_INTERVAL, StrongService, lowest_tokens};
 
 /// The pause between the attempts of a request.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), PAUSE_MAX);
@@ -328,6 +328,30 @@ impl StrongClient {
         })
     }
 
+    /// Waits until the clock of this node has been compared with another. A request has taken its times from it.
+    /// If the others turn out to be down, the error says that and does not blame the clock.
+    async fn await_clock(
+        &self,
+        (table, token): (TableId, Token),
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let check_majority = || {
+            let state = self.state();
+            state.route(table).map_or(Ok(()), |route| {
+                self.check_majority(&state, route.tablet(token), level)
+            })
+        };
+        while !self.clock().is_compared() && deadline.remaining() > 2 * POLL_INTERVAL {
+            check_majority().map_err(WriteError::Unavailable)?;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let is_checked = self.clock().is_checked();
+        is_checked
+            .then_some(())
+            .ok_or(WriteError::Unreachable(WriteCause::UncheckedClock))
+    }
+
     /// The replica to ask next: the leader as far as it is known, and after a failure each of the others in turn.
     fn choose(
         &self,
@@ -542,7 +566,7 @@ impl StrongClient {
                 && route.tablet(token).replicas.len() > 1
             {
                 drop((route, state));
-                Box::pin(self.service.await_clock(deadline)).await?;
+                Box::pin(self.await_clock((table.id, token), level, deadline)).await?;
                 continue;
             }
             let Some(host) = self.choose(&state, table, token, &attempts) else {
@@ -631,8 +655,13 @@ impl StrongClient {
                 .map_err(ReadError::Unavailable)?;
             if !self.clock().is_compared() && route.tablet(token).replicas.len() > 1 {
                 drop((route, state));
-                let checked = Box::pin(self.service.await_clock(deadline)).await;
-                checked.map_err(|error| ReadError::Timeout(ReadCause::Raft(Box::new(error))))?;
+                let checked = Box::pin(self.await_clock((table.id, token), level, deadline)).await;
+                checked.map_err(|error| {
+                    if let WriteError::Unavailable(unavailable) = error {
+                        return ReadError::Unavailable(unavailable);
+                    }
+                    ReadError::Timeout(ReadCause::Raft(Box::new(error)))
+                })?;
                 continue;
             }
             let is_here = attempts.count == 0 && route.read_owner(token).is_some();

@@ -15,7 +15,7 @@ use node_replica::messages::read;
 use node_replica::messages::response::encode_read;
 use node_replica::{
     LocalShards, MessageError, ReadCause, ReadError, ReadMode, ReplicaBehind, Route,
-    SCHEMA_TIMEOUT, ShardView, WriteCause, WriteError, serve_traced,
+    SCHEMA_TIMEOUT, ShardView, WriteError, serve_traced,
 };
 use node_rpc::{Handlers, Reply, Request, verb};
 
@@ -30,7 +30,7 @@ use crate::transaction::injection_points;
 use crate::transaction::shared::PAUSE_MAX;
 use crate::transaction::step::{Step, StepOutcome};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// After this time a read that has to commit a time starts over, with a newer state of the cluster.
 const ADVANCE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -324,17 +324,6 @@ impl StrongService {
                 Err(ReadError::Overloaded(ReadCause::Raft(Box::new(error))))
             }
         }
-    }
-
-    /// Waits until the clock of this node has been compared with another. A request has taken its times from it.
-    pub(crate) async fn await_clock(&self, deadline: Deadline) -> Result<(), WriteError> {
-        while !self.clock.is_compared() && deadline.remaining() > 2 * POLL_INTERVAL {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        let is_checked = self.clock.is_checked();
-        is_checked
-            .then_some(())
-            .ok_or(WriteError::Unreachable(WriteCause::UncheckedClock))
     }
 
     async fn await_table(&self, header: Header, deadline: Deadline) -> Option<Arc<Table>> {

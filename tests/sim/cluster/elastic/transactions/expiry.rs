@@ -1,6 +1,6 @@
 //! What one request has seen expire, no later one sees alive.
 
-use cql_protocol::{OutgoingParameters, Version};
+use cql_protocol::{ErrorCode, OutgoingParameters, Version};
 use cql_types::Consistency::Quorum;
 use messina_tests::client::Connection;
 use node_env::InjectedBugs;
@@ -214,5 +214,21 @@ fn a_node_that_starts_with_a_wrong_clock_expires_nothing(#[values(HOUR, -HOUR)] 
             sleep(SECOND / 8).await;
         }
         assert_eq!(bank.node(3).run(Quorum, &select(key)).await, [1]);
+    });
+}
+
+#[rstest::rstest]
+#[case::read("SELECT v FROM k.t WHERE p = 1 USING TIMEOUT 20s")]
+#[case::write("UPDATE k.t USING TIMEOUT 20s SET v = 1 WHERE p = 1")]
+fn a_node_that_starts_alone_does_not_blame_its_clock(#[case] statement: &'static str) {
+    run(1, async {
+        let mut bank = Bank::new(InjectedBugs::NONE).await;
+        let machine = bank.cluster.kill(1).await;
+        for number in [2, 3] {
+            bank.cluster.kill(number).await;
+        }
+        bank.cluster.start(1, machine).await;
+        let error = bank.node(1).request(Quorum, statement).await.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::Unavailable), "{error}");
     });
 }
