@@ -101,6 +101,7 @@ async fn a_resumed_restore_names_duplicates_and_a_row_that_is_too_large_for_a_vi
         "k.one_v: restored rows violate it",
         "k.copy_m: its build keeps failing",
         "shorten or delete it",
+        "The restore has ended, so do not repeat it",
     ] {
         assert!(error.contains(part), "{part}: {error}");
     }

@@ -26,6 +26,9 @@ const SNAPSHOT_TTL_DAYS: u32 = 3;
 const INCOMPLETE: &str =
     "The restore is incomplete; fix the cause, and repeat the command to resume it.";
 
+const ENDED: &str = "The restore has ended, so do not repeat it. Unfinished builds go on by themselves once their cause is gone; \
+    create or repair the other views and indexes that are listed above.";
+
 /// Asks the operator a question, and fails unless the answer is yes.
 pub(crate) type Confirm = fn(&Cluster<'_>, &str) -> Result<(), String>;
 
@@ -247,7 +250,7 @@ fn conclude(
             .map(|(name, why)| format!("\n{name}: {why}")),
     );
     Err(format!(
-        "these views or indexes are missing or incomplete; all else is restored:{failures}\n{summary}"
+        "these views or indexes are missing or incomplete; all else is restored:{failures}\n{summary}\n{ENDED}"
     ))
 }
 
