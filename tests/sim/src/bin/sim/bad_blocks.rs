@@ -161,6 +161,7 @@ impl Scenario<'_> {
         self.fill().await;
         let (victim, other) = self.choose_replicas(&mut rng);
         let last_flush = self.delete_and_purge(&victim, &mut rng).await;
+        victim.has_only_copies.set(self.has_single());
         let mut stopped = None;
         match self.plan.circumstance {
             Circumstance::OnlyReplica => {}

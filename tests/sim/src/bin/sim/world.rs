@@ -77,6 +77,8 @@ pub(crate) struct Host {
     pub(crate) is_stale: Cell<bool>,
     /// Whether its commit logs were damaged. The operator then starts it without those that it names.
     pub(crate) has_damaged_logs: Cell<bool>,
+    /// Some of its data has no other replica, so a replacement is no remedy.
+    pub(crate) has_only_copies: Cell<bool>,
     /// Whether it was started by force, and is not repaired yet.
     pub(crate) lacks_writes: Cell<bool>,
     /// Whether its clock is hours wrong.
@@ -344,15 +346,18 @@ impl Host {
     /// Sets the option that a refusal to start names, if the operator expects that refusal.
     fn override_refusal(&self, why: &str, machine: &mut Machine) -> bool {
         let value_of = |flag| why.split_once(flag)?.1.split(' ').next();
+        // No repair would follow if damage had cost the log.
+        let may_skip_log =
+            self.has_damaged_logs.get() && self.damage().is_none_or(|known| !known.may_lose_writes);
+        let saves_only_copies =
+            self.has_only_copies.get() && why.contains("If its data has no other replica");
         let force_start = &mut machine.options.config.options.force_start;
         if let Some(code) = value_of("--force-start ")
             && (self.is_stale.take() || force_start.is_some())
         {
             *force_start = Some(code.to_owned());
         } else if let Some(log) = value_of("--start-without-commitlog ")
-            && self.has_damaged_logs.get()
-            // No repair would follow if damage had cost the log.
-            && self.damage().is_none_or(|known| !known.may_lose_writes)
+            && (may_skip_log || saves_only_copies)
         {
             machine
                 .options
@@ -452,6 +457,7 @@ impl World {
             revived: Notify::new(),
             is_stale: Cell::new(false),
             has_damaged_logs: Cell::new(false),
+            has_only_copies: Cell::new(false),
             lacks_writes: Cell::new(false),
             has_wrong_clock: Cell::new(false),
             had_wrong_clock: Cell::new(false),
