@@ -277,10 +277,8 @@ impl BatchBinder {
         }
         let failed = |error| failure::plan(&error, &statement.text);
         let is_logged = self.kind == BatchKind::Logged;
-        (self
-            .contents
-            .add(plan, is_logged, self.kind == BatchKind::Counter))
-        .map_err(failed)?;
+        let is_counter = self.kind == BatchKind::Counter;
+        (self.contents.add(plan, is_logged, is_counter)).map_err(failed)?;
         if plan.is_conditional() && self.conditional.is_none() {
             self.conditional = Some(Box::new(ConditionalBinder::for_batch(is_logged)));
             (self.writes, self.drafts) = Default::default();
@@ -292,14 +290,12 @@ impl BatchBinder {
             Some((_, literals)) => MarkerValues::Literals(literals),
             None => MarkerValues::new(&one.values, &statement.markers).map_err(failed)?,
         };
-        if plan.table().is_strongly_consistent {
-            let warning = self.client_time.take().map(|_| IGNORED_NOW.to_owned());
-            self.writing.reply.warnings.extend(warning);
+        if plan.table().is_strongly_consistent && self.client_time.take().is_some() {
+            self.writing.reply.warnings.push(IGNORED_NOW.to_owned());
         }
         let lag = self.writing.coordinator.clock().lag();
         expiry::follow_batch(&mut self.context, plan.table(), index, lag);
         let context = &self.context.of_statement(index).map_err(failed)?;
-        let writes = &mut self.writes;
         if let Some(functions) = statement.term_functions() {
             let Some(computed) = self.computed.get(&index) else {
                 self.admitted = self.admitted.max(index + 1);
@@ -316,7 +312,7 @@ impl BatchBinder {
                 self.writing.reply.hides_lengths |= sees_masks;
                 binder.add(plan, &values, context)
             }
-            None => plan.bind(&values, context, writes),
+            None => plan.bind(&values, context, &mut self.writes),
         };
         if let Err(error) = bound {
             parameterized.ok_or_else(|| failed(error))?;
@@ -328,11 +324,11 @@ impl BatchBinder {
             return Ok(Added::Restart);
         }
         if self.conditional.is_none() {
-            let (text, mut drafts) = (&statement.text, take(&mut writes.read_before_writes));
+            let (text, mut drafts) = (&statement.text, take(&mut self.writes.read_before_writes));
             caller.conceal(&mut drafts, text)?;
             self.drafts.extend(StatementDraft::all_of(text, drafts));
-            self.writing.reply.options.timeout = writes.timeout.or(caller.timeout);
-            self.writing.reply.is_limited = writes.is_limited;
+            self.writing.reply.options.timeout = self.writes.timeout.or(caller.timeout);
+            self.writing.reply.is_limited = self.writes.is_limited;
         }
         Ok(Added::Bound)
     }
