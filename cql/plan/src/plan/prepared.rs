@@ -27,7 +27,7 @@ pub struct Prepared {
     pub tables: Vec<(TableId, Uuid)>,
     /// The user-defined functions that the statement calls. When one changes, the statement must be prepared again.
     pub functions: Option<Arc<UserFunctions>>,
-    /// Its calls of native functions. When a user-defined one takes such a name, the statement must be prepared again.
+    /// The native functions that the statement calls. When a user-defined one takes such a name, the statement must be prepared again.
     pub native_calls: NativeCalls,
     /// The plan of the statement.
     pub kind: PreparedKind,

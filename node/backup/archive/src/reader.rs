@@ -35,7 +35,7 @@ pub struct Unit {
 /// A table to read, in the schema of the restored time.
 #[derive(Clone, Copy, Debug)]
 pub struct SelectedTable {
-    /// Its last truncation.
+    /// The table's last truncation.
     pub truncation: i64,
     /// Whether it can have transactions, and so records that are archived long after their time.
     pub is_strongly_consistent: bool,

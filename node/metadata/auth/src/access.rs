@@ -67,7 +67,7 @@ pub struct Access {
     pub(crate) network: Restrictions,
     /// How many roles have a level.
     attachments: usize,
-    /// That of the role which has appeared last.
+    /// The number of the role that has appeared last.
     last_number: u64,
     upgrade_state: UpgradeState,
 }

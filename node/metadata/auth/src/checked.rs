@@ -15,7 +15,7 @@ use crate::user::visit_permissions;
 pub struct CheckedResource {
     /// The keyspace that it is or lies in.
     pub keyspace: Arc<str>,
-    /// Its own name, the one in the statement, and those of the tables that the statement alters through it. A keyspace has none.
+    /// The resource's name, the one in the statement, and those of the tables that the statement alters through it. A keyspace has none.
     pub names: Vec<Arc<str>>,
     /// Whether no grant would have been enough.
     pub needs_superuser: bool,
@@ -29,7 +29,7 @@ pub fn needs_superuser(permission: Permission, table: &Table) -> bool {
 }
 
 impl CheckedResource {
-    /// That of [`User::check_table`](crate::User::check_table).
+    /// The resource that [`User::check_table`](crate::User::check_table) checks.
     #[must_use]
     pub fn of_table(permission: Permission, table: &Table, schema: &Schema) -> Self {
         let mut names = Vec::from_iter(table_name(&Resource::guarding(permission, table)));
@@ -42,7 +42,7 @@ impl CheckedResource {
         }
     }
 
-    /// That of [`check_schema_change`](crate::check_schema_change).
+    /// The resource that [`check_schema_change`](crate::check_schema_change) checks.
     #[must_use]
     pub fn of_change(change: &Change, schema: &Schema) -> Self {
         let (keyspace, name) = change.subject();

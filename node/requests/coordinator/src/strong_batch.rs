@@ -168,7 +168,7 @@ impl StrongBatch {
         Ok(locks)
     }
 
-    /// Its mutations, given the results of the reads of its locks.
+    /// The mutations of the write, given the results of the reads of its locks.
     fn evaluate(
         &self,
         locks: &LockSet,

@@ -26,7 +26,7 @@ use super::delivery::ViewDelivery;
 use crate::read::REPAIR_BYTES;
 use crate::remote_replicas::FencedWriter;
 
-/// So many rows of a page are completed at once.
+/// A build completes at most this many rows of a page at once.
 const ROWS_IN_FLIGHT: usize = 4;
 
 /// The repair of one page.
