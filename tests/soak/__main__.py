@@ -136,9 +136,7 @@ class Soak:
 
         def is_healthy() -> None:
             for member in self.nodes.members.values():
-                # The node leaves these files to its operator.
-                for damaged in member.workdir.glob("data/engine/*.damaged"):
-                    damaged.unlink()
+                member.delete_damaged_files()
                 if problems := self.nodes.problems(member):
                     raise NotYet(f"{member} reports {problems}")
 

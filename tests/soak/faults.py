@@ -208,6 +208,7 @@ def bit_flip(turn: Turn) -> None:
         turn.journal.event(f"flipped a bit of {path.name} at {offset} on {turn.member}")
 
     def needs_replacement() -> bool:
+        turn.member.delete_damaged_files()
         health = " ".join(turn.nodes.problems(turn.member))
         if re.search("replace (this|the) node", health, re.IGNORECASE):
             return True

@@ -57,6 +57,11 @@ class Member:
     def log(self) -> str:
         return self.node.log() if self.node else ""
 
+    def delete_damaged_files(self) -> None:
+        """The node leaves these files to its operator, and its health asks for that."""
+        for damaged in self.workdir.glob("data/engine/*.damaged"):
+            damaged.unlink()
+
     def set_clock(self, seconds_ahead: float) -> None:
         with self.clock.open("r+b") as file:
             file.write(struct.pack("q", int(seconds_ahead * 1e9)))
