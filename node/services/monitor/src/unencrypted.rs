@@ -87,18 +87,7 @@ impl EncryptionMonitor {
 
     /// What `/health` says while something is in the clear.
     pub(crate) fn clear_data_notice(&self) -> Option<String> {
-        let found = self.unencrypted.load();
-        (!found.is_empty()).then(|| {
-            format!(
-                "Some data is not encrypted yet (SSTables: {}, commit log segments: {}, damaged files: {}, snapshots: {}, other files: {}); \
-                 run `messina nodetool encryptionstatus`",
-                found.sstables,
-                found.commitlog_segments,
-                found.damaged_files.len(),
-                found.snapshots.len(),
-                found.other_files.len()
-            )
-        })
+        notice(&self.unencrypted.load())
     }
 
     pub(crate) fn encryption_metrics(&self) -> Vec<Metric> {
@@ -120,6 +109,31 @@ impl EncryptionMonitor {
     }
 }
 
+/// The node does not read damaged files, so they alone do not show that anything is in the clear.
+fn notice(found: &UnencryptedData) -> Option<String> {
+    let damaged = found.damaged_files.len();
+    let known = UnencryptedData {
+        damaged_files: Vec::new(),
+        ..found.clone()
+    };
+    if known.is_empty() {
+        return (damaged > 0).then(|| {
+            format!(
+                "The node cannot tell whether the damaged files that it has set aside are encrypted (damaged files: {damaged}); \
+                 list them with `messina nodetool encryptionstatus`, and delete them"
+            )
+        });
+    }
+    Some(format!(
+        "Some data is not encrypted yet (SSTables: {}, commit log segments: {}, damaged files: {damaged}, snapshots: {}, other files: {}); \
+         run `messina nodetool encryptionstatus`",
+        found.sstables,
+        found.commitlog_segments,
+        found.snapshots.len(),
+        found.other_files.len()
+    ))
+}
+
 /// Blocks.
 fn find(storage: &Storage, snapshots: &Snapshots) -> Result<UnencryptedData, StorageError> {
     let sstables = storage.engine().unencrypted();
@@ -133,4 +147,20 @@ fn find(storage: &Storage, snapshots: &Snapshots) -> Result<UnencryptedData, Sto
         other_files: names(storage.other_plain_files()?),
         snapshots: snapshots.plain_tags(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_files_alone_are_not_reported_as_unencrypted() {
+        let mut found = UnencryptedData::default();
+        assert_eq!(notice(&found), None);
+        found.damaged_files.push("7.damaged".to_owned());
+        assert!(notice(&found).unwrap().starts_with("The node cannot tell"));
+        found.sstables = 1;
+        let text = notice(&found).unwrap();
+        assert!(text.starts_with("Some data is not encrypted yet (SSTables: 1,"));
+    }
 }
