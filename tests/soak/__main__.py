@@ -20,13 +20,15 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from random import Random
 
-from soak import faults
-from soak.client import LOAD_TIMEOUT, PATIENT_TIMEOUT, Client, Failed
-from soak.faults import FAULTS, Fault, Turn
+from soak import faults, restores
+from soak.client import LOAD_TIMEOUT, PATIENT_TIMEOUT, Client
+from soak.faults import FAULTS, Fault
 from soak.journal import GUARANTEES, Journal, NotYet, Violation
-from soak.nodes import SIZE, Nodes
+from soak.nodes import SIZE, SUPERUSER, Nodes
 from soak.resources import Resources
-from soak.workloads import KEYSPACE, Workload, create_all
+from soak.turn import Turn
+from soak.workloads import create_all
+from soak.workloads.base import KEYSPACE, Workload
 
 ROUNDS_PER_AUDIT = 4
 SAMPLE_INTERVAL = 3
@@ -53,9 +55,10 @@ class Soak:
                 break
             if number % ROUNDS_PER_AUDIT == 0:
                 self._audit(client)
-        # Even a short run checks a restore.
-        if not self.journal.checks["restore"]:
-            self._round(client, 0, [(Fault(faults.backup), 0)])
+        # Even a short run checks a restore and an undo.
+        due = {"restore": (Fault(restores.backup), 0), "undo": (Fault(restores.undo), 1)}
+        if pair := [one for kind, one in due.items() if not self.journal.checks[kind]]:
+            self._round(client, 0, pair)
         self._audit(client)
         self.resources.check_levels()
 
@@ -75,12 +78,10 @@ class Soak:
     def _start(self) -> Client:
         nodes = self.nodes
         self._repeat("watchdog", nodes.check_running, lambda: 1)
-        for slot in range(SIZE):
-            nodes.start(nodes.create(slot))
-        nodes.settle()
-        addresses = [member.address for member in nodes.members.values()]
-        client = self._client = Client(self.journal, addresses, nodes.ports["native_transport_port"])
-        self._workloads = create_all(self.journal, client)
+        nodes.create_cluster()
+        addresses, port = [member.address for member in nodes.members.values()], nodes.ports["native_transport_port"]
+        client = self._client = Client(self.journal, addresses, port, SUPERUSER, nodes.password)
+        self._workloads = create_all(self.journal, client, nodes)
         for view in ("indexed_by_g", "users_by_h"):
             nodes.insist(0, "nodetool", "viewbuildstatus", KEYSPACE, view)
         nodes.insist(0, "backup", "set", str(nodes.location), "--interval=2m", "--keep=10m", "--verify-interval=5m")
@@ -97,7 +98,7 @@ class Soak:
         rng = Random(f"{self.seed} {name}")
 
         def step() -> None:
-            with lock, suppress(Failed):
+            with lock, suppress(NotYet):
                 workload.step(rng, thread)
 
         self._locks.append(lock)

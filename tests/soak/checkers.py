@@ -105,6 +105,45 @@ def balances(found: Sequence[int], accounts: int, total: int) -> str | None:
     return None if is_right else f"{accounts} accounts with {total} in all have the balances {found}"
 
 
+def in_step(found: Sequence[int], offsets: Sequence[int], most: int) -> str | None:
+    """Checks values that began as `offsets`, that each statement changes alike, and that must stay from 0 to `most`."""
+    if len(found) != len(offsets) or len({value - offset for value, offset in zip(found, offsets)}) > 1:
+        return f"the values {found} no longer differ as {offsets} do"
+    return None if min(found) >= 0 and max(found) <= most else f"the values {found} are not all from 0 to {most}"
+
+
+def isolated(values: Sequence[int], parts: int) -> str | None:
+    """Checks the rows of a partition, all of which each batch sets to its own value."""
+    is_right = not values or (len(values) == parts and len(set(values)) == 1)
+    return None if is_right else f"batches of {parts} rows have left the values {values}"
+
+
+def finished(write: Write, found: int, parts: int, last_loss: float) -> str | None:
+    """Checks how many parts of a logged batch or of a write at ANY exist, once the cluster has delivered all it has."""
+    is_acknowledged = write.outcome is Outcome.ACKNOWLEDGED
+    # Its hint or its batchlog entry may have gone with a node.
+    if write.start <= last_loss and not (is_acknowledged and write.replicas >= QUORUM):
+        return None
+    return None if found == parts or not (found or is_acknowledged) else f"{found} of {parts} parts exist of {write}"
+
+
+class Right(Enum):
+    NONE = "no right"
+    MASKED = "SELECT without UNMASK"
+    CLEAR = "SELECT and UNMASK"
+
+
+def access(right: Right, found: Sequence[object], error: str, secret: str) -> str | None:
+    """Checks the response to a request for a row that exists, and that has `secret` in a masked column."""
+    is_right = bool(found) == (right is not Right.NONE) and (secret in f"{found} {error}") == (right is Right.CLEAR)
+    return None if is_right else f"a role with {right.value} got {error or found}"
+
+
+def poll(right: Right, found: Sequence[object], error: str, secret: str) -> str | None:
+    """Checks what a poll has returned of the changes that were made after its role was left with `right`."""
+    return access(right if found else Right.NONE, found, error, secret)
+
+
 def expiry(write: Write, ttl: int, error: float, read: Read, is_alive: bool) -> str | None:
     """Checks a read that follows an acknowledged write. Clocks and their rounding are off by at most `error`."""
     if not is_alive and read.end < write.start + ttl - error:

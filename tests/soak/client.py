@@ -12,6 +12,7 @@ from cassandra import (
     Unavailable,
     WriteFailure,
 )
+from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import (
     EXEC_PROFILE_DEFAULT,
     Cluster,
@@ -52,6 +53,7 @@ class Failed(NotYet):
     def __init__(self, cause: Exception) -> None:
         super().__init__(f"{type(cause).__name__}: {cause}")
         self.is_duplicate = isinstance(cause, InvalidRequest) and "Duplicate value" in str(cause)
+        self.violates_constraint = isinstance(cause, InvalidRequest) and "does not satisfy its constraint" in str(cause)
         self._cause = cause
 
     def outcome(self, is_strong: bool) -> Outcome:
@@ -60,7 +62,7 @@ class Failed(NotYet):
 
 
 class Client:
-    def __init__(self, journal: Journal, addresses: Sequence[str], port: int) -> None:
+    def __init__(self, journal: Journal, addresses: Sequence[str], port: int, role: str, password: str) -> None:
         self.timeout = PATIENT_TIMEOUT
         self._journal = journal
         self._prepared: dict[str, Any] = {}
@@ -71,6 +73,7 @@ class Client:
             addresses,
             port=port,
             protocol_version=5,
+            auth_provider=PlainTextAuthProvider(role, password),
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
             reconnection_policy=ConstantReconnectionPolicy(1, max_attempts=None),
             schema_metadata_enabled=False,
@@ -97,7 +100,7 @@ class Client:
             failure = Failed(error)
             self._record(type(error).__name__, start, f"{level} {text} {short(values)} -> {failure}")
             is_rejected = isinstance(error, InvalidRequest | SyntaxException | ServerError | ProtocolException)
-            if is_rejected and not failure.is_duplicate and values:
+            if is_rejected and not failure.is_duplicate and not failure.violates_constraint and values:
                 raise Violation("no crash", f"{text} {short(values)}: {failure}") from None
             raise failure from None
         node = result.response_future.coordinator_host

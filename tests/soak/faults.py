@@ -9,55 +9,20 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from datetime import datetime
 from random import Random
 
 from messina import NodeError
 
-from soak.checkers import Read
-from soak.client import Client
-from soak.journal import Journal, NotYet, Violation, utc
-from soak.nodes import SIZE, SMALL_DISK_BYTES, SMALL_DISKS, Member, Nodes
-from soak.workloads import (
-    GROUPS,
-    KEYSPACE,
-    REPLICATION,
-    SKEW,
-    STRONG,
-    Indexed,
-    Registers,
-    Users,
-    Workload,
-)
+from soak.journal import NotYet, Violation
+from soak.nodes import SIZE, SMALL_DISK_BYTES, SMALL_DISKS
+from soak.restores import backup, restore_to_time, undo
+from soak.turn import Turn
+from soak.workloads.base import KEYSPACE, REPLICATION, SKEW, STRONG
+from soak.workloads.registers import GROUPS, Indexed, Registers, Users
 
 ALL_SLOTS = range(SIZE)
 # The process in slot 0 runs from start to end, so that its leaks add up.
 MORTAL = range(1, SIZE)
-
-
-@dataclass
-class Turn:
-    """One run of a fault. No other fault touches the node in its `slot`."""
-
-    journal: Journal
-    nodes: Nodes
-    client: Client
-    workloads: Sequence[Workload]
-    rng: Random
-    slot: int
-    # The slot of a node that neither fault of the round touches.
-    bystander: int
-    number: int
-
-    @property
-    def member(self) -> Member:
-        return self.nodes.members[self.slot]
-
-    def linger(self) -> None:
-        self.journal.sleep(self.rng.uniform(3, 15))
-
-    def nodetool(self, *words: str) -> None:
-        self.nodes.insist(self.slot, "nodetool", *words)
 
 
 def kill(turn: Turn) -> None:
@@ -132,7 +97,7 @@ def destroy(turn: Turn) -> str:
     member.discard()
 
     def is_down() -> None:
-        if member.address in turn.nodes.rest(bystander, "GET", "/gossiper/endpoint/live"):
+        if member.address in turn.nodes.live(bystander):
             raise NotYet("it counts as up")
 
     turn.journal.until(f"{member} to be down", is_down)
@@ -277,51 +242,6 @@ def key_rotation(turn: Turn) -> None:
     turn.nodes.set_keys([key])
 
 
-def restore(turn: Turn, at: str, read: Read) -> None:
-    """Restores the keyspace under another name, and checks the copy. A restore that says it is partial is not checked."""
-    copy = f"copy{turn.number}"
-    turn.journal.event(f"restoring {at} as {copy}")
-
-    def is_whole() -> bool:
-        code, output = turn.nodes.command(turn.member, "restore", KEYSPACE, "--at", at, "--as", copy, codes=(0, 1, 2))
-        # Beside an outage, the command does not wait for the builds of views.
-        if code == 1 and "all else is restored" not in output:
-            raise NotYet(output)
-        return code != 2
-
-    if turn.journal.until(f"the restore of {copy}", is_whole, 3):
-        for workload in turn.workloads:
-            workload.check_copy(copy, read)
-    else:
-        turn.journal.event(f"{copy} is partial, so it is not checked")
-    turn.client.insist(f"DROP KEYSPACE IF EXISTS {copy}")
-
-
-def backup(turn: Turn) -> None:
-    """Takes a backup, and restores it."""
-    start = time.time()
-    _, output = turn.nodes.insist(turn.slot, "backup", "now", codes=(0, 2))
-    saved = re.search(r"Saved backup (\S+)", output)
-    assert saved, output
-    restore(turn, saved[1], Read(start, time.time()))
-
-
-def restore_to_time(turn: Turn) -> None:
-    def choose() -> float:
-        _, status = turn.nodes.command(turn.member, "backup", "status")
-        span = re.findall(r"^Restorable (?:from|until) +(\d{4}-[\dT:.-]+Z)", status, re.MULTILINE)
-        if len(span) != 2:
-            raise NotYet(status)
-        first, last = (datetime.fromisoformat(text).timestamp() for text in span)
-        at = round(turn.rng.uniform(max(first, last - 60), last), 3)
-        # The span can have gaps.
-        turn.nodes.command(turn.member, "restore", KEYSPACE, "--at", utc(at), "--as", "unused", "--dry-run")
-        return at
-
-    at = turn.journal.until("a restorable time", choose, 3)
-    restore(turn, utc(at), Read(at - 2 * SKEW, at + 2 * SKEW))
-
-
 @dataclass(frozen=True)
 class Fault:
     run: Callable[[Turn], None]
@@ -355,6 +275,7 @@ FAULTS = [
     Fault(key_rotation, group="keys"),
     Fault(backup),
     Fault(restore_to_time),
+    Fault(undo),
 ]
 
 

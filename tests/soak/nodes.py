@@ -24,16 +24,31 @@ SIZE = 5
 SMALL_DISKS = (0, 2)
 SMALL_DISK_BYTES = 1 << 30
 MEMORY_MEGABYTES = 64
+AUTO_SNAPSHOT_TTL = 120
+SUPERUSER = "operator"
 OPTIONS = {
+    # The guarantees ask for these, and for `cluster_id`.
+    "authenticator": "PasswordAuthenticator",
+    "authorizer": "CassandraAuthorizer",
+    "auth_superuser_name": SUPERUSER,
+    "api_require_login": True,
+    "require_lease_to_answer_alone": True,
     # Each token cuts every table, and each tablet costs CPU time.
     "num_tokens": 1,
     "memory": f"{MEMORY_MEGABYTES}MB",
     "commitlog_segment_size_in_mb": 4,
     # What takes days by default happens within a run.
-    "auto_snapshot_ttl": 60,
+    "auto_snapshot_ttl": AUTO_SNAPSHOT_TTL,
     "auto_repair_interval_in_seconds": 300,
     "tablet_load_stats_refresh_interval_in_seconds": 20,
 }
+
+
+def write_secret(path: Path, text: str) -> None:
+    new = path.with_suffix(".new")
+    new.touch(0o600)
+    new.write_text(text)
+    new.replace(path)
 
 
 class Member:
@@ -103,12 +118,26 @@ class Nodes:
         subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", self._clock_library, source, "-ldl"], check=True)
         self.location.mkdir()
         self.set_keys([secrets.token_hex(32)])
+        self.password, self._token = secrets.token_hex(16), secrets.token_hex(32)
+        password_file, self._token_file = directory / "password", directory / "rest.token"
+        write_secret(password_file, self.password)
+        write_secret(self._token_file, self._token)
+        self._options = {**OPTIONS, "auth_superuser_password_file": password_file, "api_token_file": self._token_file}
 
     def set_keys(self, keys: Sequence[str]) -> None:
-        new = self.key_file.with_suffix(".new")
-        new.touch(0o600)
-        new.write_text("".join(f"{key}\n" for key in keys))
-        new.replace(self.key_file)
+        write_secret(self.key_file, "".join(f"{key}\n" for key in keys))
+
+    def create_cluster(self) -> None:
+        first = self.create(0)
+        self.start(first)
+        # Only a cluster that exists has an ID, and the option takes effect at a start.
+        cluster_id = self.journal.until("the cluster ID", lambda: self.rest(first, "GET", "/storage_service/cluster_id"))
+        self._options["cluster_id"] = cluster_id
+        first.kill()
+        self.start(first)
+        for slot in range(1, SIZE):
+            self.start(self.create(slot))
+        self.settle()
 
     def create(self, slot: int, address: str = "", **options: object) -> Member:
         taken = {member.address for member in self.members.values()}
@@ -121,7 +150,7 @@ class Nodes:
 
     def spawn(self, member: Member) -> None:
         options = {
-            **OPTIONS,
+            **self._options,
             **member.options,
             "workdir": member.workdir,
             "cluster_name": self.directory.name,
@@ -147,7 +176,7 @@ class Nodes:
     def rest(self, member: Member, method: str, path: str, statuses: Sequence[int] = (200,)) -> Any:
         connection = http.client.HTTPConnection(member.address, self.ports["api_port"], timeout=60)
         try:
-            connection.request(method, path)
+            connection.request(method, path, headers={"Authorization": f"Bearer {self._token}"})
             response = connection.getresponse()
             body = response.read().decode()
         except (OSError, http.client.HTTPException) as error:
@@ -158,13 +187,17 @@ class Nodes:
             raise NotYet(f"{path} on {member}: {response.status} {body}")
         return json.loads(body) if body else None
 
+    def live(self, member: Member) -> set[str]:
+        """The addresses of the nodes that it sees up."""
+        return set(self.rest(member, "GET", "/gossiper/endpoint/live"))
+
     def problems(self, member: Member) -> list[str]:
         return list(self.rest(member, "GET", "/health", (200, 503))["problems"])
 
     def command(self, member: Member, *words: str, codes: Sequence[int] = (0,)) -> tuple[int, str]:
         """Runs a subcommand of `messina` against a node, and returns its exit code and all that it has printed."""
         line = [*DIE_WITH_PARENT, str(self._binary), *words, "--host", member.address]
-        line += ["--port", str(self.ports["api_port"])]
+        line += ["--port", str(self.ports["api_port"]), "--token-file", str(self._token_file)]
         deadline, output = time.monotonic() + HANG_TIMEOUT, None
         with subprocess.Popen(
             line, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment()
@@ -190,8 +223,7 @@ class Nodes:
         def attempt() -> None:
             for member in self.members.values():
                 self.rest(member, "GET", "/ready")
-                live = self.rest(member, "GET", "/gossiper/endpoint/live")
-                if set(live) != {one.address for one in self.members.values()}:
+                if (live := self.live(member)) != {one.address for one in self.members.values()}:
                     raise NotYet(f"{member} sees {live}")
             self.rest(self.members[0], "POST", "/storage_service/quiesce_topology")
 

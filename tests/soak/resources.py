@@ -9,7 +9,7 @@ from pathlib import Path
 from soak import checkers
 from soak.journal import Journal, Violation
 from soak.nodes import MEMORY_MEGABYTES, Nodes
-from soak.workloads import SECRET
+from soak.workloads.registers import SECRET
 
 MEGABYTE = 1 << 20
 # The growth in a third of the run that is still taken for noise: megabytes, files, and megabytes of all nodes.

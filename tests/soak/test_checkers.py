@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from soak import checkers, list_append
-from soak.checkers import Outcome, Read, Write
+from soak.checkers import Outcome, Read, Right, Write
 from soak.journal import GUARANTEES, Journal, Violation
 from soak.list_append import Transaction
 
@@ -80,6 +80,60 @@ def test_half_a_transfer_and_an_overdraft_are_rejected() -> None:
     assert checkers.balances([5, 15], 2, 20) is None
     for found in ([5, 10], [-5, 25], [20]):
         assert checkers.balances(found, 2, 20)
+
+
+def test_a_statement_that_changed_only_some_partitions_or_broke_a_constraint_is_rejected() -> None:
+    assert checkers.in_step([4, 7, 10], (0, 3, 6), 10) is None
+    for found in ([5, 8, 10], [5, 8, 11], [-1, 2, 5], [4, 7], []):
+        assert checkers.in_step(found, (0, 3, 6), 10)
+
+
+def test_a_part_of_a_batch_for_one_partition_is_rejected() -> None:
+    assert checkers.isolated([], 3) is None
+    assert checkers.isolated([2, 2, 2], 3) is None
+    for values in ([2, 2], [2, 1, 2]):
+        assert checkers.isolated(values, 3)
+
+
+def test_a_logged_batch_may_stay_partial_only_if_it_failed_before_a_loss() -> None:
+    def allowed(write: Write, last_loss: float) -> list[int]:
+        return [found for found in range(4) if checkers.finished(write, found, 3, last_loss) is None]
+
+    assert allowed(acknowledged(1, 10), 0) == allowed(acknowledged(1, 10), 50) == [3]
+    assert allowed(Write(1, 10, 14), 0) == [0, 3]
+    assert allowed(Write(1, 10, 14), 50) == [0, 1, 2, 3]
+
+
+def test_a_write_at_any_may_be_late_but_lost_only_with_a_node() -> None:
+    write = acknowledged(1, 10, replicas=0)
+    assert checkers.possible([write], replace(LATER, replicas=3)) == {None, 1}
+    assert checkers.finished(write, 1, 1, last_loss=0) is None
+    assert checkers.finished(write, 0, 1, last_loss=0)
+    assert checkers.finished(write, 0, 1, last_loss=50) is None
+
+
+def test_an_undo_that_loses_a_row_or_revives_a_deleted_one_is_rejected() -> None:
+    writes = {0: [acknowledged(1, 0)], 1: [acknowledged(2, 0), acknowledged(None, 5)], 2: [acknowledged(3, 50)]}
+    assert checkers.rows(writes, [(0, 1), (2, 3)], LATER) is None
+    for found in ([(2, 3)], [(0, 1)], [(0, 1), (1, 2), (2, 3)]):
+        assert checkers.rows(writes, found, LATER)
+
+
+def test_a_role_gets_what_its_right_allows_and_no_more() -> None:
+    responses: dict[str, tuple[list[object], str]] = {
+        "clear": ([("pin",)], ""),
+        "masked": ([("****",)], ""),
+        "denied": ([], "Unauthorized"),
+        "quoted": ([], "Invalid: pin is no number"),
+    }
+    for check, right, allowed in (
+        (checkers.access, Right.CLEAR, ["clear"]),
+        (checkers.access, Right.MASKED, ["masked"]),
+        (checkers.access, Right.NONE, ["denied"]),
+        (checkers.poll, Right.MASKED, ["masked", "denied"]),
+        (checkers.poll, Right.NONE, ["denied"]),
+    ):
+        assert [name for name, (found, error) in responses.items() if check(right, found, error, "pin") is None] == allowed
 
 
 def test_a_value_that_expires_early_or_late_or_comes_back_is_rejected() -> None:
