@@ -101,7 +101,8 @@ def lose_and_undo(turn: Turn, statement: str, table: str) -> None:
     refusals = [""]
 
     def bring_back() -> None:
-        code, output = turn.nodes.command(turn.member, "restore", "--undo", table, codes=(0, 1))
+        # The snapshot before a merge would last for days, and so look like a leak of disk space.
+        code, output = turn.nodes.command(turn.member, "restore", "--undo", table, "--no-snapshot", codes=(0, 1))
         # An earlier run may have failed only after its last step.
         if code != 0 and "already undone" not in output and time.time() < expiry:
             refusals.append(output)
