@@ -50,7 +50,7 @@ impl SchemaAgreement {
         });
         let late = join_all(waiting).await.into_iter().flatten();
         let topology = &self.local.state().topology;
-        topology.format_addresses(late.filter(|host| topology.is_normal(*host)))
+        topology.format_addresses(late.filter(|host| topology.is_member(*host)))
     }
 
     /// The other members that this node has not heard since it started.
