@@ -240,6 +240,35 @@ impl ReadResult {
         whole
     }
 
+    /// The rows of each of some lists of keys, which follow each other in the command. They share its memory, and have
+    /// neither counts nor an end. Returns `None` if it has other rows, or another order.
+    #[must_use]
+    pub fn split_by_keys<'k>(
+        &self,
+        lists: impl Iterator<Item = &'k [PartitionKey]>,
+    ) -> Option<Vec<Self>> {
+        let (mut rest, mut start, mut parts) = (self.iter(), 0, Vec::new());
+        for keys in lists {
+            let mut rows = 0;
+            for key in keys {
+                let is_of_key = |row: ResultRow<'_>| row.partition.key == key.as_bytes();
+                let mut ahead = rest.clone();
+                while ahead.next().is_some_and(is_of_key) {
+                    rest = ahead.clone();
+                    rows += 1;
+                }
+            }
+            let end = self.items.len() - rest.reader.len();
+            parts.push(Self {
+                items: self.items.slice(start..end),
+                rows,
+                ..Self::default()
+            });
+            start = end;
+        }
+        rest.next().is_none().then_some(parts)
+    }
+
     /// A digest of all that a client could see of the rows, and of where the answer ends: equal for equal answers.
     ///
     /// Without the end, an answer that stopped early would equal one that knows of nothing more, and what is behind it would
