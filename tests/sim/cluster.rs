@@ -25,6 +25,7 @@ mod joins;
 mod large_rows;
 mod membership;
 mod node_identity;
+mod parallel_reads;
 mod paxos;
 mod permissions;
 mod placement;

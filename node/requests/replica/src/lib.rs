@@ -56,6 +56,7 @@ mod undelivered;
 mod update;
 mod view;
 mod view_updates;
+mod wave;
 mod write_routing;
 
 pub use completion::{Completion, Completions, Promise};

@@ -4,14 +4,18 @@
 //!  command ─► permit ─► part of the partitions ─► responses of its target ─► next part ─► page
 //!          (read_memory)   (read_routing)           └ again, from where the last one ended
 //! ```
+//!
+//! Parts that lie wholly within the page are read in parallel, as a [wave](crate::wave).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{PageLimit, Position, ReadCommand, ReadResult, ReadStats};
-use cql_schema::Table;
-use futures_util::future::join_all;
+use cql_mutation::{
+    IndexedCondition, PageLimit, Partitions, Position, ReadCommand, ReadResult, ReadStats,
+};
+use cql_schema::{Index, Table};
+use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_storage::{LogPosition, StorageError};
 use system_tables::system::{batchlog_v2, messina_hints};
@@ -24,6 +28,7 @@ use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
 use crate::read_routing::{
     ReadHosts, ReadTarget, RoutedAt, RoutedPart, RoutedParts, Scope, route_read,
 };
+use crate::wave::{Outcome, PartResponse, Wave, WaveLimits};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
 const VISITS_PER_RESPONSE: u64 = 2_048;
@@ -169,7 +174,7 @@ pub struct Pager<'p, R> {
 }
 
 impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Pager<'_, R> {
-    /// Reads one part after the other until the page is full.
+    /// Reads the parts in their order, alone or in waves, until the page is full.
     ///
     /// One thing: the loop over the parts, whose steps all change what is left of the page.
     ///
@@ -194,13 +199,14 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         let mut rows_left = command.rows_left();
         let mut left = Some(limit);
         let mut page = ReadPage::default();
-        let mut prefetch = Prefetch::of(table, &command);
-        if prefetch.is_some() {
+        let is_by_index = is_by_index(table, &command);
+        if is_by_index {
             // A wave divides the permit among its parts.
             self.grow(&mut permit, &page).await?;
         }
+        let mut prefetch = (parts.len() > 1).then(|| Box::new(Prefetch::new(&command, limit)));
         let mut parts_read = 0_u32;
-        while let Some(routed) = parts.pop_front() {
+        while !parts.is_empty() {
             parts_read = parts_read.wrapping_add(1);
             if parts_read.is_multiple_of(PARTS_PER_POLL) {
                 yield_now().await;
@@ -210,17 +216,36 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                 break;
             };
             command.row_limit = limited.then_some(rows_left);
-            if let Some(prefetch) = &mut prefetch {
+            // A permit that is full grows when the next part is read alone.
+            if let Some(prefetch) = prefetch.as_deref_mut()
+                && left.is_some()
+                && (limit.bytes - page_left.bytes < permit.response_bytes() || permit.is_large())
+            {
+                // A wave clones the command for each request.
+                (command.partitions, command.resume) = (Partitions::Keys(Vec::new()), None);
                 command.page = self.response_limit(page_left, &permit);
-                Box::pin(self.read_wave(&command, &routed, &parts, prefetch)).await;
-                if let Some((response, position)) = prefetch.next_within(page_left, rows_left) {
-                    left = page_left.remaining_after(&response);
-                    rows_left -= response.row_count();
-                    page.add(response, position);
+                let wave = self.read_wave(
+                    &command,
+                    page_left,
+                    rows_left,
+                    is_by_index,
+                    &mut parts,
+                    prefetch,
+                );
+                if let Some((rows, position)) = Box::pin(wave).await? {
+                    left = page_left.remaining_after(&rows);
+                    debug_assert!(left.is_some(), "a wave has filled its page");
+                    rows_left -= rows.row_count();
+                    page.add(rows, position);
                     continue;
                 }
             }
-            let RoutedPart { part, routed_at } = routed;
+            let Some(RoutedPart { part, routed_at }) = parts.pop_front() else {
+                break;
+            };
+            if let Some(prefetch) = &mut prefetch {
+                prefetch.note_part(&part);
+            }
             command.partitions = part.partitions;
             command.resume = part.resume;
             if let Some(position) = &mut command.resume {
@@ -317,40 +342,67 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             .await
     }
 
-    /// Reads the next parts side by side, unless that was done. Together they get the bytes of one response.
+    /// Reads the next parts in parallel if that is worthwhile, and removes from `parts` what it returns. `command` has the
+    /// limits of one response, and `left` remains of the page.
     async fn read_wave(
         &self,
         command: &ReadCommand,
-        next: &RoutedPart,
-        later: &VecDeque<RoutedPart>,
+        left: PageLimit,
+        rows_left: u64,
+        is_by_index: bool,
+        parts: &mut VecDeque<RoutedPart>,
         prefetch: &mut Prefetch,
-    ) {
-        if !prefetch.responses.is_empty() || next.part.resume.is_some() {
-            return;
-        }
-        let parts = Vec::from_iter([next].into_iter().chain(later).take(prefetch.next_wave()));
-        if parts.len() < 2 {
-            return;
-        }
-        let share = |bytes: u64| bytes.div_ceil(parts.len() as u64);
-        let page = PageLimit {
-            bytes: share(command.page.bytes),
-            row_bytes: share(command.page.row_bytes),
+    ) -> Result<Option<(ReadResult, LogPosition)>, ReadError> {
+        let room = PageLimit {
+            rows: left.rows.min(rows_left),
+            visits: left.visits,
             ..command.page
         };
-        let reads = parts.iter().map(async |RoutedPart { part, routed_at }| {
-            let command = ReadCommand {
-                partitions: part.partitions.clone(),
-                resume: None,
-                page,
-                ..command.clone()
-            };
-            self.read_part(&part.target, &command, *routed_at)
+        let Some(size) = prefetch.next_wave(left, room, command.page.visits) else {
+            return Ok(None);
+        };
+        // With only a share of the page, storage might read a partition in several rounds, and see a part of a write.
+        // It refuses to if the request is tentative, which a replica of 0.5 does not know.
+        let has_keys = |next: &RoutedPart| matches!(next.part.partitions, Partitions::Keys(_));
+        let is_tentative =
+            room.is_tentative() || (!is_by_index && parts.front().is_some_and(has_keys));
+        let is_understood = || {
+            let state = self.local.state();
+            self.scope == Scope::Node || state.feature_enabled(ClusterFeature::FINALIZED)
+        };
+        if is_tentative && (room.row_bytes < PageLimit::TENTATIVE_ROW_BYTES || !is_understood()) {
+            return Ok(None);
+        }
+        let ReadDeadline { at, timeout } = self.deadline;
+        let limits = WaveLimits {
+            room,
+            is_tentative,
+            counts_visits: prefetch.counts_visits(),
+            page_end: if self.may_end {
+                Deadline::after(at.remaining().saturating_sub(timeout / 2))
+            } else {
+                at
+            },
+            deadline: at,
+        };
+        let Some(wave) = Wave::plan(parts, size, limits) else {
+            return Ok(None);
+        };
+        let Some(_excess) = self.memory.try_acquire_spare(wave.excess_bytes()) else {
+            prefetch.note_wave(Outcome::Cut, 0);
+            return Ok(None);
+        };
+        let send = async |routed: &RoutedPart, command: &ReadCommand| {
+            self.read_part(&routed.part.target, command, routed.routed_at)
                 .await
-                .ok()?
-                .ok()
-        });
-        prefetch.responses = join_all(reads).await.into();
+        };
+        let mut gathered = wave.gather(command, &send).await?;
+        let complete = parts.drain(..gathered.parts);
+        prefetch.note_wave(gathered.outcome, complete.map(|one| one.part.size()).sum());
+        if let Some(next) = parts.front_mut() {
+            next.part.resume = gathered.rows.more.take();
+        }
+        Ok(Some((gathered.rows, gathered.depends_on)))
     }
 
     /// The limits of the next response: what is left of the page, as far as the permit allows.
@@ -363,13 +415,13 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         }
     }
 
-    /// Reads a part once. The inner error is that of a shard, with which the page may be able to continue.
+    /// Reads a part once.
     async fn read_part(
         &self,
         target: &ReadTarget,
         command: &ReadCommand,
         RoutedAt { moves, version }: RoutedAt,
-    ) -> Result<Result<(ReadResult, LogPosition), FetchError>, ReadError> {
+    ) -> PartResponse {
         let hosts = match target {
             ReadTarget::Shard(shard) => {
                 let read = self
@@ -392,6 +444,14 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             found => Ok(Ok((found?, LogPosition::NONE))),
         }
     }
+}
+
+/// Whether an index finds the rows, which are then few and lie in many tablets.
+#[inline]
+fn is_by_index(table: &Table, command: &ReadCommand) -> bool {
+    command.rows.is_some()
+        || (!table.indexes().is_empty()
+            && IndexedCondition::of(table, command, Index::is_attached).is_some())
 }
 
 /// The most bytes of one row in a response with this permit.

@@ -364,6 +364,15 @@ impl ReadMemory {
             .then(|| ReadPermit::new(reserved, response_bytes))
     }
 
+    /// As [`ReadMemory::try_acquire`], for reading ahead. That can do without, so it takes nothing that a read waits for, and
+    /// leaves a quarter of the budget to small permits.
+    pub(crate) fn try_acquire_spare(&self, bytes: u64) -> Option<ReadPermit> {
+        let is_spare = bytes == 0
+            || self.used_bytes().saturating_add(bytes) <= self.limit_bytes() / 4 * 3
+                && !self.is_wanted();
+        is_spare.then(|| self.try_acquire(bytes)).flatten()
+    }
+
     /// An empty permit for the calls of one request of the flow that is being polled.
     #[must_use]
     pub fn call_permit(&self) -> CallPermit {

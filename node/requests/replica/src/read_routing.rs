@@ -62,7 +62,7 @@ impl ReadHosts {
 
 impl ReadTarget {
     /// Whether one request serves both. The order of replicas differs from tablet to tablet, and means nothing to a read.
-    fn is_same(&self, other: &Self) -> bool {
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Nodes(a), Self::Nodes(b)) => {
                 a.pending == b.pending
@@ -103,6 +103,16 @@ pub(crate) struct ReadPart {
     pub(crate) partitions: Partitions,
     /// Where to go on, if the page before ended in this part.
     pub(crate) resume: Option<Box<Position>>,
+}
+
+impl ReadPart {
+    /// The number of its keys; a range counts as one.
+    pub(crate) fn size(&self) -> u64 {
+        match &self.partitions {
+            Partitions::Keys(keys) => keys.len() as u64,
+            Partitions::Range { .. } => 1,
+        }
+    }
 }
 
 /// The parts of a read in the order of the response, without those that earlier pages have returned; `None` if the table has
@@ -201,7 +211,7 @@ pub(crate) struct RoutedPart {
 }
 
 /// Identifies the state in which a part was routed.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RoutedAt {
     /// The moves of the tablets by which the shard was found.
     pub(crate) moves: u64,

@@ -1,0 +1,276 @@
+//! The parts of an `IN` or a scan are read in parallel, and give what reading them in turn would.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_protocol::{ErrorCode, OutgoingParameters};
+use cql_schema::Table;
+use cql_types::Consistency::{self, All, One, Quorum};
+use cql_types::{PartitionKey, Token};
+use node_env::injection::Action;
+use node_env::{Rng as _, SeededRng};
+use node_query::QueryLimits;
+use node_rpc::simulation::{SimLink, SimNetwork};
+use rstest::rstest;
+use tokio::time::{Instant, sleep};
+
+use super::{Member, address, cluster_with};
+use crate::machine::run;
+
+const SINGLE: &str =
+    "{'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 64}";
+const DOUBLE: &str =
+    "{'class': 'NetworkTopologyStrategy', 'replication_factor': 2} AND tablets = {'initial': 16}";
+const STRONG: &str = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 4} AND consistency = 'global'";
+
+/// So long that all other delays of the simulation do not add up to it.
+const ONE_WAY: Duration = Duration::from_millis(50);
+
+const TOMBSTONES_MAX: i32 = 200;
+
+/// Three nodes with the table `s.t`.
+async fn start(seed: u64, replication: &str) -> (SimNetwork, Vec<Member>) {
+    let keyspace = format!("CREATE KEYSPACE s WITH replication = {replication}");
+    let table = "CREATE TABLE s.t (p int, c int, v int, PRIMARY KEY (p, c))";
+    cluster_with(3, seed, &[keyspace.as_str(), table], |_, machine| {
+        machine.options.query.limits = QueryLimits {
+            tombstone_warn: 100,
+            tombstone_fail: 200,
+            ..QueryLimits::default()
+        };
+    })
+    .await
+}
+
+fn table_of(member: &Member) -> Arc<Table> {
+    let state = member.node.shared.published.load();
+    Arc::clone(state.schema.table("s", "t").unwrap())
+}
+
+fn token(table: &Table, p: i32) -> Token {
+    table.token(&PartitionKey::from_components(&[&p.to_be_bytes()]).unwrap())
+}
+
+/// The first key from `from` on that a node stores.
+fn key_of(member: &Member, from: i32) -> i32 {
+    let (state, table) = (member.node.shared.published.load(), table_of(member));
+    let is_stored = |p: &i32| state.owner(table.id, token(&table, *p)).is_some();
+    (from..from + 1_000).find(is_stored).unwrap()
+}
+
+fn list(keys: impl IntoIterator<Item = i32>) -> String {
+    Vec::from_iter(keys.into_iter().map(|p| p.to_string())).join(", ")
+}
+
+async fn insert(member: &Member, level: Consistency, p: i32, c: i32) {
+    let insert = format!("INSERT INTO s.t (p, c, v) VALUES ({p}, {c}, {})", p + c);
+    member.request(level, &insert).await.unwrap();
+}
+
+/// Runs a statement on the first node over slow links. Returns its cells and its round trips.
+async fn round_trips(network: &SimNetwork, members: &[Member], select: &str) -> (Vec<i32>, u128) {
+    // It opens the connections.
+    members[0].request(One, select).await.unwrap();
+    for (from, to) in [(1, 2), (2, 1), (1, 3), (3, 1)] {
+        let link = SimLink {
+            is_cut: false,
+            delay: ONE_WAY..ONE_WAY + Duration::from_micros(1),
+        };
+        network.set_link(address(from), address(to), link);
+    }
+    let began = Instant::now();
+    let cells = members[0].request(One, select).await.unwrap();
+    let trips = began.elapsed().as_millis() / (2 * ONE_WAY.as_millis());
+    (cells, trips)
+}
+
+/// The reads of `s.t` that the storage of all nodes has served.
+async fn storage_reads(members: &[Member]) -> u64 {
+    sleep(Duration::from_millis(200)).await;
+    let table = table_of(&members[0]).id;
+    let counts = members.iter().map(|member| {
+        let activity = member.node.shared.storage.table_activity();
+        let [reads, scans, _] = activity.of(table);
+        reads.count + scans.count
+    });
+    counts.sum()
+}
+
+#[test]
+fn an_in_takes_one_round_trip_and_a_low_limit_reads_one_part() {
+    run(1, async {
+        let (network, members) = start(1, SINGLE).await;
+        for p in 0..100 {
+            insert(&members[0], One, p, 0).await;
+        }
+        let select = format!("SELECT p FROM s.t WHERE p IN ({})", list(0..100));
+        let before = storage_reads(&members).await;
+        let first = members[0].request(One, &format!("{select} LIMIT 1")).await;
+        assert_eq!(first.unwrap(), [0]);
+        let between = storage_reads(&members).await;
+        assert_eq!(between - before, 1);
+
+        members[0].request(One, &select).await.unwrap();
+        let reads = storage_reads(&members).await - between;
+        assert!(reads <= 5, "{reads} reads of five shards");
+        let found = round_trips(&network, &members, &select).await;
+        assert_eq!(found, (Vec::from_iter(0..100), 1));
+    });
+}
+
+#[test]
+fn a_sparse_scan_takes_few_round_trips_and_a_dense_one_does_not_read_ahead() {
+    run(1, async {
+        let (network, members) = start(1, SINGLE).await;
+        for p in 0..640 {
+            insert(&members[0], One, p, 0).await;
+        }
+        let before = storage_reads(&members).await;
+        let first = members[0].request(One, "SELECT p FROM s.t LIMIT 1").await;
+        assert_eq!(first.unwrap().len(), 1);
+        assert_eq!(storage_reads(&members).await - before, 1);
+
+        let select = "SELECT p FROM s.t WHERE v = 7 ALLOW FILTERING";
+        let (found, trips) = round_trips(&network, &members, select).await;
+        assert_eq!(found, [7]);
+        assert!(trips <= 6, "{trips} round trips for 64 tablets");
+    });
+}
+
+#[test]
+fn a_node_that_the_page_does_not_reach_may_hang_or_fail() {
+    run(1, async {
+        let (_network, members) = start(1, SINGLE).await;
+        let near = key_of(&members[0], 0);
+        let far = key_of(&members[1], near + 1);
+        for c in 0..3 {
+            insert(&members[0], One, near, c).await;
+        }
+        let select = format!("SELECT c FROM s.t WHERE p IN ({near}, {far})");
+        for action in [Action::Delay(Duration::from_secs(60)), Action::Fail] {
+            members[1].inject("rpc_receive_read", action);
+            let first = members[0].request(One, &format!("{select} LIMIT 3")).await;
+            assert_eq!(first.unwrap(), [0, 1, 2]);
+            let alone = format!("SELECT c FROM s.t WHERE p = {far}");
+            let expected = members[0].request(One, &alone).await.unwrap_err();
+            let error = members[0].request(One, &select).await.unwrap_err();
+            assert_eq!(error.code(), expected.code(), "{error}");
+            members[1].end_injections();
+        }
+    });
+}
+
+/// The first and the last key share a request.
+#[rstest]
+#[case::warning(150)]
+#[case::failure(TOMBSTONES_MAX + 50)]
+fn tombstones_count_only_if_the_page_reaches_them(#[case] tombstones: i32) {
+    run(1, async {
+        let (_network, members) = start(1, SINGLE).await;
+        let first = key_of(&members[1], 0);
+        let second = key_of(&members[0], first + 1);
+        let last = key_of(&members[1], second + 1);
+        for (p, c) in [(first, 0), (second, 1), (second, 2)] {
+            insert(&members[0], One, p, c).await;
+        }
+        for c in 0..tombstones {
+            let delete = format!("DELETE FROM s.t WHERE p = {last} AND c = {c}");
+            members[0].request(One, &delete).await.unwrap();
+        }
+        let select = format!("SELECT c FROM s.t WHERE p IN ({first}, {second}, {last})");
+        assert_eq!(members[0].warnings(&format!("{select} LIMIT 3")).await, "");
+        if tombstones < TOMBSTONES_MAX {
+            let warnings = members[0].warnings(&select).await;
+            assert!(warnings.contains("150 tombstone"), "{warnings}");
+        } else {
+            let error = members[0].request(One, &select).await.unwrap_err();
+            assert_eq!(error.code(), Some(ErrorCode::ReadFailure), "{error}");
+        }
+    });
+}
+
+/// The rows of all pages, each of which but the last must be full.
+async fn all_pages(member: &Member, level: Consistency, select: &str, size: i32) -> Vec<Vec<i32>> {
+    let mut client = member.node.connect(0).await.unwrap();
+    let (mut rows, mut state) = (Vec::new(), None::<Vec<u8>>);
+    let number = |cell: Option<Vec<u8>>| i32::from_be_bytes(cell.unwrap().try_into().unwrap());
+    loop {
+        let parameters = OutgoingParameters {
+            page_size: Some(size),
+            paging_state: state.as_deref(),
+            ..OutgoingParameters::new(level)
+        };
+        let response = client.query_with(select, &parameters).await.unwrap();
+        let page = response.cells();
+        let count = i32::try_from(page.len()).unwrap();
+        for row in page {
+            rows.push(Vec::from_iter(row.into_iter().map(number)));
+        }
+        state = response.rows().unwrap().metadata.paging_state.clone();
+        if state.is_none() {
+            assert!(count <= size, "{select}");
+            return rows;
+        }
+        assert_eq!(count, size, "{select}");
+    }
+}
+
+#[rstest]
+#[case::one_replica(1, SINGLE, One)]
+#[case::nearest_replica(2, DOUBLE, One)]
+#[case::two_replicas(3, DOUBLE, All)]
+#[case::strongly_consistent(4, STRONG, Quorum)]
+fn pages_agree_with_a_model(
+    #[case] seed: u64,
+    #[case] replication: &'static str,
+    #[case] level: Consistency,
+) {
+    run(seed, async move {
+        let (_network, members) = start(seed, replication).await;
+        let (mut rng, table) = (SeededRng::new(seed), table_of(&members[0]));
+        let mut below = |bound: u64| i32::try_from(rng.below(bound)).unwrap();
+        let written = if level == One { All } else { level };
+        let mut model = Vec::new();
+        for p in 0..60 {
+            let rows = if below(10) == 0 { 25 } else { below(3) };
+            for c in 0..rows {
+                if below(12) == 0 {
+                    let delete = format!("DELETE FROM s.t WHERE p = {p} AND c = {c}");
+                    members[0].request(written, &delete).await.unwrap();
+                } else {
+                    insert(&members[0], written, p, c).await;
+                    model.push(vec![p, c]);
+                }
+            }
+        }
+        for member in members.iter().cycle().take(90) {
+            let (mut expected, mut conditions) = (model.clone(), Vec::new());
+            if below(3) == 0 {
+                expected.sort_by_key(|row| token(&table, row[0]));
+            } else {
+                let keys = Vec::from_iter((0..70).filter(|p| *p == 0 || below(3) > 0));
+                expected.retain(|row| keys.contains(&row[0]));
+                conditions.push(format!("p IN ({})", list(keys)));
+            }
+            if below(3) == 0 {
+                let least = below(70);
+                expected.retain(|row| row[0] + row[1] >= least);
+                conditions.push(format!("v >= {least}"));
+            }
+            let mut select = "SELECT p, c FROM s.t".to_owned();
+            if !conditions.is_empty() {
+                select = format!("{select} WHERE {}", conditions.join(" AND "));
+            }
+            if below(4) == 0 {
+                expected.dedup_by_key(|row| row[0]);
+                select.push_str(" PER PARTITION LIMIT 1");
+            }
+            let limit = if below(2) == 0 { 1 + below(60) } else { 9_999 };
+            expected.truncate(usize::try_from(limit).unwrap());
+            let select = format!("{select} LIMIT {limit} ALLOW FILTERING");
+            let size = if below(4) == 0 { 5_000 } else { 1 + below(50) };
+            let rows = all_pages(member, level, &select, size).await;
+            assert_eq!(rows, expected, "{select} in pages of {size}");
+        }
+    });
+}
