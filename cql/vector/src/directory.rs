@@ -115,7 +115,12 @@ impl Directory {
         let measured = |list: &'d List| (similarity.distance(vector, &list.centroid), list);
         let mut found = if exact < self.lists.len() {
             let mut bounds = Vec::with_capacity(self.lists.len());
-            let estimator = Estimator::new(similarity, vector, &self.origin, 1.0);
+            // Centroids are not of unit length.
+            let of_centroids = match similarity {
+                Similarity::Cosine | Similarity::Euclidean => Similarity::Euclidean,
+                Similarity::DotProduct => Similarity::DotProduct,
+            };
+            let estimator = Estimator::new(of_centroids, vector, &self.origin, 1.0);
             estimator.scan(
                 &self.codes,
                 &Selection::all(&self.codes),

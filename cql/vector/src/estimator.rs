@@ -70,17 +70,26 @@ pub(crate) struct Estimator {
 }
 
 impl Estimator {
-    /// Its estimates lie `errors` standard errors below the likeliest distance.
+    /// Its estimates lie `errors` standard errors below the likeliest distance. For the cosine, the query and the coded vectors
+    /// have unit length.
     pub(crate) fn new(
         similarity: Similarity,
         query: &[f32],
         centroid: &[f32],
         errors: f32,
     ) -> Self {
-        let base = similarity.distance(query, centroid);
-        let (share, per_square, per_product, square) = match similarity {
-            Similarity::Cosine | Similarity::Euclidean => (1.0, 1.0, 2.0, base),
-            Similarity::DotProduct => (0.0, 0.0, 1.0, simd::dot(query, query)),
+        let mut base = similarity.distance(query, centroid);
+        let (share, per_square, per_product) = match similarity {
+            Similarity::Cosine => {
+                // The length of a unit vector's residual gives its inner product with the centroid. So only the part of the query
+                // across the centroid needs an estimate, whose error is smaller, above all in far lists.
+                let square = simd::dot(centroid, centroid);
+                let share = (simd::dot(query, centroid) / square.max(1e-12)).clamp(-1.0, 2.0);
+                base += (1.0 - share) * (1.0 - square);
+                (share, share, 2.0)
+            }
+            Similarity::Euclidean => (1.0, 1.0, 2.0),
+            Similarity::DotProduct => (0.0, 0.0, 1.0),
         };
         let (mut residual, mut levels) = (query.to_vec(), vec![0; query.len()]);
         let (largest, sum) = simd::widest(
@@ -103,7 +112,7 @@ impl Estimator {
             base,
             per_square,
             per_product,
-            margin: errors * square.sqrt(),
+            margin: errors * simd::dot(&residual, &residual).sqrt(),
         }
     }
 

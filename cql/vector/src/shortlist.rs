@@ -140,6 +140,17 @@ impl<'q> Shortlist<'q> {
             .filter(move |one| one.source == source)
     }
 
+    /// The highest source among the `count` candidates with the lowest bounds so far.
+    pub fn last_source_of_best(&mut self, count: usize) -> Option<usize> {
+        if count < self.candidates.len() {
+            self.candidates.select_nth_unstable_by(count, |a, b| {
+                a.bound.total_cmp(&b.bound).then(a.source.cmp(&b.source))
+            });
+        }
+        let best = self.candidates.iter().take(count);
+        best.map(|one| one.source).max()
+    }
+
     /// How many codes were accepted.
     #[must_use]
     pub const fn scanned(&self) -> usize {

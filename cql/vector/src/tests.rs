@@ -10,7 +10,7 @@ use rstest::rstest;
 use crate::estimator::{Estimator, Selection};
 use crate::growth::LIST_MAX;
 use crate::{
-    Code, Codes, Directory, Growth, InvalidVector, SearchWidth, Shortlist, Similarity, Store,
+    Code, Codes, Directory, Growth, InvalidVector, SearchWidth, Shortlist, Similarity, Store, mean,
     padded, rotate,
 };
 
@@ -224,6 +224,38 @@ fn estimates_are_unbiased_and_their_bounds_mostly_hold(
         counts[0] == 400 && counts[1] < 40 && counts[2] == 0,
         "{counts:?}"
     );
+}
+
+#[rstest]
+fn unit_vectors_get_closer_bounds_that_mostly_hold(#[values(1, 2)] query_topic: usize) {
+    let unit = |topic: usize, seed: usize| {
+        let [centre, own] = [topic, seed].map(|seed| noise(seed, 384));
+        let vector = Vec::from_iter(centre.iter().zip(own).map(|(a, b)| a + 0.7 * b));
+        rotate(&Similarity::Cosine.decode(&bytes(&vector), 384).unwrap())
+    };
+    let query = unit(query_topic, 9);
+    let vectors = Vec::from_iter((10..410).map(|seed| unit(1, seed)));
+    let centroid = mean(vectors.iter().map(Vec::as_slice), 384);
+    let mut codes = Codes::new(384);
+    for vector in &vectors {
+        assert!(codes.push(Code::new(vector, &centroid).as_bytes()));
+    }
+    let [unit, any] = [Similarity::Cosine, Similarity::Euclidean].map(|similarity| {
+        let mut gaps = Vec::new();
+        Estimator::new(similarity, &query, &centroid, 2.0).scan(
+            &codes,
+            &Selection::all(&codes),
+            f32::INFINITY,
+            |at, bound| {
+                gaps.push(similarity.distance(&query, &vectors[at]) - bound);
+                f32::INFINITY
+            },
+        );
+        assert!(gaps.iter().filter(|gap| **gap < 0.0).count() < 40);
+        gaps.iter().sum::<f32>()
+    });
+    let most = if query_topic == 1 { 1.1 } else { 0.9 };
+    assert!(unit < most * any, "{unit} and {any}");
 }
 
 /// Stored codes depend on it.

@@ -35,6 +35,7 @@ use crate::layout::{
     ENTRY_POSTINGS_BYTES_MAX, IndexId, PREFIX_BYTES, PostingValue, RowKey, StoredPosting,
 };
 use crate::mark::Mark;
+use crate::vector::filter_cache::PostingsChange;
 use crate::vector::layout::{Member, header_key};
 use vectors::{Entries, VectorChanges};
 
@@ -174,6 +175,8 @@ pub struct PostingsBuffer {
     deleted_bytes: usize,
     /// Shares of the memory for postings, beside its own.
     borrowed: Vec<OwnedSemaphorePermit>,
+    /// They last until its postings are installed, or it has failed.
+    announced: Vec<PostingsChange>,
     /// Postings put and deleted.
     counts: (u64, u64),
     older: Postings,
@@ -196,6 +199,7 @@ impl PostingsBuffer {
             put_bytes: 0,
             deleted_bytes: 0,
             borrowed: Vec::new(),
+            announced: Vec::new(),
             counts: (0, 0),
             older: Postings::default(),
             newer: Postings::default(),
@@ -550,6 +554,8 @@ impl PostingsBuffer {
             write(&Mark::key(*id), mark.as_ref().map(Mark::encode).as_deref())?;
         }
         for (id, changes) in std::mem::take(&mut self.changes) {
+            let filters = &self.catalog.vectors.filters;
+            self.announced.push(filters.announce_change(id));
             let mut counted = |key: &[u8], value: Option<&[u8]>| {
                 *if value.is_some() {
                     &mut self.counts.0

@@ -13,6 +13,7 @@
 
 pub mod cache;
 pub mod filter;
+pub mod filter_cache;
 pub mod layout;
 pub mod memtable;
 mod packed_list;

@@ -605,7 +605,7 @@ impl Storage {
             Gauge "messina_index_builds_pending" = self.node.catalogs.indexes.load().unbuilt(),
             /// Zstandard dictionaries of compressed tables.
             Gauge "messina_compression_dictionaries" = self.node.catalogs.compression.dictionary_count() as u64,
-            /// Bytes of the cached lists of vector indexes.
+            /// Bytes of the cached lists of vector indexes, and of the rows that pass filters.
             Gauge "messina_vector_cache_bytes" = self.node.catalogs.indexes.vectors.bytes(),
         };
         [

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 
+use super::filter_cache::FilterCache;
 use super::layout::{centroid_key, decode_centroid, decode_header, header_key};
 use super::packed_list::PackedList;
 use crate::layout::IndexId;
@@ -20,6 +21,9 @@ const PARTS: usize = 8;
 
 /// About the bytes of a list.
 const LIST_BYTES: u64 = 16 << 10;
+
+/// The rows of filters get this part of the cache.
+const FILTER_PART: u64 = 16;
 
 /// The header of an index in some snapshot, with the centroids.
 #[derive(Debug)]
@@ -50,25 +54,30 @@ pub struct VectorCache {
     /// A node without vector indexes spends nothing on it.
     lists: OnceLock<Lists>,
     capacity_bytes: u64,
+    /// The rows that pass the filters of searches.
+    pub filters: FilterCache,
 }
 
 impl VectorCache {
     /// Makes an empty cache.
-    pub const fn new(capacity_bytes: u64) -> Self {
+    pub fn new(capacity_bytes: u64) -> Self {
+        let filter_bytes = capacity_bytes / FILTER_PART;
         Self {
             headers: Mutex::new(BTreeMap::new()),
             lists: OnceLock::new(),
-            capacity_bytes,
+            capacity_bytes: capacity_bytes - filter_bytes,
+            filters: FilterCache::new(filter_bytes),
         }
     }
 
-    /// The bytes of the cached lists.
+    /// The bytes of the cached lists and filters.
     pub fn bytes(&self) -> u64 {
-        self.lists.get().map_or(0, Cache::weight)
+        self.lists.get().map_or(0, Cache::weight) + self.filters.cached_bytes()
     }
 
     /// Frees what it has of an index that is dropped.
     pub fn forget(&self, id: IndexId) {
+        self.filters.forget_changes(id);
         if self.headers.lock().remove(&id).is_some()
             && let Some(lists) = self.lists.get()
         {

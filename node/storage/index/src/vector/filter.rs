@@ -1,4 +1,6 @@
 //! The rows that the indexes of a filter name. A search needs them in no order, so each posting is read once, and none is kept.
+//!
+//! The rows of stored postings are [cached](super::filter_cache). Those of memtables are added for each search.
 
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
@@ -9,6 +11,7 @@ use cql_types::decode_token;
 use node_layout::error::StorageError;
 use node_layout::long_keys::Reader;
 
+use super::filter_cache::{CachedLookup, Epoch, FilterCache};
 use super::row_set::{RowSet, clustering_hash};
 use crate::cursor::{Meter, SEEK_WORK};
 use crate::layout::{RowKey, ShortKey, StoredPosting, damaged_posting};
@@ -21,6 +24,12 @@ const FIRST_POSTINGS: usize = 2_048;
 /// Of several wide lookups, each gets so many times as many until the narrowest is found.
 const GROWTH: usize = 8;
 
+/// A wide lookup that so many searches have repeated is not tried again: its set would be too full to reject much.
+const REPEATS_MAX: usize = 1_024;
+
+/// A lookup with fewer stored postings is not worth an entry in the cache.
+const CACHED_POSTINGS_MIN: usize = 256;
+
 /// Postings that are read without a pause.
 const BATCH: usize = 256;
 
@@ -28,16 +37,17 @@ const BATCH: usize = 256;
 #[derive(Default)]
 pub struct FilterRows {
     /// A row that passes is in each.
-    pub sets: Vec<RowSet>,
+    pub sets: Vec<Arc<RowSet>>,
     /// Whether lookups were left out for their many postings.
     pub has_wide_lookups: bool,
 }
 
 impl FilterRows {
     /// Reads the narrow lookups, and wide ones until it has `least` sets. With `is_per_partition`, the sets hold partitions.
-    /// Also returns its work, in postings.
+    /// Also returns its work, in postings. `epoch` began before the snapshot was taken.
     pub async fn read(
         snapshot: &IndexSnapshot,
+        (cache, epoch): (&FilterCache, Epoch),
         is_per_partition: bool,
         least: usize,
     ) -> Result<(Self, u64), StorageError> {
@@ -49,15 +59,13 @@ impl FilterRows {
                 most = usize::MAX;
             }
             for lookup in std::mem::take(&mut wide) {
-                let read = LookupRead {
+                let rows = LookupRows {
                     lookup,
-                    reader: &snapshot.reader,
+                    snapshot,
                     is_per_partition: is_per_partition || lookup.is_per_partition,
-                    rows: RowSet::new(most),
-                    left: most,
-                    meter: &mut meter,
                 };
-                match read.run(&snapshot.segments).await? {
+                let cache = (!has_key).then_some((cache, epoch));
+                match rows.all(cache, most, &mut meter).await? {
                     Some(rows) => sets.push(rows),
                     // Its postings are those of the whole table; the partition has fewer rows.
                     None if has_key && matches!(lookup.terms, TermSet::Ranges(_)) => {}
@@ -84,8 +92,144 @@ impl FilterRows {
     }
 }
 
+/// One lookup in one snapshot. Its methods return `None` if it has too many postings.
+struct LookupRows<'a> {
+    lookup: &'a Lookup,
+    snapshot: &'a IndexSnapshot,
+    is_per_partition: bool,
+}
+
+impl LookupRows<'_> {
+    /// Reads about `most` postings of the engine at most, and as many of the memtables.
+    async fn all(
+        &self,
+        cache: Option<(&FilterCache, Epoch)>,
+        most: usize,
+        meter: &mut Meter,
+    ) -> Result<Option<Arc<RowSet>>, StorageError> {
+        let stored = match cache {
+            Some(cache) => self.through_cache(cache, most, meter).await?,
+            None => self.read(Source::Engine, most, most, meter).await?,
+        };
+        let Some(stored) = stored else {
+            return Ok(None);
+        };
+        let sets = distinct_sets(self.lookup, &self.snapshot.segments);
+        let unflushed: usize = sets.iter().map(|set| set.lock().len()).sum();
+        if unflushed == 0 {
+            return Ok(Some(stored));
+        }
+        // What the memtables add is no reason to do without a wide set that is at hand.
+        let most = if stored.added() < most {
+            most
+        } else {
+            usize::MAX
+        };
+        let added = self
+            .read(Source::Memtables, most, most.min(unflushed), meter)
+            .await?;
+        Ok(added.map(|added| Arc::new(stored.united_with(&added))))
+    }
+
+    /// The rows of the stored postings.
+    async fn through_cache(
+        &self,
+        (cache, epoch): (&FilterCache, Epoch),
+        mut most: usize,
+        meter: &mut Meter,
+    ) -> Result<Option<Arc<RowSet>>, StorageError> {
+        let key = self.cache_key();
+        let spaces = self.snapshot.segments.chunk_by(|a, b| a.space == b.space);
+        let ids = spaces.filter_map(|of_space| Some(of_space.first()?.index(self.lookup)));
+        let searches = match cache.cached_lookup(&key, ids) {
+            Some(CachedLookup::Rows(rows)) => return Ok(Some(rows)),
+            Some(CachedLookup::Wide(searches)) => searches.saturating_add(1),
+            None => 1,
+        };
+        if searches > 1 && most == FIRST_POSTINGS {
+            // Searches save up the postings that they may read, so a repeated lookup gets its set at a bounded cost to each.
+            cache.cache_lookup(&key, epoch, CachedLookup::Wide(searches));
+            if !searches.is_power_of_two() || searches > REPEATS_MAX {
+                return Ok(None);
+            }
+            most *= searches;
+        }
+        let rows = self.read(Source::Engine, most, most, meter).await?;
+        match &rows {
+            Some(rows) if rows.added() >= CACHED_POSTINGS_MIN || searches > 1 => {
+                cache.cache_lookup(&key, epoch, CachedLookup::Rows(Arc::clone(rows)));
+            }
+            None if searches == 1 => cache.cache_lookup(&key, epoch, CachedLookup::Wide(1)),
+            Some(_) | None => {}
+        }
+        Ok(rows)
+    }
+
+    /// All that its set depends on, if no segment is a partition.
+    fn cache_key(&self) -> Vec<u8> {
+        let segments = &self.snapshot.segments;
+        let mut key = vec![u8::from(self.is_per_partition)];
+        key.extend(self.lookup.index.to_le_bytes());
+        key.extend(segments.len().to_le_bytes());
+        for segment in segments {
+            key.extend(segment.space.0.to_le_bytes());
+            key.extend(segment.tokens.first.0.to_le_bytes());
+            key.extend(segment.tokens.last.0.to_le_bytes());
+        }
+        let (kind, terms) = match &self.lookup.terms {
+            TermSet::Exact(terms) => (0_u8, Vec::from_iter(terms)),
+            TermSet::Ranges(ranges) => {
+                let ends = ranges.iter().flat_map(|range| [&range.start, &range.end]);
+                (1, Vec::from_iter(ends))
+            }
+        };
+        key.push(kind);
+        for term in terms {
+            key.extend(term.len().to_le_bytes());
+            key.extend_from_slice(term);
+        }
+        key
+    }
+
+    /// Reads fewer than `most` postings into a set for `expected` rows.
+    async fn read(
+        &self,
+        source: Source,
+        most: usize,
+        expected: usize,
+        meter: &mut Meter,
+    ) -> Result<Option<Arc<RowSet>>, StorageError> {
+        let read = LookupRead {
+            lookup: self.lookup,
+            source,
+            reader: &self.snapshot.reader,
+            is_per_partition: self.is_per_partition,
+            rows: RowSet::new(expected),
+            left: most,
+            meter,
+        };
+        Ok(read.run(&self.snapshot.segments).await?.map(Arc::new))
+    }
+}
+
+/// The posting sets of the memtables, each once.
+fn distinct_sets<'s>(lookup: &'s Lookup, segments: &'s [Segment]) -> Vec<&'s PostingSet> {
+    let mut sets = Vec::from_iter(segments.iter().flat_map(|one| one.sets(lookup)));
+    sets.sort_by_key(|set| Arc::as_ptr(set));
+    sets.dedup_by_key(|set| Arc::as_ptr(set));
+    sets
+}
+
+/// Where postings are read.
+#[derive(Clone, Copy)]
+enum Source {
+    Engine,
+    Memtables,
+}
+
 struct LookupRead<'a> {
     lookup: &'a Lookup,
+    source: Source,
     reader: &'a Reader,
     is_per_partition: bool,
     rows: RowSet,
@@ -128,6 +272,17 @@ impl LookupRead<'_> {
         keys: &Range<Vec<u8>>,
         segments: &[Segment],
     ) -> Result<(), StorageError> {
+        match self.source {
+            Source::Engine => self.read_stored(keys, segments).await,
+            Source::Memtables => self.read_unflushed(keys, segments).await,
+        }
+    }
+
+    async fn read_stored(
+        &mut self,
+        keys: &Range<Vec<u8>>,
+        segments: &[Segment],
+    ) -> Result<(), StorageError> {
         let Some(first) = segments.first().filter(|_| self.left > 0) else {
             return Ok(());
         };
@@ -153,10 +308,15 @@ impl LookupRead<'_> {
             added.ok_or_else(damaged_posting)?;
             self.meter.yield_if_due().await;
         }
-        let mut sets = Vec::from_iter(segments.iter().flat_map(|one| one.sets(self.lookup)));
-        sets.sort_by_key(|set| Arc::as_ptr(set));
-        sets.dedup_by_key(|set| Arc::as_ptr(set));
-        for set in sets {
+        Ok(())
+    }
+
+    async fn read_unflushed(
+        &mut self,
+        keys: &Range<Vec<u8>>,
+        segments: &[Segment],
+    ) -> Result<(), StorageError> {
+        for set in distinct_sets(self.lookup, segments) {
             let mut from = Some(ShortKey::from_slice(&keys.start));
             while let Some(start) = from.filter(|_| self.left > 0) {
                 from = self.add_unflushed(set, &start[..]..&keys.end[..], segments)?;

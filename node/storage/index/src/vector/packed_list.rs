@@ -1,6 +1,7 @@
 //! The members of a list in memory.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use cql_mutation::Posting;
 use cql_types::{Seconds, Token, decode_token, length_u32};
@@ -61,7 +62,7 @@ impl Positions {
     }
 
     #[inline]
-    pub(super) fn is_in_sets(&self, at: usize, sets: &[RowSet]) -> bool {
+    pub(super) fn is_in_sets(&self, at: usize, sets: &[Arc<RowSet>]) -> bool {
         let row = self.tokens.get(at).zip(self.rows.get(at));
         row.is_some_and(|(token, (clustering, _))| {
             sets.iter().all(|set| set.contains(*token, *clustering))

@@ -30,8 +30,14 @@ const READ_COST: usize = 16;
 const SMALLEST_SHARE: usize = 16;
 
 /// The rows that pass a filter are often far from the query, where lists and codes tell them apart less well. So the width is
-/// multiplied: for four times the lists, and for twice the margin of a code.
-const FILTER_FACTORS: [u32; 2] = [4, 16];
+/// multiplied: for twice the lists, and for a margin of two standard errors.
+const FILTER_FACTORS: [u32; 2] = [2, 3];
+
+/// However few rows of a shard pass a filter, it scans so many of their codes before it judges the farther lists by them.
+const FILTERED_CODES_MIN: usize = 512;
+
+/// So many of the best candidates, and two more for each wanted row, tell whether farther lists still have near rows.
+const WATCHED_CANDIDATES: usize = 12;
 
 /// With more vectors that are too long for a code, the search scans.
 const UNCODED_MAX: usize = 1_024;
@@ -90,8 +96,8 @@ pub struct Probe<'a> {
     /// Whether a filter may reject candidates, so that more codes are scanned.
     pub is_filtered: bool,
     /// It scans only the codes of rows that are in each.
-    pub rows: &'a [RowSet],
-    /// Whether it scans as many codes of these rows, or of some partitions, as it would of all.
+    pub rows: &'a [Arc<RowSet>],
+    /// Whether it looks among these rows, or in some partitions, which may lie in any lists.
     pub is_narrow: bool,
     /// Vectors that have expired by then are skipped.
     pub now: Seconds,
@@ -250,10 +256,30 @@ impl VectorSnapshot {
         let probes = width.probes(list_count, probe.count);
         let mut lists = self.nearest_lists(&rotated, probes);
         let members: usize = lists.iter().map(|(_, list)| list.size as usize).sum();
-        let enough =
-            shortlist.scanned() + members / if probe.is_narrow { 1 } else { SMALLEST_SHARE };
-        let (mut done, mut work, mut lists_read) = (0, 0, 0);
-        while done < list_count && (done < probes || shortlist.scanned() < enough) {
+        let (unlisted, first_list) = (shortlist.scanned(), sources.len());
+        let mut enough = members / SMALLEST_SHARE;
+        // For each list, the codes that were scanned in it and in the nearer ones.
+        let mut totals: Vec<usize> = Vec::new();
+        let (mut done, mut own_codes, mut work, mut lists_read) = (0, 0, 0, 0);
+        while done < list_count {
+            let scanned = shortlist.scanned() - unlisted;
+            if done == probes && !probe.rows.is_empty() {
+                enough = enough.min(FILTERED_CODES_MIN.max(own_codes / SMALLEST_SHARE));
+            }
+            if done >= probes && scanned >= enough && probe.is_narrow {
+                // It goes on until the farther half of its codes has none of the best candidates.
+                let last = shortlist.last_source_of_best(
+                    probe
+                        .count
+                        .saturating_mul(2)
+                        .saturating_add(WATCHED_CANDIDATES),
+                );
+                let total = last.and_then(|source| totals.get(source.checked_sub(first_list)?));
+                enough = 2 * total.map_or(0, |total| members.min(*total));
+            }
+            if done >= probes && scanned >= enough {
+                break;
+            }
             if done == lists.len() {
                 let near =
                     BTreeSet::from_iter(lists.iter().map(|(space, list)| (space.id, list.id)));
@@ -268,7 +294,9 @@ impl VectorSnapshot {
                 (sources.len(), &*list.centroid, &packed.codes),
                 &packed.positions,
             );
-            let ranges = positions.in_ranges(&space.ranges);
+            let ranges = positions
+                .in_ranges(&space.ranges)
+                .inspect(|range| own_codes += range.end - range.start);
             match probe.rows {
                 [] => shortlist.scan(codes, ranges, |_| true),
                 // The usual case, without a loop for each code.
@@ -280,6 +308,7 @@ impl VectorSnapshot {
             work += packed.codes.len() * if was_read { READ_COST } else { 1 };
             lists_read += u64::from(was_read);
             done += 1;
+            totals.push(shortlist.scanned() - unlisted);
             sources.push(if was_read {
                 // The cache may not keep it, and a search must not hold a whole index.
                 let mut kept = Positions::default();

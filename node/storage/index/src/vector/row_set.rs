@@ -68,6 +68,22 @@ impl RowSet {
         self.added
     }
 
+    /// The memory that its bits take.
+    pub(super) const fn word_bytes(&self) -> usize {
+        self.words.capacity() * size_of::<u64>()
+    }
+
+    /// The rows of both. Repeating the words of the smaller one undoes its folds.
+    pub(super) fn united_with(&self, other: &Self) -> Self {
+        let pairs = self.words.iter().cycle().zip(other.words.iter().cycle());
+        let length = self.words.len().max(other.words.len());
+        Self {
+            words: pairs.take(length).map(|(own, its)| own | its).collect(),
+            added: self.added + other.added,
+            has_partitions: self.has_partitions || other.has_partitions,
+        }
+    }
+
     /// Folds it to the size for its rows, which is likelier to stay in the processor's cache.
     pub(super) fn shrink(&mut self) {
         let length = Self::words_for(self.added).min(self.words.len());
@@ -106,6 +122,23 @@ mod tests {
             assert!((0..count).all(|row| set.contains(token(row), 7)));
             let others = (0..50_000).filter(|row| set.contains(token(*row), 8));
             assert!(others.count() < 250, "{count}");
+        }
+    }
+
+    #[test]
+    fn a_union_has_the_rows_of_sets_of_any_sizes() {
+        let token = |row: usize| Token(xxh3_64(&row.to_le_bytes()).cast_signed());
+        for middle in [0, 1, 100, 2_500, 4_999] {
+            let [low, high] = [0..middle, middle..5_000].map(|rows| {
+                let mut set = RowSet::new(rows.len());
+                rows.for_each(|row| set.add(token(row), 7));
+                set
+            });
+            let both = low.united_with(&high);
+            assert_eq!(both.added(), 5_000);
+            assert!((0..5_000).all(|row| both.contains(token(row), 7)));
+            let others = (0..50_000).filter(|row| both.contains(token(*row), 8));
+            assert!(others.count() < 500, "{middle}");
         }
     }
 }

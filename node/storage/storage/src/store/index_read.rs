@@ -3,6 +3,8 @@
 //! Candidates may be older than the rows that are read for them. A row that begins to match in between is missed, as it is by
 //! a scan that has passed it.
 
+use std::sync::Arc;
+
 use cql_mutation::{Filter, Lookup, PageLimit, ReadCommand, lookups};
 use cql_schema::Table;
 use node_env::{InjectedBugs, injected_bug};
@@ -11,10 +13,12 @@ use super::read_threads::on_shard_or_thread;
 use super::shard::Shard;
 use crate::error::StorageError;
 use crate::index::POSTINGS_PER_ROW;
+use crate::index::catalog::IndexCatalog;
 use crate::index::layout::IndexId;
 use crate::index::search::Search;
 use crate::index::segment::UnflushedPostings;
 use crate::index::vector::filter::FilterRows;
+use crate::index::vector::filter_cache::Epoch;
 use crate::layout::long_keys::Reader;
 use crate::memtable::Memtable;
 use crate::read::Candidates;
@@ -58,12 +62,13 @@ async fn find_candidates(
 }
 
 async fn read_filter_rows(
-    &(is_per_partition, least): &(bool, usize),
+    (catalog, epoch, (is_per_partition, least)): &(Arc<IndexCatalog>, Epoch, (bool, usize)),
     postings: UnflushedPostings,
     reader: Reader,
 ) -> Result<(FilterRows, u64), StorageError> {
     let snapshot = postings.with_snapshot(reader)?;
-    FilterRows::read(&snapshot, is_per_partition, least).await
+    let cache = (&catalog.vectors.filters, *epoch);
+    FilterRows::read(&snapshot, cache, *is_per_partition, *least).await
 }
 
 impl IndexRead {
@@ -166,11 +171,14 @@ impl IndexRead {
             let (read, indexes) = ((table, command, owned_ranges), &shard.node.catalogs.indexes);
             UnflushedPostings::new(read, &self.lookups, memtables, indexes.load_for_thread())
         };
+        let catalog = Arc::clone(&shard.node.catalogs.indexes);
+        let epoch = catalog.vectors.filters.current_epoch();
+        let input = (catalog, epoch, wanted);
         let read = on_shard_or_thread(
             shard,
             command.bypass_cache,
             &mut false,
-            &wanted,
+            &input,
             take,
             read_filter_rows,
         )

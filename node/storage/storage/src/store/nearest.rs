@@ -1,7 +1,8 @@
 //! The vector search of a shard. It scores rows in the order of their codes, until no code promises a nearer one.
 //!
 //! A filter takes one of three ways. If few rows pass it, all of them are scored. If most of the nearest rows do, it is tested on
-//! those. Otherwise its indexes name the rows, and only the codes of these are scanned.
+//! those. Otherwise its indexes name the rows, and only the codes of these are scanned. That is also the way of a
+//! filter whose rows are cached.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,6 +38,9 @@ const PARTITION_ROWS: u64 = 512;
 
 /// A filter may reject so many of the nearest rows before its indexes name all rows.
 const REJECTED_MAX: usize = 96;
+
+/// The rows that pass a filter differ less, so more of them are candidates. Keeping those saves a second scan of the codes.
+const FILTER_CANDIDATES: usize = 3 * EXACT_ROWS;
 
 /// A search that would keep more candidates scans instead, which takes no memory.
 const CANDIDATES_MAX: usize = 32_768;
@@ -339,12 +343,18 @@ impl<R: Read> Search<'_, R> {
         filtered: FilterRows,
         has_keys: bool,
     ) -> Result<Result<(), Unusable>, StorageError> {
+        let is_filtered = !self.command.filter.is_empty();
+        let capacity = if is_filtered {
+            FILTER_CANDIDATES
+        } else {
+            EXACT_ROWS
+        };
         let mut probe = OwnedProbe {
             catalog: Arc::clone(&self.shard.node.catalogs.indexes),
             query: self.scorer.query().into(),
             count: self.limit,
-            capacity: EXACT_ROWS + 4 * self.limit,
-            is_filtered: !self.command.filter.is_empty(),
+            capacity: capacity + 4 * self.limit,
+            is_filtered,
             filtered: Arc::new(filtered),
             has_keys,
             now: self.command.now,

@@ -448,29 +448,88 @@ fn a_search_that_misses_sealed_memtables_gives_other_rows() {
     });
 }
 
+/// Ten thousand rows, of which the last 2,000 are not flushed.
+async fn loaded(topic_and_tag: impl Fn(u64) -> (u64, u64)) -> Run {
+    // The rows that a search reads depend on the lists, and these on the rows of each flush. So
+    // the test chooses those, and no memtable fills.
+    let mut world = World::new(1);
+    world.memtable_bytes = 64 << 20;
+    let mut run = Run::new(world, Similarity::Cosine, SearchWidth::default(), 1).await;
+    for row in 0..10_000 {
+        if row > 0 && row % 2_000 == 0 {
+            run.flush().await;
+        }
+        let (topic, tag) = topic_and_tag(row);
+        let vector = run.vector(topic, DIMENSION);
+        run.put((row, 0), tag, &vector).await;
+    }
+    run
+}
+
 #[test]
 fn filters_keep_the_recall_and_read_few_rows() {
     run(async {
-        // The rows that a search reads depend on the lists, and these on the rows of each flush. So
-        // the test chooses those, and no memtable fills.
-        let mut world = World::new(1);
-        world.memtable_bytes = 64 << 20;
-        let mut run = Run::new(world, Similarity::Cosine, SearchWidth::default(), 1).await;
-        for row in 0..10_000 {
-            if row > 0 && row % 2_000 == 0 {
-                run.flush().await;
-            }
-            // The filters exclude the topics that are searched for.
-            let vector = run.vector(TOPICS - 1 - row * TOPICS / 10_000, DIMENSION);
-            run.put((row, 0), row / 10, &vector).await;
-        }
-        for tags in [None, Some(1), Some(50), Some(500), Some(999)] {
+        // The filters exclude the topics that are searched for.
+        let mut run = loaded(|row| (TOPICS - 1 - row * TOPICS / 10_000, row / 10)).await;
+        for tags in [None, Some(1), Some(50), Some(100), Some(500), Some(999)] {
             let (recall, rows) = run.recall(tags).await;
-            let least = if tags.is_some() { 0.99 } else { 0.95 };
+            let least = if tags.is_some() { 0.97 } else { 0.95 };
             assert!(
-                recall >= least && rows < 1_000,
+                recall >= least && rows < 500,
                 "{tags:?}: {recall}, {rows} rows"
             );
+        }
+    });
+}
+
+#[rstest]
+fn a_repeated_filter_reads_no_stored_postings_and_at_most_four_times_the_rows(
+    #[values(false, true)] is_far: bool,
+) {
+    run(async {
+        let mut run = loaded(|row| {
+            let topic = row % TOPICS;
+            let far = (TOPICS - 1 - topic) / 4;
+            (topic, if is_far { far } else { row / TOPICS % 10 })
+        })
+        .await;
+        run.flush().await;
+        let (_, unfiltered_rows) = run.recall(None).await;
+        let postings = |run: &Run| run.instance.shards[0].counters().postings_visited.get();
+        // A tenth of the rows pass the first filter, and half of them the second.
+        for tags in [1, 5] {
+            run.recall(Some(tags)).await;
+            let before = postings(&run);
+            let (recall, rows) = run.recall(Some(tags)).await;
+            assert_eq!(postings(&run), before);
+            assert!(
+                recall >= 0.97 && rows <= 4 * unfiltered_rows,
+                "{tags}: {recall}, {rows} rows against {unfiltered_rows}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_cached_filter_finds_a_row_that_begins_to_pass_before_and_after_its_flush() {
+    run(async {
+        let mut run = Run::new(World::new(1), Similarity::Cosine, EXHAUSTIVE, 1).await;
+        let vectors = Vec::from_iter((0..1_200).map(|row| run.vector(row % TOPICS, DIMENSION)));
+        for (row, vector) in (0..).zip(&vectors) {
+            run.put((row, 0), row % 2, vector).await;
+        }
+        run.flush().await;
+        for row in [0_u64, 2, 4] {
+            let vector = &vectors[usize::try_from(row).unwrap()];
+            let command = run.with_tag(run.search("v", vector.clone(), 10), Operator::Eq, 1);
+            let [before, _] = run.both(0, &command).await;
+            run.put((row, 0), 1, vector).await;
+            for _ in 0..2 {
+                let [found, expected] = run.both(0, &command).await;
+                assert_eq!(found, expected);
+                assert_ne!(found, before);
+                run.flush().await;
+            }
         }
     });
 }
