@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use cql_vector::{
-    Code, Codes, Directory, Growth, SearchWidth, Shortlist, Similarity, Store, rotate,
+    Code, Codes, Directory, Growth, OneThread, SearchWidth, Shortlist, Similarity, Store, rotate,
 };
 use messina_benches::BenchResult;
 use messina_benches::arguments::{Arguments, option};
@@ -22,22 +23,23 @@ const QUERIES: usize = 200;
 const LIMIT: usize = 10;
 const BATCH: usize = 16_384;
 
-struct Memory<'v> {
-    vectors: &'v [Vec<f32>],
+#[derive(Clone)]
+struct Memory {
+    vectors: Arc<[Vec<f32>]>,
     lists: BTreeMap<u64, BTreeMap<usize, Code>>,
 }
 
-impl Store for Memory<'_> {
+impl Store for Memory {
     type Key = usize;
     type Error = Infallible;
 
-    fn members(&mut self, list: u64) -> Result<Vec<(usize, Code)>, Infallible> {
+    fn members(&self, list: u64) -> Result<Vec<(usize, Code)>, Infallible> {
         Ok(Vec::from_iter(
             self.lists.get(&list).cloned().unwrap_or_default(),
         ))
     }
 
-    fn vector(&mut self, key: &usize) -> Result<Option<Vec<f32>>, Infallible> {
+    fn vector(&self, key: &usize) -> Result<Option<Vec<f32>>, Infallible> {
         Ok(Some(self.vectors[*key].clone()))
     }
 }
@@ -74,20 +76,22 @@ fn load(file: &[u8], count: usize, is_sorted: bool) -> (Vec<Vec<f32>>, Vec<Vec<f
     )
 }
 
-fn grow(store: &mut Memory<'_>) -> Result<Directory, Infallible> {
-    let (vectors, mut directory, mut last_id) =
-        (store.vectors, Directory::new(Vec::new(), DIMENSION), 0);
-    for start in (0..vectors.len()).step_by(BATCH) {
+fn grow(store: &mut Arc<Memory>) -> Result<Directory, Infallible> {
+    let (count, mut directory, mut last_id) = (
+        store.vectors.len(),
+        Directory::new(Vec::new(), DIMENSION),
+        0,
+    );
+    for start in (0..count).step_by(BATCH) {
         // A flush goes by token.
-        let mut keys = Vec::from_iter(start..vectors.len().min(start + BATCH));
+        let mut keys = Vec::from_iter(start..count.min(start + BATCH));
         keys.sort_by_key(|key| hash(*key));
-        let mut growth = Growth::new(store, directory, last_id);
-        keys.into_iter()
-            .try_for_each(|key| growth.insert(key, &vectors[key]))?;
+        let mut growth = Growth::new(Arc::clone(store), &OneThread, directory, last_id);
+        growth.insert(&keys)?;
         let changes;
         (directory, changes, last_id) = growth.finish()?;
         for (list, changes) in changes {
-            let members = store.lists.entry(list).or_default();
+            let members = Arc::make_mut(store).lists.entry(list).or_default();
             for (key, code) in changes {
                 match code {
                     Some(code) => members.insert(key, code),
@@ -119,12 +123,13 @@ fn main() -> BenchResult {
     );
     let file = std::fs::read(arguments.get::<PathBuf>("vectors")?)?;
     let (queries, vectors) = load(&file, arguments.get("rows")?, arguments.get("sorted")?);
+    let vectors = Arc::<[Vec<f32>]>::from(vectors);
     let distance =
         |query: &[f32], key: usize| (Similarity::Cosine.distance(query, &vectors[key]), key);
-    let mut store = Memory {
-        vectors: &vectors,
+    let mut store = Arc::new(Memory {
+        vectors: Arc::clone(&vectors),
         lists: BTreeMap::new(),
-    };
+    });
     let directory = grow(&mut store)?;
     let (lists, count) = (directory.lists().len(), vectors.len());
     let packed = BTreeMap::from_iter(store.lists.iter().map(|(id, members)| {

@@ -17,6 +17,7 @@ mod rotation;
 mod shortlist;
 mod simd;
 mod similarity;
+mod threads;
 
 pub use code::{Code, Codes};
 pub use directory::{Directory, List};
@@ -25,6 +26,7 @@ pub use kmeans::mean;
 pub use rotation::{padded, rotate};
 pub use shortlist::{Candidate, SearchWidth, Shortlist};
 pub use similarity::{InvalidVector, Similarity};
+pub use threads::{OneThread, Threads};
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,11 @@
 //! Seeded vectors in clusters, and an index of them in memory.
 
+use std::any::Any;
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -10,8 +14,8 @@ use rstest::rstest;
 use crate::estimator::{Estimator, Selection};
 use crate::growth::LIST_MAX;
 use crate::{
-    Code, Codes, Directory, Growth, InvalidVector, SearchWidth, Shortlist, Similarity, Store, mean,
-    padded, rotate,
+    Code, Codes, Directory, Growth, InvalidVector, OneThread, SearchWidth, Shortlist, Similarity,
+    Store, Threads, mean, padded, rotate,
 };
 
 const DIMENSION: usize = 64;
@@ -41,24 +45,50 @@ fn bytes(vector: &[f32]) -> Vec<u8> {
     vector.iter().flat_map(|one| one.to_be_bytes()).collect()
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Memory {
     vectors: BTreeMap<usize, Vec<f32>>,
     lists: BTreeMap<u64, BTreeMap<usize, Code>>,
+    /// The members and vectors that were read.
+    reads: Arc<AtomicUsize>,
 }
 
 impl Store for Memory {
     type Key = usize;
     type Error = Infallible;
 
-    fn members(&mut self, list: u64) -> Result<Vec<(usize, Code)>, Infallible> {
-        Ok(Vec::from_iter(
-            self.lists.get(&list).cloned().unwrap_or_default(),
-        ))
+    fn members(&self, list: u64) -> Result<Vec<(usize, Code)>, Infallible> {
+        let members = Vec::from_iter(self.lists.get(&list).cloned().unwrap_or_default());
+        self.reads.fetch_add(members.len(), Ordering::Relaxed);
+        Ok(members)
     }
 
-    fn vector(&mut self, key: &usize) -> Result<Option<Vec<f32>>, Infallible> {
+    fn vector(&self, key: &usize) -> Result<Option<Vec<f32>>, Infallible> {
+        self.reads.fetch_add(1, Ordering::Relaxed);
         Ok(self.vectors.get(key).cloned())
+    }
+}
+
+/// Works backwards, keeps the items as a late thread would, and counts the reads of its tasks.
+struct Backwards {
+    reads: Arc<AtomicUsize>,
+    shared_reads: Cell<usize>,
+    late: Cell<Option<Box<dyn Any>>>,
+}
+
+impl Threads for Backwards {
+    fn map_items<I: Send + Sync + 'static, T: Send + 'static, E: 'static>(
+        &self,
+        items: Arc<[I]>,
+        _: usize,
+        work: impl Fn(&I) -> Result<T, E> + Send + Sync + 'static,
+    ) -> Result<Vec<T>, E> {
+        let before = self.reads.load(Ordering::Relaxed);
+        let backwards = Vec::from_iter(items.iter().rev().map(&work));
+        let reads = self.reads.load(Ordering::Relaxed) - before;
+        self.shared_reads.set(self.shared_reads.get() + reads);
+        self.late.set(Some(Box::new((items, work))));
+        backwards.into_iter().rev().collect()
     }
 }
 
@@ -79,6 +109,14 @@ impl Index {
 
     /// Adds or replaces vectors, in one batch.
     fn put(&mut self, vectors: impl Iterator<Item = (usize, Vec<f32>)>) {
+        self.put_with(&OneThread, vectors);
+    }
+
+    fn put_with(
+        &mut self,
+        threads: &impl Threads,
+        vectors: impl Iterator<Item = (usize, Vec<f32>)>,
+    ) {
         let added = BTreeMap::from_iter(vectors);
         let members = self
             .store
@@ -87,13 +125,12 @@ impl Index {
             .flat_map(|(list, members)| members.keys().map(|key| (*list, *key)));
         let replaced = Vec::from_iter(members.filter(|(_, key)| added.contains_key(key)));
         self.store.vectors.extend(added.clone());
-        let mut growth = Growth::new(&mut self.store, self.directory.clone(), self.last_id);
+        let store = Arc::new(self.store.clone());
+        let mut growth = Growth::new(store, threads, self.directory.clone(), self.last_id);
         replaced
             .into_iter()
             .for_each(|(list, key)| growth.remove(list, key));
-        added
-            .iter()
-            .for_each(|(key, vector)| growth.insert(*key, vector).unwrap());
+        assert_eq!(growth.insert(&Vec::from_iter(added.into_keys())), Ok(0));
         let changes;
         (self.directory, changes, self.last_id) = growth.finish().unwrap();
         for (list, changes) in changes {
@@ -179,6 +216,28 @@ fn lists_keep_their_recall_when_vectors_come_by_topic_and_are_all_replaced_five_
             "round {round}: {recall} with {lists} lists"
         );
     }
+}
+
+#[test]
+fn threads_do_most_reads_and_leave_the_same_lists() {
+    let [mut alone, mut helped] = [Index::new(), Index::new()];
+    let threads = Backwards {
+        reads: Arc::clone(&helped.store.reads),
+        shared_reads: Cell::new(0),
+        late: Cell::new(None),
+    };
+    for start in (0..8_000).step_by(2_000) {
+        let batch = || (start..start + 2_000).map(|key| (key, of_topic(key % 128, key)));
+        alone.put(batch());
+        helped.put_with(&threads, batch());
+    }
+    assert_eq!(alone.directory.lists(), helped.directory.lists());
+    assert_eq!(alone.store.lists, helped.store.lists);
+    let (shared, all) = (
+        threads.shared_reads.get(),
+        threads.reads.load(Ordering::Relaxed),
+    );
+    assert!(shared * 3 > all * 2, "{shared} of {all}");
 }
 
 #[test]

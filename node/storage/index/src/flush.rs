@@ -14,7 +14,7 @@ mod host;
 mod tests;
 mod vectors;
 
-pub use host::FlushHost;
+pub use host::{DeadTokens, FlushHost};
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

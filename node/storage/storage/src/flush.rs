@@ -13,7 +13,8 @@
 //! each job locks everything.
 //!
 //! Three things are shared by jobs with different tokens. The largest assigned write time and the position of the local store's
-//! log are merged by maximum. Changes of index marks are merged at the end of a job. A vector index locks its whole space.
+//! log are merged by maximum. Changes of index marks are merged at the end of a job. A vector index locks its whole space,
+//! and [`offload`] threads share the work on its lists.
 //!
 //! What is merged goes into the ingest at once, row by row, and a large row part by part, so a merge holds little in memory,
 //! whatever the size of rows and memtables.
@@ -36,6 +37,7 @@ mod large_row;
 pub(crate) mod lost_metadata;
 pub(crate) mod memtable;
 pub(crate) mod metadata;
+pub(crate) mod offload;
 pub(crate) mod partition;
 mod range_cursor;
 pub(crate) mod range_locks;
@@ -63,6 +65,7 @@ use crate::commitlog::{LogPosition, SharedLog};
 use crate::disk::DiskSpace;
 use crate::disk::directories::FormatVersion;
 use crate::error::StorageError;
+use crate::flush::offload::OffloadThreads;
 use crate::flush::stored_metadata::StoredMetadata;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::metrics::compaction_log::CompactionLog;
@@ -150,6 +153,7 @@ pub(crate) struct FlushContext {
     pub(crate) tombstone_gc: Arc<GcNotes>,
     /// A job that changes index marks holds it while it installs them.
     pub(crate) marks: Arc<Mutex<()>>,
+    pub(crate) vector_threads: Arc<OffloadThreads>,
 }
 
 impl FlushContext {

@@ -25,10 +25,10 @@ use parking_lot::Mutex;
 
 use self::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
 use self::parallel::{ParallelSlices, ParallelTask};
-use self::parts::BuildThreads;
 use self::slice::Slice;
 use crate::disk::directories::INDEXED_VERSION;
 use crate::error::StorageError;
+use crate::flush::offload::OffloadThreads;
 use crate::flush::range_locks::LockSet;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, FlushJob, Step};
@@ -54,7 +54,7 @@ const INDEXES_PER_SLICE: usize = 1_024;
 
 /// The index work of a node. Slices of different spaces run on different workers.
 pub(crate) struct IndexBuilder {
-    threads: Arc<BuildThreads>,
+    threads: Arc<OffloadThreads>,
     schedule: Mutex<Schedule>,
     /// The dropped indexes that the engine knows of.
     discarded: Mutex<BTreeSet<IndexId>>,
@@ -161,7 +161,7 @@ impl IndexBuilder {
             (1, shards)
         };
         Self {
-            threads: Arc::new(BuildThreads::new(spawn, readers)),
+            threads: Arc::new(OffloadThreads::new(spawn, readers)),
             schedule: Mutex::new(Schedule {
                 parallel: ParallelSlices::new(workers as usize),
                 ..Schedule::default()

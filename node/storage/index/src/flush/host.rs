@@ -2,9 +2,13 @@
 
 use backend::Engine;
 use cql_types::{Seconds, Space, Token, WriteTime};
+use cql_vector::Threads;
 
-/// The flush worker, as the indexes see it.
-pub trait FlushHost {
+/// Tells whether a token of a space was dropped.
+pub type DeadTokens = Box<dyn Fn(Space, Token) -> bool + Send + Sync>;
+
+/// The flush worker, as the indexes see it, with the threads that help it.
+pub trait FlushHost: Threads {
     /// The engine that the flush writes to.
     fn engine(&self) -> &dyn Engine;
 
@@ -14,8 +18,8 @@ pub trait FlushHost {
     /// Compactions may have removed the postings that expired by this second.
     fn purged_until(&self) -> Seconds;
 
-    /// Tells whether a token of a space was dropped, as of this call.
-    fn dead_tokens(&self) -> impl Fn(Space, Token) -> bool;
+    /// The tokens that were dropped, as of this call.
+    fn dead_tokens(&self) -> DeadTokens;
 
     /// Offers the CPU to requests, unless flushes are behind.
     fn yield_cpu(&self);
@@ -23,6 +27,6 @@ pub trait FlushHost {
     /// Counts the postings of an installed flush.
     fn count_postings(&self, written: u64, deleted: u64);
 
-    /// Counts a vector that cannot be ranked.
-    fn count_skipped_vector(&self);
+    /// Counts vectors that cannot be ranked.
+    fn count_skipped_vectors(&self, count: usize);
 }

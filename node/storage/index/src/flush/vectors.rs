@@ -1,17 +1,19 @@
 //! Turns the postings that a merge changes in a vector index into changes of its lists.
 //!
-//! Splits happen here too, so they are atomic with the rows, and writers wait for them as for any flush.
+//! Splits happen here too, so they are atomic with the rows, and writers wait for them as for any flush. Offload threads
+//! share the reads and the arithmetic with the flush worker.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use cql_mutation::Postings;
 use cql_schema::{Index, Table, VectorIndex};
-use cql_types::{Seconds, Space, Token, decode_token};
+use cql_types::{Seconds, decode_token};
 use cql_vector::{Code, Directory, Growth, Store, padded, rotate};
 use node_layout::error::StorageError;
 use node_layout::long_keys::Reader;
 
-use super::FlushHost;
+use super::{DeadTokens, FlushHost};
 use crate::layout::{IndexId, RowKey};
 use crate::vector::cache::VectorCache;
 use crate::vector::layout::{
@@ -22,7 +24,7 @@ use crate::vector::layout::{
 const CHANGE_BYTES: usize = 128;
 
 /// About a quarter of a millisecond of work.
-const VECTORS_PER_YIELD: usize = 16;
+const POSTINGS_PER_TASK: usize = 128;
 
 /// Keys with their values, or without to delete them.
 pub(super) type Entries = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
@@ -59,9 +61,9 @@ impl VectorChanges {
 
     /// All that changes in the index. Both readers have the engine as it was before the merge; `lists` fails for lost entries.
     pub(super) fn apply(
-        &self,
+        self,
         id: IndexId,
-        (table, index, options): (&Table, &Index, VectorIndex),
+        (table, index, options): (&Arc<Table>, &Index, VectorIndex),
         context: &impl FlushHost,
         cache: &VectorCache,
         [reader, lists]: [&Reader; 2],
@@ -75,35 +77,35 @@ impl VectorChanges {
         let last_id = header
             .as_ref()
             .map_or(now, |header| header.last_id.max(now));
-        let mut store = StoredVectors {
+        let keys: Arc<[Vec<u8>]> = self.postings.keys().cloned().collect();
+        let puts = self.postings.values().flatten();
+        let added = Vec::from_iter(puts.map(|(member, _)| member.clone()));
+        let store = Arc::new(StoredVectors {
             id,
-            definition: (table, index, options),
+            definition: (Arc::clone(table), index.clone(), options),
             changes: self,
-            reader,
-            lists,
+            reader: reader.clone(),
+            lists: lists.clone(),
             purged_until: context.purged_until(),
-            is_dead: &context.dead_tokens(),
-            postings: Postings::default(),
+            is_dead: context.dead_tokens(),
+        });
+        let older = reader.clone();
+        let read = move |key: &Vec<u8>| {
+            let value = older.get(key);
+            value.map(|value| value.map(|value| Member::of_posting(key, &value)))
         };
-        let mut growth = Growth::new(&mut store, before, last_id);
+        let stored = context.map_items(Arc::clone(&keys), POSTINGS_PER_TASK, read)?;
+        let mut growth = Growth::new(store, context, before, last_id);
         let mut entries = Entries::new();
-        for key in self.postings.keys() {
-            if let Some(value) = reader.get(key)? {
+        for (key, stored) in keys.iter().zip(stored) {
+            if let Some(posting) = stored {
                 entries.insert(key.clone(), None);
-                if let Some((member, list)) = Member::of_posting(key, &value) {
+                if let Some((member, list)) = posting {
                     growth.remove(list, member);
                 }
             }
         }
-        for (number, (member, value)) in self.postings.values().flatten().enumerate() {
-            match options.decode(value) {
-                Ok(vector) => growth.insert(member.clone(), &rotate(&vector))?,
-                Err(_) => context.count_skipped_vector(),
-            }
-            if number % VECTORS_PER_YIELD == 0 {
-                context.yield_cpu();
-            }
-        }
+        context.count_skipped_vectors(growth.insert(&added)?);
         let (after, changes, last_id) = growth.finish()?;
         for (list, members) in changes {
             for (member, code) in members {
@@ -145,53 +147,50 @@ impl VectorChanges {
 }
 
 /// The lists before a merge, and the vectors before and in it.
-struct StoredVectors<'a> {
+struct StoredVectors {
     id: IndexId,
-    definition: (&'a Table, &'a Index, VectorIndex),
-    changes: &'a VectorChanges,
-    reader: &'a Reader,
-    lists: &'a Reader,
+    definition: (Arc<Table>, Index, VectorIndex),
+    changes: VectorChanges,
+    reader: Reader,
+    lists: Reader,
     /// Compactions may have removed the postings that expired by then, and their rows may have been written again.
     purged_until: Seconds,
-    is_dead: &'a dyn Fn(Space, Token) -> bool,
-    postings: Postings,
+    is_dead: DeadTokens,
 }
 
-impl StoredVectors<'_> {
-    /// Whether an entry has the vector of a member, which is then in `postings`.
-    fn has_vector(&mut self, key: &RowKey<'_>, value: &[u8], member: &Member) -> bool {
-        let (table, index, _) = self.definition;
-        key.with_value(value).is_some_and(|row| {
-            self.postings.set(table, index, &row, usize::MAX);
-            self.postings
-                .iter()
-                .any(|posting| posting.path == member.digest)
-        })
-    }
-
+impl StoredVectors {
     /// Whether the stored row of a member has its vector, which is then in `postings`.
-    fn find(&mut self, member: &Member) -> Result<bool, StorageError> {
+    fn find(&self, member: &Member, postings: &mut Postings) -> Result<bool, StorageError> {
         let token = member.position.first_chunk().copied().map(decode_token);
         let is_alive = token.is_some_and(|token| !(self.is_dead)(self.id.space, token));
         let Some(row) = RowKey::of_position(&member.position).filter(|_| is_alive) else {
             return Ok(false);
         };
-        let (reader, table) = (self.reader, self.definition.0);
-        let found = row.find(reader, table, self.id.space, usize::MAX, |key, value| {
-            self.has_vector(key, value, member)
-        })?;
+        let (table, index, _) = &self.definition;
+        let found = row.find(
+            &self.reader,
+            table,
+            self.id.space,
+            usize::MAX,
+            |key, value| {
+                key.with_value(value).is_some_and(|row| {
+                    postings.set(table, index, &row, usize::MAX);
+                    postings.iter().any(|posting| posting.path == member.digest)
+                })
+            },
+        )?;
         Ok(found == Some(true))
     }
 }
 
-impl Store for StoredVectors<'_> {
+impl Store for StoredVectors {
     type Key = Member;
     type Error = StorageError;
 
-    fn members(&mut self, list: u64) -> Result<Vec<(Member, Code)>, StorageError> {
+    fn members(&self, list: u64) -> Result<Vec<(Member, Code)>, StorageError> {
         let dimension = padded(self.definition.2.dimension.into());
         let mut members = Vec::new();
-        visit_members(self.lists, self.id, list, |stored, code| {
+        visit_members(&self.lists, self.id, list, |stored, code| {
             if stored.posting.expires_at > self.purged_until {
                 members.push((Member::of(stored)?, Code::from_bytes(code, dimension)?));
             }
@@ -200,14 +199,14 @@ impl Store for StoredVectors<'_> {
         Ok(members)
     }
 
-    fn vector(&mut self, member: &Member) -> Result<Option<Vec<f32>>, StorageError> {
-        let changes = self.changes;
-        let value = match changes.postings.get(&member.posting_key(self.id)) {
+    fn vector(&self, member: &Member) -> Result<Option<Vec<f32>>, StorageError> {
+        let mut postings = Postings::default();
+        let value = match self.changes.postings.get(&member.posting_key(self.id)) {
             Some(put) => put
                 .as_ref()
                 .filter(|(put, _)| put == member)
                 .map(|(_, value)| &value[..]),
-            None if self.find(member)? => self.postings.vector(),
+            None if self.find(member, &mut postings)? => postings.vector(),
             None => None,
         };
         let vector = value.and_then(|value| self.definition.2.decode(value).ok());

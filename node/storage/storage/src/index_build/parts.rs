@@ -15,12 +15,12 @@ use std::time::Duration;
 use backend::{Direction, long_blocks};
 use cql_schema::{Index, Table};
 use cql_types::Token;
+use node_env::BackgroundBudget;
 use node_env::spawn::yield_cpu;
-use node_env::{BackgroundBudget, Spawn};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Semaphore;
 
 use crate::error::StorageError;
+use crate::flush::offload::OffloadThreads;
 use crate::flush::{FlushContext, WorkBudget};
 use crate::index::catalog::Indexes;
 use crate::index::flush::PostingsBuffer;
@@ -32,25 +32,6 @@ use crate::spaces::rules::{SpaceRules, key_bounds};
 
 /// With more parts than threads, a slow thread leaves less to the worker.
 const PARTS_PER_THREAD: usize = 2;
-
-/// The offload threads that the index builds of a node may use: one less than it has shards.
-pub(super) struct BuildThreads {
-    spawn: Arc<dyn Spawn>,
-    pub(super) count: usize,
-    /// A job holds one from the time that it is queued, so that a busy pool gets no more of them.
-    permits: Arc<Semaphore>,
-}
-
-impl BuildThreads {
-    pub(super) fn new(spawn: &Arc<dyn Spawn>, shards: u32) -> Self {
-        let count = shards.saturating_sub(1) as usize;
-        Self {
-            spawn: Arc::clone(spawn),
-            count,
-            permits: Arc::new(Semaphore::new(count)),
-        }
-    }
-}
 
 /// Adds the postings of a stored entry, unless its token is dead.
 pub(super) fn add_postings(
@@ -125,7 +106,7 @@ impl Parts {
         source: Source,
         locked: SpaceRange,
         budget: WorkBudget,
-        threads: &BuildThreads,
+        threads: &OffloadThreads,
         context: &FlushContext,
     ) -> (Self, Vec<u8>) {
         let count = PARTS_PER_THREAD * (threads.count + 1);
@@ -154,18 +135,8 @@ impl Parts {
             parts: parts.collect(),
             next: AtomicUsize::new(0),
         });
-        for _ in 0..threads.count.min(shared.parts.len()) {
-            let Ok(permit) = Arc::clone(&threads.permits).try_acquire_owned() else {
-                break;
-            };
-            let shared = Arc::downgrade(&shared);
-            let job = Box::new(move || {
-                read_parts(&shared);
-                drop(permit);
-            });
-            // The worker reads what a full pool does not.
-            drop(threads.spawn.offload_job("index build", job));
-        }
+        let weak = Arc::downgrade(&shared);
+        threads.start_jobs("index build", shared.parts.len(), move || read_parts(&weak));
         (Self { shared, taken: 0 }, key_bounds(first).1)
     }
 

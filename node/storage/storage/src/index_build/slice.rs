@@ -12,8 +12,9 @@ use cql_types::Token;
 use node_env::injected_bug;
 
 use super::parallel::ParallelTask;
-use super::parts::{BuildThreads, Parts, Source, add_postings};
+use super::parts::{Parts, Source, add_postings};
 use crate::error::StorageError;
+use crate::flush::offload::OffloadThreads;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, Step, WorkBudget};
 use crate::index::catalog::Indexes;
@@ -49,7 +50,7 @@ pub(super) struct Slice {
     tasks: VecDeque<(IndexId, SpaceRange)>,
     /// Of the first task: over entries in a build, over postings in a sweep.
     scan: Option<KeyScan>,
-    threads: Arc<BuildThreads>,
+    threads: Arc<OffloadThreads>,
     /// The tokens of the first task that follow those of `scan`.
     parts: Option<Parts>,
     /// Its only task, if that runs beside others of its index.
@@ -67,7 +68,7 @@ impl Slice {
         sink: Sink,
         rules: Arc<SpaceRules>,
         tasks: VecDeque<(IndexId, SpaceRange)>,
-        threads: Arc<BuildThreads>,
+        threads: Arc<OffloadThreads>,
         parallel: Option<ParallelTask>,
     ) -> Self {
         Self {
@@ -115,7 +116,7 @@ impl Slice {
         };
         // A build stops at the end of its lock, since flushes may be under way behind it.
         let lock_end = (is_build && locked.last < Token::MAX).then(|| key_bounds(locked).1);
-        // The time of a vector index goes into its lists, which one thread changes.
+        // The time of a vector index goes into its lists, whose work is shared when the slice ends.
         let is_divided = is_build && self.threads.count > 0 && index.vector().is_none();
         let is_fitted = is_divided || self.parallel.is_some();
         let mut scan = match self.scan.take() {

@@ -1,0 +1,156 @@
+//! The offload threads that help flush workers.
+//!
+//! A worker never waits for them: they have a low priority, their pool may be busy, and in a simulation they run only after
+//! its step. So it does whatever they have not finished, and no result depends on who has computed it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use backend::long_blocks;
+use node_env::Spawn;
+use node_env::spawn::yield_cpu;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+/// The offload threads that one kind of work may use: one less than the node has shards.
+pub(crate) struct OffloadThreads {
+    spawn: Arc<dyn Spawn>,
+    pub(crate) count: usize,
+    /// A job holds one from the time that it is queued, so that a busy pool gets no more of them.
+    permits: Arc<Semaphore>,
+}
+
+impl OffloadThreads {
+    pub(crate) fn new(spawn: &Arc<dyn Spawn>, shards: u32) -> Self {
+        let count = shards.saturating_sub(1) as usize;
+        Self {
+            spawn: Arc::clone(spawn),
+            count,
+            permits: Arc::new(Semaphore::new(count)),
+        }
+    }
+
+    /// Queues a job for at most so many threads.
+    pub(crate) fn start_jobs(
+        &self,
+        name: &'static str,
+        most: usize,
+        job: impl FnOnce() + Clone + Send + 'static,
+    ) {
+        for _ in 0..self.count.min(most) {
+            let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+                break;
+            };
+            let job = job.clone();
+            let job = Box::new(move || {
+                job();
+                drop(permit);
+            });
+            // The worker does what a full pool does not.
+            drop(self.spawn.offload_job(name, job));
+        }
+    }
+
+    /// The results of `count` tasks, in their order. The caller calls `pause` after each that it has taken.
+    pub(crate) fn run_tasks<T: Send + 'static, E: 'static>(
+        &self,
+        name: &'static str,
+        count: usize,
+        task: impl Fn(usize) -> Result<T, E> + Send + Sync + 'static,
+        pause: impl Fn(),
+    ) -> Result<Vec<T>, E> {
+        let tasks = Arc::new(Tasks {
+            task: Box::new(task),
+            results: (0..count).map(|_| Mutex::new(None)).collect(),
+            next: AtomicUsize::new(0),
+        });
+        let shared = Arc::downgrade(&tasks);
+        self.start_jobs(name, count.saturating_sub(1), move || {
+            // A task that fails here is left to the worker. That includes those with long blocks, whose copies must not grow
+            // with the number of threads.
+            while shared
+                .upgrade()
+                .is_some_and(|tasks| long_blocks::refusing(|| tasks.run_next()).unwrap_or(false))
+            {
+                yield_cpu();
+            }
+        });
+        while tasks.run_next()? {
+            pause();
+        }
+        let mut results = Vec::with_capacity(count);
+        for (at, slot) in tasks.results.iter().enumerate() {
+            let finished = slot.lock().take();
+            results.push(match finished {
+                Some(result) => result,
+                None => (tasks.task)(at)?,
+            });
+        }
+        Ok(results)
+    }
+}
+
+type Task<T, E> = Box<dyn Fn(usize) -> Result<T, E> + Send + Sync>;
+
+struct Tasks<T, E> {
+    task: Task<T, E>,
+    results: Vec<Mutex<Option<T>>>,
+    /// The first that nobody has begun.
+    next: AtomicUsize,
+}
+
+impl<T, E> Tasks<T, E> {
+    /// Returns whether one was left.
+    fn run_next(&self) -> Result<bool, E> {
+        let at = self.next.fetch_add(1, Ordering::Relaxed);
+        let Some(slot) = self.results.get(at) else {
+            return Ok(false);
+        };
+        let result = (self.task)(at)?;
+        *slot.lock() = Some(result);
+        Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_env::SeededRng;
+    use node_env::spawn::StepSpawn;
+
+    use super::*;
+
+    fn threads() -> (Arc<StepSpawn>, OffloadThreads) {
+        let steps = Arc::new(StepSpawn::new(SeededRng::new(1)));
+        let spawn: Arc<dyn Spawn> = Arc::<StepSpawn>::clone(&steps);
+        (steps, OffloadThreads::new(&spawn, 4))
+    }
+
+    #[test]
+    fn the_worker_does_what_offload_threads_leave() {
+        for (do_threads_run, own_tasks) in [(false, 20), (true, 1)] {
+            let ((steps, threads), pauses) = (threads(), AtomicUsize::new(0));
+            let pause = || {
+                pauses.fetch_add(1, Ordering::Relaxed);
+                assert!(!do_threads_run || steps.settle(10));
+            };
+            let results = threads.run_tasks("test", 20, Ok::<usize, ()>, pause);
+            assert_eq!(results, Ok(Vec::from_iter(0..20)));
+            assert_eq!(pauses.into_inner(), own_tasks);
+            assert!(steps.settle(10));
+            assert_eq!(threads.permits.available_permits(), 3);
+        }
+    }
+
+    #[test]
+    fn the_worker_repeats_a_task_that_has_failed_on_an_offload_thread() {
+        for (failures, expected) in [(1, Ok(vec![0, 1, 2])), (2, Err("failed"))] {
+            let ((steps, threads), tries) = (threads(), AtomicUsize::new(0));
+            let task = move |at: usize| {
+                let fails = at == 1 && tries.fetch_add(1, Ordering::Relaxed) < failures;
+                if fails { Err("failed") } else { Ok(at) }
+            };
+            let results = threads.run_tasks("test", 3, task, || assert!(steps.settle(10)));
+            assert_eq!(results, expected);
+        }
+    }
+}
