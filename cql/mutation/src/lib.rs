@@ -105,7 +105,7 @@ pub use read::{
     PartitionRows, Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult,
     ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, Rounds,
     RowCopies, RowName, RowRead, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd,
-    Statics, WrittenRows, is_prefix_pattern, reconcile, reconcile_narrowed,
+    Statics, WrittenRows, is_prefix_pattern, may_omit_shadowed, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, PlainRow,

@@ -136,6 +136,15 @@ impl RangeTombstones {
         self.deletion_before(behind)
     }
 
+    /// The range that has `position`.
+    #[must_use]
+    pub fn range_at(&self, position: &[u8]) -> Option<RangeTombstoneRef<'_>> {
+        let behind = self
+            .edges
+            .partition_point(|edge| edge.at.as_bytes() <= position);
+        between(self.edges.get(behind.checked_sub(1)?..=behind)?).next()
+    }
+
     /// The deletion that ends at an edge.
     fn deletion_before(&self, edge: usize) -> Option<Deletion> {
         self.edges.get(edge.checked_sub(1)?)?.deletion

@@ -71,4 +71,4 @@ pub use row_read::RowRead;
 pub use rows::{PartitionRows, ReplicaRows};
 pub use scorer::Scorer;
 pub use selection::RowSelection;
-pub use source::{FirstRanges, RowCopies, RowSource, SortedRows, SourceEnd};
+pub use source::{FirstRanges, RowCopies, RowSource, SortedRows, SourceEnd, may_omit_shadowed};

@@ -6,9 +6,9 @@ use cql_types::{PartitionKey, Token};
 
 use super::result::put_partition;
 use super::{Order, Position, ReadCommand};
-use crate::clustering::{ClusteringKey, Slice, Slices};
+use crate::clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice, Slices};
 use crate::header::RangeChunks;
-use crate::range::RangeTombstoneRuns;
+use crate::range::{RangeTombstoneRef, RangeTombstoneRuns};
 use crate::row::{Deletion, RowRef};
 
 /// The partition being read.
@@ -47,6 +47,17 @@ impl PartitionState<'_> {
         } else {
             self.stored_deletion.max(self.tombstones.covering(key))
         }
+    }
+
+    /// The latest deletion at a row, of the partition or of a range that is at hand.
+    pub(super) fn deleted_range_at(&self, key: &[u8]) -> Option<RangeTombstoneRef<'_>> {
+        let whole = self.deletion.map(|deletion| RangeTombstoneRef {
+            start: PARTITION_START,
+            end: PARTITION_END,
+            deletion,
+        });
+        let ranges = self.tombstones.iter().filter_map(|run| run.range_at(key));
+        ranges.chain(whole).max_by_key(|range| range.deletion)
     }
 
     /// Puts the partition item before its first row.

@@ -34,6 +34,7 @@ use super::plain_rows::{PlainSlice, work_of};
 use super::result::{ITEM_ROW, ITEM_STATIC_ONLY};
 use super::{
     ColumnSet, FilterRow, Position, ReadCommand, ReadResult, ReadStats, RowSource, Statics,
+    may_omit_shadowed,
 };
 use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::put_bytes;
@@ -46,6 +47,9 @@ use retain::RetainedRows;
 
 /// Room for a row of usual size, so that reading one grows nothing.
 const RESULT_BYTES: usize = 512;
+
+/// Sources are asked to skip after so many shadowed rows, which cost about as much as a seek.
+const SHADOWED_PER_SKIP: u64 = 16;
 
 /// A row without anything.
 const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
@@ -147,6 +151,8 @@ pub struct Reconciler<'c> {
     gc_before: Seconds,
     /// See [`Reconciler::garbage`].
     garbage: u64,
+    /// The rows under a deletion that it has passed since it last asked the sources to skip.
+    shadowed: u64,
     work: u64,
     /// Work that the filter adds for each row.
     filter_work: u64,
@@ -190,6 +196,7 @@ impl<'c> Reconciler<'c> {
             stats: ReadStats::default(),
             gc_before: gc_before(table, command.now),
             garbage: 0,
+            shadowed: 0,
             work: 0,
             filter_work: command.filter.work(),
             current: None,
@@ -440,8 +447,33 @@ impl<'c> Reconciler<'c> {
             if progress != Progress::Budget || self.large.is_some() {
                 return Ok(progress);
             }
+            if self.shadowed >= SHADOWED_PER_SKIP {
+                self.skip_deleted(sources)?;
+            }
         }
         Ok(Progress::Budget)
+    }
+
+    /// Lets each source seek past what is deleted at its row.
+    #[cold]
+    fn skip_deleted<S: RowSource>(&mut self, sources: &mut [S]) -> Result<(), S::Error> {
+        self.shadowed = 0;
+        let Some(current) = self
+            .current
+            .as_ref()
+            .filter(|_| may_omit_shadowed(self.table))
+        else {
+            return Ok(());
+        };
+        for source in sources {
+            let Some((key, _)) = source.current() else {
+                continue;
+            };
+            let deleted = current.deleted_range_at(key);
+            source.skip_shadowed(deleted, self.command.order)?;
+            self.work += 1;
+        }
+        Ok(())
     }
 
     /// Takes one row that the caller has merged and that lies in the slices; for reads of single rows, and not for a
@@ -781,7 +813,9 @@ impl<'c> Reconciler<'c> {
         self.stats.note_expiry(last_expiry);
         self.garbage += purgeable;
         if seen == RowVisibility::default() {
-            self.garbage += u64::from(current.deletion.or(current.range_deletion).is_some());
+            let shadowed = u64::from(current.deletion.or(current.range_deletion).is_some());
+            self.garbage += shadowed;
+            self.shadowed += shadowed;
         }
         self.work += self.filter_work;
         current.has_rows |= live;

@@ -4,13 +4,14 @@ use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use cql_schema::Table;
 use cql_types::WriteTime;
 
 use super::Order;
 use super::partition_state::slices_up_to;
 use crate::clustering::{ClusteringKey, Slice};
 use crate::large::{RowPart, RowParts, generation_of_parts};
-use crate::range::RangeTombstones;
+use crate::range::{RangeTombstoneRef, RangeTombstones};
 use crate::row::{Deletion, RowRef};
 
 /// A cursor over rows of one partition, in the order of the command, without repeats.
@@ -95,6 +96,21 @@ pub trait RowSource {
         Ok(None)
     }
 
+    /// Seeks past rows that a deletion shadows entirely, as far as it can tell without reading them. `deleted` is the
+    /// latest one at its current row that the head of the partition has.
+    ///
+    /// Asked only where [`may_omit_shadowed`] allows it.
+    ///
+    /// # Errors
+    /// As [`RowSource::advance`].
+    fn skip_shadowed(
+        &mut self,
+        _deleted: Option<RangeTombstoneRef<'_>>,
+        _order: Order,
+    ) -> Result<(), Self::Error> {
+        Ok(())
+    }
+
     /// Goes forward to the first row at or behind `position` in reading order: not before it going
     /// forward, before it in reverse.
     ///
@@ -113,6 +129,13 @@ pub trait RowSource {
         }
         Ok(())
     }
+}
+
+/// Whether a read gives the same rows without the versions that a deletion shadows entirely. Counters and the generations of
+/// view rows are not merged by their write times alone.
+#[must_use]
+pub fn may_omit_shadowed(table: &Table) -> bool {
+    !table.is_counter() && !table.view.as_ref().is_some_and(|view| view.has_liveness())
 }
 
 /// Why a source has no more rows.
@@ -203,6 +226,14 @@ impl<S: RowSource + ?Sized> RowSource for &mut S {
         (**self).ranges(slice, order, bytes)
     }
 
+    fn skip_shadowed(
+        &mut self,
+        deleted: Option<RangeTombstoneRef<'_>>,
+        order: Order,
+    ) -> Result<(), Self::Error> {
+        (**self).skip_shadowed(deleted, order)
+    }
+
     fn seek(&mut self, position: &[u8], order: Order) -> Result<(), Self::Error> {
         (**self).seek(position, order)
     }
@@ -242,6 +273,14 @@ impl<S: RowSource + ?Sized> RowSource for Box<S> {
         bytes: usize,
     ) -> Result<Option<FirstRanges>, Self::Error> {
         (**self).ranges(slice, order, bytes)
+    }
+
+    fn skip_shadowed(
+        &mut self,
+        deleted: Option<RangeTombstoneRef<'_>>,
+        order: Order,
+    ) -> Result<(), Self::Error> {
+        (**self).skip_shadowed(deleted, order)
     }
 
     fn seek(&mut self, position: &[u8], order: Order) -> Result<(), Self::Error> {

@@ -225,10 +225,16 @@ impl StoredRanges {
     /// The deletion at a position. Positions near the one before cost no look-up.
     #[inline]
     pub fn covering(&mut self, position: &[u8]) -> Result<Option<Deletion>, StorageError> {
+        Ok(self.chunk_for(position)?.covering(position))
+    }
+
+    /// The only chunk that can have a range at a position.
+    #[inline]
+    pub fn chunk_for(&mut self, position: &[u8]) -> Result<&RangeTombstones, StorageError> {
         if position < &self.known.start[..] || &self.known.end[..] <= position {
             self.find(position)?;
         }
-        Ok(self.chunk.covering(position))
+        Ok(&self.chunk)
     }
 
     /// The ranges of a slice that come first in reading order, about so many bytes of them.

@@ -7,8 +7,8 @@
 //! A write merges with the row that is there, so a row that is overwritten often is one row, in memory and at flush.
 //! A large row is kept in parts, so that a write costs the parts that it touches, and not the row. A long value moves in
 //! without a copy.
-//! A deletion of a partition or range is only noted; reads apply it, and what it shadows goes at flush, or by
-//! [`Memtable::drop_shadowed_rows`].
+//! A deletion of a partition or range is only noted; reads apply it, and what it shadows goes at flush, by
+//! [`Memtable::drop_shadowed_rows`], or once a read has met it.
 //!
 //! Cost: one lookup in a hash index, then one in the rows of the partition; no lock anywhere.
 
@@ -26,7 +26,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use cql_mutation::{BorrowedMutation, LongCell, Mutation, PartitionUpdate, RowMutation};
+use cql_mutation::{
+    BorrowedMutation, ClusteringKey, LongCell, Mutation, PartitionUpdate, RowMutation,
+};
 use cql_types::{PartitionKey, Space, Token, WriteTime};
 use smallvec::SmallVec;
 
@@ -287,6 +289,14 @@ impl Memtable {
         self.spaces.enter(space, self.usage());
         if let Some(Slot::One(partition)) = self.partitions.get_mut(SpaceToken::new(space, token)) {
             resize(&mut self.bytes, partition.drop_shadowed_rows(), 0);
+        }
+    }
+
+    /// Frees those of some rows that the deletions of their partition hide, so that no further read passes them.
+    pub(crate) fn drop_rows_if_shadowed(&mut self, at: SpaceToken, rows: &[ClusteringKey]) {
+        self.spaces.enter(at.space(), self.usage());
+        if let Some(Slot::One(partition)) = self.partitions.get_mut(at) {
+            resize(&mut self.bytes, partition.drop_hidden_among(rows), 0);
         }
     }
 

@@ -31,6 +31,7 @@ mod raw_rows;
 pub(crate) mod row_cache;
 mod row_lookups;
 mod scan;
+mod shadowed;
 mod single;
 mod source;
 mod versions;
@@ -46,6 +47,7 @@ pub(crate) use copy::{Copied, CopyBudget, copy, copy_candidates};
 pub(crate) use direct::DirectSources;
 pub(crate) use raw_rows::read_raw_rows;
 pub(crate) use scan::{MergeScan, ScanPoll};
+pub(crate) use shadowed::{OldStretches, Skipper};
 pub use single::keys_of_single_rows;
 pub(crate) use single::{SingleKeys, read_single_rows};
 

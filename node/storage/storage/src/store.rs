@@ -51,6 +51,7 @@ use crate::error::{StorageError, WriteError};
 use crate::memtable::{Memtable, Origin, large_row_bytes};
 use crate::metrics::stats::{LogCounters, ShardCounters};
 use crate::node::Node;
+use crate::read::OldStretches;
 use crate::read::row_cache::AdmissionSampler;
 use crate::scheduling::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget, ShardBacklog};
 use crate::scheduling::cpu_priority::Urgency;
@@ -158,6 +159,7 @@ impl ShardStore {
             reported_bytes: Cell::new(0),
             cache_sampler: AdmissionSampler::default(),
             slice_backoff: SliceBackoff::new(),
+            old_stretches: Arc::new(OldStretches::new(&node.engine, &node.row_cache)),
             key_buffer: Cell::default(),
             attached: RefCell::default(),
             flushed: Cell::new(LogPosition::NONE),

@@ -15,7 +15,7 @@ use super::{Progress, Reconciler};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::header::RangeChunks;
 use crate::large::{CellPosition, RowPart, row_of_head};
-use crate::range::{RangeTombstoneRuns, RangeTombstones};
+use crate::range::{RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones};
 use crate::read::narrow::NarrowedRow;
 use crate::read::next_source::{Head, first_source};
 use crate::read::partition_state::{SlicePosition, slices_up_to};
@@ -458,6 +458,15 @@ impl<S: RowSource> RowSource for RecordingSource<'_, S> {
         bytes: usize,
     ) -> Result<Option<FirstRanges>, Self::Error> {
         self.source.ranges(slice, order, bytes)
+    }
+
+    /// Takes no row: the answer has the deletion, which leaves nothing of them.
+    fn skip_shadowed(
+        &mut self,
+        deleted: Option<RangeTombstoneRef<'_>>,
+        order: Order,
+    ) -> Result<(), Self::Error> {
+        self.source.skip_shadowed(deleted, order)
     }
 
     fn seek(&mut self, position: &[u8], order: Order) -> Result<(), Self::Error> {

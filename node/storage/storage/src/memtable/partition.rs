@@ -137,28 +137,48 @@ impl Partition {
         (before, row.heap_bytes())
     }
 
-    /// Removes its first rows, as far as range tombstones hide them and none is large; gives the bytes that they took.
+    /// Removes its first rows, as far as its deletions hide them and none is large; gives the bytes that they took.
     pub(super) fn drop_shadowed_rows(&mut self) -> usize {
         /// So that a deletion keeps the shard for a millisecond at most.
         const ROWS_MAX: usize = 4_096;
-        let Some(extras) = &self.extras else { return 0 };
-        let is_shadowed = |(key, row): &(&ClusteringKey, &Row)| {
-            let newest = row
-                .as_ref()
-                .max_timestamp()
-                .filter(|_| row.parts().is_none());
-            let deletion = extras.tombstones.covering(key.as_bytes());
-            deletion
-                .zip(newest)
-                .is_some_and(|(deletion, newest)| deletion.shadows(newest))
-        };
         let count = self
             .rows
             .after(None)
             .take(ROWS_MAX)
-            .take_while(is_shadowed)
+            .take_while(|(key, row)| self.hides_row(key, row))
             .count();
         self.rows.remove_first(count)
+    }
+
+    /// Removes those of some rows that its deletions hide; gives the bytes that they took.
+    pub(super) fn drop_hidden_among(&mut self, keys: &[ClusteringKey]) -> usize {
+        let mut freed = 0;
+        for key in keys {
+            if self.row(key).is_some_and(|row| self.hides_row(key, row)) {
+                freed += self.rows.remove_row(key);
+            }
+        }
+        freed
+    }
+
+    /// Whether it has a deletion of the partition or of a range.
+    pub(crate) fn has_own_deletions(&self) -> bool {
+        self.extras()
+            .is_some_and(|extras| extras.deletion.is_some() || !extras.tombstones.is_empty())
+    }
+
+    /// Whether a row is small, and the deletions of this memtable leave nothing of it.
+    pub(crate) fn hides_row(&self, key: &[u8], row: &Row) -> bool {
+        let deletion = self
+            .extras()
+            .and_then(|extras| extras.deletion.max(extras.tombstones.covering(key)));
+        deletion.is_some_and(|deletion| {
+            let newest = row
+                .as_ref()
+                .max_timestamp()
+                .filter(|_| row.parts().is_none());
+            newest.is_some_and(|newest| deletion.shadows(newest))
+        })
     }
 
     pub(crate) fn key(&self) -> &PartitionKey {

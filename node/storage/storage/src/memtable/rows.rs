@@ -134,6 +134,22 @@ impl Rows {
         freed
     }
 
+    /// Removes a row; gives the bytes that it took.
+    pub(super) fn remove_row(&mut self, key: &ClusteringKey) -> usize {
+        let removed = match self {
+            Self::One(only, _) => {
+                let count = usize::from(only == key);
+                return self.remove_first(count);
+            }
+            Self::Few(rows) => {
+                let at = rows.binary_search_by(|(found, _)| found.cmp(key));
+                at.ok().map(|at| rows.remove(at))
+            }
+            Self::Many(rows) => rows.remove_entry(key),
+        };
+        removed.map_or(0, |(key, row)| bytes(&key, &row))
+    }
+
     pub(super) fn between<'a>(
         &'a self,
         start: &[u8],

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use cql_mutation::{
     ClusteringKey, Order, PARTITION_END, PARTITION_START, PartitionHead, Partitions, ReadCommand,
-    RowBuilder, RowCopies, Slice,
+    RowBuilder, RowCopies, Slice, may_omit_shadowed,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token, length_usize};
@@ -18,6 +18,8 @@ use crate::space::SpaceRange;
 
 /// The most rows that one turn copies.
 const ROWS_MAX: usize = 8192;
+/// The fewest rows that one turn may copy, in all and of a partition.
+const ROWS_MIN: usize = 16;
 /// The most bytes that one turn copies.
 const BYTES_MAX: usize = 1 << 20;
 /// Rows for which there is space at once, if the partition has so many.
@@ -42,7 +44,7 @@ impl CopyBudget {
     /// turn of the same page.
     pub(crate) fn for_round(command: &ReadCommand, round: u32) -> Self {
         let wanted = command.page.rows.min(command.rows_left()).saturating_add(1);
-        let wanted = length_usize(wanted).clamp(16, ROWS_MAX);
+        let wanted = length_usize(wanted).clamp(ROWS_MIN, ROWS_MAX);
         // Beyond this many turns there are as many as one may have anyway.
         let doublings = round.min(ROWS_MAX.ilog2());
         Self {
@@ -105,6 +107,8 @@ pub(crate) struct Copied {
     /// The read must not go past the last partition of the list.
     pub(crate) extent: Extent,
     pub(crate) depends_on: LogPosition,
+    /// Copied rows that the deletions of their own memtable hide, by partition.
+    pub(crate) shadowed: Vec<(SpaceToken, Vec<ClusteringKey>)>,
 }
 
 /// Copies what the command wants, newest memtable first in `memtables`, until the budget is used up.
@@ -121,6 +125,7 @@ pub(crate) fn copy(
         memtables,
         budget,
         depends_on: LogPosition::NONE,
+        shadowed: Vec::new(),
     };
     let (partitions, ranges, extent) = match &command.partitions {
         Partitions::Keys(keys) => {
@@ -138,6 +143,7 @@ pub(crate) fn copy(
         ranges,
         extent,
         depends_on: copier.depends_on,
+        shadowed: copier.shadowed,
     })
 }
 
@@ -155,6 +161,7 @@ pub(crate) fn copy_candidates(
         memtables,
         budget,
         depends_on: LogPosition::NONE,
+        shadowed: Vec::new(),
     };
     let count = candidates.partitions.len();
     let mut partitions = Vec::with_capacity(count.min(PARTITIONS_MAX));
@@ -171,6 +178,7 @@ pub(crate) fn copy_candidates(
         ranges: None,
         extent: if is_all { Extent::All } else { Extent::Cut },
         depends_on: copier.depends_on,
+        shadowed: copier.shadowed,
     }
 }
 
@@ -180,6 +188,7 @@ struct Copier<'a> {
     memtables: &'a [&'a Memtable],
     budget: CopyBudget,
     depends_on: LogPosition,
+    shadowed: Vec<(SpaceToken, Vec<ClusteringKey>)>,
 }
 
 impl<'a> Copier<'a> {
@@ -357,11 +366,42 @@ impl<'a> Copier<'a> {
                 }
             }
             let share = self.budget.share(found.len() - at);
+            let before = self.budget.rows;
             if let Some(rows) = self.rows(partition, slices, share) {
                 copied.rows.push(rows);
             }
+            // Only the newest memtable can change, and the flushes of the others are under way.
+            if at == 0 && partition.has_own_deletions() && may_omit_shadowed(self.table) {
+                let count = before - self.budget.rows;
+                self.note_shadowed(SpaceToken::new(space, token), partition, slices, count);
+            }
         }
         copied
+    }
+
+    /// Looks for hidden rows among the `count` that were copied. A few cost a read too little to be worth it.
+    fn note_shadowed(
+        &mut self,
+        at: SpaceToken,
+        partition: &Partition,
+        slices: &[Slice],
+        count: usize,
+    ) {
+        if count < ROWS_MIN / 2 {
+            return;
+        }
+        let rows = slices
+            .iter()
+            .flat_map(|slice| partition.rows_between(&slice.start, &slice.end));
+        let hidden =
+            |(key, row): (&ClusteringKey, &Row)| partition.hides_row(key, row).then(|| key.clone());
+        let keys: Vec<ClusteringKey> = match self.command.order {
+            Order::Forward => rows.take(count).filter_map(hidden).collect(),
+            Order::Reverse => rows.rev().take(count).filter_map(hidden).collect(),
+        };
+        if keys.len() >= ROWS_MIN / 2 {
+            self.shadowed.push((at, keys));
+        }
     }
 
     fn rows(

@@ -216,6 +216,11 @@ impl RowCache {
         self.installs.epoch()
     }
 
+    /// Whether no ingest has written near a key since `epoch`, or is doing so.
+    pub(crate) fn is_unchanged_since(&self, key: &[u8], epoch: Epoch) -> bool {
+        self.installs.is_unchanged_since(key, epoch)
+    }
+
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
         xxh3_64_with_seed(key, self.seed)
     }

@@ -17,6 +17,7 @@ use super::RowKeys;
 use super::copy::{Copied, CopiedPartition, CopiedRows, Extent, hull, is_whole};
 use super::cursor::Cursor;
 use super::row_lookups::{RowLookups, StoredRow};
+use super::shadowed::Skipper;
 use super::source::{EngineRows, Source};
 use crate::error::StorageError;
 use crate::layout::key::{
@@ -40,6 +41,8 @@ pub(crate) struct MergeScan<'c> {
     command: &'c ReadCommand,
     reconciler: Reconciler<'c>,
     reader: Reader,
+    /// Each partition with a deletion gets a clone.
+    skipper: Skipper,
     copied: VecDeque<CopiedPartition>,
     ranges: VecDeque<(Vec<u8>, Vec<u8>)>,
     /// Whether the copies name all partitions that are read.
@@ -92,6 +95,7 @@ impl<'c> MergeScan<'c> {
         reconciler: Reconciler<'c>,
         copied: Copied,
         reader: Reader,
+        skipper: Skipper,
         statistics: &'c Statistics,
     ) -> Self {
         let horizon = match copied.extent {
@@ -135,6 +139,7 @@ impl<'c> MergeScan<'c> {
             command,
             reconciler,
             reader,
+            skipper,
             copied: copied.partitions.into(),
             ranges,
             is_listed: copied.ranges.is_none(),
@@ -321,6 +326,9 @@ impl<'c> MergeScan<'c> {
             ..
         } = opening;
         let stored_ranges = head.stored_ranges;
+        let has_deletions = head.deletion.is_some()
+            || !head.tombstones.is_empty()
+            || stored_ranges == RangeChunks::Present;
         if self
             .reconciler
             .begin_partition(Cow::Owned(key), token, head)
@@ -349,7 +357,7 @@ impl<'c> MergeScan<'c> {
                 Extent::Cut => SortedRows::cut(rows.rows),
             })
         }));
-        if let Some(rows) = self.engine_rows(&prefix, stored_ranges, candidates)? {
+        if let Some(rows) = self.engine_rows(&prefix, stored_ranges, has_deletions, candidates)? {
             sources.push(Source::Engine(Box::new(rows)));
         }
         self.open = Some(Open { sources, prefix });
@@ -421,6 +429,7 @@ impl<'c> MergeScan<'c> {
         &mut self,
         prefix: &PartitionPrefix,
         stored_ranges: RangeChunks,
+        has_deletions: bool,
         candidates: Option<RowKeys>,
     ) -> Result<Option<EngineRows>, StorageError> {
         let Some((start, end)) = hull(self.reconciler.slices()) else {
@@ -437,12 +446,18 @@ impl<'c> MergeScan<'c> {
         if let Some(rows) = candidates {
             let keys = rows.iter().map(|row| Bytes::from(prefix.row_position(row)));
             let cursor = Cursor::of_keys(&self.reader, keys.collect(), direction)?;
-            return Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges)));
+            return Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges, None)));
         }
+        let skipper = has_deletions.then(|| self.skipper.clone());
         if let (Some(mut cursor), Order::Forward) = (self.cursor.take(), self.command.order) {
             let from = prefix.row_position(start);
             cursor.seek(&from)?;
-            return Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges)));
+            return Ok(Some(EngineRows::new(
+                cursor,
+                prefix.clone(),
+                ranges,
+                skipper,
+            )));
         }
         let (start, end) = if is_whole(start, end) {
             prefix.rows()
@@ -450,7 +465,12 @@ impl<'c> MergeScan<'c> {
             prefix.rows_between(start, Some(end))
         };
         let cursor = Cursor::open(&self.reader, start, end, direction)?;
-        Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges)))
+        Ok(Some(EngineRows::new(
+            cursor,
+            prefix.clone(),
+            ranges,
+            skipper,
+        )))
     }
 
     /// Takes the scan over the range back and moves it behind the partition.

@@ -3,10 +3,12 @@
 use std::ops::Range;
 
 use cql_mutation::{
-    Deletion, FirstRanges, Order, RowPart, RowRef, RowSource, Slice, SortedRows, SourceEnd,
+    Deletion, FirstRanges, Order, RangeTombstoneRef, RowPart, RowRef, RowSource, Slice, SortedRows,
+    SourceEnd,
 };
 
 use super::cursor::Cursor;
+use super::shadowed::Skipper;
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::parts::StoredParts;
@@ -22,6 +24,8 @@ pub(super) struct EngineRows {
     parts: Option<Box<StoredParts>>,
     /// Range tombstones, if the partition has some.
     ranges: Option<StoredRanges>,
+    /// `None` if the partition has no deletion, or the cursor does not show every row.
+    skipper: Option<Skipper>,
 }
 
 impl EngineRows {
@@ -29,6 +33,7 @@ impl EngineRows {
         cursor: Cursor,
         prefix: PartitionPrefix,
         ranges: Option<StoredRanges>,
+        skipper: Option<Skipper>,
     ) -> Self {
         let mut rows = Self {
             cursor,
@@ -36,6 +41,7 @@ impl EngineRows {
             clustering: None,
             parts: None,
             ranges,
+            skipper,
         };
         rows.find_clustering();
         rows
@@ -59,6 +65,11 @@ impl EngineRows {
 
     #[inline]
     fn advance(&mut self) -> Result<(), StorageError> {
+        if let Some(skipper) = &mut self.skipper
+            && let Some((_, row)) = self.cursor.current()
+        {
+            skipper.note_passed(RowRef::trusted(row));
+        }
         self.cursor.advance()?;
         self.find_clustering();
         Ok(())
@@ -69,6 +80,7 @@ impl EngineRows {
         &mut self,
         mut take: impl FnMut(&[u8], RowRef<'_>) -> bool,
     ) -> Result<(), StorageError> {
+        self.skipper.iter_mut().for_each(Skipper::end_stretch);
         let prefix = &self.prefix;
         self.cursor.take_while(|key, value| {
             let clustering = prefix
@@ -94,7 +106,38 @@ impl EngineRows {
         self.parts.insert(parts).part(place)
     }
 
+    fn skip_shadowed(
+        &mut self,
+        deleted: Option<RangeTombstoneRef<'_>>,
+        order: Order,
+    ) -> Result<(), StorageError> {
+        let (Some(skipper), Some((key, _)), Some(clustering)) = (
+            &mut self.skipper,
+            self.cursor.current(),
+            self.clustering.clone(),
+        ) else {
+            return Ok(());
+        };
+        let position = key.get(clustering).unwrap_or_default();
+        let stored = match &mut self.ranges {
+            Some(ranges) => ranges.chunk_for(position)?.range_at(position),
+            None => None,
+        };
+        let latest = match (deleted, stored) {
+            (Some(one), Some(other)) if one.deletion < other.deletion => other,
+            (Some(one), _) | (None, Some(one)) => one,
+            (None, None) => return Ok(()),
+        };
+        let (start, end) = self.prefix.rows_between(latest.start, Some(latest.end));
+        let time = latest.deletion.timestamp;
+        let target = skipper.behind_shadowed(self.cursor.reader(), key, start..end, time, order);
+        self.cursor.seek(&target)?;
+        self.find_clustering();
+        Ok(())
+    }
+
     fn seek(&mut self, position: &[u8]) -> Result<(), StorageError> {
+        self.skipper.iter_mut().for_each(Skipper::end_stretch);
         let key = self.prefix.row_position(position);
         self.cursor.seek(&key)?;
         self.find_clustering();
@@ -176,6 +219,18 @@ impl RowSource for Source {
         ranges
             .map(|ranges| ranges.first(slice, order, bytes))
             .transpose()
+    }
+
+    fn skip_shadowed(
+        &mut self,
+        deleted: Option<RangeTombstoneRef<'_>>,
+        order: Order,
+    ) -> Result<(), StorageError> {
+        match self {
+            // The memtable drops the shadowed rows that a read has copied.
+            Self::Memory(_) => Ok(()),
+            Self::Engine(rows) => rows.skip_shadowed(deleted, order),
+        }
     }
 
     fn seek(&mut self, position: &[u8], order: Order) -> Result<(), StorageError> {

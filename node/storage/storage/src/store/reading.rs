@@ -16,7 +16,7 @@ use crate::layout::long_keys::Reader;
 use crate::memtable::Memtable;
 use crate::read::{
     self, CacheAccess, Candidates, Copied, CopyBudget, DirectSources, MergeScan, ReadOutput,
-    ScanPoll,
+    ScanPoll, Skipper,
 };
 use crate::space::{SpaceRange, space_of};
 use crate::statistics::shared::Statistics;
@@ -197,14 +197,25 @@ impl Shard {
         &self,
         round: &Round<'_>,
     ) -> Result<(T, LogPosition), StorageError> {
-        let (copied, reader) = self
+        let skipper = Skipper::new(&self.old_stretches, round.table);
+        let (mut copied, reader) = self
             .with_memtables(round.command.bypass_cache, |memtables, reader| {
                 Ok((round.copy(memtables)?, reader))
             })?;
+        for (at, rows) in std::mem::take(&mut copied.shadowed) {
+            self.active.borrow_mut().drop_rows_if_shadowed(at, &rows);
+        }
         let depends_on = copied.depends_on;
         let reconciler = T::reconciler(round.command, round.table);
         let statistics = &self.node.catalogs.statistics;
-        let mut scan = MergeScan::new(round.command, reconciler, copied, reader, statistics);
+        let mut scan = MergeScan::new(
+            round.command,
+            reconciler,
+            copied,
+            reader,
+            skipper,
+            statistics,
+        );
         while scan.poll()? == ScanPoll::Pending {
             if T::POLLS_SOCKETS {
                 tokio::task::yield_now().await;
@@ -221,7 +232,13 @@ impl Shard {
     ) -> Result<(T, LogPosition), StorageError> {
         let input = || {
             let statistics = Arc::clone(&self.node.catalogs.statistics);
-            (Arc::clone(round.table), round.command.clone(), statistics)
+            let skipper = Skipper::new(&self.old_stretches, round.table);
+            (
+                Arc::clone(round.table),
+                round.command.clone(),
+                skipper,
+                statistics,
+            )
         };
         let take = |memtables: &[&Memtable]| round.copy(memtables);
         on_thread(self, round.command.bypass_cache, input, take, merge::<T>).await
@@ -230,7 +247,7 @@ impl Shard {
 
 /// Merges copies of the memtables with their snapshot, on a read thread.
 async fn merge<T: RoundOutput>(
-    (table, command, statistics): &(Arc<Table>, ReadCommand, Arc<Statistics>),
+    (table, command, skipper, statistics): &(Arc<Table>, ReadCommand, Skipper, Arc<Statistics>),
     copied: Copied,
     reader: Reader,
 ) -> Result<(T, LogPosition), StorageError> {
@@ -240,6 +257,7 @@ async fn merge<T: RoundOutput>(
         T::reconciler(command, table),
         copied,
         reader,
+        skipper.clone(),
         statistics,
     );
     while scan.poll()? == ScanPoll::Pending {

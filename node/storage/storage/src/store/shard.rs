@@ -28,6 +28,7 @@ use crate::metrics::request_samples::RequestSampler;
 use crate::metrics::stats::{LogCounters, ShardCounters};
 use crate::metrics::table_activity::{Operation, ShardActivity};
 use crate::node::{Node, ReplayGroup};
+use crate::read::OldStretches;
 use crate::read::incomplete_rows::request_reader;
 use crate::read::row_cache::AdmissionSampler;
 use crate::scheduling::backpressure::{Admission, MemtableBudget, ShardBacklog};
@@ -61,6 +62,7 @@ pub(super) struct Shard {
     pub(super) reported_bytes: Cell<u64>,
     pub(super) cache_sampler: AdmissionSampler,
     pub(super) slice_backoff: SliceBackoff,
+    pub(super) old_stretches: Arc<OldStretches>,
     /// Spares each direct read the allocation of its partition's prefix.
     pub(super) key_buffer: Cell<Vec<u8>>,
     /// What other shards had accepted for tablets that are here now. Who made a memtable flushes it, and then it is gone.

@@ -53,6 +53,7 @@ mod read_threads;
 mod reads;
 mod real_engines;
 mod row_cache;
+mod skipping;
 mod spaces;
 mod start;
 mod syncs;
