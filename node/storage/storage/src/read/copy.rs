@@ -37,6 +37,8 @@ pub(crate) struct CopyBudget {
     rows: usize,
     bytes: usize,
     partitions: usize,
+    /// Of one partition in one memtable.
+    partition_rows: usize,
 }
 
 impl CopyBudget {
@@ -51,6 +53,7 @@ impl CopyBudget {
             rows: (wanted << doublings).min(ROWS_MAX),
             bytes: length_usize(command.page.bytes).min(BYTES_MAX),
             partitions: PARTITIONS_MAX,
+            partition_rows: partition_rows_wanted(command),
         }
     }
 
@@ -58,7 +61,7 @@ impl CopyBudget {
     /// took everything would leave the others, and so the read, a single row a turn.
     fn share(self, memtables: usize) -> Self {
         Self {
-            rows: self.rows.div_ceil(memtables),
+            rows: self.rows.div_ceil(memtables).min(self.partition_rows),
             bytes: self.bytes.div_ceil(memtables),
             ..self
         }
@@ -66,6 +69,21 @@ impl CopyBudget {
 
     fn is_used_up(self) -> bool {
         self.rows == 0 || self.bytes == 0 || self.partitions == 0
+    }
+}
+
+/// Enough rows for DISTINCT or PER PARTITION LIMIT, unless many are dead. A turn for which they are too few ends within the
+/// partition, so the next one takes all that its budget allows, as does a read with a filter.
+fn partition_rows_wanted(command: &ReadCommand) -> usize {
+    let resume = command.resume.as_ref();
+    let is_within = resume.is_some_and(|position| position.clustering.is_some());
+    let limit = command
+        .distinct
+        .then_some(1)
+        .or(command.per_partition_limit);
+    match limit.filter(|_| !is_within && command.filter.comparisons().is_empty()) {
+        Some(limit) => length_usize(limit).saturating_add(ROWS_MIN),
+        None => usize::MAX,
     }
 }
 
@@ -565,6 +583,43 @@ mod tests {
         assert!(bytes < PAGE + most, "{bytes} bytes");
         assert!(bytes > PAGE / 2, "{bytes} bytes");
         assert_eq!(copied.extent, Extent::Cut);
+    }
+
+    #[test]
+    fn the_limit_of_a_partition_bounds_its_copy() {
+        let table = Table::builder("ks", "t")
+            .partition_key("pk", CqlType::Int)
+            .clustering("ck", CqlType::Int, ComponentOrder::Asc)
+            .build()
+            .unwrap();
+        let (space, watermarks) = (Space(1025), Arc::new(PurgeWatermarks::before_replay()));
+        let mut memtable = Memtable::new(watermarks, PART_BYTES, Origin::Import);
+        for at in 0..20_000_u32 {
+            let key = PartitionKey::from_components(&[&(at % 10).to_be_bytes()]).unwrap();
+            let mut row = RowBuilder::new();
+            let row = row.liveness(Liveness::non_expiring(WriteTime(1))).take();
+            let update = PartitionUpdate::of_row(ClusteringKey::new(&at.to_be_bytes()), row);
+            memtable.apply(space, table.token(&key), key, update, LogPosition::NONE);
+        }
+        for (distinct, per_partition_limit) in [(true, None), (false, Some(3))] {
+            let all = Partitions::Range {
+                start: Bound::Unbounded,
+                end: Bound::Unbounded,
+            };
+            let command = ReadCommand {
+                distinct,
+                per_partition_limit,
+                ..ReadCommand::all_of(&table, all, Seconds(0))
+            };
+            let budget = CopyBudget::for_round(&command, 20);
+            let owned_ranges = [SpaceRange::whole(space)];
+            let copied = copy(&table, &command, &owned_ranges, &[&memtable], budget).unwrap();
+            assert_eq!((copied.partitions.len(), copied.extent), (10, Extent::All));
+            for partition in &copied.partitions {
+                let bytes = partition.rows[0].rows.heap_bytes();
+                assert!(bytes < 2_000, "{bytes} bytes");
+            }
+        }
     }
 
     #[test]

@@ -130,6 +130,34 @@ fn a_newer_row_that_is_imported_amid_shadowed_ones_is_found(
 }
 
 #[rstest]
+fn the_limit_of_a_partition_is_reached_behind_dead_rows(
+    #[values(0, 15, 16, 17, 18, 150)] dead: i32,
+) {
+    run(async {
+        let node = start("memory").await;
+        let (instance, deletion) = (&node.instance, node.deletion());
+        for pk in 0..10 {
+            node.write_rows(pk, 0..dead, |row| _ = row.delete_row(deletion))
+                .await;
+            node.fill(pk, dead..200, 1).await;
+        }
+        let keys = Partitions::Keys((0..10).map(key).collect());
+        let mut command = ReadCommand {
+            per_partition_limit: Some(2),
+            ..ReadCommand::all_of(&instance.table, keys, Seconds(0))
+        };
+        let found = seen(&instance.read(0, &command).await.unwrap().result);
+        assert_eq!(found.len(), 10);
+        for partition in found.into_values() {
+            assert!(partition.rows.into_keys().eq(dead..dead + 2));
+        }
+        (command.distinct, command.per_partition_limit) = (true, None);
+        let result = instance.read(0, &command).await.unwrap().result;
+        assert_eq!(result.row_count(), 10);
+    });
+}
+
+#[rstest]
 fn reads_under_deletions_agree_with_a_model(
     #[values("sstable", "memory")] engine: &str,
     #[values(1, 2, 3, 4)] seed: u64,
