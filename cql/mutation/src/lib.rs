@@ -100,7 +100,7 @@ pub use range::{
 };
 pub use read::{
     Candidates, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, DirectRead,
-    Filter, FilterColumn, FilterRow, FirstRanges, IndexedCondition, LiveRowSink, NamedRows,
+    Filter, FilterColumn, FilterRow, FirstRanges, InList, IndexedCondition, LiveRowSink, NamedRows,
     Narrowing, Nearest, Neighbour, Operator, Order, PageLimit, PartitionAction, PartitionHead,
     PartitionRows, Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult,
     ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, Rounds,

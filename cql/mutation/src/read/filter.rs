@@ -9,6 +9,7 @@ pub use cql_schema::ColumnId as FilterColumn;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
 use cql_types::{CqlType, ListIter, MapIter, PartitionKey, Seconds, TupleIter, compare};
 
+use super::in_list::InList;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint};
 use crate::collection::assemble_collection;
 use crate::row::{ColumnRef, RowRef};
@@ -53,7 +54,7 @@ pub enum Predicate {
     /// Stands in this relation to the operand.
     Compare(Operator, Bytes),
     /// Equals one of these.
-    In(Vec<Bytes>),
+    In(InList),
     /// A list or set has this element, or a map this value.
     Contains(Bytes),
     /// A map has this key.
@@ -407,7 +408,7 @@ impl Predicate {
         /// Operands, or letters of a pattern, that are compared as fast as a row is read.
         const OPERANDS: usize = 16;
         match self {
-            Self::In(operands) => 1 + (operands.len() / OPERANDS) as u64,
+            Self::In(operands) => 1 + u64::from(operands.len() > OPERANDS),
             Self::Like(pattern) => 1 + (pattern.len() / OPERANDS) as u64,
             Self::Not(predicate) | Self::Part(_, predicate) => predicate.work(),
             Self::Terms(terms) => 1 + terms.operands.len() as u64,
@@ -514,9 +515,7 @@ impl Predicate {
     fn holds(&self, ty: &CqlType, value: &[u8]) -> bool {
         match self {
             Self::Compare(operator, operand) => operator.accepts(compare(ty, value, operand)),
-            Self::In(operands) => operands
-                .iter()
-                .any(|operand| compare(ty, value, operand).is_eq()),
+            Self::In(operands) => operands.has_equal(ty, value),
             Self::Contains(operand) => match ty {
                 CqlType::List { element, .. } | CqlType::Set { element, .. } => {
                     let mut parts = ListIter::trusted(value).flatten();

@@ -397,7 +397,7 @@ proptest! {
         let operand = || Bytes::from_static(b"x");
         command.filter = [
             Predicate::Compare(Operator::GtEq, operand()),
-            Predicate::In(vec![operand(), Bytes::new()]),
+            Predicate::In(vec![operand(), Bytes::new()].into()),
             Predicate::Contains(operand()),
             Predicate::ContainsKey(operand()),
             Predicate::Entry { key: operand(), value: operand() },
@@ -499,10 +499,13 @@ fn limits_count_rows_that_pass_the_filter() {
         },
         Comparison {
             column: FilterColumn::Clustering(0),
-            predicate: Predicate::In(vec![
-                Bytes::from_static(&[0, 0, 0, 3]),
-                Bytes::from_static(&[0, 0, 0, 1]),
-            ]),
+            predicate: Predicate::In(
+                vec![
+                    Bytes::from_static(&[0, 0, 0, 3]),
+                    Bytes::from_static(&[0, 0, 0, 1]),
+                ]
+                .into(),
+            ),
         },
         Comparison {
             column: FilterColumn::PartitionKey(0),

@@ -281,7 +281,7 @@ impl Restrictions {
                 let Some(choice) = choice else { continue };
                 comparisons.push(Comparison {
                     column: column.id(),
-                    predicate: Predicate::In(choice.operands(&column.name, values, ctx)?),
+                    predicate: Predicate::In(choice.operands(&column.name, values, ctx)?.into()),
                 });
             }
         }
@@ -325,7 +325,7 @@ fn predicate<V: BindValues + ?Sized>(
     };
     Ok(match test {
         FilterTest::Compare(op, value) => Predicate::Compare(operator(*op), operand(value)?),
-        FilterTest::In(choice) => Predicate::In(choice.operands(name, values, ctx)?),
+        FilterTest::In(choice) => Predicate::In(choice.operands(name, values, ctx)?.into()),
         FilterTest::Contains(value) => Predicate::Contains(operand(value)?),
         FilterTest::ContainsKey(value) => Predicate::ContainsKey(operand(value)?),
         FilterTest::Entry(key, value) => Predicate::Entry {

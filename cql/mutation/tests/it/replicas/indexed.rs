@@ -53,7 +53,10 @@ fn condition() -> impl Strategy<Value = Comparison> {
             Predicate::Compare(Operator::Lt, Bytes::from_static(&[2])),
         ),
         compare(1, Predicate::Compare(Operator::Eq, one())),
-        compare(1, Predicate::Not(Box::new(Predicate::In(vec![one()])))),
+        compare(
+            1,
+            Predicate::Not(Box::new(Predicate::In(vec![one()].into()))),
+        ),
         compare(2, Predicate::Contains(one())),
         compare(2, Predicate::Contains(Bytes::from_static(&[2]))),
         compare(2, Predicate::Not(Box::new(Predicate::Contains(one())))),

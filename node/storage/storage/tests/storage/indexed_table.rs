@@ -366,7 +366,7 @@ impl Generator {
                     [Operator::Lt, Operator::LtEq, Operator::Gt, Operator::GtEq][at],
                     value,
                 ),
-                4 => Predicate::In(vec![value, self.value(name)]),
+                4 => Predicate::In(vec![value, self.value(name)].into()),
                 5 if name == "v" => Predicate::In((2..100).map(int).collect()),
                 _ => Predicate::Compare(Operator::Eq, value),
             },
