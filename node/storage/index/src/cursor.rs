@@ -148,6 +148,14 @@ impl Union {
         Self::new(lookup, std::iter::once(Source::Sorted(positions)), horizon)
     }
 
+    /// How many rows it has, if they were gathered from a range.
+    pub(super) fn gathered_rows(&self) -> Option<usize> {
+        match &self.cursors.first()?.source {
+            Source::Sorted(positions) => (!self.is_per_partition).then_some(positions.len()),
+            Source::Stored(_) | Source::Unflushed { .. } => None,
+        }
+    }
+
     /// The first position at or behind `target` that it has. Of a lookup per partition that is `target` itself if its partition
     /// has a posting, and else the beginning of the next such partition. Targets ascend.
     pub(super) fn seek<'a>(

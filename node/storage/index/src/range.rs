@@ -1,17 +1,19 @@
 //! The postings of a range of terms are not in the order of the table. So all of them are read, and the first positions kept.
 //!
 //! That may be dearer than filtering the rows. To find out, the rows are counted side by side with the postings: the search
-//! gives up when a scan of equal cost would have ended, or filled the page.
+//! gives up when a scan of equal cost would have ended, or filled the page. Beside other lookups, the rows
+//! are the candidates of those.
 
 use std::collections::BTreeSet;
 use std::ops::{Bound, ControlFlow, Range};
 
 use backend::Direction;
-use cql_mutation::Lookup;
+use cql_mutation::{Lookup, prefix_end};
+use cql_types::length_usize;
 use node_layout::error::StorageError;
 use node_layout::long_keys::{KeyScan, Reader};
 
-use super::cursor::{Meter, SEEK_WORK, Union};
+use super::cursor::{Meter, POSTINGS_PER_ROW, SEEK_WORK, Union};
 use super::layout::{ShortKey, StoredPosting, damaged_posting, partition_of};
 use super::memtable::PostingSet;
 use super::segment::Segment;
@@ -22,16 +24,17 @@ const BATCH: usize = 64;
 /// Postings that are read for each row that is counted. A scan takes longer for a row than a count does.
 const POSTINGS_PER_COUNTED_ROW: usize = 4;
 
-/// Postings that a range may have if another lookup can serve the read.
-const OPTIONAL_POSTINGS_MAX: usize = 1_024;
-
 /// Bytes of the positions that are kept.
 const BYTES_MAX: usize = 1 << 20;
 
 /// What serves the read if a range has too many postings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Alternative {
-    OtherLookup,
+    OtherLookups {
+        /// The most rows that the range can save this search.
+        rows_max: usize,
+        /// Cursors of the lookups whose candidates can be counted, each with its next target.
+        cursors: Vec<(Union, Vec<u8>)>,
+    },
     Scan,
 }
 
@@ -47,8 +50,9 @@ pub(super) struct RangeSearch<'a> {
     /// Later positions were left out.
     is_cut: bool,
     postings: usize,
-    /// The rows of the segment, and how many of them were counted.
+    /// The rows of the segment.
     rows: Option<KeyScan>,
+    /// The rows of the alternative that were counted.
     counted: usize,
 }
 
@@ -180,10 +184,27 @@ impl<'a> RangeSearch<'a> {
 
     async fn goes_on(&mut self, meter: &mut Meter) -> Result<bool, StorageError> {
         meter.yield_if_due().await;
-        match self.alternative {
-            Alternative::OtherLookup => Ok(self.postings < OPTIONAL_POSTINGS_MAX),
-            Alternative::Scan => self.is_scan_dearer(meter),
+        let Alternative::OtherLookups { rows_max, cursors } = &mut self.alternative else {
+            return self.is_scan_dearer(meter);
+        };
+        let affordable = self.postings.saturating_sub(BATCH) / length_usize(POSTINGS_PER_ROW);
+        if affordable > *rows_max {
+            return Ok(false);
         }
+        // The search ends at the last position that is kept, so the range saves no row behind that.
+        let horizon = self.positions.last().filter(|_| self.is_cut);
+        for _ in self.counted..affordable {
+            for (union, target) in &mut *cursors {
+                let found = union.seek(target, self.segment, self.reader, meter)?;
+                let found = found.filter(|found| horizon.is_none_or(|last| **found < last[..]));
+                let Some(next) = found.map(prefix_end) else {
+                    return Ok(false);
+                };
+                *target = next;
+            }
+        }
+        self.counted = affordable;
+        Ok(true)
     }
 
     fn is_scan_dearer(&mut self, meter: &mut Meter) -> Result<bool, StorageError> {

@@ -4,7 +4,7 @@
 //! unions seek to each other's positions, so the one with the fewest postings sets the pace.
 
 use bytes::Bytes;
-use cql_mutation::{Order, ReadCommand, Slice, TermSet, prefix_end};
+use cql_mutation::{Lookup, Order, ReadCommand, Slice, TermSet, prefix_end};
 use cql_types::{PartitionKey, decode_partition_key, decode_token, length_usize};
 use node_env::{InjectedBugs, injected_bug};
 use node_layout::error::StorageError;
@@ -23,6 +23,9 @@ const BYTES_MAX: usize = 1 << 20;
 
 /// A range keeps so many positions for each wanted candidate if other conditions may reject them.
 const SPARE_POSITIONS: usize = 4;
+
+/// A range may cost as much as so many rows, however few are wanted, since most candidates of other lookups may fail.
+const SAVED_ROWS_MIN: usize = 128;
 
 /// A search in progress.
 pub struct Search<'a> {
@@ -100,21 +103,34 @@ impl<'a> Search<'a> {
             ..=1 => self.wanted,
             _ => self.wanted * SPARE_POSITIONS,
         };
-        let mut unions = Vec::with_capacity(lookups.len());
-        for (at, lookup) in lookups.iter().enumerate() {
+        let (mut unions, mut ranges) = (Vec::with_capacity(lookups.len()), Vec::new());
+        for lookup in lookups {
             match &lookup.terms {
                 TermSet::Exact(terms) => unions.push(Union::of_terms(lookup, terms, segment)),
-                TermSet::Ranges(ranges) => {
-                    let is_last_chance = unions.is_empty() && at + 1 == lookups.len();
-                    let alternative = if is_last_chance {
-                        Alternative::Scan
-                    } else {
-                        Alternative::OtherLookup
-                    };
-                    let search = RangeSearch::new(lookup, segment, reader, alternative, kept);
-                    unions.extend(search.run(ranges, &mut self.meter).await?);
+                TermSet::Ranges(terms) => ranges.push((lookup, terms)),
+            }
+        }
+        // A narrow range comes first, since it may leave a wide one little to save.
+        if ranges.len() > 1 {
+            for (lookup, terms) in std::mem::take(&mut ranges) {
+                let alternative = other_lookups(lookups, &unions, segment, SAVED_ROWS_MIN);
+                let search = RangeSearch::new(lookup, segment, reader, alternative, kept);
+                match search.run(terms, &mut self.meter).await? {
+                    Some(union) => unions.push(union),
+                    None => ranges.push((lookup, terms)),
                 }
             }
+        }
+        let visits = length_usize(self.command.page.visits);
+        let rows_max = self.wanted.min(visits).max(SAVED_ROWS_MIN);
+        for (at, &(lookup, terms)) in ranges.iter().enumerate() {
+            let alternative = if unions.is_empty() && at + 1 == ranges.len() {
+                Alternative::Scan
+            } else {
+                other_lookups(lookups, &unions, segment, rows_max)
+            };
+            let search = RangeSearch::new(lookup, segment, reader, alternative, kept);
+            unions.extend(search.run(terms, &mut self.meter).await?);
         }
         Ok(unions)
     }
@@ -250,5 +266,27 @@ impl<'a> Search<'a> {
                 Ok(CandidatesEnd::Partition)
             }
         }
+    }
+}
+
+/// What serves a read without one more range. That saves no more rows than any of the other lookups has; how many rows
+/// one per partition has is not known.
+fn other_lookups(
+    lookups: &[Lookup],
+    unions: &[Union],
+    segment: &Segment,
+    rows_max: usize,
+) -> Alternative {
+    let cursors = lookups.iter().filter_map(|lookup| match &lookup.terms {
+        TermSet::Exact(terms) if !lookup.is_per_partition => {
+            let union = Union::of_terms(lookup, terms, segment);
+            Some((union, segment.start.clone()))
+        }
+        TermSet::Exact(_) | TermSet::Ranges(_) => None,
+    });
+    let gathered = unions.iter().filter_map(Union::gathered_rows);
+    Alternative::OtherLookups {
+        rows_max: gathered.fold(rows_max, usize::min),
+        cursors: cursors.collect(),
     }
 }

@@ -214,6 +214,32 @@ fn a_range_that_most_rows_satisfy_is_scanned() {
 }
 
 #[test]
+fn a_range_beside_another_lookup_is_read_while_it_costs_less_than_the_rows() {
+    use Operator::{Eq, Lt};
+    run(async {
+        let (_world, instance) = indexed(ROWS).await;
+        // 1,500 postings spare half of 1,000 rows, whether a range or some values name those.
+        let mut conditions = filter(&[("v", Lt, 50)]).filter.comparisons().to_vec();
+        let some = Predicate::In((0..10).map(int).collect());
+        conditions.push(comparison(&instance.table, "w", some));
+        let of_values = ReadCommand {
+            filter: conditions.into(),
+            ..filter(&[])
+        };
+        for command in [of_values, filter(&[("v", Lt, 50), ("w", Lt, 10)])] {
+            let result = read(&instance, &command).await;
+            assert_eq!((result.row_count(), result.stats.rows_scanned), (500, 500));
+        }
+        // 2,700 postings cost more than 100 rows.
+        let postings = || instance.shards[0].counters().postings_visited.get();
+        let before = postings();
+        let result = read(&instance, &filter(&[("v", Lt, 90), ("w", Eq, 1)])).await;
+        assert_eq!((result.row_count(), result.stats.rows_scanned), (90, 100));
+        assert!(postings() - before < 2_000, "{}", postings() - before);
+    });
+}
+
+#[test]
 fn a_search_ends_with_the_visits_of_its_page() {
     run(async {
         let (_world, instance) = indexed(ROWS).await;
