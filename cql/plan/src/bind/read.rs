@@ -4,8 +4,8 @@ use std::ops::{self, RangeBounds as _};
 
 use bytes::Bytes;
 use cql_mutation::{
-    Comparison, CrossPartitionOrder, Filter, Operator, PageLimit, Partitions, Position, Predicate,
-    ReadCommand, RowSelection, Slices, TermMatch, TermTest, is_prefix_pattern,
+    ColumnSet, Comparison, CrossPartitionOrder, Filter, Operator, PageLimit, Partitions, Position,
+    Predicate, ReadCommand, RowSelection, Slices, TermMatch, TermTest, is_prefix_pattern,
 };
 use cql_schema::Table;
 use cql_syntax as ast;
@@ -109,7 +109,7 @@ impl ReadPlan {
             partitions,
             slices,
             order: self.order,
-            columns: self.columns.clone(),
+            columns: self.bound_columns(values),
             statics: self.statics,
             distinct: self.distinct,
             filter: if names_partitions && self.restrictions.filters.is_empty() {
@@ -139,6 +139,28 @@ impl ReadPlan {
             nearest.bind(&mut command, values, ctx)?;
         }
         Ok(command)
+    }
+
+    /// The columns to read, now that the keys of elements such as `m[?]` are known.
+    #[inline]
+    fn bound_columns<V: BindValues + ?Sized>(&self, values: &V) -> ColumnSet {
+        if !self.projection.has_marker {
+            return self.columns.clone();
+        }
+        let mut columns = self
+            .projection
+            .columns_with(&|index| match values.get(index) {
+                Bound::Value(bytes) => Some(bytes),
+                Bound::Null | Bound::Unset => None,
+            });
+        let filters = &self.restrictions.filters;
+        for number in self.columns.iter() {
+            let is_filtered = filters.iter().any(|one| one.column.number == number);
+            if is_filtered || !columns.contains(number) {
+                columns.insert(number);
+            }
+        }
+        columns
     }
 
     /// How the rows of the answer must be put into order, if the command does not see to it.

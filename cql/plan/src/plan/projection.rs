@@ -336,12 +336,20 @@ impl Projection {
 
     /// The static and regular columns that the result needs, and of collections only the elements if it shows no more.
     pub(crate) fn columns(&self) -> ColumnSet {
+        self.columns_with(&|_| None)
+    }
+
+    /// As [`Projection::columns`], where `bound` gives the values of the markers that name elements.
+    pub(crate) fn columns_with<'t>(
+        &'t self,
+        bound: &dyn Fn(usize) -> Option<&'t [u8]>,
+    ) -> ColumnSet {
         let mut columns = ColumnSet::new();
         for (index, slot) in self.slots.iter().enumerate() {
             let mut keys = Vec::new();
             let only_elements = self
                 .terms()
-                .all(|term| is_elements_of(term, index, &mut keys));
+                .all(|term| is_elements_of(term, index, bound, &mut keys));
             if only_elements && !keys.is_empty() {
                 for key in keys {
                     columns.insert_element(slot.number, key);
@@ -470,24 +478,47 @@ fn memoize(term: &mut Term<Source>, slots: &[Slot], free: &mut Range<usize>) {
 }
 
 /// Whether a term shows no more of a slot than elements whose keys name them exactly; notes the keys.
-fn is_elements_of<'t>(term: &'t Term<Source>, slot: usize, keys: &mut Vec<&'t [u8]>) -> bool {
+fn is_elements_of<'t>(
+    term: &'t Term<Source>,
+    slot: usize,
+    bound: &dyn Fn(usize) -> Option<&'t [u8]>,
+    keys: &mut Vec<&'t [u8]>,
+) -> bool {
     match term {
         Term::Null | Term::Constant(_) | Term::Marker { .. } => true,
         Term::Column(Source::Cell(at) | Source::WriteTime(at) | Source::Ttl(at)) => *at != slot,
         Term::Column(_) => true,
-        Term::Parts { parts, .. } => parts.iter().all(|part| is_elements_of(part, slot, keys)),
+        Term::Parts { parts, .. } => parts
+            .iter()
+            .all(|part| is_elements_of(part, slot, bound, keys)),
         Term::Call(call) => {
-            if let ([Term::Column(Source::Cell(at)), Term::Constant(key)], [ty, ..]) =
+            if let ([Term::Column(Source::Cell(at)), key], [ty, ..]) =
                 (call.arguments.as_slice(), call.types.as_slice())
                 && *at == slot
                 && std::ptr::eq(call.function, &ELEMENT)
                 && is_named_by_key(ty)
+                && let Some(key) = key_bytes(key, bound)
             {
                 keys.push(key);
                 return true;
             }
             let mut arguments = call.arguments.iter();
-            arguments.all(|term| is_elements_of(term, slot, keys))
+            arguments.all(|term| is_elements_of(term, slot, bound, keys))
+        }
+    }
+}
+
+/// The bytes of a key that is the same for all rows, if they are known.
+fn key_bytes<'t>(
+    key: &'t Term<Source>,
+    bound: &dyn Fn(usize) -> Option<&'t [u8]>,
+) -> Option<&'t [u8]> {
+    match key {
+        Term::Constant(bytes) => Some(&**bytes),
+        // A value with parts may be normalized before it is compared.
+        Term::Marker { index, ty, .. } if ty.is_scalar() => bound(*index),
+        Term::Null | Term::Marker { .. } | Term::Column(_) | Term::Parts { .. } | Term::Call(_) => {
+            None
         }
     }
 }

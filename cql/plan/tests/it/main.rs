@@ -1,5 +1,6 @@
 //! The integration tests of this crate, as one program, so that they are linked once.
 
+mod elements;
 mod golden;
 mod literals;
 mod names;
