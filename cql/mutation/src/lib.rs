@@ -85,7 +85,7 @@ pub use large::{
     merge_heads, merge_window, purge, row_of_head, shadow, shadow_part, single_cells,
 };
 pub use list_equality::ListEquality;
-pub use merge::{Shadowed, merge, replaces};
+pub use merge::{SHORT_ROW_BYTES, Shadowed, is_worth_deferring, merge, replaces};
 pub use mutation::{
     MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition, is_one_partition,
 };
@@ -105,7 +105,8 @@ pub use read::{
     PartitionRows, Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult,
     ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, Rounds,
     RowCopies, RowName, RowRead, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd,
-    Statics, WrittenRows, is_prefix_pattern, may_omit_shadowed, reconcile, reconcile_narrowed,
+    Statics, WrittenRows, is_prefix_pattern, may_omit_shadowed, merge_wanted, reconcile,
+    reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, PlainRow,

@@ -16,7 +16,7 @@ use std::cmp::Ordering;
 use cql_schema::ColumnNumber;
 use cql_types::WriteTime;
 
-use crate::row::{ComplexRef, Deletion, Header, RawColumn, RowBuf, RowRef, RowWriter};
+use crate::row::{ComplexRef, Deletion, Elements, Header, RawColumn, RowBuf, RowRef, RowWriter};
 use crate::view::liveness::{self, LIVENESS};
 
 /// Appends the row that `a` and `b` are together.
@@ -171,6 +171,46 @@ pub(crate) fn replaces_plain(new: (WriteTime, u64), old: RowRef<'_>) -> Option<b
     (new_time > old_time).then_some(old_columns & !new_columns == 0)
 }
 
+/// A row of up to so many bytes is always merged and read whole.
+pub const SHORT_ROW_BYTES: usize = 2 << 10;
+
+/// From so much [work](merge_work) on, it pays to leave columns alone.
+pub(crate) const COSTLY_WORK: usize = 1 << 10;
+
+/// About what it costs to merge a column, in bytes of elements. Those are decoded, whereas a value is only copied.
+pub(crate) const fn merge_work(column: &RawColumn<'_>) -> usize {
+    if column.is_complex() {
+        column.bytes.len()
+    } else {
+        8 + column.bytes.len() / 32
+    }
+}
+
+/// Whether `new` is better kept beside `old` than merged into it: it is far shorter, and leaves much of `old` as it is.
+///
+/// This never holds for view rows with a generation, which must be merged in their order.
+#[must_use]
+pub fn is_worth_deferring(new: RowRef<'_>, old: RowRef<'_>) -> bool {
+    if 4 * new.as_bytes().len() > old.as_bytes().len() || new.deletion().is_some() {
+        return false;
+    }
+    let (mut written, mut work) = (new.raw_columns().peekable(), 0);
+    for column in old.raw_columns() {
+        if column.number == LIVENESS {
+            return false;
+        }
+        while written.next_if(|new| new.number < column.number).is_some() {}
+        let is_replaced = written.peek().is_some_and(|new| {
+            new.number == column.number
+                && (!new.is_complex() || new.complex().is_some_and(|new| new.deletion.is_some()))
+        });
+        if !is_replaced {
+            work += merge_work(&column);
+        }
+    }
+    work >= COSTLY_WORK && new.cell(LIVENESS).is_none()
+}
+
 /// The rest of a row under a deletion that is not part of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shadowed {
@@ -270,11 +310,12 @@ impl Sink<'_, '_> {
         }
     }
 
-    fn complex(
+    /// Elements of the longer side that the other does not touch are copied as they lie, if the base time stays.
+    fn complex<'r>(
         &mut self,
         number: ColumnNumber,
-        a: Option<ComplexRef<'_>>,
-        b: Option<ComplexRef<'_>>,
+        a: Option<ComplexRef<'r>>,
+        b: Option<ComplexRef<'r>>,
     ) {
         self.has_liveness |= number == LIVENESS;
         let deletion = a.and_then(|a| a.deletion).max(b.and_then(|b| b.deletion));
@@ -284,23 +325,40 @@ impl Sink<'_, '_> {
             self.writer
                 .open_complex(number, Some(deletion), deletion.timestamp, self.out);
         }
-        let mut left = a.map(|a| a.elements()).into_iter().flatten().peekable();
-        let mut right = b.map(|b| b.elements()).into_iter().flatten().peekable();
+        let bytes = |side: Option<ComplexRef<'_>>| side.map_or(0, |side| side.body_bytes());
+        let (long, short) = if bytes(a) < bytes(b) { (b, a) } else { (a, b) };
+        // All elements of a column are newer than its own deletion.
+        let is_unshadowed = inside.0 <= Bound::of(long.and_then(|long| long.deletion)).0;
+        let mut left = long.map_or(Elements::NONE, |long| long.elements());
+        let mut right = short.map_or(Elements::NONE, |short| short.elements());
+        let mut y = right.next();
         loop {
-            let order = match (left.peek(), right.peek()) {
+            if is_unshadowed
+                && self.writer.is_open()
+                && self.writer.known_base() == Some(left.base_time())
+            {
+                let untouched = left.pass_before(y.map(|(path, _)| path));
+                self.out.extend_from_slice(untouched);
+            }
+            let mut behind = left.clone();
+            let x = behind.next();
+            let order = match (x, y) {
                 (None, None) => break,
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
-                (Some((x, _)), Some((y, _))) => x.cmp(y),
+                (Some((one, _)), Some((other, _))) => one.cmp(other),
             };
             let next = match order {
-                Ordering::Less => left.next(),
-                Ordering::Greater => right.next(),
-                Ordering::Equal => left
-                    .next()
-                    .zip(right.next())
-                    .map(|((path, a), (_, b))| (path, a.winner(b))),
+                Ordering::Less => x,
+                Ordering::Greater => y,
+                Ordering::Equal => x.zip(y).map(|((path, a), (_, b))| (path, a.winner(b))),
             };
+            if order.is_le() {
+                left = behind;
+            }
+            if order.is_ge() {
+                y = right.next();
+            }
             let Some((path, cell)) = next else { break };
             if inside.is_newer(cell.timestamp) {
                 if !self.writer.is_open() {

@@ -47,6 +47,7 @@ mod rows;
 mod scorer;
 mod selection;
 mod source;
+mod wanted;
 
 pub use align::reconcile_narrowed;
 pub use candidates::Candidates;
@@ -74,3 +75,4 @@ pub use rows::{PartitionRows, ReplicaRows};
 pub use scorer::Scorer;
 pub use selection::RowSelection;
 pub use source::{FirstRanges, RowCopies, RowSource, SortedRows, SourceEnd, may_omit_shadowed};
+pub use wanted::merge_wanted;

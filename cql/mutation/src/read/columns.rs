@@ -6,8 +6,7 @@ use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint}
 
 /// A set of column numbers; up to 64 columns take no allocation, and asking costs a shift.
 ///
-/// Of some columns no more than single elements may be wanted. That counts where a column is large: then the others
-/// are not read. A small one comes whole.
+/// Of some columns no more than single elements may be wanted, and then the others are not read.
 #[derive(Debug, Default)]
 pub struct ColumnSet {
     first: u64,
@@ -117,6 +116,12 @@ impl ColumnSet {
             Some(index) => self.rest.get(index).copied().unwrap_or(0),
         };
         word & (1 << (number.0 % 64)) != 0
+    }
+
+    /// Whether the set has a column with all its elements.
+    #[inline]
+    pub(super) fn has_whole(&self, number: ColumnNumber) -> bool {
+        self.contains(number) && self.elements(number).next().is_none()
     }
 
     /// Whether the set has a cell: its column as a whole, or this element.

@@ -10,14 +10,15 @@ use std::ops::ControlFlow;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token, length_usize};
 
-use super::emit::{RowFilterView, gc_before, write_visible};
+use super::emit::{RowFilterView, gc_before};
 use super::partition_state::slices_after;
 use super::plain_rows::work_of;
 use super::result::{partition_item_len, put_partition, put_row, row_item_len};
+use super::wanted::{merge_for_reader, write_wanted};
 use super::{ColumnSet, Position, ReadCommand, ReadResult, ReadStats};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::range::{RangeTombstoneRuns, RangeTombstones};
-use crate::row::{Deletion, PlainRow, RowRef, WantedCells};
+use crate::row::{Deletion, PlainRow, RowBuf, RowRef, WantedCells};
 
 /// The most work of a read. A plain row counts one, any other two, and each 4 KiB of it one more.
 const WORK_MAX: u64 = 512;
@@ -246,6 +247,13 @@ impl<'c> DirectRead<'c> {
         self.offer_any(key, row)
     }
 
+    /// Merges as much of the next row as the read needs, to be offered. Returns `None` if the caller is to merge it whole.
+    pub fn merge_needed(&mut self, key: &[u8], versions: &[RowRef<'_>]) -> Option<RowBuf> {
+        let row = merge_for_reader(versions, &self.view(self.tombstones.covering(key)))?;
+        self.work += work_of(versions.iter().map(|row| row.as_bytes().len()).sum());
+        Some(row)
+    }
+
     /// Declines the read for a reason of the caller.
     pub const fn decline(&mut self) {
         self.rest = Rest::Declined;
@@ -292,6 +300,20 @@ impl<'c> DirectRead<'c> {
         }
     }
 
+    #[inline]
+    fn view(&self, of_range: Option<Deletion>) -> RowFilterView<'_> {
+        RowFilterView {
+            now: self.command.now,
+            gc_before: gc_before(self.table, self.command.now),
+            known: &self.known,
+            wanted: &self.wanted,
+            wants_all: self.wanted.has_columns_of(&self.known),
+            void: self.table.void(),
+            needs_liveness: needs_liveness(self.table),
+            bound: self.deletion.max(of_range).map(|found| found.timestamp),
+        }
+    }
+
     #[inline(never)]
     fn offer_any(&mut self, key: &[u8], row: RowRef<'_>) -> ControlFlow<()> {
         if row.is_head() {
@@ -305,20 +327,10 @@ impl<'c> DirectRead<'c> {
             self.stats.tombstones += 1;
         }
         self.range_deletion = of_range;
-        let view = RowFilterView {
-            now: self.command.now,
-            gc_before: gc_before(self.table, self.command.now),
-            known: &self.known,
-            wanted: &self.wanted,
-            wants_all: self.wanted.has_columns_of(&self.known),
-            void: self.table.void(),
-            needs_liveness: needs_liveness(self.table),
-            bound: self.deletion.max(of_range).map(|found| found.timestamp),
-        };
         let mut visible = std::mem::take(&mut self.visible);
         visible.clear();
         visible.reserve(row.as_bytes().len());
-        let seen = write_visible(row, &view, &mut visible);
+        let seen = write_wanted(row, &self.view(of_range), &mut visible);
         self.stats.tombstones += seen.tombstones;
         self.stats.note_expiry(seen.last_expiry);
         if self.stats.tombstones >= self.command.page.tombstones {

@@ -43,7 +43,7 @@ impl RowFilterView<'_> {
     }
 
     /// Whether a reader could see a cell, if its column was wanted.
-    fn is_visible(&self, column: ColumnNumber, cell: &CellRef<'_>) -> bool {
+    pub(super) fn is_visible(&self, column: ColumnNumber, cell: &CellRef<'_>) -> bool {
         let gone_until = self.bound.max(self.void_until(column));
         self.known.contains(column)
             && gone_until.is_none_or(|until| cell.timestamp > until)
@@ -277,12 +277,13 @@ fn write_cell_by_cell(
         is_deleted |= complex
             .deletion
             .is_some_and(|deletion| is_newer(deletion.timestamp));
+        let is_whole = view.wanted.has_whole(number);
         for (path, cell) in complex.elements() {
             if !is_newer(cell.timestamp) {
                 continue;
             }
             let live = seen.count(&cell, view);
-            if live && wanted {
+            if live && (is_whole || view.wanted.has_cell(number, Some(path))) {
                 if !writer.is_open() {
                     writer.open_complex(number, None, cell.timestamp, out);
                 }

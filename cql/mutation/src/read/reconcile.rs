@@ -26,12 +26,13 @@ use std::sync::Arc;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Seconds, Token, length_u32};
 
-use super::emit::{RowFilterView, RowVisibility, gc_before, write_visible};
+use super::emit::{RowFilterView, RowVisibility, gc_before};
 use super::large::{LargeRead, LargeStep, outdated_sources};
 use super::next_source::{Head, NextSource, first_source};
 use super::partition_state::{PartitionState, SlicePosition, slices_after};
 use super::plain_rows::{PlainSlice, work_of};
 use super::result::{ITEM_ROW, ITEM_STATIC_ONLY};
+use super::wanted::{merge_for_reader, write_wanted};
 use super::{
     ColumnSet, FilterRow, Position, ReadCommand, ReadResult, ReadStats, RowSource, Statics,
     may_omit_shadowed,
@@ -40,7 +41,7 @@ use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::put_bytes;
 use crate::header::RangeChunks;
 use crate::large::{PART_BYTES, RowPart, RowParts, head_of, merge_heads};
-use crate::merge::{merge, replaces};
+use crate::merge::{SHORT_ROW_BYTES, merge, replaces};
 use crate::range::RangeTombstoneRuns;
 use crate::row::{Deletion, RowBuf, RowRef};
 use retain::RetainedRows;
@@ -493,6 +494,15 @@ impl<'c> Reconciler<'c> {
         self.emit_row(key, row)
     }
 
+    /// Merges as much of a row of the current partition as the read needs. Returns `None` if it is to be merged whole.
+    pub fn merge_needed(&mut self, key: &[u8], versions: &[RowRef<'_>]) -> Option<RowBuf> {
+        let current = self.current.as_ref()?;
+        let deletion = current.deletion.max(current.range_deletion_at(key));
+        let row = merge_for_reader(versions, &self.view(deletion))?;
+        self.work += work_of(versions.iter().map(|row| row.as_bytes().len()).sum());
+        Some(row)
+    }
+
     /// Ends the current partition: it may yet show its static row.
     pub fn close_partition(&mut self) -> Progress {
         let Some(current) = &mut self.current else {
@@ -554,7 +564,7 @@ impl<'c> Reconciler<'c> {
         };
         let (mut out, seen) = large.unwrap_or_else(|| {
             let mut out = Vec::new();
-            let seen = write_visible(row.as_ref(), &self.view(head.deletion), &mut out);
+            let seen = write_wanted(row.as_ref(), &self.view(head.deletion), &mut out);
             (out, seen)
         });
         self.stats.tombstones += seen.tombstones;
@@ -628,6 +638,19 @@ impl<'c> Reconciler<'c> {
             }
             self.large = Some(Box::new(large));
             return Ok(Progress::Budget);
+        }
+        if versions().any(|row| row.as_bytes().len() > SHORT_ROW_BYTES)
+            && let Some(row) = self.merge_needed(&key, &Vec::from_iter(versions()))
+        {
+            for source in sources.iter_mut() {
+                if source
+                    .current()
+                    .is_some_and(|(found, _)| found == key.as_bytes())
+                {
+                    source.advance()?;
+                }
+            }
+            return Ok(self.emit_row(&key, row.as_ref()));
         }
         let mut merged = std::mem::take(&mut self.merged);
         merged.clear();
@@ -757,7 +780,7 @@ impl<'c> Reconciler<'c> {
         self.work += work_of(row.as_bytes().len());
         let (begun, deletion) = self.begin_row(key);
         let mut out = std::mem::take(&mut self.out);
-        let seen = write_visible(row, &self.view(deletion), &mut out);
+        let seen = write_wanted(row, &self.view(deletion), &mut out);
         self.out = out;
         self.end_row(key, begun, seen)
     }

@@ -51,6 +51,11 @@ impl<'a> ComplexRef<'a> {
         }
     }
 
+    /// The bytes of its elements.
+    pub(crate) const fn body_bytes(&self) -> usize {
+        self.body.len()
+    }
+
     /// The elements, ascending by the bytes of their path.
     #[must_use]
     pub const fn elements(&self) -> Elements<'a> {
@@ -136,7 +141,12 @@ pub struct Elements<'a> {
     reader: Reader<'a>,
 }
 
+/// A search compares the path of at least one in so many elements.
+const STRIDE_MAX: usize = 32;
+
 impl<'a> Elements<'a> {
+    pub(crate) const NONE: Self = Self::new(WriteTime(0), &[]);
+
     pub(super) const fn new(base: WriteTime, body: &'a [u8]) -> Self {
         Self {
             base,
@@ -147,6 +157,47 @@ impl<'a> Elements<'a> {
     pub(super) const fn rest(&self) -> &'a [u8] {
         self.reader.rest()
     }
+
+    /// The time from which the write times in its bytes count.
+    pub(crate) const fn base_time(&self) -> WriteTime {
+        self.base
+    }
+
+    /// Passes the elements before a path, or else all, and returns their bytes. It decodes none of them.
+    pub(crate) fn pass_before(&mut self, path: Option<&[u8]>) -> &'a [u8] {
+        let all = self.reader.rest();
+        let Some(path) = path else {
+            self.reader = Reader::new(&[]);
+            return all;
+        };
+        let mut stride = 1;
+        loop {
+            let mut ahead = self.reader;
+            let last = (1..stride)
+                .try_for_each(|_| skip_element(&mut ahead).map(|_| ()))
+                .and_then(|()| skip_element(&mut ahead));
+            if last.is_some_and(|last| last < path) {
+                self.reader = ahead;
+                stride = STRIDE_MAX.min(2 * stride);
+            } else if stride > 1 {
+                stride = 1;
+            } else {
+                return all.get(..all.len() - self.reader.len()).unwrap_or_default();
+            }
+        }
+    }
+}
+
+/// Steps over an element, and returns its path.
+#[inline]
+fn skip_element<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
+    let head = reader.byte()?;
+    let path = reader.bytes()?;
+    if head & HEAD_TIME != 0 {
+        while reader.byte()? >= 0x80 {}
+    }
+    skip_cell(head, reader)?;
+    Some(path)
 }
 
 impl<'a> Iterator for Elements<'a> {

@@ -2,7 +2,7 @@
 //!
 //! Several elements of one row may have the same term, so an entry has a hidden element for each of them.
 
-use cql_schema::{Column, IndexTarget, Table, View};
+use cql_schema::{Column, ColumnNumber, IndexTarget, Table, View};
 use cql_types::{CqlType, Seconds};
 use smallvec::{SmallVec, smallvec};
 
@@ -17,6 +17,18 @@ pub(super) struct Term<'a> {
     /// A key, a value, or both.
     pub(super) values: SmallVec<[&'a [u8]; 2]>,
     hidden_path: [u8; 8],
+}
+
+/// The sorted paths of a write to a collection. Returns `None` if its deletions can change other elements too.
+pub(super) fn named_paths(written: RowRef<'_>, number: ColumnNumber) -> Option<Vec<&[u8]>> {
+    match written.cell(number) {
+        Some(ColumnRef::Complex(complex))
+            if complex.deletion.is_none() && written.deletion().is_none() =>
+        {
+            Some(complex.elements().map(|(path, _)| path).collect())
+        }
+        Some(ColumnRef::Complex(_) | ColumnRef::Simple(_)) | None => None,
+    }
 }
 
 /// An indexed collection.
@@ -34,7 +46,7 @@ impl IndexedElements<'_> {
         now: Seconds,
         mut add: impl FnMut(&Term<'_>, RowBuf, bool),
     ) {
-        let named = self.named_paths(change.written);
+        let named = named_paths(change.written, self.column.number);
         let changed = |row| self.elements(row, named.as_deref());
         let winners = Vec::from_iter(changed(change.new));
         let winner = |path: &[u8]| {
@@ -59,18 +71,6 @@ impl IndexedElements<'_> {
                 row.element(View::ELEMENTS, &term.hidden_path, without_value(cell));
                 add(&term, row.finish(), false);
             }
-        }
-    }
-
-    /// The sorted paths of a write. Returns `None` if its deletions can change other elements too.
-    fn named_paths<'r>(&self, written: RowRef<'r>) -> Option<Vec<&'r [u8]>> {
-        match written.cell(self.column.number) {
-            Some(ColumnRef::Complex(complex))
-                if complex.deletion.is_none() && written.deletion().is_none() =>
-            {
-                Some(complex.elements().map(|(path, _)| path).collect())
-            }
-            Some(ColumnRef::Complex(_) | ColumnRef::Simple(_)) | None => None,
         }
     }
 

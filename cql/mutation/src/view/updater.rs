@@ -6,7 +6,7 @@ use cql_schema::{ColumnNumber, IndexTarget, Table, View, ViewKind};
 use cql_types::{KeyError, Seconds, WriteTime};
 
 use super::change::{NOTHING, RowChange, for_each_change, written_rows};
-use super::elements::IndexedElements;
+use super::elements::{IndexedElements, named_paths};
 use super::key::{ViewKey, of_index, of_view};
 use super::liveness::LIVENESS;
 use super::row::{
@@ -130,6 +130,45 @@ impl ViewUpdater {
     /// The base columns that it needs of stored rows.
     pub fn columns(&self) -> impl Iterator<Item = ColumnNumber> {
         self.projection.copied.iter().chain(self.key_cell)
+    }
+
+    /// Adds the cells that it needs of the rows that a write changes: its [columns](Self::columns), but of an indexed
+    /// collection only the elements that the write names, if those are few and no other can change.
+    pub fn add_needed_cells(&self, update: &PartitionUpdate, cells: &mut ColumnSet) {
+        match self.named_elements(update) {
+            Some((number, paths)) => {
+                for path in paths {
+                    cells.insert_element(number, path);
+                }
+            }
+            None => self.columns().for_each(|number| cells.insert(number)),
+        }
+    }
+
+    fn named_elements<'u>(
+        &self,
+        update: &'u PartitionUpdate,
+    ) -> Option<(ColumnNumber, Vec<&'u [u8]>)> {
+        let is_of_elements = match self.definition.kind {
+            ViewKind::Index { target, .. } => target != IndexTarget::Whole,
+            ViewKind::Unique { .. } | ViewKind::Materialized(_) => false,
+        };
+        if !is_of_elements || update.deletion.is_some() || !update.tombstones.is_empty() {
+            return None;
+        }
+        let (number, mut paths) = (self.key_cell?, Vec::new());
+        for (_, row) in written_rows(update) {
+            if self.is_affected_by_row(row.as_ref()) {
+                paths.extend(named_paths(row.as_ref(), number)?);
+            }
+        }
+        (paths.len() <= NAMED_ELEMENTS_MAX).then_some((number, paths))
+    }
+
+    /// Whether it may write a cell of any column back to the base table, and so is best given whole rows.
+    #[must_use]
+    pub const fn prefers_whole_rows(&self) -> bool {
+        self.follows_spelling
     }
 
     /// Whether a write may change the view. If not, nothing needs to be read for it.
@@ -432,6 +471,9 @@ impl ViewUpdater {
         }
     }
 }
+
+/// Each named element is looked up alone, in each row of a write, so for more of them the whole collection is read.
+const NAMED_ELEMENTS_MAX: usize = 64;
 
 /// About what the liveness column takes in a row.
 const LIVENESS_BYTES: usize = 24;

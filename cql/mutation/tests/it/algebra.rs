@@ -1,9 +1,12 @@
 //! Merging as algebra, down to the bytes.
 
+use std::collections::BTreeMap;
+
 use cql_mutation::{
-    Deletion, Mutation, PurgePolicy, Purged, RangeTombstone, RangeTombstoneRuns, RangeTombstones,
-    Row, RowBuf, RowBuilder, RowRef, Shadowed, purge, shadow,
+    CellRef, Deletion, Liveness, Mutation, PurgePolicy, Purged, RangeTombstone, RangeTombstoneRuns,
+    RangeTombstones, Row, RowBuf, RowBuilder, RowRef, Shadowed, purge, shadow,
 };
+use cql_schema::ColumnNumber;
 use cql_types::{Partitioner, Seconds, WriteTime};
 use proptest::prelude::*;
 
@@ -246,5 +249,47 @@ fn an_insert_keeps_the_columns_that_it_does_not_overwrite() {
                 assert_eq!(new.into_merged(&old).as_bytes(), by_cell);
             }
         }
+    }
+}
+
+/// A row with a marker, and a set with a deletion and the write times of its elements.
+fn row_of_set(marker: i64, deleted: i64, elements: &BTreeMap<u16, i64>) -> RowBuf {
+    let (mut row, number) = (RowBuilder::new(), ColumnNumber(2));
+    row.liveness(Liveness::non_expiring(WriteTime(marker)));
+    let deletion = Deletion {
+        timestamp: WriteTime(deleted),
+        deleted_at: Seconds(1),
+    };
+    row.collection_deletion(number, deletion);
+    for (element, time) in elements {
+        let cell = match time % 3 {
+            0 => CellRef::live(WriteTime(*time), b"v"),
+            1 => CellRef::expiring(WriteTime(*time), 200, Seconds(9), b"v"),
+            _ => CellRef::tombstone(WriteTime(*time), Seconds(1)),
+        };
+        row.element(number, &element.to_be_bytes(), cell);
+    }
+    row.finish()
+}
+
+proptest! {
+    /// With equal markers the base time stays, and runs of elements are copied as they lie.
+    #[test]
+    fn long_collections_merge_element_by_element(
+        long in prop::collection::btree_map(0..1_000_u16, 0..300_i64, 0..400),
+        short in prop::collection::btree_map(0..1_000_u16, 0..300_i64, 0..8),
+        markers in (0..2_i64, 0..2_i64),
+        deleted in (0..30_i64, 0..30_i64),
+    ) {
+        let a = row_of_set(markers.0, deleted.0, &long);
+        let b = row_of_set(markers.1, deleted.1, &short);
+        let mut all = long;
+        for (element, time) in short {
+            let newest = all.entry(element).or_insert(time);
+            *newest = time.max(*newest);
+        }
+        let expected = row_of_set(markers.0.max(markers.1), deleted.0.max(deleted.1), &all);
+        prop_assert_eq!(a.merged(&b), expected.clone());
+        prop_assert_eq!(b.merged(&a), expected);
     }
 }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_mutation::{
-    CellRef, ClusteringKey, Column, Deletion, Filter, IndexEntry, Liveness, Mutation,
+    CellRef, ClusteringKey, Column, ColumnSet, Deletion, Filter, IndexEntry, Liveness, Mutation,
     PartitionRows, PartitionUpdate, PartitionUpdateBuilder, Partitions, PurgePolicy, Purged,
-    RangeTombstone, RangeTombstones, ReadCommand, ReplicaRows, Row, RowBuilder, RowSelection,
-    Slices, Value, ViewUpdater, ViewUpdates, index_partition, purge, reconcile, retraction_of,
+    RangeTombstone, RangeTombstones, ReadCommand, ReplicaRows, Row, RowBuf, RowBuilder,
+    RowSelection, Slices, Value, ViewUpdater, ViewUpdates, index_partition, merge_wanted, purge,
+    reconcile, retraction_of,
 };
 use cql_schema::{
     ColumnNumber, Index, IndexParts, IndexTarget, Table, TableOptions, ViewKind, ViewParts,
@@ -621,4 +622,35 @@ fn a_budget_bounds_the_updates_and_keeps_a_row_deletable() {
         .update(0),
     );
     assert!((1..=BUDGET / 4).contains(&deleted), "{deleted}");
+}
+
+proptest! {
+    #[test]
+    fn the_needed_cells_of_a_row_give_the_same_index_updates(before in vec(write(), 0..4), last in write()) {
+        let mut long = RowBuilder::new();
+        for key in 0..128_u8 {
+            long.element(ColumnNumber(M), &[key], CellRef::live(WriteTime(1), b"abcdef"));
+        }
+        let long = PartitionUpdate::of_row(clustering(0), long.finish());
+        let stored = before.iter().fold(long, |all, write| all.merge(write.update(0)));
+        for updater in updaters().iter().filter(|updater| updater.view().is_index()) {
+            let write = Mutation::new(updater.base(), partition(1), last.update(0));
+            let (mut cells, mut narrowed) = (ColumnSet::new(), stored.clone());
+            updater.add_needed_cells(&write.update, &mut cells);
+            for (_, row) in &mut narrowed.rows {
+                if let Some(less) = merge_wanted(&[RowBuf::as_ref(row)], &cells) {
+                    *row = less;
+                }
+            }
+            if (10..=12).contains(&last.kind) {
+                prop_assert!(narrowed.rows.iter().all(|(_, row)| row.as_bytes().len() < 1_100));
+            }
+            let [found, expected] = [&narrowed, &stored].map(|stored| {
+                let mut out = ViewUpdates::default();
+                updater.derive(&write, stored, Seconds(0), &mut out);
+                out.updates
+            });
+            prop_assert_eq!(found, expected);
+        }
+    }
 }

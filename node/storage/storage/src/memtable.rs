@@ -5,6 +5,7 @@
 //! ```
 //!
 //! A write merges with the row that is there, so a row that is overwritten often is one row, in memory and at flush.
+//! Short writes to a long row are kept beside it, and merged with it in batches.
 //! A large row is kept in parts, so that a write costs the parts that it touches, and not the row. A long value moves in
 //! without a copy.
 //! A deletion of a partition or range is only noted; reads apply it, and what it shadows goes at flush, by
@@ -17,6 +18,7 @@ mod hash_index;
 mod heavy_partitions;
 mod partition;
 mod row;
+mod row_versions;
 mod rows;
 mod space_usage;
 mod token_map;

@@ -8,9 +8,9 @@ use cql_types::{Token, length_u32};
 use super::Reconciler;
 use crate::codec::put_bytes;
 use crate::read::Order;
-use crate::read::emit::write_visible;
 use crate::read::plain_rows::work_of;
 use crate::read::result::{ITEM_PARTITION, ITEM_ROW};
+use crate::read::wanted::write_wanted;
 use crate::row::RowRef;
 
 impl Reconciler<'_> {
@@ -45,7 +45,7 @@ impl Reconciler<'_> {
         // No static row, an empty clustering key, and room for the length.
         out.extend_from_slice(&[0, ITEM_ROW, 0, 0, 0, 0, 0]);
         let row_start = out.len();
-        let seen = write_visible(row, &self.view(None), &mut out);
+        let seen = write_wanted(row, &self.view(None), &mut out);
         let length = length_u32(out.len() - row_start);
         if let Some(slot) = out.get_mut(row_start - 4..row_start) {
             slot.copy_from_slice(&length.to_le_bytes());

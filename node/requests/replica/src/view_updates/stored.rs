@@ -43,14 +43,16 @@ impl StoredReader<'_> {
     ) -> Result<Option<PartitionUpdate>, StorageError> {
         let write = &*partition.write;
         let place = (partition.space, write.token, &write.key);
+        let views = partition.route.views();
+        let wanted = || {
+            let may_narrow = !views.iter().any(ViewUpdater::prefers_whole_rows);
+            may_narrow.then(|| needed_cells(views, &write.update))
+        };
         if deletes_ranges(write) {
-            let has_one_row = partition
-                .route
-                .views()
-                .iter()
-                .all(|view| view.base().clustering().is_empty());
+            let has_one_row = views.iter().all(|view| view.base().clustering().is_empty());
             return if has_one_row {
-                self.0.read_rows_by_key(place, [&[][..]].into_iter())
+                self.0
+                    .read_rows_by_key(place, [&[][..]].into_iter(), &wanted)
             } else {
                 Ok(None)
             };
@@ -58,7 +60,8 @@ impl StoredReader<'_> {
         if write.update.rows.len() > INLINE_ROWS_MAX {
             return Ok(None);
         }
-        self.0.read_rows_by_key(place, named_rows(&write.update))
+        self.0
+            .read_rows_by_key(place, named_rows(&write.update), &wanted)
     }
 
     /// `None` if the write deletes too many rows. The caller holds the partition's lock.
@@ -135,7 +138,7 @@ impl StoredReader<'_> {
             // Another spelling of its key may move the whole view row.
             .any(|row| row.cells().next().is_some() || row.written_clustering().is_some());
         let columns: ColumnSet = if has_cells {
-            views.iter().flat_map(ViewUpdater::columns).collect()
+            needed_cells(views, &write.update)
         } else {
             views
                 .iter()
@@ -167,6 +170,14 @@ impl StoredReader<'_> {
             )
         }))
     }
+}
+
+fn needed_cells(views: &[ViewUpdater], update: &PartitionUpdate) -> ColumnSet {
+    let mut cells = ColumnSet::new();
+    for view in views {
+        view.add_needed_cells(update, &mut cells);
+    }
+    cells
 }
 
 /// Without the Paxos state, which lies behind all rows.

@@ -1,9 +1,14 @@
-//! One row in memory: whole, or in parts if it is large.
+//! One row in memory: whole, in a few versions if it is long, or in parts if it is large.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_mutation::{LargeRow, RowBuf, RowMutation, RowParts, RowRef, WHOLE_ROW_PARTS_MAX};
+use cql_mutation::{
+    LargeRow, RowBuf, RowMutation, RowParts, RowRef, SHORT_ROW_BYTES, WHOLE_ROW_PARTS_MAX,
+    is_worth_deferring,
+};
+
+use super::row_versions::RowVersions;
 
 /// A row of more bytes than this is a large one.
 pub(crate) const fn large_row_bytes(part_bytes: usize) -> usize {
@@ -17,11 +22,18 @@ fn allocated_bytes(bytes: usize) -> usize {
     (bytes + mask) & !mask
 }
 
-/// A row that updates are merged into. One that has grown large costs an update only the parts that it touches.
+/// A row that updates are merged into. One that has grown is divided, so that an update does not cost all of it.
 #[derive(Debug)]
 pub(crate) enum Row {
     Whole(RowBuf),
-    Large(Box<LargeRow>),
+    Divided(Box<DividedRow>),
+}
+
+/// These share one box, so that a [`Row`] is no larger than a whole one.
+#[derive(Debug)]
+pub(crate) enum DividedRow {
+    Versions(RowVersions),
+    Large(LargeRow),
 }
 
 /// The changes of a row on their way into a memtable, owned or borrowed.
@@ -52,58 +64,111 @@ impl NewRow for &RowMutation<'_> {
     #[inline]
     fn merge_into_row(self, old: &mut Row, part_bytes: usize) {
         match old {
-            Row::Whole(stored) => {
+            Row::Whole(stored) if !defers(self.row(), stored) => {
                 self.merge_into(stored);
                 if stored.as_bytes().len() > large_row_bytes(part_bytes) {
-                    *old = Row::Large(Box::new(LargeRow::new(stored.as_ref(), part_bytes)));
+                    *old = Row::of_large(LargeRow::new(stored.as_ref(), part_bytes));
                 }
             }
-            Row::Large(large) => large.merge(self.row()),
+            Row::Whole(_) | Row::Divided(_) => old.merge(self.row().to_buf(), part_bytes),
         }
     }
+}
+
+/// Whether a write is kept beside a whole row.
+#[inline]
+fn defers(new: RowRef<'_>, old: &RowBuf) -> bool {
+    old.as_bytes().len() > SHORT_ROW_BYTES && is_worth_deferring(new, old.as_ref())
 }
 
 impl Row {
     pub(super) fn new(row: RowBuf, part_bytes: usize) -> Self {
         if row.as_bytes().len() > large_row_bytes(part_bytes) {
-            Self::Large(Box::new(LargeRow::new(row.as_ref(), part_bytes)))
+            Self::of_large(LargeRow::new(row.as_ref(), part_bytes))
         } else {
             Self::Whole(row)
         }
     }
 
+    fn of_large(large: LargeRow) -> Self {
+        Self::Divided(Box::new(DividedRow::Large(large)))
+    }
+
     pub(super) fn merge(&mut self, new: RowBuf, part_bytes: usize) {
+        let (bytes, bytes_max) = (new.as_bytes().len(), large_row_bytes(part_bytes));
         match self {
-            Self::Whole(old) if new.as_bytes().len() <= large_row_bytes(part_bytes) => {
-                *self = Self::new(new.into_merged(old), part_bytes);
+            Self::Whole(old) if bytes <= bytes_max => {
+                *self = if defers(new.as_ref(), old) && old.as_bytes().len() + bytes <= bytes_max {
+                    let versions = RowVersions::new(old.clone(), new);
+                    Self::Divided(Box::new(DividedRow::Versions(versions)))
+                } else {
+                    Self::new(new.into_merged(old), part_bytes)
+                };
+                return;
             }
-            Self::Whole(old) => {
-                let mut large = LargeRow::new(old.as_ref(), part_bytes);
-                large.merge(new.as_ref());
-                *self = Self::Large(Box::new(large));
-            }
-            Self::Large(large) => large.merge(new.as_ref()),
+            Self::Whole(_) => {}
+            Self::Divided(divided) => match &mut **divided {
+                DividedRow::Versions(old) if old.version_bytes() + bytes <= bytes_max => {
+                    if old.defers(new.as_ref()) {
+                        old.add_version(new);
+                    } else {
+                        *self = Self::new(new.into_merged(old.whole_row()), part_bytes);
+                    }
+                    return;
+                }
+                DividedRow::Versions(_) | DividedRow::Large(_) => {}
+            },
         }
+        self.change_large(part_bytes, |large| large.merge(new.as_ref()));
     }
 
     /// Merges a long value in, which is a part already.
     pub(super) fn put(&mut self, cell: Bytes, part_bytes: usize) {
-        match self {
-            Self::Whole(old) => {
-                let mut large = LargeRow::new(old.as_ref(), part_bytes);
-                large.put(cell);
-                *self = Self::Large(Box::new(large));
-            }
-            Self::Large(large) => large.put(cell),
-        }
+        self.change_large(part_bytes, |large| large.put(cell));
     }
 
-    /// The row, or its head if it is large.
+    /// Changes the row as a large one, which it stays.
+    fn change_large(&mut self, part_bytes: usize, change: impl FnOnce(&mut LargeRow)) {
+        if let Self::Divided(divided) = self
+            && let DividedRow::Large(large) = &mut **divided
+        {
+            return change(large);
+        }
+        let mut large = LargeRow::new(Self::as_ref(self), part_bytes);
+        change(&mut large);
+        *self = Self::of_large(large);
+    }
+
+    /// The row, or its head if it is large. The first call after a write merges the versions of a long row.
     #[inline]
     pub(crate) fn as_ref(&self) -> RowRef<'_> {
         match self {
             Self::Whole(row) => row.as_ref(),
-            Self::Large(large) => large.head().as_ref(),
+            Self::Divided(divided) => match &**divided {
+                DividedRow::Versions(versions) => versions.whole_row().as_ref(),
+                DividedRow::Large(large) => large.head().as_ref(),
+            },
+        }
+    }
+
+    /// The versions whose merge is [`Row::as_ref`], for a reader that needs only some cells.
+    #[inline]
+    pub(crate) fn unmerged(&self) -> &[RowBuf] {
+        match self {
+            Self::Whole(row) => std::slice::from_ref(row),
+            Self::Divided(divided) => match &**divided {
+                DividedRow::Versions(versions) => versions.all_versions(),
+                DividedRow::Large(large) => std::slice::from_ref(large.head()),
+            },
+        }
+    }
+
+    /// Whether it may pay to read only some of its cells.
+    #[inline]
+    pub(crate) fn is_long(&self) -> bool {
+        match self {
+            Self::Whole(row) => row.as_bytes().len() > SHORT_ROW_BYTES,
+            Self::Divided(_) => true,
         }
     }
 
@@ -112,26 +177,124 @@ impl Row {
     pub(crate) fn parts(&self) -> Option<&Arc<RowParts>> {
         match self {
             Self::Whole(_) => None,
-            Self::Large(large) => Some(large.parts()),
+            Self::Divided(divided) => match &**divided {
+                DividedRow::Versions(_) => None,
+                DividedRow::Large(large) => Some(large.parts()),
+            },
         }
     }
 
     /// About the bytes that it takes beside its own size.
+    #[inline]
     pub(super) fn heap_bytes(&self) -> usize {
         match self {
             Self::Whole(row) => allocated_bytes(row.as_bytes().len()),
-            Self::Large(large) => size_of::<LargeRow>() + large.heap_bytes(),
+            Self::Divided(divided) => size_of::<DividedRow>() + divided.held_bytes(),
+        }
+    }
+}
+
+impl DividedRow {
+    fn held_bytes(&self) -> usize {
+        match self {
+            Self::Versions(versions) => {
+                let all = versions.all_versions();
+                let lengths = all.iter().map(|row| row.as_bytes().len());
+                let held = size_of_val(all) + lengths.map(allocated_bytes).sum::<usize>();
+                // A reader cannot charge the merge that it leaves behind, so that is charged in advance.
+                held + allocated_bytes(versions.version_bytes())
+            }
+            Self::Large(large) => large.heap_bytes(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::RowBuilder;
+    use cql_mutation::{CellRef, Deletion, Liveness, PART_BYTES, RowBuilder};
     use cql_schema::ColumnNumber;
-    use cql_types::WriteTime;
+    use cql_types::{Seconds, WriteTime};
+    use node_env::{Rng as _, SeededRng};
 
     use super::*;
+
+    const SET: ColumnNumber = ColumnNumber(1);
+
+    fn set_of(elements: std::ops::Range<u64>, time: i64) -> RowBuf {
+        let mut row = RowBuilder::new();
+        for element in elements {
+            row.element(
+                SET,
+                &element.to_be_bytes(),
+                CellRef::live(WriteTime(time), b""),
+            );
+        }
+        row.finish()
+    }
+
+    #[test]
+    fn a_row_in_versions_is_the_merge_of_its_writes() {
+        for seed in 0..8 {
+            let mut rng = SeededRng::new(seed);
+            let mut model = set_of(0..400, 0);
+            let (mut row, mut most_versions) = (Row::new(model.clone(), PART_BYTES), 0);
+            for step in 0..400 {
+                let (first, time) = (rng.below(900), step - rng.below(20).cast_signed());
+                let (at, path) = (WriteTime(time), first.to_be_bytes());
+                let deletion = Deletion {
+                    timestamp: at,
+                    deleted_at: Seconds(1),
+                };
+                let mut write = RowBuilder::new();
+                let write = match rng.below(200) {
+                    0 => write.delete_row(deletion).take(),
+                    1 => write.collection_deletion(SET, deletion).take(),
+                    2..6 => set_of(first..first + 300, time),
+                    6..30 => write.liveness(Liveness::non_expiring(at)).take(),
+                    30..60 => write.set(ColumnNumber(0), at, &path).take(),
+                    60..90 => write
+                        .element(SET, &path, CellRef::tombstone(at, Seconds(1)))
+                        .take(),
+                    _ => set_of(first..first + 2, time),
+                };
+                model = model.merged(&write);
+                row.merge(write, PART_BYTES);
+                most_versions = most_versions.max(row.unmerged().len());
+                if step == 399 || rng.below(40) == 0 {
+                    let charged = row.heap_bytes();
+                    assert_eq!(row.as_ref(), model.as_ref(), "seed {seed}, step {step}");
+                    assert_eq!(row.heap_bytes(), charged);
+                }
+            }
+            assert!((2..=5).contains(&most_versions), "{most_versions} versions");
+        }
+    }
+
+    #[test]
+    fn the_bytes_that_a_write_merges_do_not_grow_with_its_row() {
+        for elements in [1_000, 10_000] {
+            let (mut row, mut merged) = (Row::new(set_of(0..elements, 0), PART_BYTES), 0);
+            for element in elements..elements + 3_000 {
+                row.merge(set_of(element..element + 1, 1), PART_BYTES);
+                // The last version is the one that the write has made.
+                merged += row.unmerged().last().unwrap().as_bytes().len();
+            }
+            assert!(merged / 3_000 < 600, "{merged} bytes");
+        }
+    }
+
+    #[test]
+    fn a_row_in_versions_becomes_large() {
+        let mut row = Row::new(set_of(0..300, 0), 1_000);
+        for element in 300..500 {
+            row.merge(set_of(element..element + 1, 1), 1_000);
+        }
+        let parts = row.parts().unwrap();
+        for element in 0..500_u64 {
+            let position = cql_mutation::cell_position(SET, &element.to_be_bytes());
+            assert_eq!(parts.next_cell(&position), Some(position.clone()));
+        }
+    }
 
     #[test]
     fn large_rows_cost_others_nothing() {

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use cql_mutation::{DirectRead, RangeChunks};
+use cql_mutation::{DirectRead, RangeChunks, RowRef};
 use cql_types::Space;
 use smallvec::SmallVec;
 
@@ -84,7 +84,12 @@ impl DirectSources<'_> {
             self.add_header(read, header)?;
         }
         let mut merge = VersionMerge::default();
-        if let Some(row) = merge.merged_row(clustering, found, &stored) {
+        let unflushed = found
+            .iter()
+            .filter_map(|partition| partition.row(clustering));
+        let stored = stored.row().map(RowRef::trusted);
+        let row = merge.merged_row(unflushed, stored, |all| read.merge_needed(clustering, all));
+        if let Some(row) = row {
             // No row follows, so it does not matter whether the read would take one.
             let _ = read.offer(clustering, row);
         }

@@ -14,13 +14,13 @@ use super::versions::VersionMerge;
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
-use crate::memtable::Partition;
+use crate::memtable::{Partition, Row};
 
 /// So many rows of memtables are fetched together, unless the read wants fewer.
 const BATCH_ROWS: usize = 64;
 
-/// A clustering key and its row.
-type Entry<'a> = (&'a [u8], RowRef<'a>);
+/// A clustering key and its row in a memtable.
+type Entry<'a> = (&'a [u8], &'a Row);
 
 /// Offers the merged rows of a slice until the read takes no more. `found` has the newest first.
 #[inline(never)]
@@ -39,7 +39,7 @@ pub(super) fn offer_slice(
                 Order::Forward => rows.next(),
                 Order::Reverse => rows.next_back(),
             }?;
-            Some((key.as_bytes(), row.as_ref()))
+            Some((key.as_bytes(), row))
         });
         in_order.peekable()
     });
@@ -104,7 +104,10 @@ impl<'a, I: Iterator<Item = Entry<'a>>> MemtableRows<'a, I> {
             }
         }
         // Each row is an allocation of its own. Touching all of them lets their cache misses overlap.
-        let first_bytes = self.batch.iter().map(|(_, row)| row.as_bytes().first());
+        let first_bytes = self
+            .batch
+            .iter()
+            .map(|(_, row)| row.unmerged().first()?.as_bytes().first());
         std::hint::black_box(first_bytes.flatten().fold(0_u8, |all, byte| all | byte));
     }
 
@@ -124,7 +127,7 @@ impl<'a, I: Iterator<Item = Entry<'a>>> MemtableRows<'a, I> {
     #[inline(never)]
     fn offer_up_to(
         &mut self,
-        stored: Option<Entry<'_>>,
+        stored: Option<(&[u8], RowRef<'_>)>,
         read: &mut DirectRead<'_>,
     ) -> ControlFlow<(), bool> {
         let has_several = self.sources.len() > 1;
@@ -138,16 +141,20 @@ impl<'a, I: Iterator<Item = Entry<'a>>> MemtableRows<'a, I> {
                 break;
             }
             self.at += 1;
-            let row = if has_several || place.is_eq() {
+            let row = if has_several || place.is_eq() || newest.is_long() {
                 let later = self.batch.get(self.at..).unwrap_or_default();
                 let is_same = |(other, _): &&Entry<'_>| has_several && *other == key;
                 let same = later.iter().take_while(is_same).count();
                 self.at += same;
                 let older = later.iter().take(same).map(|(_, row)| *row);
                 let stored = stored.filter(|_| place.is_eq()).map(|(_, row)| row);
-                self.merge.merge(newest, older.chain(stored))
+                let unflushed = std::iter::once(newest).chain(older);
+                let merged = self
+                    .merge
+                    .merged_row(unflushed, stored, |all| read.merge_needed(key, all));
+                merged.unwrap_or_else(|| unreachable!("a row of a memtable has no version"))
             } else {
-                newest
+                newest.as_ref()
             };
             read.offer(key, row)?;
             if self.at == self.batch.len() {

@@ -1,23 +1,25 @@
 //! Reads a few rows of a partition as they are stored, including tombstones, for a write that derives something from them.
 
 use cql_mutation::{
-    ClusteringKey, PartitionHead, PartitionUpdate, RangeChunks, RangeTombstone, RowBuf, RowRef,
-    Slice,
+    ClusteringKey, ColumnSet, PartitionHead, PartitionUpdate, RangeChunks, RangeTombstone, RowRef,
+    Slice, merge_wanted,
 };
 use cql_types::{PartitionKey, Space, Token};
 use smallvec::SmallVec;
 
+use super::versions::VersionMerge;
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::layout::range_tombstones::{add_header, stored_deletion};
 use crate::memtable::{Memtable, Partition, Row};
 
-/// `None` if a row is large.
+/// `None` if a row is large. `wanted` is asked only for a long row, which may then lack other cells.
 pub(crate) fn read_raw_rows<'k>(
     (space, token, key): (Space, Token, &PartitionKey),
     rows: impl Iterator<Item = &'k [u8]>,
     has_statics: bool,
+    wanted: &dyn Fn() -> Option<ColumnSet>,
     memtables: &[&Memtable],
     reader: &Reader,
 ) -> Result<Option<PartitionUpdate>, StorageError> {
@@ -45,6 +47,7 @@ pub(crate) fn read_raw_rows<'k>(
         static_row: head.static_row.take().filter(|_| has_statics),
         ..PartitionUpdate::default()
     };
+    let mut merge = VersionMerge::default();
     for clustering in rows {
         let mut deletion = head.tombstones.covering(clustering);
         if head.stored_ranges == RangeChunks::Present {
@@ -61,17 +64,17 @@ pub(crate) fn read_raw_rows<'k>(
         let stored = reader.get(&prefix.row(clustering))?;
         let versions = unflushed
             .iter()
-            .filter_map(|partition| Some(partition.row(clustering)?.as_ref()));
-        let mut row: Option<RowBuf> = None;
-        for version in versions.chain(stored.as_deref().map(RowRef::trusted)) {
-            if version.is_head() {
-                return Ok(None);
-            }
-            row = Some(row.map_or_else(|| version.to_buf(), |row| row.merged(&version.to_buf())));
+            .filter_map(|partition| partition.row(clustering));
+        let stored = stored.as_deref().map(RowRef::trusted);
+        let row = merge.merged_row(versions, stored, |all| merge_wanted(all, &wanted()?));
+        if row.is_some_and(RowRef::is_head) {
+            return Ok(None);
         }
-        found
-            .rows
-            .extend(row.map(|row| (ClusteringKey::new(clustering), row)));
+        if let Some(row) = row {
+            found
+                .rows
+                .push((ClusteringKey::new(clustering), row.to_buf()));
+        }
     }
     Ok(Some(found))
 }

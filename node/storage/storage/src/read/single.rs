@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use cql_mutation::{
     Deletion, Order, PartitionAction, PartitionHead, Partitions, Progress, RangeChunks,
-    RangeTombstone, ReadCommand, Reconciler, Slice,
+    RangeTombstone, ReadCommand, Reconciler, RowRef, Slice,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
@@ -220,7 +220,14 @@ impl<'a> SingleRows<'a> {
             Some(stored) => stored,
             None => self.stored(prefix, clustering, deletion)?,
         };
-        let Some(row) = self.merge.merged_row(clustering, found, &stored) else {
+        let unflushed = found
+            .iter()
+            .filter_map(|partition| partition.row(clustering));
+        let (stored, reconciler) = (stored.row().map(RowRef::trusted), &mut self.reconciler);
+        let row = self.merge.merged_row(unflushed, stored, |all| {
+            reconciler.merge_needed(clustering, all)
+        });
+        let Some(row) = row else {
             return Ok(Some(Progress::Budget));
         };
         Ok((!row.is_head()).then(|| self.reconciler.offer(clustering, row)))

@@ -1,9 +1,9 @@
 //! Merges the versions of one row that memtables and the engine lend.
 
-use cql_mutation::{RowRef, merge, replaces};
+use cql_mutation::{RowBuf, RowRef, SHORT_ROW_BYTES, merge, replaces};
+use smallvec::SmallVec;
 
-use super::row_cache::StoredRow;
-use crate::memtable::{Partition, Row};
+use crate::memtable::Row;
 
 /// Buffers for merging, kept from row to row.
 #[derive(Default)]
@@ -13,28 +13,54 @@ pub(super) struct VersionMerge {
 }
 
 impl VersionMerge {
-    /// Looks a row up in the partitions of the memtables, newest first, and merges it with what the
-    /// engine has `stored`. `None` if no source has it.
+    /// Merges the rows of the memtables, newest first, with what the engine has `stored`. `None` if no
+    /// source has the row. Of a long row, `merge_needed` may merge only what the reader needs.
     #[inline]
-    pub(super) fn merged_row<'m>(
+    pub(super) fn merged_row<'m, 'v: 'm>(
         &'m mut self,
-        clustering: &[u8],
-        partitions: &[&'m Partition],
-        stored: &'m StoredRow,
+        unflushed: impl Iterator<Item = &'v Row>,
+        stored: Option<RowRef<'v>>,
+        merge_needed: impl FnOnce(&[RowRef<'_>]) -> Option<RowBuf>,
     ) -> Option<RowRef<'m>> {
-        let unflushed = partitions.iter().copied();
-        let mut versions = unflushed
-            .filter_map(|partition| partition.row(clustering))
-            .map(Row::as_ref)
-            .chain(stored.row().map(RowRef::trusted));
+        let mut rows = SmallVec::<[&'v Row; 4]>::new();
+        let mut is_long = stored.is_some_and(|row| row.as_bytes().len() > SHORT_ROW_BYTES);
+        for row in unflushed {
+            is_long |= row.is_long();
+            rows.push(row);
+        }
+        if rows.is_empty() {
+            return stored;
+        }
+        if is_long && self.merge_long(&rows, stored, merge_needed) {
+            return Some(RowRef::trusted(&self.merged));
+        }
+        let mut versions = rows.iter().copied().map(Row::as_ref).chain(stored);
         let newest = versions.next()?;
         Some(self.merge(newest, versions))
+    }
+
+    /// Returns whether `merge_needed` has merged the row.
+    #[inline(never)]
+    fn merge_long(
+        &mut self,
+        rows: &[&Row],
+        stored: Option<RowRef<'_>>,
+        merge_needed: impl FnOnce(&[RowRef<'_>]) -> Option<RowBuf>,
+    ) -> bool {
+        let unflushed = rows.iter().flat_map(|row| row.unmerged());
+        let mut versions = Vec::from_iter(unflushed.map(RowBuf::as_ref));
+        versions.extend(stored);
+        let Some(row) = merge_needed(&versions) else {
+            return false;
+        };
+        self.merged = row.into_bytes().into_vec();
+        true
     }
 
     /// The merge of all versions, or the head of one that is large. It copies nothing if `newest`
     /// overwrites the others.
     #[inline]
-    pub(super) fn merge<'m, 'v: 'm>(
+    fn merge<'m, 'v: 'm>(
         &'m mut self,
         newest: RowRef<'v>,
         older: impl Iterator<Item = RowRef<'v>>,

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use cql_mutation::{
-    DirectRead, PartitionUpdate, Partitions, ReadCommand, ReadResult, ReplicaRows, Rounds,
+    ColumnSet, DirectRead, PartitionUpdate, Partitions, ReadCommand, ReadResult, ReplicaRows,
+    Rounds,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token};
@@ -100,7 +101,14 @@ impl TombstoneMode for WithTombstones {
         let slices = command.slices_of(key).as_slice();
         store.shard.read_cached(|memtables, reader| {
             let rows = slices.iter().filter_map(|slice| slice.single_row());
-            read::read_raw_rows((space, token, key), rows, true, memtables, &reader)
+            read::read_raw_rows(
+                (space, token, key),
+                rows,
+                true,
+                &|| None,
+                memtables,
+                &reader,
+            )
         })
     }
 
@@ -189,7 +197,7 @@ impl ShardStore {
     }
 
     /// Reads rows of a partition in this turn, including tombstones, for a caller that has no command. The keys ascend. `None` if a row
-    /// is large or needs the disk, and takes [`ShardStore::read`].
+    /// is large or needs the disk, and takes [`ShardStore::read`]. Of a long row it may leave out the cells that `wanted` lacks.
     ///
     /// # Errors
     /// The engine's.
@@ -197,9 +205,10 @@ impl ShardStore {
         &self,
         partition: (Space, Token, &PartitionKey),
         rows: impl Iterator<Item = &'k [u8]>,
+        wanted: &dyn Fn() -> Option<ColumnSet>,
     ) -> Result<Option<PartitionUpdate>, StorageError> {
         self.shard.read_cached(|memtables, reader| {
-            read::read_raw_rows(partition, rows, false, memtables, &reader)
+            read::read_raw_rows(partition, rows, false, wanted, memtables, &reader)
         })
     }
 

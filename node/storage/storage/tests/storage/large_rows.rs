@@ -365,6 +365,41 @@ fn a_row_that_outgrows_its_page_is_not_put_together() {
 }
 
 #[test]
+fn an_element_of_a_long_row_is_read_alone_wherever_its_versions_lie() {
+    run(async {
+        let mut world = world(12, PART_BYTES);
+        world.segment_bytes = 64 << 10;
+        let instance = world.boot(1).await.unwrap();
+        let mut model: BTreeMap<i32, Vec<u8>> = (0..500).map(|key| (key, vec![0])).collect();
+        let all = Vec::from_iter(model.iter().map(|(key, value)| (*key, &value[..])));
+        apply(&instance, elements(1, MAP, &all)).await;
+        for step in 1..60_u8 {
+            let written = i32::from(step) * 13;
+            apply(
+                &instance,
+                elements(1 + i64::from(step), MAP, &[(written, &[step])]),
+            )
+            .await;
+            model.insert(written, vec![step]);
+            if step % 25 == 0 {
+                flush(&instance).await;
+            }
+            let mut columns = ColumnSet::new();
+            for wanted in [13, 499, written] {
+                columns.insert_element(MAP, &wanted.to_be_bytes());
+            }
+            let mut expected = model.clone();
+            expected.retain(|key, _| [13, 499, written].contains(key));
+            let output = read(&instance, Some(columns)).await.unwrap();
+            assert_eq!(seen(&output, MAP), expected);
+            if step % 10 == 0 {
+                assert_eq!(seen(&read(&instance, None).await.unwrap(), MAP), model);
+            }
+        }
+    });
+}
+
+#[test]
 fn a_row_that_no_page_can_hold_is_read_by_its_elements() {
     run(async {
         let mut world = world(6, PART_BYTES);
