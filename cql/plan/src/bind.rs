@@ -29,7 +29,7 @@ pub use conditional::{BoundConditional, ConditionalBinder};
 pub use constraint::check_restored_value;
 pub use describe::DescribedObject;
 pub use feed::{BoundFeed, FeedFrom};
-pub use project::{Groups, PlainRows, RowContext, RowCursor};
+pub use project::{Groups, PartialStates, PlainRows, RangeAggregates, RowContext, RowCursor};
 pub use read::Paging;
 pub use read_before_write::{ListUpdates, ReadBeforeWrite, Writes};
 pub use row_sink::RowSink;

@@ -23,8 +23,9 @@ mod plan;
 
 pub use bind::{
     APPLIED, BoundConditional, BoundFeed, BoundTransaction, ComputedValues, ConditionalBinder,
-    DescribedObject, FailureResult, FailureRows, FeedFrom, Groups, ListUpdates, Paging, PlainRows,
-    ReadBeforeWrite, RowContext, RowCursor, RowSink, TransactionKeys, Writes, check_restored_value,
+    DescribedObject, FailureResult, FailureRows, FeedFrom, Groups, ListUpdates, Paging,
+    PartialStates, PlainRows, RangeAggregates, ReadBeforeWrite, RowContext, RowCursor, RowSink,
+    TransactionKeys, Writes, check_restored_value,
 };
 pub use code::CodeCache;
 pub use compile::{BatchContents, PlanSummary, UserCode, prepare, prepare_parameterized};

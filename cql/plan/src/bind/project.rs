@@ -10,6 +10,7 @@ mod context;
 mod cursor;
 mod groups;
 mod memos;
+mod partial;
 mod plain;
 mod row;
 mod totals;
@@ -18,15 +19,16 @@ pub use context::RowContext;
 pub use cursor::RowCursor;
 pub(super) use groups::GroupLimits;
 pub use groups::Groups;
+pub use partial::{PartialStates, RangeAggregates};
 pub use plain::PlainRows;
 
 use cql_mutation::{ReadResult, ResultRow, RowRef};
 use cql_schema::Table;
-use cql_types::{Seconds, WriteTime, length_usize};
+use cql_types::{Seconds, length_usize};
 
 use crate::bind::row_sink::RowSink;
 use crate::error::PlanError;
-use crate::expr::{BindContext, BindValues, KeyLimits, Meter, OwnedValues, without_pause};
+use crate::expr::{BindContext, BindValues, Meter, OwnedValues, without_pause};
 use crate::plan::Projection;
 use calls::RowCalls;
 use row::{RowCells, View};
@@ -84,18 +86,7 @@ impl Projection {
         now: Seconds,
         sink: &mut dyn RowSink,
     ) {
-        let ctx = RowContext {
-            ctx: BindContext {
-                timestamp: WriteTime(0),
-                node_time: now.0.saturating_mul(1_000_000),
-                now,
-                // It seeds the random numbers of a mask, which must not be the same for good.
-                unique: now.0.cast_unsigned(),
-                statement: 0,
-                key_limits: KeyLimits::DEFAULT,
-            },
-            values: OwnedValues::default(),
-        };
+        let ctx = RowContext::at(now);
         let mut cells = RowCells::new(self);
         let mut view = View::new(self, table, &ctx, &mut cells);
         let (mut calls, mut meter) = (RowCalls::default(), Meter::unpaused());

@@ -1,6 +1,9 @@
 //! Aggregates: `count`, `min`, `max`, `sum` and `avg` over all rows of all pages, or over the elements of a collection.
 
-use cql_types::{CqlType, Decimal, compare};
+use std::cmp::Ordering;
+
+use bytes::Buf as _;
+use cql_types::{CqlType, Decimal, compare, length_u32, length_usize};
 use num_bigint::BigInt;
 
 use crate::error::PlanError;
@@ -40,6 +43,17 @@ impl Aggregate {
         match self {
             Self::First | Self::Count | Self::Min | Self::Max => true,
             Self::Sum | Self::Average => is_number(ty),
+        }
+    }
+
+    /// Whether the states of two runs of values can be merged into exactly the state of all.
+    ///
+    /// Floats and the average of decimals round at each step, and a sum of decimals can have too many digits on its way.
+    pub(crate) fn can_merge(self, ty: &CqlType) -> bool {
+        let depends_on_order = matches!(ty, CqlType::Float | CqlType::Double | CqlType::Decimal);
+        match self {
+            Self::First | Self::Count | Self::Min | Self::Max => true,
+            Self::Sum | Self::Average => is_number(ty) && !depends_on_order,
         }
     }
 }
@@ -157,6 +171,65 @@ impl Accumulator {
         Ok(())
     }
 
+    /// Takes in the state of other values, of an aggregate that [can be merged](Aggregate::can_merge). Of equal values the
+    /// earlier one stays, because they can differ in their bytes. Returns whether it has taken the other one's value.
+    pub(crate) fn merge(
+        &mut self,
+        aggregate: Aggregate,
+        ty: &CqlType,
+        other: Self,
+        is_earlier: bool,
+    ) -> bool {
+        let wins_by = |wanted: Ordering| match (&other.value, &self.value) {
+            (Some(new), Some(old)) => match compare(ty, new, old) {
+                Ordering::Equal => is_earlier,
+                order @ (Ordering::Less | Ordering::Greater) => order == wanted,
+            },
+            (new, _) => new.is_some(),
+        };
+        let wins = match aggregate {
+            Aggregate::First => other.count > 0 && (is_earlier || self.count == 0),
+            Aggregate::Min => wins_by(Ordering::Less),
+            Aggregate::Max => wins_by(Ordering::Greater),
+            Aggregate::Count | Aggregate::Sum | Aggregate::Average => false,
+        };
+        if wins {
+            self.value = other.value;
+        }
+        self.count = self.count.saturating_add(other.count);
+        self.whole = self.whole.wrapping_add(other.whole);
+        self.varint += other.varint;
+        wins
+    }
+
+    /// Appends what [`Accumulator::merge`] needs, for another shard or node.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.extend(self.count.to_le_bytes());
+        out.extend(self.whole.to_le_bytes());
+        out.push(u8::from(self.value.is_some()));
+        let varint = self.varint.to_signed_bytes_le();
+        for bytes in [varint.as_slice(), self.value.as_deref().unwrap_or_default()] {
+            out.extend(length_u32(bytes.len()).to_le_bytes());
+            out.extend_from_slice(bytes);
+        }
+    }
+
+    /// Takes one state from the front of `input`.
+    pub(crate) fn decode(input: &mut &[u8]) -> Option<Self> {
+        let count = input.try_get_i64_le().ok().filter(|count| *count >= 0)?;
+        let whole = input.try_get_i128_le().ok()?;
+        let has_value = input.try_get_u8().ok()? != 0;
+        let varint = BigInt::from_signed_bytes_le(take_sized(input)?);
+        let value = take_sized(input)?;
+        Some(Self {
+            count,
+            value: has_value.then(|| value.to_vec()),
+            whole,
+            varint,
+            ..Self::default()
+        })
+    }
+
     /// The result: the sum or average of no values is 0.
     #[expect(
         clippy::cast_possible_truncation,
@@ -184,9 +257,78 @@ impl Accumulator {
     }
 }
 
+fn take_sized<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = length_usize(input.try_get_u32_le().ok()?.into());
+    let all: &'a [u8] = input;
+    let (bytes, rest) = all.split_at_checked(length)?;
+    *input = rest;
+    Some(bytes)
+}
+
 fn zero() -> Decimal {
     Decimal {
         scale: 0,
         unscaled: BigInt::ZERO,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const ALL: [Aggregate; 6] = [
+        Aggregate::First,
+        Aggregate::Count,
+        Aggregate::Min,
+        Aggregate::Max,
+        Aggregate::Sum,
+        Aggregate::Average,
+    ];
+
+    fn state_of(aggregate: Aggregate, ty: &CqlType, values: &[Option<Vec<u8>>]) -> Accumulator {
+        let mut state = Accumulator::default();
+        for value in values {
+            if state.is_open(aggregate) {
+                state.add(aggregate, ty, value.as_deref()).unwrap();
+            }
+        }
+        state
+    }
+
+    /// Sums of the `int` overflow, and equal `varint` differ in their padding.
+    fn value_of(ty: &CqlType, number: i8, is_padded: bool) -> Vec<u8> {
+        match ty {
+            CqlType::Int => (i32::from(number) * (i32::MAX / 3)).to_be_bytes().to_vec(),
+            _ if is_padded => i16::from(number).to_be_bytes().to_vec(),
+            _ => number.to_be_bytes().to_vec(),
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn merged_states_give_the_result_of_all_values(
+            numbers in prop::collection::vec(prop::option::of((-2..3_i8, any::<bool>())), 0..12),
+            cut in 0..12_usize,
+        ) {
+            for ty in [CqlType::Int, CqlType::Varint] {
+                let values = numbers.iter().map(|one| one.map(|(n, pad)| value_of(&ty, n, pad)));
+                let values = Vec::from_iter(values);
+                let (early, late) = values.split_at(cut.min(values.len()));
+                for aggregate in ALL {
+                    let expected = state_of(aggregate, &ty, &values).finish(aggregate, &ty).unwrap();
+                    for (own, other, is_earlier) in [(early, late, false), (late, early, true)] {
+                        let mut bytes = Vec::new();
+                        state_of(aggregate, &ty, other).encode(&mut bytes);
+                        assert_eq!(Accumulator::decode(&mut &bytes[..bytes.len() - 1]), None);
+                        let other = Accumulator::decode(&mut bytes.as_slice()).unwrap();
+                        let mut merged = state_of(aggregate, &ty, own);
+                        merged.merge(aggregate, &ty, other, is_earlier);
+                        assert_eq!(merged.finish(aggregate, &ty).unwrap(), expected);
+                    }
+                }
+            }
+        }
     }
 }

@@ -11,6 +11,7 @@ use cql_types::{Bound, PartitionKey, Token, TupleIter, length_usize, push_elemen
 
 use crate::bind::project::calls::RowCalls;
 use crate::bind::project::context::RowContext;
+use crate::bind::project::partial::PartialStates;
 use crate::bind::project::row::{RowCells, View};
 use crate::bind::project::totals::{Totals, check_aggregate_bytes};
 use crate::bind::row_sink::RowSink;
@@ -162,6 +163,21 @@ impl Groups {
         }
         meter.report(self.calls.state_bytes);
         Ok(())
+    }
+
+    /// Takes all further rows as the states of the plan's [`RangeAggregates`](crate::RangeAggregates).
+    pub fn add_states(&mut self, plan: &ReadPlan, later: PartialStates) {
+        let aggregates = &plan.projection.aggregates;
+        let totals = &mut self.open.get_or_insert_default().totals;
+        totals.resize_with(aggregates.len(), Accumulator::default);
+        for ((of, total), state) in aggregates.iter().zip(totals).zip(later.states) {
+            total.merge(of.aggregate, &of.ty, state, false);
+        }
+    }
+
+    /// Forgets the rows so far, of a plan that has [`RangeAggregates`](crate::RangeAggregates).
+    pub fn forget_rows(&mut self) {
+        self.open = None;
     }
 
     /// Tells a new meter what is kept, and opens the only group of a statement without GROUP BY.
