@@ -236,6 +236,7 @@ pub(crate) async fn boot_with(
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         batchlog_lock: node_coordinator::BatchlogLock::default(),
+        aggregate_queues: node_coordinator::AggregateQueues::default(),
         coordinator_counters: Arc::default(),
         may_have_lost_writes: unsynced_file.awaits_checks() || lacks_writes,
         unsynced_file,

@@ -180,6 +180,8 @@ verbs! {
     ROW_DIGEST = 37 "row_digest" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("row_digests"), points_of: DIGEST }
     /// As `traced`, for `tablet_operation` and `tablet_read`.
     TABLET_TRACED = 38 "tablet_traced" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("tablet_traces"), points_of: TRACED }
+    /// Has a replica coordinate the read of a token range, and return the partial states of aggregates.
+    AGGREGATE = 39 "aggregate" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("parallel_aggregates") }
 }
 
 /// The verb with that number.

@@ -164,6 +164,8 @@ cluster_features! {
     RestoreRecords = "restore_records",
     /// Group 0 has `system.messina_role_ids`.
     RoleIds = "role_ids",
+    /// Nodes respond to the verb `aggregate`.
+    ParallelAggregates = "parallel_aggregates",
 }
 
 /// The release that a node can go back to until the upgrade is finalized.

@@ -29,6 +29,7 @@ use node_replica::{
 use node_rpc::{Handlers, Peers};
 use node_strong::{StrongClient, StrongHandle};
 
+use crate::aggregate_queues::AggregateQueues;
 use crate::audit::AuditStore;
 use crate::background::BackgroundTasks;
 use crate::batchlog::{BatchlogLock, BatchlogManager, EntryQueues};
@@ -105,6 +106,8 @@ pub struct CoordinatorParts {
     pub hint_backlog: HintBacklog,
     /// The node's lock for scans of its batchlog.
     pub batchlog_lock: BatchlogLock,
+    /// Where the node's shards take token ranges to aggregate.
+    pub aggregate_queues: AggregateQueues,
     /// The counters that all shards share.
     pub counters: Arc<CoordinatorCounters>,
     /// The node's budget for background work.
@@ -127,6 +130,8 @@ pub struct Coordinator {
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) options: Setting<CoordinatorOptions>,
     pub(crate) background: BackgroundBudget,
+    pub(crate) aggregate_queues: AggregateQueues,
+    pub(crate) counters: Arc<CoordinatorCounters>,
     rows: Rc<InFlightReads>,
     feed: Rc<Feed>,
     counter_coordinator: Rc<CounterCoordinator>,
@@ -168,6 +173,7 @@ impl Coordinator {
             virtual_tables,
             hint_backlog,
             batchlog_lock,
+            aggregate_queues,
             counters,
             background,
             injections,
@@ -341,7 +347,7 @@ impl Coordinator {
             remote: Rc::clone(&remote),
             tasks: Rc::clone(&tasks),
             ids: Rc::clone(&ids),
-            counters,
+            counters: Arc::clone(&counters),
             in_flight: Rc::default(),
         });
         let audit = Rc::new(AuditStore {
@@ -372,6 +378,8 @@ impl Coordinator {
             clock,
             options,
             background,
+            aggregate_queues,
+            counters,
             hints,
             view_sender,
             view_builder,
@@ -506,6 +514,7 @@ impl Coordinator {
     #[must_use]
     pub fn register_handlers(&self, handlers: Handlers, find_share: FindShare) -> Handlers {
         let handlers = self.replica_service.register_handlers(handlers);
+        let handlers = self.aggregate_queues.with_handler(&self.local, handlers);
         let levels = PeerLevels::new(Rc::clone(&self.local), self.background.share(), find_share);
         levels.schedule(self.strong().register_handlers(handlers))
     }

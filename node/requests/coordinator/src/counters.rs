@@ -1,7 +1,7 @@
 //! The metrics of the coordinator.
 
 node_env::counters! {
-    /// What the coordinators of all shards did about replicas that lag. A request that goes well counts nothing here.
+    /// What the coordinators of all shards did about replicas that lag, and for large aggregates. Another request that goes well counts nothing here.
     pub struct CoordinatorCounters {
         /// Reads whose replicas had different digests.
         digest_mismatches: node_env::Counter = "messina_read_digest_mismatches_total",
@@ -13,6 +13,8 @@ node_env::counters! {
         speculative_reads: node_env::Counter = "messina_speculative_reads_total",
         /// Read responses of other nodes that were malformed or contained rows that were not requested.
         bad_responses: node_env::Counter = "messina_read_bad_answers_total",
+        /// Requests to aggregate a part of a token range that this node's shards have completed.
+        ranges_aggregated: node_env::Counter = "messina_aggregate_requests_total",
         /// Paxos attempts that were preempted by another coordinator's ballot.
         cas_contention: node_env::Counter = "messina_lwt_contention_total",
         /// Lightweight transactions that waited for an earlier one on the same partition and shard.

@@ -13,6 +13,7 @@
 //! | component | module | job |
 //! |---|---|---|
 //! | [`Paxos`], `CounterCoordinator` | `paxos`, `counter_write` | conditional updates and SERIAL reads; counter updates |
+//! | [`ParallelAggregation`] | `aggregate` | has the shards of replicas aggregate their tablets |
 //! | [`ViewCheck`] | `view_check` | compares a view with its base table, and repairs it |
 //! | `ViewSender`, [`ViewBuilder`], [`ViewDelivery`] | `views` | pending view updates, builds of views, and the writes of both |
 //! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
@@ -29,6 +30,8 @@
 //! How many replicas must respond is decided in `quorum`, which is pure.
 
 mod abandoned;
+mod aggregate;
+mod aggregate_queues;
 mod audit;
 mod background;
 mod batchlog;
@@ -67,6 +70,8 @@ mod views;
 mod virtual_tables;
 mod write;
 
+pub use aggregate::{ParallelAggregation, can_aggregate_in_parallel, serve_aggregates};
+pub use aggregate_queues::AggregateQueues;
 pub use audit::{AUDIT_LOGGER, AuditRecord, AuditStore};
 pub use batchlog::{BatchlogLock, BatchlogManager};
 pub use cdc::{FeedRequest, FeedStart};

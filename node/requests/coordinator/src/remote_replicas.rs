@@ -123,9 +123,11 @@ impl RemoteReplicas {
             verb.name
         );
         let peer = peer(state, host);
+        // `aggregate` brings its steps itself, since a request that is wrapped cannot be cancelled.
+        let unwrapped = [verb::AWAIT_SCHEMA.number, verb::AGGREGATE.number];
         let trace = self
             .trace(state)
-            .filter(|_| verb.number != verb::AWAIT_SCHEMA.number);
+            .filter(|_| !unwrapped.contains(&verb.number));
         async move {
             let peer = peer.ok_or(CallError::NotSent(SendError::UnknownAddress))?;
             match trace {

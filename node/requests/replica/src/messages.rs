@@ -1,6 +1,7 @@
 //! The bodies of the RPC verbs between coordinators and replicas. All releases must agree on these bytes; `testdata/verbs.txt`
 //! pins them.
 
+pub mod aggregate;
 #[doc(hidden)]
 pub mod fuzz;
 mod fuzz_updates;

@@ -9,7 +9,9 @@ use std::time::Duration;
 use cql_protocol::Events;
 use cql_types::{HostId, ShardId, Space, TableId};
 use node_cluster::{ClusterState, RetainedRange};
-use node_coordinator::{Coordinator, CoordinatorParts, FindShare, ReadBarrier, VirtualTables};
+use node_coordinator::{
+    Coordinator, CoordinatorParts, FindShare, ReadBarrier, VirtualTables, serve_aggregates,
+};
 use node_env::{Env, Setting, TaskGroup, injected_bug};
 use node_group0::Group0Handle;
 use node_membership::balancer::load;
@@ -244,6 +246,7 @@ impl ShardInit {
             large: shared.large_responses.clone(),
             hint_backlog: shared.hint_backlog.clone(),
             batchlog_lock: shared.batchlog_lock.clone(),
+            aggregate_queues: shared.aggregate_queues.clone(),
             counters: Arc::clone(&shared.coordinator_counters),
             background: env.background.clone(),
             bugs: env.bugs,
@@ -267,8 +270,7 @@ impl ShardInit {
         let serving_peers = shared.endpoint.serve_all(answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();
-        let hub = events.clone();
-        let mut event_queue = inbox.events;
+        let (hub, mut event_queue) = (events.clone(), inbox.events);
         let forwarding = async move {
             while let Some(events) = event_queue.recv().await {
                 hub.send(&events);
@@ -328,6 +330,8 @@ fn spawn_background_work(
     spawn_until_stopped(tasks, "admission queue", Box::pin(dispatching))?;
     let reads = Rc::clone(coordinator).run_read_handlers();
     spawn_until_stopped(tasks, "reads from replicas", reads)?;
+    let aggregating = serve_aggregates(Rc::clone(coordinator));
+    spawn_until_stopped(tasks, "aggregates", aggregating)?;
     super::expiry::start(shared, coordinator, tasks)?;
     if coordinator.shard() == ShardId(0) {
         shared.env.injections.register(&[upgrade::BEFORE_COPY]);

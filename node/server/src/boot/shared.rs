@@ -8,7 +8,8 @@ use node_archive::Archive;
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{
-    BatchlogLock, CoordinatorCounters, CoordinatorOptions, HintBacklog, LargeResponses,
+    AggregateQueues, BatchlogLock, CoordinatorCounters, CoordinatorOptions, HintBacklog,
+    LargeResponses,
 };
 use node_env::{Env, Published};
 use node_expiry::RowExpiry;
@@ -81,6 +82,8 @@ pub struct NodeShared {
     pub hint_backlog: HintBacklog,
     /// Lets one shard scan the batchlog at a time.
     pub batchlog_lock: BatchlogLock,
+    /// Where the shards take token ranges to aggregate.
+    pub aggregate_queues: AggregateQueues,
     /// Hints, repairs and replays of all shards.
     pub coordinator_counters: Arc<CoordinatorCounters>,
     /// The state kept for clients.

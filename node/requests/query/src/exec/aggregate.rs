@@ -1,13 +1,17 @@
 //! Aggregates: a page of groups, made of as many pages of rows as it takes.
+//!
+//! Behind the first page of a token range, the shards of its replicas add up the rest, if the statement allows that.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::{Position, ReadCommand, ReadResult};
-use cql_plan::{Computation, Groups, PlanError};
+use cql_mutation::{PageLimit, Position, ReadCommand, ReadResult, ReadStats};
+use cql_plan::{Computation, Groups, PlanError, RangeAggregates};
 use cql_protocol::ErrorBody;
-use node_coordinator::{Coordinator, LogPosition, ShardView};
+use node_coordinator::{
+    Coordinator, LogPosition, ParallelAggregation, ShardView, can_aggregate_in_parallel,
+};
 use tokio::task::yield_now;
 
 use crate::exec::offload::OffloadQueue;
@@ -15,6 +19,10 @@ use crate::exec::read_reply::{RowsReply, Summary};
 use crate::failure;
 use crate::response::{Response, SyncWait};
 use crate::stats::Recorder;
+
+/// A first page ends after so many rows and partitions if the rest can be added up in parallel, even if its filter has
+/// passed none. Less than that is not worth a request for each tablet.
+const FIRST_PAGE_VISITS: u64 = 10_000;
 
 /// The pages of an aggregate, and the response that they become.
 pub(super) struct Aggregation {
@@ -113,6 +121,10 @@ impl Aggregation {
         mut groups: Box<Groups>,
     ) -> Result<Result<Box<Groups>, PlanError>, ErrorBody> {
         let options = self.reply.options;
+        let mut parallel = self.plan_parallel(&state);
+        if parallel.is_some() {
+            self.command.page.visits = FIRST_PAGE_VISITS;
+        }
         loop {
             let reading = self.reply.read(&self.coordinator, &state, &self.command);
             drop(state);
@@ -123,9 +135,10 @@ impl Aggregation {
             self.recorder.read_page(page.as_ref());
             let mut page = page.map_err(|error| failure::read(&error, options.level))?;
             self.reply.check_rights()?;
+            let page_rows = page.row_count();
             // Each page counts for itself, as in Cassandra: the worst one decides whether the client is warned.
             if page.stats.tombstones > self.summary.stats.tombstones {
-                self.summary.rows = page.parts.iter().map(ReadResult::row_count).sum();
+                self.summary.rows = page_rows;
                 self.summary.stats = page.stats;
             }
             self.position = self.position.max(page.depends_on);
@@ -142,11 +155,62 @@ impl Aggregation {
             if self.command.resume.is_none() {
                 return Ok(Ok(groups));
             }
+            if let Some(aggregates) = parallel.take() {
+                let first_page = (page_rows, page.stats);
+                drop(page);
+                if Box::pin(self.add_in_parallel(&aggregates, first_page, &mut groups)).await? {
+                    return Ok(Ok(groups));
+                }
+            }
             state = self.coordinator.state();
             if let Some(pacer) = &mut self.reply.pacer {
                 pacer.restart();
             }
         }
+    }
+
+    fn plan_parallel(&self, state: &ShardView) -> Option<Box<RangeAggregates>> {
+        let (plan, level) = (&self.reply.select.plan, self.reply.options.level);
+        if !can_aggregate_in_parallel(&self.coordinator, state, plan.table(), &self.command, level)
+        {
+            return None;
+        }
+        RangeAggregates::of(plan).map(Box::new)
+    }
+
+    /// Adds all rows behind the first page. If it returns `false`, the pages must be read one by one. They then begin anew,
+    /// because the first one may have been cut short, and warnings and errors depend on where pages end.
+    async fn add_in_parallel(
+        &mut self,
+        aggregates: &RangeAggregates,
+        first_page: (u64, ReadStats),
+        groups: &mut Groups,
+    ) -> Result<bool, ErrorBody> {
+        self.command.page.visits = PageLimit::NONE.visits;
+        let (reply, recorder) = (&self.reply, &self.recorder);
+        let on_progress = |rows: u64, stats: &ReadStats| {
+            recorder.read(rows, stats);
+            reply.check_rights().is_ok()
+        };
+        let aggregation = ParallelAggregation {
+            coordinator: &self.coordinator,
+            aggregates,
+            command: &self.command,
+            options: reply.options,
+            first_page,
+            tombstone_warn: reply.tombstone_warn,
+            on_progress: &on_progress,
+        };
+        let states = aggregation.run().await;
+        let states = states.map_err(|error| failure::read(&error, reply.options.level))?;
+        reply.check_rights()?;
+        if let Some(states) = states {
+            groups.add_states(&reply.select.plan, states);
+            return Ok(true);
+        }
+        groups.forget_rows();
+        (self.command.resume, self.summary) = (None, Summary::default());
+        Ok(false)
     }
 
     /// Adds a part of a page; one that takes long on another thread.

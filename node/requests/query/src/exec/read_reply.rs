@@ -71,7 +71,7 @@ pub(crate) struct RowsReply {
     /// The most bytes of rows that a response without paging may hold.
     unpaged_bytes: u64,
     /// Above this many tombstones the client is warned.
-    tombstone_warn: u64,
+    pub(super) tombstone_warn: u64,
 }
 
 /// A summary of a response, known before its rows are written.

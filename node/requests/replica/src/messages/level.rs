@@ -4,7 +4,7 @@
 //! ff fd ff ff ff ff ff ff    length u8    name; empty for background work    request
 //! ```
 //!
-//! Most requests that may have one begin with a topology version or a verb number, and none of those looks like this.
+//! Most requests that may have one begin with a topology version, a verb number or a consistency level, and none of those looks like this.
 //! Those of `tablet_operation` and `tablet_read` begin with a table ID, which may. So they have the first eight bytes three
 //! times, which reaches into the time of the last truncation.
 
@@ -16,12 +16,13 @@ const NAMES_LEVEL: [u8; 8] = [0xff, 0xfd, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
 static NAMES_LEVEL_OF_TABLET: [[u8; 8]; 3] = [NAMES_LEVEL; 3];
 
 /// The reads whose requests may name a level.
-pub(crate) const READS: [&Verb; 5] = [
+pub(crate) const READS: [&Verb; 6] = [
     &verb::READ,
     &verb::DIGEST,
     &verb::ROW_DIGEST,
     &verb::MUTATION_READ,
     &verb::TABLET_READ,
+    &verb::AGGREGATE,
 ];
 
 /// The other verbs whose requests may.

@@ -1,0 +1,322 @@
+//! Sends the ranges of an aggregate to their shards, and merges the partial states.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::time::Duration;
+
+use cql_mutation::{Partitions, Position, ReadCommand, ReadStats};
+use cql_plan::{PartialStates, RangeAggregates};
+use cql_schema::{KeyspaceKind, Table};
+use cql_types::{Consistency, HostId};
+use futures_util::{TryStreamExt as _, stream};
+use node_cluster::ClusterFeature;
+use node_env::Deadline;
+use node_replica::messages::aggregate::{AggregateRequest, AggregateResponse, PageCounts};
+use node_replica::{ReadError, ShardView};
+use node_rpc::{CallError, RemoteError, verb};
+use tokio::sync::Semaphore;
+
+use super::pages::{AggregateError, aggregate_pages};
+use super::placement::{Placement, TokenRange};
+use super::tombstones::TombstoneBound;
+use crate::coordinator::Coordinator;
+use crate::options::RequestOptions;
+use crate::plan::ReadPath;
+
+/// The most requests in flight for one statement.
+const REQUESTS_MAX: usize = 1_024;
+
+/// The most bytes of these requests. A command with a long filter gets fewer.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+/// A replica gets no more time for a request, however long the statement's timeout is.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Whether other shards or nodes could aggregate the rows of a command behind its first page.
+#[must_use]
+pub fn can_aggregate_in_parallel(
+    coordinator: &Coordinator,
+    state: &ShardView,
+    table: &Table,
+    command: &ReadCommand,
+    level: Consistency,
+) -> bool {
+    let keyspace = || state.schema.keyspace(&table.keyspace);
+    matches!(command.partitions, Partitions::Range { .. })
+        && command.resume.is_none()
+        && (state.local.shards > 1 || state.has_remote_replicas(table.id))
+        && state.feature_enabled(ClusterFeature::ParallelAggregates)
+        && keyspace().is_some_and(|keyspace| keyspace.kind == KeyspaceKind::User)
+        && matches!(
+            coordinator.plan_read(state, table, command, level),
+            Ok(ReadPath::Paged(_))
+        )
+}
+
+/// The rest of an aggregate for which [`can_aggregate_in_parallel`] holds, and whose first page has been read.
+pub struct ParallelAggregation<'a> {
+    /// The coordinator of the statement.
+    pub coordinator: &'a Coordinator,
+    /// What is computed.
+    pub aggregates: &'a RangeAggregates,
+    /// It resumes behind the first page.
+    pub command: &'a ReadCommand,
+    /// The level, and the timeout of each page.
+    pub options: RequestOptions,
+    /// The number of rows in the first page, and its cost.
+    pub first_page: (u64, ReadStats),
+    /// A page with more tombstones draws a warning.
+    pub tombstone_warn: u64,
+    /// Gets the same of each further page, and returns whether to go on.
+    pub on_progress: &'a dyn Fn(u64, &ReadStats) -> bool,
+}
+
+impl ParallelAggregation<'_> {
+    /// The states of all further rows. `None` if it was stopped, or only a serial scan tells what the client must get.
+    ///
+    /// # Errors
+    /// A page that no replica has aggregated could not be read from this shard either.
+    ///
+    /// # Cancel safety
+    /// Safe; the other shards and nodes stop.
+    pub async fn run(&self) -> Result<Option<PartialStates>, ReadError> {
+        let progress = Progress {
+            plan: self,
+            states: RefCell::new(self.aggregates.empty_states()),
+            tombstones: RefCell::default(),
+            unreachable: RefCell::default(),
+            fallback: Semaphore::new(1),
+        };
+        let finished = progress.aggregate_all().await;
+        match finished {
+            Ok(()) => Ok(Some(progress.states.into_inner())),
+            Err(AggregateError::Read(error)) => Err(error),
+            Err(AggregateError::NeedsSerialScan(why)) => {
+                let activity = || format!("Beginning again with a serial scan, because {why}");
+                self.coordinator.note(activity);
+                Ok(None)
+            }
+        }
+    }
+
+    fn check_tombstones(&self, bound: &TombstoneBound) -> Result<(), AggregateError> {
+        let most = bound.most_in_a_page();
+        if most > self.tombstone_warn || most >= self.command.page.tombstones {
+            return Err(AggregateError::TOMBSTONES);
+        }
+        Ok(())
+    }
+
+    fn request_time(&self) -> Duration {
+        let reader = &self.coordinator.reader;
+        let timeout = reader.page_timeout(self.command, self.options);
+        timeout.min(REQUEST_TIME_MAX)
+    }
+
+    /// Checks a response, which may be of another node.
+    fn decode(&self, response: AggregateResponse, range: &TokenRange) -> Option<Partial> {
+        let more = match response.more.as_slice() {
+            [] => None,
+            bytes => Some(Box::new(Position::decode(bytes).ok()?)),
+        };
+        let is_in_range = more.as_ref().is_none_or(|at| {
+            at.is_in(self.aggregates.table()) && (range.first..=range.last).contains(&at.token)
+        });
+        let states = self.aggregates.decode_states(&response.states)?;
+        is_in_range.then_some(Partial {
+            states,
+            more,
+            pages: response.pages,
+        })
+    }
+}
+
+/// What one request has added up.
+struct Partial {
+    states: PartialStates,
+    more: Option<Box<Position>>,
+    pages: Vec<PageCounts>,
+}
+
+/// What the ranges of one statement share.
+struct Progress<'p> {
+    plan: &'p ParallelAggregation<'p>,
+    states: RefCell<PartialStates>,
+    /// Those of the finished ranges, by rank.
+    tombstones: RefCell<BTreeMap<usize, TombstoneBound>>,
+    /// The nodes that have not responded to a call. The failure detector takes longer to miss them.
+    unreachable: RefCell<BTreeSet<HostId>>,
+    /// This shard reads one range at a time, so that it needs no more memory than for a serial scan.
+    fallback: Semaphore,
+}
+
+impl Progress<'_> {
+    async fn aggregate_all(&self) -> Result<(), AggregateError> {
+        let plan = self.plan;
+        let (rows, stats) = plan.first_page;
+        if stats.is_index_building {
+            return Err(AggregateError::INDEX_BUILDING);
+        }
+        let mut bound = TombstoneBound::new(plan.command.page.rows);
+        bound.add_page(rows, stats.tombstones);
+        plan.check_tombstones(&bound)?;
+        let queues = self.with_placement(|placement| placement.queues(plan.command));
+        let queues = queues.ok_or(AggregateError::NeedsSerialScan("the table is gone"))?;
+        plan.coordinator.note(|| {
+            let count: usize = queues.iter().map(Vec::len).sum();
+            format!("Aggregating {count} token ranges in parallel")
+        });
+        let in_flight = (REQUEST_BYTES_MAX / encoded_len(plan.command)).clamp(1, REQUESTS_MAX);
+        stream::iter(queues.into_iter().map(Ok::<_, AggregateError>))
+            .try_for_each_concurrent(in_flight, |queue| self.aggregate_queue(queue))
+            .await?;
+        for range in self.tombstones.take().into_values() {
+            bound.add_range(range);
+        }
+        plan.check_tombstones(&bound)
+    }
+
+    async fn aggregate_queue(&self, queue: Vec<TokenRange>) -> Result<(), AggregateError> {
+        for range in queue {
+            self.aggregate_range(&range).await?;
+        }
+        Ok(())
+    }
+
+    async fn aggregate_range(&self, range: &TokenRange) -> Result<(), AggregateError> {
+        let plan = self.plan;
+        let mut command = plan.command.clone();
+        command.partitions = Partitions::Range {
+            start: Bound::Included(range.first),
+            end: Bound::Included(range.last),
+        };
+        if range.rank > 0 {
+            command.resume = None;
+        }
+        let mut bound = TombstoneBound::new(command.page.rows);
+        loop {
+            let partial = match self.ask_replica(range, &command).await {
+                Ok(partial) => partial,
+                Err(why) => Box::pin(self.fall_back(range, &command, &why)).await?,
+            };
+            for page in partial.pages {
+                bound.add_page(page.rows, page.tombstones);
+                let stats = ReadStats {
+                    rows_scanned: page.scanned,
+                    tombstones: page.tombstones,
+                    ..ReadStats::default()
+                };
+                if !(plan.on_progress)(page.rows, &stats) {
+                    return Err(AggregateError::NeedsSerialScan("it was stopped"));
+                }
+            }
+            plan.check_tombstones(&bound)?;
+            plan.aggregates
+                .merge_states(&mut self.states.borrow_mut(), partial.states, range.rank);
+            command.resume = partial.more;
+            if command.resume.is_none() {
+                self.tombstones.borrow_mut().insert(range.rank, bound);
+                return Ok(());
+            }
+        }
+    }
+
+    /// Has the shard of a replica add up the next pages of a range.
+    async fn ask_replica(
+        &self,
+        range: &TokenRange,
+        command: &ReadCommand,
+    ) -> Result<Partial, String> {
+        let (plan, coordinator) = (self.plan, self.plan.coordinator);
+        let token = command.resume.as_ref().map_or(range.first, |at| at.token);
+        let host = self.with_placement(|placement| placement.host_for(range, token));
+        let host = host.ok_or("no replica can take it")?;
+        let local = &coordinator.local;
+        let trace = local.tracer().current();
+        let trace = trace.map(|trace| (trace.elapsed(), trace));
+        // The state must not be held while the request runs, since topology changes wait for it.
+        let (request, is_here) = {
+            let state = local.state();
+            let request = AggregateRequest {
+                level: plan.options.level,
+                is_traced: trace.is_some(),
+                table_version: plan.aggregates.table().version,
+                topology_version: state.topology.version,
+                truncation: state.last_truncation([command.table]),
+                aggregates: plan.aggregates.as_bytes().to_vec(),
+                command: command.clone(),
+            };
+            (request, host == state.local.host_id)
+        };
+        let deadline = Deadline::after(plan.request_time());
+        let mut response = if is_here {
+            let queues = &coordinator.aggregate_queues;
+            queues.ask_owner(local, request, deadline).await?
+        } else {
+            self.ask_node(host, &request.to_bytes(), deadline).await?
+        };
+        if let Some((sent, trace)) = trace {
+            for mut step in std::mem::take(&mut response.steps) {
+                step.at = step.at.saturating_add(sent);
+                trace.add(step);
+            }
+        }
+        let partial = plan.decode(response, range);
+        partial.ok_or_else(|| "the response does not fit the request".to_owned())
+    }
+
+    async fn ask_node(
+        &self,
+        host: HostId,
+        request: &[u8],
+        deadline: Deadline,
+    ) -> Result<AggregateResponse, String> {
+        let remote = &self.plan.coordinator.writer.remote;
+        let response = remote.call(host, &verb::AGGREGATE, request, deadline).await;
+        let response = response.map_err(|error| {
+            if !matches!(error, CallError::Remote(RemoteError::Rejected(_))) {
+                self.unreachable.borrow_mut().insert(host);
+            }
+            format!("node {host} has failed: {error}")
+        })?;
+        AggregateResponse::from_bytes(&response)
+            .ok_or_else(|| format!("the response of node {host} is malformed"))
+    }
+
+    /// Reads the next pages of a range as a serial scan does, so that an error is the one which that would give.
+    async fn fall_back(
+        &self,
+        range: &TokenRange,
+        command: &ReadCommand,
+        why: &str,
+    ) -> Result<Partial, AggregateError> {
+        let (plan, coordinator) = (self.plan, self.plan.coordinator);
+        let _permit = self.fallback.acquire().await;
+        coordinator.note(|| format!("Reading a token range from this shard, because {why}"));
+        let (command, until) = (command.clone(), Deadline::after(plan.request_time() / 4));
+        let pages = aggregate_pages(coordinator, plan.aggregates, command, plan.options, until);
+        let partial = plan.decode(pages.await?, range);
+        partial.ok_or(AggregateError::NeedsSerialScan("a page has left its range"))
+    }
+
+    fn with_placement<T>(&self, choose: impl FnOnce(&Placement<'_>) -> T) -> T {
+        let coordinator = self.plan.coordinator;
+        let (state, unreachable) = (coordinator.state(), self.unreachable.borrow());
+        let is_usable = |host: HostId| {
+            coordinator.writer.remote.is_up(&state, host) && !unreachable.contains(&host)
+        };
+        choose(&Placement {
+            state: &state,
+            table: self.plan.aggregates.table(),
+            level: self.plan.options.level,
+            is_usable: &is_usable,
+        })
+    }
+}
+
+fn encoded_len(command: &ReadCommand) -> usize {
+    let mut bytes = Vec::new();
+    command.encode(&mut bytes);
+    bytes.len()
+}

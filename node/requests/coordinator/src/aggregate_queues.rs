@@ -1,0 +1,94 @@
+//! Brings a request to aggregate a token range to the shard of this node that has the range.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cql_mutation::{Partitions, ReadCommand};
+use cql_types::ShardId;
+use node_env::Deadline;
+use node_env::scheduler::Share;
+use node_replica::LocalShards;
+use node_replica::messages::aggregate::{AggregateRequest, AggregateResponse};
+use node_rpc::{Handlers, Reply, verb};
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+
+/// So many requests wait for one shard, and so many run on it. Further ones fail, and their senders read the rows themselves.
+pub(crate) const JOBS_MAX: usize = 256;
+
+/// A request on its way to its shard.
+pub(crate) struct AggregateJob {
+    pub(crate) request: AggregateRequest,
+    /// The service level of its client.
+    pub(crate) share: Option<Arc<Share>>,
+    pub(crate) deadline: Deadline,
+    /// It is closed when nobody waits any more.
+    pub(crate) reply: oneshot::Sender<Result<AggregateResponse, String>>,
+}
+
+/// The queue of each shard of a node. A clone is the same.
+#[derive(Clone, Default)]
+pub struct AggregateQueues(Arc<Mutex<BTreeMap<ShardId, mpsc::Sender<AggregateJob>>>>);
+
+impl AggregateQueues {
+    /// Creates the queue of a shard that starts.
+    pub(crate) fn open_queue(&self, shard: ShardId) -> mpsc::Receiver<AggregateJob> {
+        let (sender, receiver) = mpsc::channel(JOBS_MAX);
+        self.0.lock().insert(shard, sender);
+        receiver
+    }
+
+    /// Adds the verb `aggregate` to the handlers of a shard.
+    pub(crate) fn with_handler(&self, local: &Rc<LocalShards>, handlers: Handlers) -> Handlers {
+        let (queues, local) = (self.clone(), Rc::clone(local));
+        handlers.with(&verb::AGGREGATE, move |call| {
+            let Some(request) = AggregateRequest::from_bytes(&call.body) else {
+                return Reply::Now(Err("the request is malformed".to_owned()));
+            };
+            let (queues, local, deadline) = (queues.clone(), Rc::clone(&local), call.deadline);
+            Reply::later(async move {
+                let response = queues.ask_owner(&local, request, deadline).await;
+                response.map(|response| Bytes::from(response.to_bytes()))
+            })
+        })
+    }
+
+    /// Has a request served at the service level that is being polled. If it is dropped, the shard stops.
+    pub(crate) async fn ask_owner(
+        &self,
+        local: &LocalShards,
+        request: AggregateRequest,
+        deadline: Deadline,
+    ) -> Result<AggregateResponse, String> {
+        // Any shard can serve it, so a tablet that has just moved is no error.
+        let shard = owner(local, &request.command).unwrap_or_else(|| local.shard());
+        let (reply, response) = oneshot::channel();
+        let job = AggregateJob {
+            request,
+            share: local.shard_client().scheduler.current(),
+            deadline,
+            reply,
+        };
+        let queue = self.0.lock().get(&shard).cloned();
+        let is_queued = queue.is_some_and(|queue| queue.try_send(job).is_ok());
+        if is_queued && let Ok(Ok(response)) = deadline.run(response).await {
+            return response;
+        }
+        Err(format!("shard {shard} is busy or stopping"))
+    }
+}
+
+fn owner(local: &LocalShards, command: &ReadCommand) -> Option<ShardId> {
+    let Partitions::Range {
+        start: Bound::Included(first),
+        ..
+    } = command.partitions
+    else {
+        return None;
+    };
+    let token = command.resume.as_ref().map_or(first, |at| at.token);
+    local.state().owner(command.table, token)
+}
