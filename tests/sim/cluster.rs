@@ -3,6 +3,7 @@
 //! Those that are fully random are run by the program `sim`.
 
 mod access;
+mod aggregates;
 mod archive;
 mod background_jobs;
 mod batches;

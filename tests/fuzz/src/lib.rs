@@ -1,5 +1,6 @@
 //! Any bytes that a client or another node may send: none may panic. `tests/fuzz/run` looks for new ones, and the test plays the corpus.
 
+mod aggregate;
 mod cdc;
 mod clients;
 mod commitlog;
@@ -27,6 +28,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
             node_replica::messages::fuzz::bodies(&bytes);
         }
         "updates" => node_replica::messages::fuzz::updates(&Bytes::copy_from_slice(bytes)),
+        "aggregate" => aggregate::aggregate(bytes),
         "cdc" => cdc::cdc(bytes),
         "stream" => node_streaming::fuzz::stream(bytes),
         "tablet_raft" => node_strong::fuzz::tablet_raft(bytes),
@@ -86,6 +88,7 @@ mod tests {
             "hello",
             "bodies",
             "updates",
+            "aggregate",
             "cdc",
             "requests",
             "segments",

@@ -1,0 +1,269 @@
+//! Aggregates over token ranges run on all shards, and give what a serial scan gives.
+
+use std::time::Duration;
+
+use cql_protocol::{ErrorCode, OutgoingParameters};
+use cql_types::Consistency::{self, All, LocalQuorum, One, Quorum};
+use messina_tests::client::{ClientError, QueryResponse};
+use node_env::injection::Action;
+use node_env::{Rng as _, SeededRng};
+use tokio::time::sleep;
+
+use super::{HEAL_TIMEOUT, Member, cluster, cluster_of, cluster_with, isolate};
+use crate::machine::run;
+
+const SINGLE: &str = "CREATE KEYSPACE s WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 16}";
+const TRIPLE: &str = "CREATE KEYSPACE r WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 16}";
+const STRONG: &str = "CREATE KEYSPACE s WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 4} AND consistency = 'global'";
+
+const PARTITIONS: u64 = 200;
+const ROWS: u64 = 4;
+
+/// The serial scan is that of the same statement with a sum of floats beside it.
+const SERIAL: &str = "sum(f)";
+
+fn table(name: &str) -> String {
+    format!(
+        "CREATE TABLE {name} (p int, c int, s int STATIC, v int, d decimal, n varint, f float, PRIMARY KEY (p, c))"
+    )
+}
+
+/// Sums of `v` overflow, equal decimals differ in their scale, and some partitions have only a static row.
+async fn load(member: &Member, table: &str, seed: u64) {
+    let (mut client, mut rng) = (member.node.connect(0).await.unwrap(), SeededRng::new(seed));
+    for p in 0..PARTITIONS {
+        let mut writes = vec![format!("INSERT INTO {table} (p, s) VALUES ({p}, {p})")];
+        for c in (0..ROWS).filter(|_| !p.is_multiple_of(10)) {
+            let (v, n, d) = (rng.below(1 << 31), rng.next_u64(), rng.below(3));
+            let zeros = "0".repeat(1 + usize::try_from(rng.below(20)).unwrap());
+            writes.push(format!(
+                "INSERT INTO {table} (p, c, v, d, n) VALUES ({p}, {c}, {v}, {d}.{zeros}, {n})"
+            ));
+        }
+        let batch = format!("BEGIN UNLOGGED BATCH {}; APPLY BATCH", writes.join("; "));
+        let parameters = OutgoingParameters::new(Quorum);
+        client.query_with(&batch, &parameters).await.unwrap();
+    }
+    sleep(Duration::from_secs(1)).await;
+}
+
+async fn select(
+    member: &Member,
+    level: Consistency,
+    statement: &str,
+) -> Result<QueryResponse, ClientError> {
+    let parameters = OutgoingParameters {
+        page_size: Some(100),
+        ..OutgoingParameters::new(level)
+    };
+    let mut client = member.node.connect(0).await?;
+    client.query_with(statement, &parameters).await
+}
+
+async fn count(member: &Member, level: Consistency, table: &str) -> Result<u64, ClientError> {
+    let response = select(member, level, &format!("SELECT count(*) FROM {table}")).await?;
+    let cell = response.cells()[0][0].clone().unwrap();
+    Ok(u64::from_be_bytes(cell.try_into().unwrap()))
+}
+
+/// A partition with only a static row counts as one row.
+const fn loaded_rows() -> u64 {
+    PARTITIONS / 10 * (9 * ROWS + 1)
+}
+
+fn served(members: &[Member]) -> Vec<u64> {
+    let served = |member: &Member| member.counters().ranges_aggregated.get();
+    members.iter().map(served).collect()
+}
+
+async fn compare_with_serial_scan(members: &[Member], level: Consistency, table: &str) {
+    for (selection, rest) in [
+        ("count(*), count(v), count(s), sum(v), avg(v)", ""),
+        ("min(d), max(d), sum(n), avg(n), sum(s)", "LIMIT 1"),
+        ("p, c, v, max(writetime(v)), min(c), max(p)", ""),
+        (
+            "count(*), min(d), sum(v) + 1",
+            "WHERE c > 1 ALLOW FILTERING",
+        ),
+        ("count(*), max(v)", "WHERE v > 500000000 ALLOW FILTERING"),
+        (
+            "count(*), max(d)",
+            "WHERE token(p) > -7000000000000000000 AND token(p) < 5000000000000000000",
+        ),
+    ] {
+        let before = served(members);
+        let statement = format!("SELECT {selection}, {SERIAL} FROM {table} {rest}");
+        let mut expected = select(&members[0], level, &statement)
+            .await
+            .unwrap()
+            .cells();
+        expected[0].pop();
+        assert_eq!(served(members), before, "{statement}");
+        let statement = format!("SELECT {selection} FROM {table} {rest}");
+        let found = select(&members[0], level, &statement).await.unwrap();
+        assert_eq!(found.cells(), expected, "{statement}");
+        assert_ne!(served(members), before, "{statement}");
+    }
+}
+
+#[test]
+fn all_nodes_take_part_and_the_results_are_those_of_a_serial_scan() {
+    for seed in 0..3 {
+        run(seed, async move {
+            let (single, triple) = (table("s.t"), table("r.t"));
+            let definitions = [SINGLE, TRIPLE, single.as_str(), triple.as_str()];
+            let (_network, members) = cluster(seed, &definitions).await;
+            for (table, level) in [("s.t", One), ("r.t", LocalQuorum)] {
+                load(&members[0], table, seed).await;
+                compare_with_serial_scan(&members, level, table).await;
+                let before = served(&members);
+                assert_eq!(
+                    count(&members[1], level, table).await.unwrap(),
+                    loaded_rows()
+                );
+                let after = served(&members);
+                assert!(after.iter().zip(&before).all(|(new, old)| new > old));
+            }
+        });
+    }
+}
+
+#[test]
+fn a_single_node_uses_its_shards_but_not_for_one_page() {
+    run(1, async {
+        let (_network, members) = cluster_of(1, 1, &[SINGLE, &table("s.t")]).await;
+        assert_eq!(count(&members[0], One, "s.t").await.unwrap(), 0);
+        assert_eq!(served(&members), [0]);
+        load(&members[0], "s.t", 1).await;
+        compare_with_serial_scan(&members, One, "s.t").await;
+    });
+}
+
+#[test]
+fn a_strongly_consistent_table_is_aggregated_in_parallel() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[STRONG, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        compare_with_serial_scan(&members, Quorum, "s.t").await;
+    });
+}
+
+/// One partition is longer than the pages of one request.
+#[test]
+fn a_range_is_resumed_within_a_partition() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        for hundred in 0..40 {
+            let insert = |c| format!("INSERT INTO s.t (p, c) VALUES (1, {})", hundred * 100 + c);
+            let writes = Vec::from_iter((0..100).map(insert)).join("; ");
+            let batch = format!("BEGIN UNLOGGED BATCH {writes}; APPLY BATCH");
+            members[0].request(One, &batch).await.unwrap();
+        }
+        for member in &members {
+            assert_eq!(count(member, One, "s.t").await.unwrap(), 4_000);
+        }
+        assert!(served(&members).iter().sum::<u64>() >= 9);
+    });
+}
+
+#[test]
+fn the_coordinator_reads_the_ranges_that_replicas_refuse() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        for member in &members[1..] {
+            member.inject("rpc_receive_aggregate", Action::Fail);
+        }
+        compare_with_serial_scan(&members, One, "s.t").await;
+        assert_eq!(served(&members[1..]), [0, 0]);
+    });
+}
+
+#[test]
+fn a_tablet_moves_and_the_table_changes_while_requests_wait() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[&table("k.t")]).await;
+        load(&members[0], "k.t", 1).await;
+        let delay = Duration::from_secs(2);
+        members[2].inject("rpc_receive_aggregate", Action::Delay(delay));
+        let changes = async {
+            sleep(delay / 4).await;
+            let (token, shard) = {
+                let state = members[2].node.shared.published.load();
+                let id = state.schema.table("k", "t").unwrap().id;
+                let tablet = state.tablets.get(id).unwrap().tablets().last().unwrap();
+                let shard = tablet.shard_on(state.local.host_id, 2).unwrap();
+                (tablet.last_token, shard.0)
+            };
+            let moved = members[2].node.move_tablet(token, shard, 1 - shard).await;
+            moved.unwrap();
+            let alter = "ALTER TABLE k.t DROP d";
+            members[1].request(One, alter).await.unwrap();
+        };
+        let (found, ()) = tokio::join!(count(&members[0], Quorum, "k.t"), changes);
+        assert_eq!(found.unwrap(), loaded_rows());
+        assert_ne!(served(&members), [0, 0, 0]);
+    });
+}
+
+#[test]
+fn a_lost_node_fails_only_the_levels_that_need_it() {
+    run(1, async {
+        let (network, members) = cluster(1, &[&table("k.t")]).await;
+        load(&members[0], "k.t", 1).await;
+        isolate(&network, 3);
+        // The first count begins before the node is marked down.
+        for _ in 0..2 {
+            let found = count(&members[0], Quorum, "k.t").await;
+            assert_eq!(found.unwrap(), loaded_rows());
+            sleep(HEAL_TIMEOUT).await;
+        }
+        let refused = count(&members[0], All, "k.t").await.unwrap_err();
+        assert_eq!(refused.code(), Some(ErrorCode::Unavailable), "{refused}");
+    });
+}
+
+/// The tombstones lie behind the first page, and no tablet has enough of them for a warning.
+#[test]
+fn tombstones_draw_the_warning_of_a_serial_scan() {
+    run(1, async {
+        let definitions = [SINGLE, "CREATE TABLE s.t (p int PRIMARY KEY, f float)"];
+        let (_network, members) = cluster_with(3, 1, &definitions, |_, machine| {
+            machine.options.query.limits.tombstone_warn = 150;
+        })
+        .await;
+        let member = &members[0];
+        for p in 0..500 {
+            member.insert(One, "s.t", p).await.unwrap();
+        }
+        let mut client = member.node.connect(0).await.unwrap();
+        let keys = client.query("SELECT p FROM s.t").await.unwrap().cells();
+        for row in &keys[200..] {
+            let p = i32::from_be_bytes(row[0].clone().unwrap().try_into().unwrap());
+            let delete = format!("DELETE FROM s.t WHERE p = {p}");
+            client.query(&delete).await.unwrap();
+        }
+        let serial = format!("SELECT count(*), {SERIAL} FROM s.t");
+        let expected = select(member, One, &serial).await.unwrap();
+        let found = select(member, One, "SELECT count(*) FROM s.t")
+            .await
+            .unwrap();
+        assert_eq!(expected.warnings.len(), 1);
+        assert_eq!(found.warnings, expected.warnings);
+        assert_eq!(found.cells()[0][0], expected.cells()[0][0]);
+        assert_ne!(served(&members), [0, 0, 0]);
+    });
+}
+
+#[test]
+fn explain_analyze_shows_the_ranges() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        let explain = "EXPLAIN ANALYZE SELECT count(*) FROM s.t";
+        let response = select(&members[0], One, explain).await.unwrap();
+        let cells = response.cells().into_iter().flatten().flatten();
+        let text = String::from_utf8_lossy(&Vec::from_iter(cells.flatten())).into_owned();
+        assert!(text.contains("token ranges in parallel"), "{text}");
+    });
+}
