@@ -51,11 +51,12 @@ impl OldStretches {
     fn unite(&self, own: &mut Stretch, epoch: Epoch) {
         let is_valid =
             |stretch: &Stretch, epoch| self.cache.is_unchanged_since(&stretch.keys.start, epoch);
-        // After an ingest, the snapshot of this read may differ from those of others.
+        // After an ingest, the snapshot of this read may differ from those of others. The lock comes first, so that no
+        // stretch of a later snapshot is added behind the check.
+        let mut known = self.known.lock();
         if own.keys.start.len() + own.keys.end.len() > KEYS_BYTES_MAX || !is_valid(own, epoch) {
             return;
         }
-        let mut known = self.known.lock();
         loop {
             let last = known.range::<Vec<u8>, _>(..=&own.keys.end).next_back();
             let touched = last.filter(|(_, (other, _))| other.keys.end >= own.keys.start);
