@@ -116,10 +116,13 @@ impl fmt::Debug for InList {
 mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     use super::*;
 
     proptest! {
+        #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
         /// Varints and booleans have equal values with other bytes, and most of these bytes are no `smallint`.
         #[test]
         fn it_finds_what_a_linear_search_finds(

@@ -231,10 +231,43 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{Liveness, PartitionUpdateBuilder, RangeTombstone, RowBuilder};
+    use cql_mutation::{
+        CellRef, Liveness, PART_BYTES, PartitionUpdateBuilder, RangeTombstone, RowBuilder,
+    };
+    use cql_schema::ColumnNumber;
     use cql_types::{Seconds, WriteTime};
 
     use super::*;
+
+    #[test]
+    fn a_row_in_versions_is_dropped_only_if_all_of_them_are_shadowed() {
+        let key = ClusteringKey::new(&[1]);
+        let add = |elements: std::ops::Range<u64>, time: i64| {
+            let mut row = RowBuilder::new();
+            for element in elements {
+                let cell = CellRef::live(WriteTime(time), b"");
+                row.element(ColumnNumber(0), &element.to_be_bytes(), cell);
+            }
+            PartitionUpdate::of_row(key.clone(), row.finish())
+        };
+        for (long_time, short_time, stays) in [(1, 2, false), (1, 3, true), (3, 1, true)] {
+            let deletion = PartitionUpdate {
+                deletion: Some(Deletion {
+                    timestamp: WriteTime(2),
+                    deleted_at: Seconds(0),
+                }),
+                ..PartitionUpdate::default()
+            };
+            let mut partition = Partition::new(PartitionKey::from_bytes(vec![1].into()).unwrap());
+            partition.apply(deletion, LogPosition(1), PART_BYTES);
+            partition.apply(add(0..400, long_time), LogPosition(2), PART_BYTES);
+            let (_, bytes) = partition.apply(add(400..401, short_time), LogPosition(3), PART_BYTES);
+            assert_eq!(partition.row(&key).unwrap().unmerged().len(), 2);
+            let freed = partition.drop_hidden_among(std::slice::from_ref(&key));
+            assert_eq!(partition.row(&key).is_some(), stays);
+            assert_eq!(freed, if stays { 0 } else { bytes });
+        }
+    }
 
     #[test]
     fn only_the_first_shadowed_rows_are_dropped_and_their_bytes_counted() {
