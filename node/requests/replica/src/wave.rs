@@ -211,7 +211,8 @@ impl<'w> Wave<'w> {
             responses.push(None);
         }
         let (mut room, patience) = (self.limits.room, self.patience());
-        let (mut results, mut depends_on) = (Vec::<ReadResult>::new(), LogPosition::NONE);
+        // Behind an empty result even a single one is copied, so the page does not keep the rest of its response.
+        let (mut results, mut depends_on) = (vec![ReadResult::default()], LogPosition::NONE);
         let (mut parts, mut fitting, mut outcome) = (0_usize, 0_u64, Outcome::Complete);
         while let Some(&index) = self.order.get(parts) {
             let (Some(request), Some(slot)) = (self.requests.get(index), responses.get_mut(index))
@@ -268,7 +269,6 @@ impl<'w> Wave<'w> {
             }
         }
         Ok(Gathered {
-            // That copies the rows, so the page does not keep the rest of the responses.
             rows: ReadResult::whole(results),
             depends_on,
             parts,
