@@ -7,7 +7,8 @@ use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_schema::Table;
 use cql_types::Consistency::{self, All, One, Quorum};
 use cql_types::{PartitionKey, Token};
-use node_env::injection::Action;
+use node_cluster::ClusterFeature;
+use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng};
 use node_query::QueryLimits;
 use node_rpc::simulation::{SimLink, SimNetwork};
@@ -23,6 +24,8 @@ const DOUBLE: &str =
     "{'class': 'NetworkTopologyStrategy', 'replication_factor': 2} AND tablets = {'initial': 16}";
 const STRONG: &str = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 4} AND consistency = 'global'";
 
+const TABLE: &str = "CREATE TABLE s.t (p int, c int, v int, PRIMARY KEY (p, c))";
+
 /// So long that all other delays of the simulation do not add up to it.
 const ONE_WAY: Duration = Duration::from_millis(50);
 
@@ -31,8 +34,7 @@ const TOMBSTONES_MAX: i32 = 200;
 /// Three nodes with the table `s.t`.
 async fn start(seed: u64, replication: &str) -> (SimNetwork, Vec<Member>) {
     let keyspace = format!("CREATE KEYSPACE s WITH replication = {replication}");
-    let table = "CREATE TABLE s.t (p int, c int, v int, PRIMARY KEY (p, c))";
-    cluster_with(3, seed, &[keyspace.as_str(), table], |_, machine| {
+    cluster_with(3, seed, &[keyspace.as_str(), TABLE], |_, machine| {
         machine.options.query.limits = QueryLimits {
             tombstone_warn: 100,
             tombstone_fail: 200,
@@ -115,6 +117,50 @@ fn an_in_takes_one_round_trip_and_a_low_limit_reads_one_part() {
         assert!(reads <= 5, "{reads} reads of five shards");
         let found = round_trips(&network, &members, &select).await;
         assert_eq!(found, (Vec::from_iter(0..100), 1));
+    });
+}
+
+/// Writes 20 partitions, and returns the round trips of an `IN` of them.
+async fn round_trips_of_in(network: &SimNetwork, members: &[Member]) -> u128 {
+    for p in 0..20 {
+        insert(&members[0], One, p, 0).await;
+    }
+    let select = format!("SELECT p FROM s.t WHERE p IN ({})", list(0..20));
+    let (found, trips) = round_trips(network, members, &select).await;
+    assert_eq!(found, Vec::from_iter(0..20));
+    trips
+}
+
+#[rstest]
+#[case::some_is_spare(2, true)]
+#[case::none_is_spare(3, false)]
+fn a_wave_takes_only_spare_memory(#[case] quarters_in_use: u64, #[case] is_parallel: bool) {
+    run(1, async move {
+        let (network, members) = start(1, SINGLE).await;
+        let shards = members[0].node.shards.iter();
+        let _held = Vec::from_iter(shards.map(|shard| {
+            let memory = shard.service.executor.coordinator().read_memory();
+            let bytes = memory.limit_bytes() / 4 * quarters_in_use;
+            memory.try_acquire(bytes).unwrap()
+        }));
+        let trips = round_trips_of_in(&network, &members).await;
+        assert_eq!(trips == 1, is_parallel, "{trips} round trips");
+    });
+}
+
+#[test]
+fn keys_share_no_request_until_the_upgrade_is_finalized() {
+    run(1, async {
+        let keyspace = format!("CREATE KEYSPACE s WITH replication = {SINGLE}");
+        let (network, members) = cluster_with(3, 1, &[keyspace.as_str(), TABLE], |_, machine| {
+            let feature = ClusterFeature::FINALIZED.name().to_owned();
+            let value = Parameters::from([("value".to_owned(), feature)]);
+            let injections = &machine.injections;
+            injections.enable_early("suppress_features", Action::Custom, Times::Always, value);
+        })
+        .await;
+        let trips = round_trips_of_in(&network, &members).await;
+        assert!(trips > 1, "{trips} round trips");
     });
 }
 
