@@ -169,6 +169,38 @@ fn a_comparison_holds_a_long_row_only_with_a_reservation() {
 }
 
 #[test]
+fn a_scan_repairs_rows_whole_that_exceed_the_share_of_a_wave() {
+    run(1, async {
+        let definitions = [
+            "CREATE KEYSPACE s WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 2} \
+             AND tablets = {'initial': 64}",
+            "CREATE TABLE s.t (p int PRIMARY KEY, a blob, b blob)",
+        ];
+        let (_network, members) = cluster_with(NODES, 1, &definitions, |_, machine| {
+            machine.options.storage.part_bytes = PART_BYTES;
+        })
+        .await;
+        members[0].set_hints(|hints| hints.window = Duration::ZERO);
+        members[2].inject("rpc_receive_write", Action::Fail);
+        let cells = || (0..8).flat_map(|p| [(p, "a"), (p, "b")]);
+        for (p, column) in cells() {
+            let insert = format!("INSERT INTO s.t (p, {column}) VALUES ({p}, ?)");
+            write(&members[0], One, &insert, 10_000).await.unwrap();
+        }
+        sleep(HEAL_TIMEOUT).await;
+        members[2].end_injections();
+
+        let keys = members[0].request(All, "SELECT p FROM s.t").await;
+        assert_eq!(keys.unwrap(), Vec::from_iter(0..8));
+        for (p, column) in cells() {
+            let select = format!("SELECT {column} FROM s.t WHERE p = {p}");
+            let bytes = length(&members[2], One, &select).await;
+            assert_eq!(bytes.unwrap(), 10_000, "{select}");
+        }
+    });
+}
+
+#[test]
 fn a_value_that_a_node_does_not_take_blocks_no_hint_and_is_read_through_it() {
     /// Every node takes requests of 20 MiB.
     const VALUE_BYTES: usize = (20 << 20) + 1;

@@ -24,7 +24,7 @@ use tokio::task::yield_now;
 use crate::error::{FetchError, ReadCause, ReadError};
 use crate::local_shards::LocalShards;
 use crate::prefetch::Prefetch;
-use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
+use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
 use crate::read_routing::{
     ReadHosts, ReadTarget, RoutedAt, RoutedPart, RoutedParts, Scope, route_read,
 };
@@ -173,7 +173,7 @@ pub struct Pager<'p, R> {
     pub deadline: ReadDeadline,
 }
 
-impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Pager<'_, R> {
+impl<R: AsyncFn(&ReadHosts, &ReadCommand, ReadMode) -> Result<ReadResult, ReadError>> Pager<'_, R> {
     /// Reads the parts in their order, alone or in waves, until the page is full.
     ///
     /// One thing: the loop over the parts, whose steps all change what is left of the page.
@@ -261,7 +261,9 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                     self.acquire_large(&mut permit, &page).await?;
                 }
                 command.page = self.response_limit(page_left, &permit);
-                let response = self.read_part(&part.target, &command, routed_at).await?;
+                let response = self
+                    .read_part(&part.target, &command, routed_at, ReadMode::Paged)
+                    .await?;
                 if let Err(FetchError::Moved) = response {
                     // What is left of this part may be elsewhere now. The parts behind it find out when it is their turn.
                     let RoutedParts(mut again) =
@@ -393,8 +395,13 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             return Ok(None);
         };
         let send = async |routed: &RoutedPart, command: &ReadCommand| {
-            self.read_part(&routed.part.target, command, routed.routed_at)
-                .await
+            self.read_part(
+                &routed.part.target,
+                command,
+                routed.routed_at,
+                ReadMode::Wave,
+            )
+            .await
         };
         let mut gathered = wave.gather(command, &send).await?;
         let complete = parts.drain(..gathered.parts);
@@ -421,6 +428,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         target: &ReadTarget,
         command: &ReadCommand,
         RoutedAt { moves, version }: RoutedAt,
+        mode: ReadMode,
     ) -> PartResponse {
         let hosts = match target {
             ReadTarget::Shard(shard) => {
@@ -436,7 +444,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             ReadTarget::Nodes(hosts) => hosts,
         };
         // On the heap, so that a single node does not carry it in every read.
-        match Box::pin((self.read_replicas)(hosts, command)).await {
+        match Box::pin((self.read_replicas)(hosts, command, mode)).await {
             Err(ReadError::RowOutgrowsPage) => {
                 Ok(Err(FetchError::Storage(StorageError::RowOutgrowsPage)))
             }

@@ -42,6 +42,8 @@ const SHORT_ROW_BYTES: u64 = 8 << 10;
 pub enum ReadMode {
     /// It holds a [`ReadPermit`] for the page.
     Paged,
+    /// It has a share of that permit, for one request of a wave. After [`ReadError::RowOutgrowsPage`] it retries with all of it.
+    Wave,
     /// It reads one row without a permit. A longer response fails with [`ReadError::RowOutgrowsPage`], and the coordinator
     /// retries with a permit.
     ShortRow,
@@ -75,7 +77,7 @@ impl ReadMode {
     pub fn check_size(self, bytes: impl FnOnce() -> u64) -> Result<(), ReadError> {
         match self {
             Self::ShortRow if bytes() > SHORT_ROW_BYTES => Err(ReadError::RowOutgrowsPage),
-            Self::ShortRow | Self::Paged => Ok(()),
+            Self::ShortRow | Self::Paged | Self::Wave => Ok(()),
         }
     }
 }

@@ -88,8 +88,8 @@ impl PageReader<'_> {
     ) -> Result<ReadPage, ReadError> {
         let pager = Pager {
             local: self.local,
-            read_replicas: async |hosts: &ReadHosts, part: &ReadCommand| {
-                let (replicated, mode) = (self.replicated, ReadMode::Paged);
+            read_replicas: async |hosts: &ReadHosts, part: &ReadCommand, mode: ReadMode| {
+                let replicated = self.replicated;
                 if self.replicas == Replicas::StronglyConsistent {
                     Box::pin(replicated.strong.read(table, part, mode, self.context)).await
                 } else {

@@ -145,8 +145,8 @@ impl ReplicatedReader {
             repairs.extend(hosts.iter().copied().zip(missing));
             repairs.retain(|(_, missing)| !missing.is_empty());
         }
-        // A read without a permit narrows rows of a few kilobytes. With a permit they are repaired whole.
-        if mode == ReadMode::ShortRow
+        // A read without a permit, or with a share of one, narrows rows of a few kilobytes. With all of it they are repaired whole.
+        if mode != ReadMode::Paged
             && (next.is_some() || !repairs.is_empty())
             && responses.iter().any(ReplicaRows::is_narrowed)
         {

@@ -242,7 +242,8 @@ impl LocalShards {
         let pager = Pager {
             local: self,
             read_replicas: async |_: &ReadHosts,
-                                  _: &ReadCommand|
+                                  _: &ReadCommand,
+                                  _: ReadMode|
                    -> Result<ReadResult, ReadError> {
                 unreachable!("a local read was routed to other nodes")
             },
