@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_plan::RangeAggregates;
+use cql_schema::KeyspaceKind;
 use futures_util::future::LocalBoxFuture;
 use node_env::{Deadline, TaskGroup};
 use node_replica::messages::aggregate::{AggregateRequest, AggregateResponse};
@@ -90,6 +91,10 @@ fn admit(coordinator: &Coordinator, request: &AggregateRequest) -> Result<RangeA
     let Some(table) = table.filter(|table| table.version == request.table_version) else {
         return Err("the replica has another version of the table".to_owned());
     };
+    let keyspace = state.schema.keyspace(&table.keyspace);
+    if table.is_cdc_log() || keyspace.is_none_or(|keyspace| keyspace.kind != KeyspaceKind::User) {
+        return Err("the table is not aggregated in parallel".to_owned());
+    }
     // It reads its own shards without a fence.
     if state.topology.version < request.topology_version
         || state.last_truncation([id]) < request.truncation

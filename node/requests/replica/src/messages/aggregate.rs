@@ -7,7 +7,7 @@
 //! Numbers are little-endian. The response is CBOR. A failure has no encoding, since the sender then reads the range itself.
 
 use bytes::Buf as _;
-use cql_mutation::{Partitions, ReadCommand};
+use cql_mutation::{PageLimit, Partitions, ReadCommand};
 use cql_types::{Consistency, Uuid, WriteTime};
 use node_rpc::body;
 use serde::{Deserialize, Serialize};
@@ -89,7 +89,11 @@ impl AggregateRequest {
         let command = read.command;
         let is_scan = matches!(command.partitions, Partitions::Range { .. })
             && (1..u64::MAX).contains(&command.page.rows)
+            && command.page.bytes > 0
+            && command.page.visits == PageLimit::NONE.visits
+            && command.page.row_bytes == PageLimit::NONE.row_bytes
             && command.row_limit.is_none()
+            && command.per_partition_limit.is_none()
             && command.narrowing.is_none()
             && command.rows.is_none()
             && command.driving.is_none()
@@ -135,7 +139,7 @@ mod tests {
         let partitions = Partitions::Range { start, end };
         let mut command = ReadCommand::all_of(TABLE.schema(), partitions, Seconds(5));
         (command.page.rows, command.bypass_cache) = (100, true);
-        let request = AggregateRequest {
+        let mut request = AggregateRequest {
             level: Consistency::LocalQuorum,
             is_traced: true,
             table_version: Uuid::from_u128(7),
@@ -147,7 +151,12 @@ mod tests {
         let bytes = request.to_bytes();
         let head: [&[u8]; 4] = [&[6, 0, 1], &[0; 15], &[7, 4, 0], &[1, 0, 0, 0, 0xff, 3]];
         assert!(bytes.starts_with(&head.concat()));
-        assert_eq!(AggregateRequest::from_bytes(&bytes), Some(request));
+        assert_eq!(
+            AggregateRequest::from_bytes(&bytes).as_ref(),
+            Some(&request)
+        );
+        request.command.page.visits = 1;
+        assert_eq!(AggregateRequest::from_bytes(&request.to_bytes()), None);
         for length in 0..bytes.len() {
             assert_eq!(AggregateRequest::from_bytes(&bytes[..length]), None);
         }
