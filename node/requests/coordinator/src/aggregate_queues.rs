@@ -19,6 +19,9 @@ use tokio::sync::{mpsc, oneshot};
 /// So many requests wait for one shard, and so many run on it. Further ones fail, and their senders read the rows themselves.
 pub(crate) const JOBS_MAX: usize = 256;
 
+/// The most requests that a shard has in flight for all of its statements.
+pub(crate) const REQUESTS_MAX: usize = 1_024;
+
 /// A request on its way to its shard.
 pub(crate) struct AggregateJob {
     pub(crate) request: AggregateRequest,

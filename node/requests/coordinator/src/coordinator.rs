@@ -28,8 +28,9 @@ use node_replica::{
 };
 use node_rpc::{Handlers, Peers};
 use node_strong::{StrongClient, StrongHandle};
+use tokio::sync::Semaphore;
 
-use crate::aggregate_queues::AggregateQueues;
+use crate::aggregate_queues::{self, AggregateQueues};
 use crate::audit::AuditStore;
 use crate::background::BackgroundTasks;
 use crate::batchlog::{BatchlogLock, BatchlogManager, EntryQueues};
@@ -131,6 +132,8 @@ pub struct Coordinator {
     pub(crate) options: Setting<CoordinatorOptions>,
     pub(crate) background: BackgroundBudget,
     pub(crate) aggregate_queues: AggregateQueues,
+    /// Bounds the requests that the aggregates of this shard have in flight.
+    pub(crate) aggregate_requests: Semaphore,
     pub(crate) counters: Arc<CoordinatorCounters>,
     rows: Rc<InFlightReads>,
     feed: Rc<Feed>,
@@ -379,6 +382,7 @@ impl Coordinator {
             options,
             background,
             aggregate_queues,
+            aggregate_requests: Semaphore::new(aggregate_queues::REQUESTS_MAX),
             counters,
             hints,
             view_sender,

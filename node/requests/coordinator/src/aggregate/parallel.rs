@@ -8,27 +8,28 @@ use std::time::Duration;
 use cql_mutation::{Partitions, Position, ReadCommand, ReadStats};
 use cql_plan::{PartialStates, RangeAggregates};
 use cql_schema::{KeyspaceKind, Table};
-use cql_types::{Consistency, HostId};
+use cql_types::{Consistency, HostId, length_u32, length_usize};
 use futures_util::{TryStreamExt as _, stream};
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::messages::aggregate::{AggregateRequest, AggregateResponse, PageCounts};
 use node_replica::{ReadError, ShardView};
 use node_rpc::{CallError, RemoteError, verb};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::pages::{AggregateError, aggregate_pages};
 use super::placement::{Placement, TokenRange};
 use super::tombstones::TombstoneBound;
+use crate::aggregate_queues::REQUESTS_MAX;
 use crate::coordinator::Coordinator;
 use crate::options::RequestOptions;
 use crate::plan::ReadPath;
 
-/// The most requests in flight for one statement.
-const REQUESTS_MAX: usize = 1_024;
-
-/// The most bytes of these requests. A command with a long filter gets fewer.
+/// The most bytes of the requests that a shard has in flight. Commands with long filters get fewer.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+/// A shard has so many requests in flight for each shard of the cluster. Each is a flow, so more would crowd out other clients.
+const REQUESTS_PER_SHARD: usize = 8;
 
 /// A replica gets no more time for a request, however long the statement's timeout is.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
@@ -83,6 +84,7 @@ impl ParallelAggregation<'_> {
     pub async fn run(&self) -> Result<Option<PartialStates>, ReadError> {
         let progress = Progress {
             plan: self,
+            requests_max: self.requests_max(),
             states: RefCell::new(self.aggregates.empty_states()),
             tombstones: RefCell::default(),
             unreachable: RefCell::default(),
@@ -106,6 +108,28 @@ impl ParallelAggregation<'_> {
             return Err(AggregateError::TOMBSTONES);
         }
         Ok(())
+    }
+
+    /// How many requests such as those of this statement the shard may have in flight.
+    fn requests_max(&self) -> usize {
+        let state = self.coordinator.state();
+        let nodes = state.topology.nodes.values();
+        let shards = length_usize(nodes.map(|node| u64::from(node.shards)).sum());
+        let by_bytes = REQUEST_BYTES_MAX / encoded_len(self.command);
+        let by_shards = shards.saturating_mul(REQUESTS_PER_SHARD);
+        by_bytes.min(by_shards).clamp(1, REQUESTS_MAX)
+    }
+
+    /// The command that reads a range from its start or from a position.
+    fn command_for(&self, range: &TokenRange, resume: Option<&Position>) -> ReadCommand {
+        ReadCommand {
+            partitions: Partitions::Range {
+                start: Bound::Included(range.first),
+                end: Bound::Included(range.last),
+            },
+            resume: resume.cloned().map(Box::new),
+            ..self.command.clone()
+        }
     }
 
     fn request_time(&self) -> Duration {
@@ -142,6 +166,7 @@ struct Partial {
 /// What the ranges of one statement share.
 struct Progress<'p> {
     plan: &'p ParallelAggregation<'p>,
+    requests_max: usize,
     states: RefCell<PartialStates>,
     /// Those of the finished ranges, by rank.
     tombstones: RefCell<BTreeMap<usize, TombstoneBound>>,
@@ -167,9 +192,8 @@ impl Progress<'_> {
             let count: usize = queues.iter().map(Vec::len).sum();
             format!("Aggregating {count} token ranges in parallel")
         });
-        let in_flight = (REQUEST_BYTES_MAX / encoded_len(plan.command)).clamp(1, REQUESTS_MAX);
         stream::iter(queues.into_iter().map(Ok::<_, AggregateError>))
-            .try_for_each_concurrent(in_flight, |queue| self.aggregate_queue(queue))
+            .try_for_each_concurrent(self.requests_max, |queue| self.aggregate_queue(queue))
             .await?;
         for range in self.tombstones.take().into_values() {
             bound.add_range(range);
@@ -186,20 +210,11 @@ impl Progress<'_> {
 
     async fn aggregate_range(&self, range: &TokenRange) -> Result<(), AggregateError> {
         let plan = self.plan;
-        let mut command = plan.command.clone();
-        command.partitions = Partitions::Range {
-            start: Bound::Included(range.first),
-            end: Bound::Included(range.last),
-        };
-        if range.rank > 0 {
-            command.resume = None;
-        }
-        let mut bound = TombstoneBound::new(command.page.rows);
+        let first = plan.command.resume.as_ref().filter(|_| range.rank == 0);
+        let mut resume = first.cloned();
+        let mut bound = TombstoneBound::new(plan.command.page.rows);
         loop {
-            let partial = match self.ask_replica(range, &command).await {
-                Ok(partial) => partial,
-                Err(why) => Box::pin(self.fall_back(range, &command, &why)).await?,
-            };
+            let partial = self.next_pages(range, resume.as_deref()).await?;
             for page in partial.pages {
                 bound.add_page(page.rows, page.tombstones);
                 let stats = ReadStats {
@@ -214,10 +229,38 @@ impl Progress<'_> {
             plan.check_tombstones(&bound)?;
             plan.aggregates
                 .merge_states(&mut self.states.borrow_mut(), partial.states, range.rank);
-            command.resume = partial.more;
-            if command.resume.is_none() {
+            resume = partial.more;
+            if resume.is_none() {
                 self.tombstones.borrow_mut().insert(range.rank, bound);
                 return Ok(());
+            }
+        }
+    }
+
+    /// Adds up the next pages of a range. While other statements have all requests of the shard, it goes on as a serial scan
+    /// would, so it never waits for them. What takes memory is on the heap, and exists only with a permit.
+    async fn next_pages(
+        &self,
+        range: &TokenRange,
+        resume: Option<&Position>,
+    ) -> Result<Partial, AggregateError> {
+        let in_flight = &self.plan.coordinator.aggregate_requests;
+        let weight = length_u32(REQUESTS_MAX / self.requests_max);
+        let request = tokio::select! {
+            biased;
+            request = in_flight.acquire_many(weight) => request,
+            permit = self.fallback.acquire() => {
+                let why = "other aggregates have all of its requests";
+                return Box::pin(self.fall_back(range, resume, why, permit.ok())).await;
+            }
+        };
+        let asked = Box::pin(self.ask_replica(range, resume)).await;
+        drop(request);
+        match asked {
+            Ok(partial) => Ok(partial),
+            Err(why) => {
+                let permit = self.fallback.acquire().await;
+                Box::pin(self.fall_back(range, resume, &why, permit.ok())).await
             }
         }
     }
@@ -226,10 +269,10 @@ impl Progress<'_> {
     async fn ask_replica(
         &self,
         range: &TokenRange,
-        command: &ReadCommand,
+        resume: Option<&Position>,
     ) -> Result<Partial, String> {
         let (plan, coordinator) = (self.plan, self.plan.coordinator);
-        let token = command.resume.as_ref().map_or(range.first, |at| at.token);
+        let token = resume.map_or(range.first, |at| at.token);
         let host = self.with_placement(|placement| placement.host_for(range, token));
         let host = host.ok_or("no replica can take it")?;
         let local = &coordinator.local;
@@ -243,9 +286,9 @@ impl Progress<'_> {
                 is_traced: trace.is_some(),
                 table_version: plan.aggregates.table().version,
                 topology_version: state.topology.version,
-                truncation: state.last_truncation([command.table]),
+                truncation: state.last_truncation([plan.command.table]),
                 aggregates: plan.aggregates.as_bytes().to_vec(),
-                command: command.clone(),
+                command: plan.command_for(range, resume),
             };
             (request, host == state.local.host_id)
         };
@@ -288,13 +331,14 @@ impl Progress<'_> {
     async fn fall_back(
         &self,
         range: &TokenRange,
-        command: &ReadCommand,
+        resume: Option<&Position>,
         why: &str,
+        _permit: Option<SemaphorePermit<'_>>,
     ) -> Result<Partial, AggregateError> {
         let (plan, coordinator) = (self.plan, self.plan.coordinator);
-        let _permit = self.fallback.acquire().await;
         coordinator.note(|| format!("Reading a token range from this shard, because {why}"));
-        let (command, until) = (command.clone(), Deadline::after(plan.request_time() / 4));
+        let command = plan.command_for(range, resume);
+        let until = Deadline::after(plan.request_time() / 4);
         let pages = aggregate_pages(coordinator, plan.aggregates, command, plan.options, until);
         let partial = plan.decode(pages.await?, range);
         partial.ok_or(AggregateError::NeedsSerialScan("a page has left its range"))
