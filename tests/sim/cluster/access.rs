@@ -1,5 +1,6 @@
 //! Roles and service levels on several nodes, and what a connection is refused.
 
+mod aggregates;
 mod recreated_roles;
 mod rights;
 

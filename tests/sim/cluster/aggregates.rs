@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{self, All, LocalQuorum, One, Quorum};
+use futures_util::future::join_all;
 use messina_tests::client::{ClientError, QueryResponse};
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{HEAL_TIMEOUT, Member, cluster, cluster_of, cluster_with, isolate};
 use crate::machine::run;
@@ -60,7 +61,11 @@ async fn select(
     client.query_with(statement, &parameters).await
 }
 
-async fn count(member: &Member, level: Consistency, table: &str) -> Result<u64, ClientError> {
+pub(super) async fn count(
+    member: &Member,
+    level: Consistency,
+    table: &str,
+) -> Result<u64, ClientError> {
     let response = select(member, level, &format!("SELECT count(*) FROM {table}")).await?;
     let cell = response.cells()[0][0].clone().unwrap();
     Ok(u64::from_be_bytes(cell.try_into().unwrap()))
@@ -71,9 +76,23 @@ const fn loaded_rows() -> u64 {
     PARTITIONS / 10 * (9 * ROWS + 1)
 }
 
-fn served(members: &[Member]) -> Vec<u64> {
+pub(super) fn served(members: &[Member]) -> Vec<u64> {
     let served = |member: &Member| member.counters().ranges_aggregated.get();
     members.iter().map(served).collect()
+}
+
+pub(super) fn delay_requests(members: &[Member], delay: Duration) {
+    for member in members {
+        member.inject("rpc_receive_aggregate", Action::Delay(delay));
+    }
+}
+
+pub(super) fn delayed_requests(members: &[Member]) -> u64 {
+    let delayed = |member: &Member| {
+        let injections = &member.node.shared.env.injections;
+        injections.state("rpc_receive_aggregate").unwrap().hits
+    };
+    members.iter().map(delayed).sum()
 }
 
 async fn compare_with_serial_scan(members: &[Member], level: Consistency, table: &str) {
@@ -265,5 +284,40 @@ fn explain_analyze_shows_the_ranges() {
         let cells = response.cells().into_iter().flatten().flatten();
         let text = String::from_utf8_lossy(&Vec::from_iter(cells.flatten())).into_owned();
         assert!(text.contains("token ranges in parallel"), "{text}");
+    });
+}
+
+#[test]
+fn requests_are_cancelled_when_their_client_leaves() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        let delay = Duration::from_secs(2);
+        delay_requests(&members[1..], delay);
+        let counting = timeout(delay / 2, count(&members[0], One, "s.t"));
+        assert!(counting.await.is_err());
+        sleep(5 * delay).await;
+        assert!(delayed_requests(&members[1..]) > 0);
+        assert_eq!(served(&members[1..]), [0, 0]);
+    });
+}
+
+/// The cluster has five shards, of which three are on other nodes.
+#[test]
+fn the_statements_of_a_shard_share_its_requests() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        let delay = Duration::from_secs(2);
+        delay_requests(&members[1..], delay);
+        let counts = join_all((0..30).map(|_| count(&members[0], One, "s.t")));
+        let (counts, in_flight) = tokio::join!(counts, async {
+            sleep(delay / 2).await;
+            delayed_requests(&members[1..])
+        });
+        assert!((7..=40).contains(&in_flight), "{in_flight}");
+        for found in counts {
+            assert_eq!(found.unwrap(), loaded_rows());
+        }
     });
 }

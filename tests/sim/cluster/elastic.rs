@@ -1,5 +1,6 @@
 //! Clusters whose nodes come and go, and whose tablets move between nodes.
 
+mod aggregates;
 mod alignment;
 mod availability;
 mod cancellations;
