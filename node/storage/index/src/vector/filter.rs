@@ -128,7 +128,11 @@ impl LookupRows<'_> {
         let added = self
             .read(Source::Memtables, most, most.min(unflushed), meter)
             .await?;
-        Ok(added.map(|added| Arc::new(stored.united_with(&added))))
+        // A union is a copy of up to 1 MiB.
+        Ok(added.map(|added| match added.added() {
+            0 => stored,
+            _ => Arc::new(stored.united_with(&added)),
+        }))
     }
 
     /// The rows of the stored postings.
