@@ -65,7 +65,7 @@ use crate::commitlog::{LogPosition, SharedLog};
 use crate::disk::DiskSpace;
 use crate::disk::directories::FormatVersion;
 use crate::error::StorageError;
-use crate::flush::offload::OffloadThreads;
+use crate::flush::offload::{OffloadThreads, OffloadedTime};
 use crate::flush::stored_metadata::StoredMetadata;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::metrics::compaction_log::CompactionLog;
@@ -154,6 +154,8 @@ pub(crate) struct FlushContext {
     /// A job that changes index marks holds it while it installs them.
     pub(crate) marks: Arc<Mutex<()>>,
     pub(crate) vector_threads: Arc<OffloadThreads>,
+    /// What those threads have done for this worker.
+    pub(crate) offloaded: OffloadedTime,
 }
 
 impl FlushContext {

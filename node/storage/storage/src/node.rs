@@ -26,7 +26,7 @@ use crate::disk::{DiskSpace, watcher};
 use crate::engine::compression::engine::CompressingEngine;
 use crate::engine::panic_safe::{PanicSafeEngine, catch_panic};
 use crate::error::StorageError;
-use crate::flush::offload::OffloadThreads;
+use crate::flush::offload::{OffloadThreads, OffloadedTime};
 use crate::flush::stored_metadata::StoredMetadata;
 use crate::flush::{FlushContext, LocalLog, MetadataChange};
 use crate::garbage::compaction_filter::CompactionFilter;
@@ -219,6 +219,7 @@ impl Node {
             tombstone_gc: Arc::default(),
             marks: Arc::default(),
             vector_threads: Arc::new(OffloadThreads::new(&env.spawn, options.shards)),
+            offloaded: OffloadedTime::new(&env.background),
         };
         let statistics_worker = StatisticsWorker::start(env, &options.directory, &context);
         let segments = SegmentAllocator::start(env, &disk, flush_workers);

@@ -23,9 +23,9 @@ impl Threads for FlushContext {
             own.map(&work).collect::<Result<Vec<T>, E>>()
         };
         let pause = || self.cpu_priority.yield_unless_behind();
-        let parts = self
-            .vector_threads
-            .run_tasks("vector index", count, task, pause)?;
+        let parts =
+            self.vector_threads
+                .run_tasks("vector index", &self.offloaded, count, task, pause)?;
         Ok(parts.into_iter().flatten().collect())
     }
 }

@@ -5,12 +5,42 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use backend::long_blocks;
-use node_env::Spawn;
 use node_env::spawn::yield_cpu;
+use node_env::{BackgroundBudget, Spawn};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
+
+/// The CPU time that offload threads have spent on the tasks of one worker. A clone is the same sum.
+#[derive(Clone)]
+pub(crate) struct OffloadedTime {
+    background: BackgroundBudget,
+    sum: Arc<Mutex<Duration>>,
+}
+
+impl OffloadedTime {
+    pub(crate) fn new(background: &BackgroundBudget) -> Self {
+        Self {
+            background: background.clone(),
+            sum: Arc::default(),
+        }
+    }
+
+    /// The sum so far, which never falls.
+    pub(crate) fn so_far(&self) -> Duration {
+        *self.sum.lock()
+    }
+
+    fn measure_task<T>(&self, task: impl FnOnce() -> T) -> T {
+        let watch = self.background.cpu_watch();
+        let result = task();
+        let time = watch.cpu_time();
+        *self.sum.lock() += time;
+        result
+    }
+}
 
 /// The offload threads that one kind of work may use: one less than the node has shards.
 pub(crate) struct OffloadThreads {
@@ -55,6 +85,7 @@ impl OffloadThreads {
     pub(crate) fn run_tasks<T: Send + 'static, E: 'static>(
         &self,
         name: &'static str,
+        time: &OffloadedTime,
         count: usize,
         task: impl Fn(usize) -> Result<T, E> + Send + Sync + 'static,
         pause: impl Fn(),
@@ -64,14 +95,14 @@ impl OffloadThreads {
             results: (0..count).map(|_| Mutex::new(None)).collect(),
             next: AtomicUsize::new(0),
         });
-        let shared = Arc::downgrade(&tasks);
+        let (shared, time) = (Arc::downgrade(&tasks), time.clone());
         self.start_jobs(name, count.saturating_sub(1), move || {
             // A task that fails here is left to the worker. That includes those with long blocks, whose copies must not grow
             // with the number of threads.
-            while shared
-                .upgrade()
-                .is_some_and(|tasks| long_blocks::refusing(|| tasks.run_next()).unwrap_or(false))
-            {
+            let run_next = |tasks: Arc<Tasks<T, E>>| {
+                time.measure_task(|| long_blocks::refusing(|| tasks.run_next()).unwrap_or(false))
+            };
+            while shared.upgrade().is_some_and(run_next) {
                 yield_cpu();
             }
         });
@@ -133,7 +164,14 @@ mod tests {
                 pauses.fetch_add(1, Ordering::Relaxed);
                 assert!(!do_threads_run || steps.settle(10));
             };
-            let results = threads.run_tasks("test", 20, Ok::<usize, ()>, pause);
+            let time = OffloadedTime::new(&BackgroundBudget::default());
+            let task = |at: usize| {
+                let watch = BackgroundBudget::default().cpu_watch();
+                while watch.cpu_time().is_zero() {}
+                Ok::<usize, ()>(at)
+            };
+            let results = threads.run_tasks("test", &time, 20, task, pause);
+            assert_eq!(time.so_far() > Duration::ZERO, do_threads_run);
             assert_eq!(results, Ok(Vec::from_iter(0..20)));
             assert_eq!(pauses.into_inner(), own_tasks);
             assert!(steps.settle(10));
@@ -149,7 +187,8 @@ mod tests {
                 let fails = at == 1 && tries.fetch_add(1, Ordering::Relaxed) < failures;
                 if fails { Err("failed") } else { Ok(at) }
             };
-            let results = threads.run_tasks("test", 3, task, || assert!(steps.settle(10)));
+            let time = OffloadedTime::new(&BackgroundBudget::default());
+            let results = threads.run_tasks("test", &time, 3, task, || assert!(steps.settle(10)));
             assert_eq!(results, expected);
         }
     }

@@ -103,7 +103,9 @@ impl Slice {
             ))
         });
         let Some((id, locked, (table, index), mut mark)) = task else {
+            let before = context.offloaded.so_far();
             self.sink.finish(context)?;
+            self.offloaded += context.offloaded.so_far().saturating_sub(before);
             return Ok(Step::Finished);
         };
         if let Some(task) = &self.parallel {

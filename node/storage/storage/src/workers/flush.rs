@@ -21,6 +21,7 @@ use crate::flush::completion::Completion;
 use crate::flush::copy::CopiedRows;
 use crate::flush::file_install::FileJob;
 use crate::flush::metadata::MetadataChange;
+use crate::flush::offload::OffloadedTime;
 use crate::flush::range_locks::RangeLocks;
 use crate::flush::received_files::{FileImportError, ReceivedFiles};
 use crate::garbage::tombstone_gc::TombstoneGc;
@@ -117,6 +118,7 @@ impl Shared {
         let start = || {
             let context = FlushContext {
                 cpu_priority: Arc::clone(&worker.cpu_priority),
+                offloaded: OffloadedTime::new(&self.context.background),
                 ..self.context.clone()
             };
             let (body, waker) = FlushLoop::new(context, Arc::clone(self), Arc::clone(worker));
