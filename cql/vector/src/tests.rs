@@ -14,8 +14,8 @@ use rstest::rstest;
 use crate::estimator::{Estimator, Selection};
 use crate::growth::LIST_MAX;
 use crate::{
-    Code, Codes, Directory, Growth, InvalidVector, OneThread, SearchWidth, Shortlist, Similarity,
-    Store, Threads, mean, padded, rotate,
+    Candidate, Code, Codes, Directory, Growth, InvalidVector, OneThread, SearchWidth, Shortlist,
+    Similarity, Store, Threads, mean, padded, rotate,
 };
 
 const DIMENSION: usize = 64;
@@ -315,6 +315,21 @@ fn unit_vectors_get_closer_bounds_that_mostly_hold(#[values(1, 2)] query_topic: 
     });
     let most = if query_topic == 1 { 1.1 } else { 0.9 };
     assert!(unit < most * any, "{unit} and {any}");
+}
+
+#[test]
+fn a_shortlist_names_the_last_source_of_its_best_candidates() {
+    let mut shortlist = Shortlist::new(Similarity::Cosine, &[], SearchWidth::default(), 8);
+    assert_eq!(shortlist.last_source_of_best(1), None);
+    for (source, bound) in [3.0, 1.0, 4.0, 2.0, 5.0].into_iter().enumerate() {
+        shortlist.add(Candidate {
+            bound,
+            source,
+            at: 0,
+        });
+    }
+    let last = [1, 2, 4, 5, 9].map(|count| shortlist.last_source_of_best(count));
+    assert_eq!(last, [1, 3, 3, 4, 4].map(Some));
 }
 
 /// Stored codes depend on it.
