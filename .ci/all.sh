@@ -8,6 +8,7 @@
 build_minutes=35 deadline_minutes=55
 
 install_all_tools
+[[ $tier != full ]] || has valgrind || system_packages valgrind
 track_changes "$ci/passed"
 changed_crates=()
 find_changed_crates
@@ -135,7 +136,7 @@ if ! release=$(tests/cluster/build-release --commit latest) || ! git cat-file -e
   cannot_run 'breaking and rolling-upgrade' 'this clone lacks the commit of the last release'
   release=
 fi
-[[ $tier == full ]] || not_run 'dist, the soak and the long searches over seeds: only the full tier runs them'
+[[ $tier == full ]] || not_run 'dist, the instruction counts, the soak and the long searches over seeds: only the full tier runs them'
 
 lints
 step console-lints tests/console/lint
@@ -178,5 +179,7 @@ if is_next rustdoc; then step rustdoc documentation; fi
 if is_next fuzzing; then step fuzzing fuzzing; fi
 stop shipping-build
 for suite in tools console kubernetes; do await "$suite"; done
+# Only now, when no other step competes with the threads of the counted node.
+[[ $tier != full ]] || step instructions benches/instructions/run
 [[ $tier != full ]] || step soak tests/soak/run --binary "$program" --duration 5m
 [[ $tier != full ]] || step disk-faults-were-tested disk_faults_were_tested

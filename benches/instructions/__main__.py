@@ -8,13 +8,13 @@ from harness import cargo, machine
 from harness.process import exit_with, progress
 
 from instructions import callgrind, counts
-from instructions.counts import Baseline
+from instructions.counts import Baseline, Counts
 
 DESCRIPTION = f"""\
 Counts instructions (with callgrind) and allocations per request in each case of the benchmark
 `requests`, and compares them with a baseline. Exits with 1 if one differs by more than
-{counts.TOLERANCE * 100:.0f} %, and with 2 if it cannot measure.
-Needs valgrind and a C compiler."""
+{counts.TOLERANCE * 100:.0f} %, and with 2 if it cannot measure. A case beyond that limit, and each one
+that is recorded, runs {callgrind.REPEATS} times, and its median counts. Needs valgrind and a C compiler."""
 
 
 def main() -> int:
@@ -40,9 +40,12 @@ def main() -> int:
         "architecture": platform.machine(),
         "C library": " ".join(platform.libc_ver()),
     }
-    cases = callgrind.measure(binary)
+    runs = callgrind.measure(binary, lambda first: baseline is not None and not baseline.differences(first))
+    cases = {name: Counts.median(each) for name, each in runs.items()}
     print(f"Per request; {', '.join(environment.values())}.\n")
     print(counts.table(cases, baseline.cases if baseline else {}), flush=True)
+    for warning in counts.unsteady(runs):
+        progress(f"warning: {warning}")
     if baseline is None:
         Baseline(environment, cases).write(options.baseline)
         progress(f"recorded {options.baseline}")

@@ -3,7 +3,7 @@
 import re
 import shutil
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from harness.process import BenchmarkError, progress, require, run
@@ -13,6 +13,8 @@ from instructions.counts import Counts
 TIMEOUT_S = 30 * 60
 PREFIX = "messina-instructions-"
 MEASURED_FUNCTION = "requests::measured_instructions"
+# Odd, so that the median is a count that was measured.
+REPEATS = 3
 
 # The inserts fit into the first commit log segment. Whether a write waits for the next one
 # depends on another thread, and moves the count of `insert` by 3 %.
@@ -32,20 +34,31 @@ RUNS = (
 )
 
 
-def measure(binary: Path) -> dict[str, Counts]:
+def measure(binary: Path, is_settled: Callable[[dict[str, Counts]], bool]) -> dict[str, list[Counts]]:
+    """The counts of each case. A run is repeated unless its first counts are settled."""
     require("valgrind", "valgrind")
     require("cc", "a C compiler")
-    cases = {}
+    cases: dict[str, list[Counts]] = {}
     with tempfile.TemporaryDirectory(prefix=PREFIX) as root:
-        clock = Path(root, "clock.so")
-        source = Path(__file__).with_name("clock.c")
-        run("cc", ["cc", "-O2", "-shared", "-fPIC", "-o", clock, source], Path(root), TIMEOUT_S)
+        library = compile_library(Path(root))
         for suffix, arguments in RUNS:
-            progress(f"requests {' '.join(arguments)}")
-            with tempfile.TemporaryDirectory(prefix=PREFIX, dir=_ram_disk()) as directory:
-                for name, counts in _count(binary, arguments, clock, Path(directory)).items():
-                    cases[name + suffix] = counts
+            for repeat in range(REPEATS):
+                progress(f"requests {' '.join(arguments)}" + ", again" * bool(repeat))
+                with tempfile.TemporaryDirectory(prefix=PREFIX, dir=_ram_disk()) as directory:
+                    counted = _count(binary, arguments, library, Path(directory))
+                named = {name + suffix: counts for name, counts in counted.items()}
+                for name, counts in named.items():
+                    cases.setdefault(name, []).append(counts)
+                if repeat == 0 and is_settled(named):
+                    break
     return cases
+
+
+def compile_library(directory: Path) -> Path:
+    """The library that gives a program the same times and random bytes in each run."""
+    library, sources = directory / "steady.so", sorted(Path(__file__).parent.glob("*.c"))
+    run("cc", ["cc", "-O2", "-shared", "-fPIC", "-o", library, *sources, "-ldl"], directory, TIMEOUT_S)
+    return library
 
 
 def _ram_disk() -> Path | None:
@@ -58,15 +71,16 @@ def _ram_disk() -> Path | None:
 
 
 def _count(
-    binary: Path, arguments: Sequence[str], clock: Path, directory: Path
+    binary: Path, arguments: Sequence[str], library: Path, directory: Path
 ) -> dict[str, Counts]:
-    command = ["valgrind", "--quiet", "--tool=callgrind", "--callgrind-out-file=dump"]
+    # Variables can set options of valgrind and of the allocator, and their size moves the stack.
+    command = ["env", "-i", f"LD_PRELOAD={library}", f"TMPDIR={directory}", str(shutil.which("valgrind"))]
+    command += ["--quiet", "--tool=callgrind", "--callgrind-out-file=dump"]
     command += [f"--toggle-collect={MEASURED_FUNCTION}", f"--dump-after={MEASURED_FUNCTION}"]
     command += ["--fair-sched=yes"]  # Threads take turns in order, whatever the kernel prefers.
-    environment = {"LD_PRELOAD": str(clock), "TMPDIR": str(directory)}
-    output = run("requests", [*command, binary, *arguments], directory, TIMEOUT_S, environment)
+    output = run("requests", [*command, binary, *arguments], directory, TIMEOUT_S)
     if "cannot be preloaded" in output:
-        raise BenchmarkError(f"failed to load {clock}; choose a TMPDIR that allows executables")
+        raise BenchmarkError(f"failed to load {library}; choose a TMPDIR that allows executables")
     dumps = sorted(directory.glob("dump.*"), key=lambda path: int(path.suffix[1:]))
     return parse(output, [dump.read_text() for dump in dumps])
 

@@ -2,7 +2,8 @@
 //
 // A connection yields after 500 µs, and heartbeats are sent by the clock. With real time, the
 // instructions per request would depend on how fast valgrind runs on this machine at this moment.
-// Here time advances only by a tick per reading, and when the event loop sleeps out a timeout.
+// Here time advances only by a tick per reading, and when the event loop sleeps out a timeout. The
+// ticks of a thread are its own, so that the measured one does not see how far the others have got.
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -18,21 +19,26 @@
 
 #define NS_PER_S 1000000000
 #define TICK_NS 10
+// The event loop also sleeps while it waits for another thread. If its timeout ended only because that
+// thread got no CPU, timers would fire. So even the shortest timeout takes this much real time.
+#define WAIT_MS_MIN 20
 #define GET_AUXV 0x41555856
 
 // Far ahead of the kernel's monotonic clock, so that absolute timeouts do not expire at once.
 static _Atomic int64_t now_ns = (int64_t)2000000000 * NS_PER_S;
+static _Thread_local int64_t ticks_ns __attribute__((tls_model("initial-exec")));
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     (void)clock;
-    int64_t now = now_ns += TICK_NS;
+    int64_t now = now_ns + (ticks_ns += TICK_NS);
     time->tv_sec = now / NS_PER_S;
     time->tv_nsec = now % NS_PER_S;
     return 0;
 }
 
 int epoll_wait(int epoll, struct epoll_event *events, int capacity, int timeout_ms) {
-    int ready = epoll_pwait(epoll, events, capacity, timeout_ms, NULL);
+    int wait_ms = timeout_ms > 0 && timeout_ms < WAIT_MS_MIN ? WAIT_MS_MIN : timeout_ms;
+    int ready = epoll_pwait(epoll, events, capacity, wait_ms, NULL);
     if (ready == 0 && timeout_ms > 0) {
         now_ns += (int64_t)timeout_ms * (NS_PER_S / 1000);
     }

@@ -1,14 +1,16 @@
 """Counts per request, their baseline file, and the comparison of the two."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from statistics import median_low
 
 from harness import markdown
 from harness.process import BenchmarkError
 
 TOLERANCE = 0.03
+SPREAD_MAX = TOLERANCE / 3
 # Some cases allocate almost never; there a few allocations in a whole run would exceed 3 %.
 ALLOCATIONS_NOISE = 0.05
 
@@ -17,6 +19,10 @@ ALLOCATIONS_NOISE = 0.05
 class Counts:
     instructions: int
     allocations: float
+
+    @classmethod
+    def median(cls, runs: Sequence["Counts"]) -> "Counts":
+        return cls(median_low(run.instructions for run in runs), median_low(run.allocations for run in runs))
 
 
 @dataclass(frozen=True)
@@ -48,7 +54,11 @@ class Baseline:
 
     def failures(self, cases: Mapping[str, Counts]) -> list[str]:
         """Also improvements fail: a stale baseline would hide the next regression."""
-        failures = [f"{name}: not measured" for name in self.cases if name not in cases]
+        return [f"{name}: not measured" for name in self.cases if name not in cases] + self.differences(cases)
+
+    def differences(self, cases: Mapping[str, Counts]) -> list[str]:
+        """The failures of these cases alone."""
+        failures = []
         for name, new in cases.items():
             if (old := self.cases.get(name)) is None:
                 failures.append(f"{name}: not in the baseline")
@@ -61,6 +71,16 @@ class Baseline:
                     verb = "rose" if after > before else "fell"
                     failures.append(f"{name}: {what} {verb} from {before:,} to {after:,}")
         return failures
+
+
+def unsteady(cases: Mapping[str, Sequence[Counts]]) -> list[str]:
+    """The cases whose runs differ by so much that they use up a good part of the tolerance."""
+    found = []
+    for name, runs in cases.items():
+        least, most = min(run.instructions for run in runs), max(run.instructions for run in runs)
+        if most > least * (1 + SPREAD_MAX):
+            found.append(f"{name}: its runs took from {least:,} to {most:,} instructions")
+    return found
 
 
 def table(cases: Mapping[str, Counts], baseline: Mapping[str, Counts]) -> str:

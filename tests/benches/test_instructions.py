@@ -1,5 +1,7 @@
 """`benches/instructions`: parsing, and the comparison with the baseline."""
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -82,6 +84,41 @@ def test_the_table_shows_the_change() -> None:
         "| read | 10,120 (+1.2 %) | 7.00 (+1.00) |",
         "| scan | 5 | 1.00 |",
     ]
+
+
+@pytest.mark.parametrize(
+    ("instructions", "runs", "fails"),
+    [([10_100], 1, False), ([11_000, 10_100, 10_000], 3, False), ([11_000, 10_000, 10_900], 3, True)],
+)
+def test_only_a_run_beyond_the_limit_is_repeated_and_its_median_decides(instructions, runs, fails, monkeypatch):
+    results = iter(instructions)
+    monkeypatch.setattr(callgrind, "require", lambda *_: None)
+    monkeypatch.setattr(callgrind, "compile_library", lambda directory: directory)
+    monkeypatch.setattr(callgrind, "RUNS", [("", ())])
+    monkeypatch.setattr(callgrind, "_count", lambda *_: {"read": Counts(next(results), 6.0)})
+    measured = callgrind.measure(Path(), lambda first: not BASELINE.differences(first))
+    assert len(measured["read"]) == runs
+    assert bool(BASELINE.failures({"read": Counts.median(measured["read"])})) == fails
+    assert bool(counts.unsteady(measured)) == (runs > 1)
+
+
+def test_a_program_gets_the_same_times_and_random_bytes_whatever_its_other_threads_do(tmp_path):
+    program = """
+import ctypes, os, platform, sys, time
+libc, raw, thread = ctypes.CDLL(None), ctypes.create_string_buffer(8), ctypes.c_ulong()
+work = ctypes.CFUNCTYPE(None)(lambda: [(time.time_ns(), os.urandom(8)) for _ in range(int(sys.argv[1]))] and None)
+libc.pthread_create(ctypes.byref(thread), None, work, None)
+libc.pthread_join(thread, None)
+libc.syscall(*map(ctypes.c_long, [{"x86_64": 318}.get(platform.machine(), 278), ctypes.addressof(raw), 8, 0]))
+print(time.time_ns() // 1000, raw.raw.hex(), os.urandom(8).hex(), os.urandom(8).hex())
+"""
+    environment = {"LD_PRELOAD": str(callgrind.compile_library(tmp_path))}
+    first, second = (
+        subprocess.check_output([sys.executable, "-c", program, draws], env=environment, text=True, timeout=60).split()
+        for draws in ("1", "1000")
+    )
+    assert abs(int(first[0]) - int(second[0])) <= 1
+    assert first[1:] == second[1:] and len({*first[1:], "00" * 8}) == 4
 
 
 def test_a_recorded_baseline_reads_back(tmp_path: Path) -> None:
