@@ -10,6 +10,7 @@ from versus.cdc import plan as cdc
 from versus.indexes import plan as indexes
 from versus.language import plan as language
 from versus.open_loop import plan as open_loop
+from versus.operations import plan as operations
 from versus.scale_out import plan as scale_out
 from versus.speed import plan as speed
 from versus.transactions import plan as transactions
@@ -21,6 +22,7 @@ BENCHMARKS: list[runner.Benchmark[Any]] = [
     indexes.BENCHMARK,
     language.BENCHMARK,
     open_loop.BENCHMARK,
+    operations.BENCHMARK,
     raft_groups.BENCHMARK,
     scale_out.BENCHMARK,
     speed.BENCHMARK,

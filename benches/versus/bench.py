@@ -3,7 +3,7 @@
 import contextlib
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
@@ -15,7 +15,7 @@ from versus.cluster import Cluster
 from versus.latte import Latte
 from versus.options import Options
 from versus.report import number
-from versus.results import Measurement, Sample
+from versus.results import Cost, Measurement, Sample
 from versus.scale_out.admin import Admin
 from versus.scale_out.cassandra import compile_programs
 from versus.scale_out.data import KEYSPACE
@@ -121,7 +121,26 @@ class Bench:
                     sizes[path] = path.stat().st_size
         return sizes
 
-    def measure(self, name: str, workload: Workload) -> Measurement:
+    def scaled(self, seconds: int) -> float:
+        """Messina has neither a JIT compiler nor pauses, so a quarter of the time measures it."""
+        return seconds if self.is_jvm else seconds / 4
+
+    def cost(self, work: Callable[[], int]) -> Cost:
+        """`work` is a client other than latte, and returns its number of operations."""
+        pids = [child.process.pid for child in self.nodes.nodes.values()]
+        jit_cpu_s, cpu_s, started = self.nodes.usage().jit_cpu_s, procfs.exact_cpu_s(pids), time.monotonic()
+        count = work()
+        elapsed_s, cpu_s = time.monotonic() - started, procfs.exact_cpu_s(pids) - cpu_s
+        jit_cpu_s = self.nodes.usage().jit_cpu_s - jit_cpu_s
+        return Cost(ops_per_s=count / elapsed_s, cpu_us_per_op=cpu_s / count * 1e6, jit_share=jit_cpu_s / cpu_s)
+
+    def run_until_steady(self, work: Callable[[float], int]) -> bool:
+        """`work` runs for the given seconds. Returns whether it has become steady."""
+        options = self.nodes.options
+        seconds, windows_max = self.scaled(options.window), options.max_warmup // options.window
+        return warmup.is_steady(warmup.warm_up(lambda: self.cost(lambda: work(seconds)), windows_max))
+
+    def measure(self, name: str, workload: Workload, max_warmup: int | None = None) -> Measurement:
         """Warms up until the workload is steady, on the CPU that it is measured on."""
         options = self.nodes.options
         # Messina has no JIT compiler, so it waits only for its caches.
@@ -129,7 +148,7 @@ class Bench:
         window = options.window if is_slow else max(options.window // 4, 1)
         windows = warmup.warm_up(
             lambda: self._sample(f"{name}, warm-up", workload, window),
-            options.max_warmup // options.window,
+            (max_warmup or options.max_warmup) // options.window,
         )
         if workload.with_flush:
             with self.unmeasured("flushing"):

@@ -107,6 +107,14 @@ class Cluster:
         for node in self.nodes:
             self.wait_until(node, "become idle", is_idle)
 
+    def wait_for_indexes(self, *names: str) -> None:
+        def are_built(node: int) -> bool:
+            built = self.query(node, 'SELECT index_name FROM system."IndexInfo"')
+            return all(name.encode() in built for name in names)
+
+        for node in self.nodes:
+            self.wait_until(node, "build its indexes", are_built)
+
     def query(self, node: int, statement: str) -> bytes:
         return cql.query(self.options.address_of(node), self.options.cql_port, statement)
 

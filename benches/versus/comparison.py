@@ -34,6 +34,7 @@ For clusters that grow and shrink, see `benches/versus/run scale-out --help`; fo
 `benches/versus/run indexes --help`; for backup and restore, `benches/versus/run backup --help`;
 for vector search, `benches/versus/run vectors --help`; for transactions, `benches/versus/run transactions --help`;
 for change data capture, `benches/versus/run cdc --help`;
+for collections, IN, aggregates and other operations, `benches/versus/run operations --help`;
 for constraints and functions, `benches/versus/run language --help`;
 for the failover and idle cost of strongly consistent tables, `benches/versus/run raft-groups --help`."""
 
@@ -45,6 +46,7 @@ class WorkloadOptions(Steady, Profiled, Options):
     baseline_workloads: Sequence[str] = flag(
         (), "those of the workloads that --baseline runs (all)", type=str, nargs="+", metavar="WORKLOAD"
     )
+    headline_warmup: int | None = flag(None, "seconds in place of --max-warmup for Cassandra's headline workloads")
     shards: int = flag(1, "of each Messina node, all on its one CPU")
     unaware_driver: bool = flag(False, "hide shards and tablets from latte's driver, so that requests cross shards")
     nodes: int = flag(1, "3 means RF 3 and QUORUM", choices=[1, 3])
@@ -84,7 +86,8 @@ def measure_server(server: Server, latte: Path, options: WorkloadOptions) -> dic
             workload = WORKLOADS[name]
             try:
                 tables.prepare(workload)
-                result = running.measure(name, workload)
+                is_quoted = running.is_jvm and name in GROUPS["headline"]
+                result = running.measure(name, workload, options.headline_warmup if is_quoted else None)
             except BenchmarkError as error:
                 raise BenchmarkError(f"{server.name}, {name}: {error}") from None
             left_memtable = workload.in_memtable and tables.has_flushed()

@@ -14,7 +14,9 @@ ONE, QUORUM = 0x01, 0x04
 # Flags of a frame, of a query, and of the metadata of rows.
 WARNINGS = 0x08
 PAGE_SIZE, PAGING_STATE = 0x04, 0x08
-GLOBAL_TABLE, MORE_PAGES = 0x01, 0x02
+GLOBAL_TABLE, MORE_PAGES, NO_METADATA = 0x01, 0x02, 0x04
+# The kind of a result.
+ROWS = 0x02
 HEADER = struct.Struct(">BBhBI")
 FRAME_BYTES_MAX = 1 << 24
 TIMEOUT_S = 120
@@ -42,7 +44,7 @@ def pages(address: str, port: int, statement: str, size: int) -> Iterator[Page]:
         parameters = struct.pack(">HBI", ONE, PAGE_SIZE, size)
         while True:
             body = execute(parameters)
-            rows, state = _parse_metadata(body)
+            rows, state = parse_metadata(body)
             if rows:
                 yield Page(rows, body)
             if state is None:
@@ -82,12 +84,14 @@ def _connect(address: str, port: int, statement: str) -> Iterator[Callable[[byte
         raise BenchmarkError(f"{address} did not answer `{statement}`: {error}") from None
 
 
-def _parse_metadata(result: bytes) -> tuple[int, bytes | None]:
+def parse_metadata(result: bytes) -> tuple[int, bytes | None]:
     """The number of rows, and the paging state."""
     stream = io.BytesIO(result)
-    _kind, flags, columns = (_integer(stream, 4) for _ in range(3))
+    if _integer(stream, 4) != ROWS:
+        return 0, None
+    flags, columns = _integer(stream, 4), _integer(stream, 4)
     state = stream.read(_integer(stream, 4)) if flags & MORE_PAGES else None
-    for column in range(columns):
+    for column in range(0 if flags & NO_METADATA else columns):
         has_table = column == 0 or not flags & GLOBAL_TABLE
         for _ in range(3 if has_table else 1):  # Keyspace, table, column.
             _string(stream)

@@ -1,4 +1,4 @@
-"""Installs Cassandra, latte and matplotlib into the user's cache, each once and pinned."""
+"""Installs Cassandra, latte and Python packages into the user's cache, each once."""
 
 import os
 import shutil
@@ -66,13 +66,17 @@ def latte() -> Path:
 
 def matplotlib() -> Path:
     """A Python interpreter that has matplotlib."""
+    return python(f"matplotlib-{MATPLOTLIB_VERSION}", f"matplotlib=={MATPLOTLIB_VERSION}")
+
+
+def python(name: str, *packages: str) -> Path:
+    """The interpreter of a virtual environment with these packages."""
 
     def create_venv(home: Path) -> None:
         run("venv", [sys.executable, "-m", "venv", home], home, DOWNLOAD_TIMEOUT_S)
-        command = [str(home / "bin/pip"), "install", f"matplotlib=={MATPLOTLIB_VERSION}"]
-        run("pip", command, home, DOWNLOAD_TIMEOUT_S)
+        run("pip", [home / "bin/pip", "install", *packages], home, DOWNLOAD_TIMEOUT_S)
 
-    return cached(f"matplotlib-{MATPLOTLIB_VERSION}", create_venv) / "bin/python"
+    return cached(name, create_venv) / "bin/python"
 
 
 def cached(name: str, install: Callable[[Path], None]) -> Path:

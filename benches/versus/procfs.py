@@ -57,6 +57,11 @@ def usage(pids: Collection[int]) -> Usage:
     )
 
 
+def exact_cpu_s(pids: Collection[int]) -> float:
+    """The `cpu_s` of `usage`, but not in ticks. The clock is the one that clock_getcpuclockid(3) names."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
+
+
 def peak_resident_bytes(pid: int) -> int:
     """The high-water mark, which unlike sampling misses no spike."""
     return int(re.findall(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())[0]) * 1024

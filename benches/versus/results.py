@@ -3,27 +3,33 @@
 from dataclasses import dataclass
 
 
-@dataclass(frozen=True)
-class Sample:
-    """One run of latte. CPU time and memory are sums over all nodes."""
+@dataclass(frozen=True, kw_only=True)
+class Cost:
+    """One run of a client. CPU time is the sum over all nodes."""
 
     ops_per_s: float
-    p50_ms: float
-    p99_ms: float
     cpu_us_per_op: float
-    resident_mib: float
-    rows_per_op: float
     # The part of the server's CPU time that JIT compilers took.
     jit_share: float
-    # The part of the run in which latte kept its CPU busy.
-    client_utilization: float
-    # Timeouts and unknown outcomes. Latency includes them; the figures per operation do not.
-    timeouts: int = 0
 
     @property
     def cpu_us_without_jit(self) -> float:
         """A JVM that has run for hours compiles next to nothing, so comparisons use this."""
         return self.cpu_us_per_op * (1 - self.jit_share)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Sample(Cost):
+    """One run of latte. Memory is the sum over all nodes."""
+
+    p50_ms: float
+    p99_ms: float
+    resident_mib: float
+    rows_per_op: float
+    # The part of the run in which latte kept its CPU busy.
+    client_utilization: float
+    # Timeouts and unknown outcomes. Latency includes them; the figures per operation do not.
+    timeouts: int = 0
 
 
 @dataclass(frozen=True)

@@ -2,8 +2,11 @@
 
 from collections.abc import Callable, Sequence
 from statistics import fmean
+from typing import TypeVar
 
-from versus.results import Sample
+from versus.results import Cost
+
+C = TypeVar("C", bound=Cost)
 
 TOLERANCE = 0.10
 # A JVM's figures can stand still for a long time while its compiler takes half of the CPU.
@@ -16,13 +19,13 @@ RULE = (
 )
 
 
-def is_steady(windows: Sequence[Sample]) -> bool:
+def is_steady(windows: Sequence[Cost]) -> bool:
     """Applies `RULE`."""
     if len(windows) < 4:
         return False
     earlier, later = windows[-4:-2], windows[-2:]
 
-    def drift(figure: Callable[[Sample], float]) -> float:
+    def drift(figure: Callable[[Cost], float]) -> float:
         return abs(fmean(map(figure, later)) / fmean(map(figure, earlier)) - 1)
 
     return (
@@ -32,8 +35,8 @@ def is_steady(windows: Sequence[Sample]) -> bool:
     )
 
 
-def warm_up(run_window: Callable[[], Sample], windows_max: int) -> list[Sample]:
-    windows: list[Sample] = []
+def warm_up(run_window: Callable[[], C], windows_max: int) -> list[C]:
+    windows: list[C] = []
     while len(windows) < windows_max and not is_steady(windows):
         windows.append(run_window())
     return windows

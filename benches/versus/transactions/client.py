@@ -78,6 +78,15 @@ class Connection:
         body = self.prefix + b"".join([len(value).to_bytes(4) + value for value in values])
         self.output += cql.HEADER.pack(4, 0, stream, EXECUTE, len(body)) + body
 
+    def queue_page(self, stream: int, values: Values, rows: int, state: bytes | None = None) -> None:
+        """Asks for the page that follows `state`."""
+        flags = VALUES | SKIP_METADATA | cql.PAGE_SIZE | (0 if state is None else cql.PAGING_STATE)
+        body = self.statement_id + struct.pack(">HBH", cql.QUORUM, flags, len(values))
+        body += b"".join([len(value).to_bytes(4) + value for value in values]) + rows.to_bytes(4)
+        if state is not None:
+            body += len(state).to_bytes(4) + state
+        self.output += cql.HEADER.pack(4, 0, stream, EXECUTE, len(body)) + body
+
     def flush(self) -> None:
         if self.output:
             self.peer.sendall(self.output)
@@ -98,6 +107,14 @@ class Connection:
             frames.append((flags, stream, opcode, data[body:start]))
         self.input = data[start:]
         return frames
+
+    def results(self) -> Iterator[tuple[int, bytes]]:
+        """Reads once, and yields the stream and the body of each response. An error is raised."""
+        for flags, stream, opcode, body in self.receive():
+            result = _without_payload(body) if flags & CUSTOM_PAYLOAD else body
+            if opcode == cql.ERROR:
+                raise cql.CqlError(_message(result))
+            yield stream, result
 
     def execute(self, values: Values) -> bytes:
         """Sends the only request in flight, and returns the body of its response."""
@@ -123,6 +140,14 @@ def _skip_strings(data: bytes, start: int) -> int:
     for _ in range(int.from_bytes(data[start:end])):
         end += 2 + int.from_bytes(data[end : end + 2])
     return end
+
+
+def _without_payload(body: bytes) -> bytes:
+    end = 2
+    for _ in range(int.from_bytes(body[:2])):
+        end += 2 + int.from_bytes(body[end : end + 2])
+        end += 4 + int.from_bytes(body[end : end + 4])
+    return body[end:]
 
 
 def _message(error: bytes) -> str:

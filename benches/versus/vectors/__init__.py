@@ -1,1 +1,1 @@
-"""Vector search beside Cassandra, on real embeddings."""
+"""Vector search beside Cassandra and FAISS, on real embeddings."""

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from matplotlib.figure import Figure
 
-COLORS = {"Messina": "#0072b2", "Cassandra": "#e69f00"}
+COLORS = {"Messina": "#0072b2", "Cassandra": "#e69f00", "FAISS": "#009e73"}
 
 
 def draw(path: Path) -> None:

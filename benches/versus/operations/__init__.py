@@ -1,0 +1,1 @@
+"""Ordinary operations beyond point requests, each at two sizes."""
