@@ -13,7 +13,6 @@ from harness.cargo import ROOT
 from harness.process import BenchmarkError, exit_with, progress, require, run
 from versus import install
 from versus.servers import Cassandra, Messina
-from versus.vectors import data
 from versus.vectors import plan as vectors
 
 from performance import (
@@ -138,7 +137,7 @@ def prepare(measurements: Sequence[Measurement], built: Build, *, quick: bool) -
             install.matplotlib()
         if each.name == "vectors":
             cpus = sorted(os.sched_getaffinity(0))
-            data.load(vectors.BENCHMARK.parse(each.words(quick=quick)[1:], cpus).rows)
+            vectors.prepare(vectors.BENCHMARK.parse(each.words(quick=quick)[1:], cpus))
 
 
 def pending(measurements: Sequence[Measurement], store: Store) -> list[Measurement]:

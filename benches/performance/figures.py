@@ -10,6 +10,7 @@ from typing import Any
 from harness.process import BenchmarkError
 from versus.results import METRICS, Sample
 from versus.scale_out.clients import KILL
+from versus.vectors.measure import Point, Results
 
 from performance.plan import OPEN_LOOP, STRONG
 
@@ -141,10 +142,10 @@ class Figures:
         restarts = [row for row in table_rows(self.outputs["replay"]) if row["start"] != "empty"]
         return statistics.median(float(row["MiB/s"]) for row in restarts)
 
-    @property
-    def searches(self) -> list[Any]:
-        """Each `versus.vectors.measure.Point`. The first has the defaults and no filter."""
-        return list(self.document("vectors")["results"]["Messina"]["points"])
+    def vectors(self, server: str = "Messina") -> Results:
+        """The first point of a server has the defaults and no filter."""
+        results = self.document("vectors")["results"][server]
+        return Results(results["insert_cpu_us"], [Point(**each) for each in results["points"]])
 
     @property
     def growth(self) -> Any:

@@ -7,8 +7,11 @@ from versus.open_loop import plan as open_loop
 from versus.report import number
 from versus.scale_out.clients import P99_RATIO_MAX
 from versus.scale_out.grow import STREAM_CPU_RATIO_MAX
+from versus.vectors.plan import TENTH_CPU_RATIO_MAX, is_tenth
 
+from performance import operations
 from performance.figures import CPU, THROUGHPUT, Figures, ratio
+from performance.plan import HEADLINE
 
 MB_PER_MIB = 2**20 / 1e6
 
@@ -59,9 +62,9 @@ class Goal:
 
 
 def misses(figures: Figures) -> list[str]:
-    groups = _requests, _space, _one_node, _engines, _scaling, _jobs
+    groups = _requests, _operations, _space, _one_node, _engines, _scaling, _jobs
     found = [miss for group in groups for goal in group(figures) if (miss := goal.miss())]
-    return found + overload_misses(figures)
+    return found + overload_misses(figures) + _unsteady(figures)
 
 
 def overload_misses(figures: Figures) -> list[str]:
@@ -96,7 +99,26 @@ def _requests(figures: Figures) -> Iterator[Goal]:
         strong, _ = figures.strong(workload, THROUGHPUT)
         times = strong / figures.compared("three-nodes", workload, THROUGHPUT)[1]
         yield Goal(f"strong, {workload}: throughput over Cassandra's", times, at_least=least)
-    yield Goal("vectors: recall@10", figures.searches[0]["recall"], at_least=0.95)
+    yield Goal("vectors: recall@10", figures.vectors().points[0].recall, at_least=0.95)
+
+
+def _operations(figures: Figures) -> Iterator[Goal]:
+    worst = operations.worst(figures)
+    yield Goal(f"{worst.name}: Cassandra's CPU over Messina's", worst.ratio, at_least=5, must_reach=1)
+    points = figures.vectors().at_equal_recall()
+    for each in points.values():
+        if is_tenth(each) and "" in points:
+            times = each.cpu_us / points[""].cpu_us
+            yield Goal("vectors: CPU with a filter of 10 % over that without one", times, TENTH_CPU_RATIO_MAX)
+
+
+def _unsteady(figures: Figures) -> list[str]:
+    quoted = [*(operations.workload(figures, "one-node", each) for each in HEADLINE), operations.worst(figures)]
+    return [
+        f"the README quotes {each.name}, which was not steady; delete {each.measurement}.json to measure it again"
+        for each in dict.fromkeys(quoted)
+        if not each.is_steady
+    ]
 
 
 def _space(figures: Figures) -> Iterator[Goal]:

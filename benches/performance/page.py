@@ -8,10 +8,14 @@ from string import Template
 from harness import markdown
 from harness.process import BenchmarkError
 from versus import warmup
+from versus.operations.cases import FACTOR
 from versus.report import number, times
+from versus.vectors import library
+from versus.vectors.data import FILTERED_QUERIES
+from versus.vectors.measure import EQUAL_RECALL
 from versus.workloads import YCSB
 
-from performance import charts, overload, plan, request_tables
+from performance import charts, operations, overload, plan, request_tables
 from performance.build import PROFILES
 from performance.figures import CPU, SERVERS, Figures, Pair, ratio
 from performance.store import Identity
@@ -53,7 +57,7 @@ def render(figures: Figures, identity: Identity) -> str:
     one, three = (figures.document(name)["options"] for name in ("one-node", "three-nodes"))
     timeouts = figures.compared("three-nodes", "lwt-hot", "timeouts")
     vectors = figures.document("vectors")
-    scale_out = figures.document("scale-out")["options"]
+    scale_out, ordinary = (figures.document(name)["options"] for name in ("scale-out", "operations"))
     return Template(TEMPLATE.read_text()).substitute(
         trial=TRIAL if identity.quick else "",
         version=identity.version,
@@ -66,6 +70,7 @@ def render(figures: Figures, identity: Identity) -> str:
         in_flight=one["in_flight"],
         steady=warmup.RULE,
         one_warmup=one["max_warmup"],
+        headline_warmup=one["headline_warmup"] or one["max_warmup"],
         three_warmup=three["max_warmup"],
         one_jit_percent=_jit_percent(figures, "one-node"),
         three_jit_percent=_jit_percent(figures, "three-nodes"),
@@ -76,6 +81,10 @@ def render(figures: Figures, identity: Identity) -> str:
         ycsb=request_tables.compared(figures, "one-node", plan.YCSB),
         ycsb_records=f"{YCSB.parameters['records']:,}",
         few_in_flight=request_tables.few_in_flight(figures),
+        operations=operations.table(figures),
+        operations_factor=FACTOR,
+        operations_in_flight=ordinary["in_flight"],
+        operations_warmup=ordinary["max_warmup"],
         shards=plan.SHARDS,
         drivers=request_tables.drivers(figures),
         three_nodes=request_tables.compared(figures, "three-nodes", plan.THREE_NODES),
@@ -96,6 +105,10 @@ def render(figures: Figures, identity: Identity) -> str:
         vector_rows=f"{vectors['rows']:,}",
         vector_insert=number(vectors["results"]["Messina"]["insert_cpu_us"]),
         vectors=_vectors(figures),
+        equal_recall=EQUAL_RECALL,
+        filtered_queries=FILTERED_QUERIES,
+        faiss=library.VERSION,
+        vectors_compared=_vectors_compared(figures),
         grow_mb=f"{scale_out['size']:,}",
         clients_mb=f"{scale_out['clients_size']:,}",
         load_percent=scale_out["load"],
@@ -256,14 +269,31 @@ def _sustained(figures: Figures) -> str:
 
 def _vectors(figures: Figures) -> str:
     rows = []
-    for each in figures.searches:
-        width = "1" if each["setting"] == "default" else each["setting"].split()[-1]
-        share = "No filter" if each["share"] == 1 else f"{each['share'] * 100:.2g} %"
-        rows.append([share, width, f"{each['recall']:.3f}", number(each["cpu_us"])])
+    for each in figures.vectors().points:
+        width = "1" if each.setting == "default" else each.setting.split()[-1]
+        rows.append([_share(each.share), width, f"{each.recall:.3f}", number(each.cpu_us)])
     rows.sort(key=lambda row: (row[0] != "No filter", float(row[1])))
     return markdown.table(
         ["Rows that pass the filter", "`search_width`", "Recall@10", "CPU, µs"], rows
     )
+
+
+def _vectors_compared(figures: Figures) -> str:
+    results = {server: figures.vectors(server) for server in (*SERVERS, library.NAME)}
+    rows = [["Insert", *(number(each.insert_cpu_us or 0) for each in results.values())]]
+    for condition, share in {each.condition: each.share for each in figures.vectors().points}.items():
+        cells = [
+            request_tables.marked(f"{number(point.cpu_us)} ({point.recall:.3f})", is_steady=point.steady)
+            if (point := each.at_equal_recall().get(condition))
+            else "Recall not reached"
+            for each in results.values()
+        ]
+        rows.append([f"Search, {_share(share).lower()}", *cells])
+    return markdown.table(["CPU, µs (recall@10)", *results], rows)
+
+
+def _share(share: float) -> str:
+    return "No filter" if share == 1 else f"{share * 100:.2g} %"
 
 
 def _scaling(figures: Figures) -> str:
@@ -317,4 +347,6 @@ def _weaknesses(figures: Figures) -> Iterator[str]:
     candidates["Changes of the cluster raise client latency if the CPUs are busy."] = (
         figures.scaling_p99_ms
     )
+    for each in operations.everything(figures):
+        candidates[f"Cassandra takes less CPU for {each.name}."] = each.messina_us, each.cassandra_us
     return (text for text, pair in candidates.items() if ratio(pair) > WEAKNESS_RATIO_MIN)

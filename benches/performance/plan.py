@@ -105,21 +105,24 @@ MEASUREMENTS = (
     Measurement("jobs", 4, "jobs", quick_size="--rows 20000"),
     Measurement(
         "vectors",
-        3,
+        25,
         VERSUS,
-        "vectors --messina-only",
-        "--max-warmup 8",
-        "--rows 5000 --memory 512 --window 1 --max-warmup 1 --duration 1",
+        "vectors",
+        "--max-warmup 40",
+        "--rows 5000 --memory 1024 --window 1 --max-warmup 1 --duration 1",
         file="vectors.json",
+        needs_cassandra=True,
     ),
-    # One JVM runs all of these, so that each finds most of its code compiled. It takes about 16 of
-    # the minutes, Messina 6.5 and the last release 3.5.
+    Measurement("operations", 20, VERSUS, "operations", quick_size="--quick", file="operations.json", needs_cassandra=True),
+    # One JVM runs all of these, so that each finds most of its code compiled. It takes about 20 of
+    # the minutes, Messina 6.5 and the last release 3.5. The README quotes the headline, which
+    # therefore has much longer to become steady.
     Measurement(
         "one-node",
-        26,
+        30,
         VERSUS,
         f"{' '.join(ROWS)} headline ycsb",
-        "--max-warmup 40 --duration 12",
+        "--max-warmup 40 --headline-warmup 240 --duration 12",
         "--quick",
         file="results.json",
         needs_latte=True,

@@ -6,7 +6,7 @@ from harness import markdown
 from versus.install import CASSANDRA_VERSION
 from versus.report import number, times
 
-from performance import plan
+from performance import operations, plan
 from performance.figures import CPU, Figures
 
 FILE = "README.md"
@@ -44,12 +44,15 @@ def headline(figures: Figures, profile: str) -> str:
     warning = (
         f" In {cold} of these workloads Cassandra was not steady yet, which can flatter Messina."
     )
+    worst = operations.worst(figures)
     return (
         f"**Performance.** Messina starts in {figures.startup_ms:.0f} ms and idles at"
         f" {figures.idle_mib:.0f} MiB. The table compares one node with Cassandra"
         f" {CASSANDRA_VERSION}, on one core and with a periodic commit log."
         f"{warning if cold else ''}"
-        f"\n\n{markdown.table(heading, rows)}\n\n{BUILDS[profile]} See"
+        f"\n\n{markdown.table(heading, rows)}\n\nOf all workloads that are compared, Messina does worst in"
+        f" {worst.name}: it takes {number(worst.messina_us)} µs, and Cassandra {number(worst.cassandra_us)} µs"
+        f"{'' if worst.is_steady else ', in a run that was not steady yet'}. {BUILDS[profile]} See"
         " [Performance](docs/reference/performance.md) for the method, the hardware and YCSB."
     )
 

@@ -20,7 +20,7 @@ def compared(figures: Figures, name: str, workloads: Iterable[str]) -> str:
     for workload in workloads:
         is_steady = all(each["steady"] for each in figures.comparison(name, workload))
         cpu, throughput = (figures.compared(name, workload, each) for each in (CPU, THROUGHPUT))
-        title = _marked(f"`{workload}`", is_steady=is_steady)
+        title = marked(f"`{workload}`", is_steady=is_steady)
         rows.append([title, *map(number, cpu), times(cpu[1] / cpu[0]), *map(number, throughput)])
     return markdown.table(_heading(SERVERS, TIMES), rows)
 
@@ -29,7 +29,7 @@ def strong(figures: Figures) -> str:
     rows = []
     for workload in plan.STRONG:
         cpu, throughput = (figures.strong(workload, each) for each in (CPU, THROUGHPUT))
-        title = _marked(f"`{workload}`", is_steady=figures.is_strong_steady(workload))
+        title = marked(f"`{workload}`", is_steady=figures.is_strong_steady(workload))
         rows.append([title, *map(number, cpu), f"{ratio(cpu):.2f}", *map(number, throughput)])
     return markdown.table(_heading(["Strong", "Eventual"], "Strong / eventual"), rows)
 
@@ -65,7 +65,7 @@ def drivers(figures: Figures) -> str:
             rows.append(
                 [
                     f"`{workload}`",
-                    _marked(server, is_steady=figures.is_steady_alone(name, workload)),
+                    marked(server, is_steady=figures.is_steady_alone(name, workload)),
                     *map(number, values.values()),
                     times(cassandra / values[CPU]),
                     f"{figures.cell(name, CROSSED, workload):.0f}",
@@ -81,7 +81,7 @@ def drivers(figures: Figures) -> str:
 def _details(figures: Figures, name: str, workload: str, server: str) -> list[str]:
     measurement = figures.comparison(name, workload)[SERVERS.index(server)]
     cells = [number(figure(measurement, metric)) for metric in DETAILS]
-    return [_marked(server, is_steady=measurement["steady"]), *cells]
+    return [marked(server, is_steady=measurement["steady"]), *cells]
 
 
 def _heading(columns: Sequence[str], ratio_title: str) -> list[str]:
@@ -89,5 +89,5 @@ def _heading(columns: Sequence[str], ratio_title: str) -> list[str]:
     return ["Workload", *cpu, ratio_title, *throughput]
 
 
-def _marked(title: str, *, is_steady: bool) -> str:
+def marked(title: str, *, is_steady: bool) -> str:
     return title if is_steady else f"{title} †"

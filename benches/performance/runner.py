@@ -13,7 +13,7 @@ from performance.build import BASELINE, SERVER, Build
 from performance.plan import VERSUS, Measurement
 
 CHECK_PERIOD_S = 10
-TIMEOUT_S = 60 * 60
+TIMEOUT_S = 90 * 60
 
 
 def command(measurement: Measurement, build: Build, output: Path, *, quick: bool) -> Command:

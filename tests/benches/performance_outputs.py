@@ -9,11 +9,12 @@ from dataclasses import replace
 
 from performance import plan
 from versus.__main__ import choose
-from versus.figures import RATE, SECONDS
+from versus.figures import CPU_US, RATE, SECONDS
 from versus.open_loop import plan as open_loop
 from versus.open_loop import summary
 from versus.open_loop.generator import Phase as OpenLoopPhase
 from versus.open_loop.generator import Tally
+from versus.operations import plan as operations
 from versus.report import Report, single_table
 from versus.results import Comparison, Measurement, Sample
 from versus.runner import Run
@@ -23,6 +24,7 @@ from versus.scale_out.timeline import Phase
 from versus.speed.plan import Results
 from versus.speed.scan import Scan
 from versus.vectors import measure as vectors
+from versus.vectors.plan import report
 
 CPUS = [0, 1]
 BASELINE = ["--baseline", __file__, "--baseline-workloads", "headline"]
@@ -139,7 +141,8 @@ def document(name: str, **details: object) -> str:
 
 
 def measurement(cpu_us: float, *, steady: bool = True) -> Measurement:
-    return Measurement(Sample(1e6 / cpu_us, 1, 2, cpu_us, 100, 1, 0, 0.5), steady, [])
+    others = {"p50_ms": 1, "p99_ms": 2, "resident_mib": 100, "rows_per_op": 1, "client_utilization": 0.5}
+    return Measurement(Sample(ops_per_s=1e6 / cpu_us, cpu_us_per_op=cpu_us, jit_share=0, **others), steady, [])
 
 
 def comparison(name: str, messina_us: float, cassandra_us: float) -> str:
@@ -183,12 +186,38 @@ def space() -> str:
 
 
 def searches() -> str:
-    points = [
-        vectors.Point("default", 1, 0.97, 700, 1),
-        vectors.Point("default", 0.0007, 1, 400, 1),
-        vectors.Point("search_width 0.5", 1, 0.9, 500, 1),
-    ]
-    return document("vectors", rows=run("vectors").options.rows, results={"Messina": vectors.Results(100, points)})
+    """FAISS misses the recall with the narrow filter, and only Messina has the wide one."""
+    point, finished = vectors.Point, run("vectors")
+    points = {
+        "Messina": [
+            point("default", 1, 0.97, 700, 1),
+            point("default", 0.0007, 1, 400, 1, "category = 1"),
+            point("default", 0.1, 1, 3500, 1, "category = 2"),
+            point("search_width 0.5", 1, 0.9, 500, 1),
+        ],
+        "Cassandra": [
+            point("default", 1, 0.9, 2000, 1),
+            point("default", 0.0007, 1, 4000, 1, "category = 1", steady=False),
+            point("LIMIT 20", 1, 0.98, 7000, 1),
+            point("LIMIT 40", 1, 0.99, 9000, 1),
+        ],
+        "FAISS": [point("efSearch 64", 1, 0.971, 300, 1), point("efSearch 99", 0.0007, 0.5, 10, 1, "category = 1")],
+    }
+    for server, insert_us in ("Messina", 100), ("Cassandra", 3000), ("FAISS", 800):
+        report(finished, server, vectors.Results(insert_us, points[server]))
+    return finished.to_json()
+
+
+def ordinary_operations() -> str:
+    """Cassandra takes ten times the CPU, but half of it for the larger set."""
+    finished = run("operations")
+    for case in finished.options.cases:
+        for _, size, table in operations.tables(case, quick=False):
+            for label in (operations.label(case, each, size) for each in table.operations):
+                finished.figures.add(label, {CPU_US: 20})
+                cassandra_us = 10 if label == "Add to a set, 10,000 elements" else 200
+                finished.figures.add(label, {CPU_US: cassandra_us}, "Cassandra")
+    return finished.to_json()
 
 
 def scale_out() -> str:
@@ -222,5 +251,6 @@ OUTPUTS = {
     **{name: overload(server) for server, name in plan.OPEN_LOOP.items()},
     "space": space(),
     "vectors": searches(),
+    "operations": ordinary_operations(),
     "scale-out": scale_out(),
 }

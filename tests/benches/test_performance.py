@@ -20,7 +20,7 @@ from performance.__main__ import (
 from performance.figures import Figures
 from performance.plan import MEASUREMENTS, Measurement
 from performance.store import Identity, Store
-from performance_outputs import OUTPUTS
+from performance_outputs import OUTPUTS, comparison
 
 IDENTITY = Identity(
     "Messina 9.9", "dist", "9.8", {"messina": "a"}, "host", "2 CPUs", [0, 1], "ext4", "tools", False
@@ -52,6 +52,12 @@ NAMES = [each.name for each in MEASUREMENTS]
         "| Peak resident memory of the load | 400 MiB |",
         "| No filter | 0.5 | 0.900 | 500 |",
         "| 0.07 % | 1 | 1.000 | 400 |",
+        "| Insert | 100 | 3,000 | 800 |",
+        "| Search, no filter | 700 (0.970) | 7,000 (0.980) | 300 (0.971) |",
+        "| Search, 0.07 % | 400 (1.000) | 4,000 (1.000) † | Recall not reached |",
+        "| Add to a set | 1,000 elements | 20.0 | 200 | 10 times |",
+        "| Add to a set | 10,000 elements | 20.0 | 10.0 | 0.50 times |",
+        '- Cassandra takes less CPU for "Add to a set" with 10,000 elements.',
         "| Client p99 during the worst change | 6.00 ms |",
         "| Requests that failed during the changes | 0 |",
         "| Streaming to a fourth node | 5.00 | 4.00 | 40.0 |",
@@ -100,11 +106,29 @@ def test_only_missed_goals_are_reported() -> None:
         "one-node, rows-write: Cassandra's CPU over Messina's is 20.0, and should be at least 25",
         "one-node, rows-read: Cassandra's CPU over Messina's is 20.0, and must be at least 22",
         "one-node, flushed-read: Cassandra's CPU over Messina's is 20.0, and should be at least 25",
+        "\"Add to a set\" with 10,000 elements: Cassandra's CPU over Messina's is 0.500, and must be at least 1",
+        "vectors: CPU with a filter of 10 % over that without one is 5.00, and should be at most 4",
         "JSON with Zstandard: disk space over Cassandra's is 1.50, and should be at most 1",
         "startup: ms to the first read is 30.0, and should be at most 20",
         "engines-uncached, one with Zstandard: CPU of sstable over that of lsm is 2.00, and should be at most 1.1",
         "jobs, view build: serial share is 6.00, and should be at most 5",
+        "the README quotes `rows-write` on one node, which was not steady; delete one-node.json to measure it again",
     ]
+
+
+@pytest.mark.parametrize(
+    ("outputs", "worst"),
+    [
+        ({}, '"Add to a set" with 10,000 elements: it takes 20.0 µs, and Cassandra 10.0 µs.'),
+        ({"three-nodes": comparison("three-nodes", 50, 5)}, "`rows-write-2` on three nodes: it takes 50.0 µs"),
+        (
+            {"vectors": OUTPUTS["vectors"].replace("4000", "40")},
+            "a vector search among 0.07 % of the rows: it takes 400 µs, and Cassandra 40.0 µs, in a run that was not",
+        ),
+    ],
+)
+def test_the_readme_names_the_worst_workload_of_all_measurements(outputs: dict[str, str], worst: str) -> None:
+    assert f"Messina does worst in {worst}" in readme.headline(Figures(OUTPUTS | outputs), "dist")
 
 
 def test_the_page_has_every_section_that_the_manual_links_to() -> None:
@@ -242,8 +266,8 @@ def test_the_readme_has_its_markers(tmp_path: Path) -> None:
     assert readme.rewrite(tmp_path, "new")
 
 
-def test_the_measurements_fit_into_95_minutes() -> None:
-    assert sum(each.minutes for each in MEASUREMENTS) <= 95
+def test_the_measurements_fit_into_140_minutes() -> None:
+    assert sum(each.minutes for each in MEASUREMENTS) <= 140
 
 
 def test_the_last_release_is_named_by_its_version() -> None:
