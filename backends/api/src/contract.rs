@@ -18,7 +18,7 @@
 //!   it is dropped: across ingests, compactions, hooks and checkpoints. Only discarded ranges may change in it.
 //! - **C6 scans own their data**: a scan goes on after its snapshot, and the engine's handle, were dropped, and may move to another thread.
 //! - **C7 batched reads**: `multi_get` equals one `get` for each key in the same snapshot, in the order asked; `visit` equals one
-//!   `next` for each entry.
+//!   `next` for each entry. `prefetch` changes the result of no read.
 //! - **C33 read options change no value**: a snapshot with [`ReadOptions`](crate::ReadOptions) gives what one without them
 //!   gives. A nonblocking one may fail a read as `would_block` instead, which ends a scan like any error. So may a
 //!   scan that has passed very many deletes, and a read of a block of megabytes.

@@ -395,6 +395,15 @@ pub trait Snapshot: Send + Sync {
         Ok(())
     }
 
+    /// Announces that [`get`](Self::get) will be called for these ascending keys, so that the engine can have the disk read
+    /// their blocks side by side. It changes no value (C7), and leaves errors to those calls. It replaces the last announcement.
+    ///
+    /// A flush calls it on a blocking snapshot that bypasses the cache. Returns `false`, the default, if this snapshot has
+    /// no use for it.
+    fn prefetch(&self, _keys: &[&[u8]]) -> bool {
+        false
+    }
+
     /// For a key whose read fails with [`Error::Lost`]: the merge of the operands that are newer than all that was lost (C37).
     ///
     /// # Errors

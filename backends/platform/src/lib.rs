@@ -89,6 +89,15 @@ impl Platform {
         }
     }
 
+    /// Advises the system to read a range into the page cache. It does not wait for the data.
+    pub fn prefetch_pages(self, file: &File, offset: u64, bytes: NonZeroU64) {
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Linux => linux::prefetch_pages(file, offset, bytes),
+            Self::Portable => {}
+        }
+    }
+
     /// Reserves disk space for a range without writing it, and extends the file to the end of that range.
     ///
     /// # Errors

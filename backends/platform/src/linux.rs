@@ -48,6 +48,11 @@ pub(crate) fn release_pages(file: &File, offset: u64, bytes: Option<NonZeroU64>)
     let _ = fadvise(file, offset, bytes, Advice::DontNeed);
 }
 
+pub(crate) fn prefetch_pages(file: &File, offset: u64, bytes: NonZeroU64) {
+    // This is only advice, and the read that follows reports a fault of the disk.
+    let _ = fadvise(file, offset, Some(bytes), Advice::WillNeed);
+}
+
 pub(crate) fn preallocate(file: &File, offset: u64, bytes: u64) -> Result<(), Errno> {
     fallocate(file, FallocateFlags::empty(), offset, bytes)
 }

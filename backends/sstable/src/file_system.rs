@@ -7,6 +7,7 @@
 use std::any::Any;
 use std::fmt::Debug;
 use std::io;
+use std::num::NonZeroU64;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -76,4 +77,7 @@ pub trait ReadFile: Debug + Send + Sync {
 
     /// As [`read_at`](Self::read_at), but fails with [`io::ErrorKind::WouldBlock`] if it would wait for the disk.
     fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
+
+    /// Begins to load a range that will be read soon, and does not wait for it. The default does nothing.
+    fn start_reading(&self, _offset: u64, _bytes: NonZeroU64) {}
 }

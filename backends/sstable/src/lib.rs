@@ -29,6 +29,7 @@ mod number_hasher;
 mod open;
 mod output;
 mod point_read;
+mod prefetched;
 mod real_files;
 mod replacement;
 mod salvage;

@@ -6,13 +6,17 @@ use backend::{Error, Merged, ReadOptions};
 use bytes::Bytes;
 
 use crate::cache::recent_blocks::RecentBlocks;
+use crate::prefetched::Prefetched;
 use crate::table::{Cursor, Kind, Lookup, Table};
 use crate::version::RunId;
 use crate::view::{OnLoss, View, unknown_kind};
 
 /// The last place that was read in each run, so that neighbouring keys find their block there.
 #[derive(Default)]
-pub(crate) struct Cursors(Vec<Option<(Arc<Table>, Cursor)>>);
+pub(crate) struct Cursors {
+    runs: Vec<Option<(Arc<Table>, Cursor)>>,
+    pub(crate) prefetched: Prefetched,
+}
 
 impl Cursors {
     fn get(
@@ -22,13 +26,13 @@ impl Cursors {
         lookup: &Lookup<'_>,
         options: ReadOptions,
     ) -> Result<Option<(Kind, Bytes)>, Error> {
-        if !table.may_contain(lookup, options)? {
+        if run < self.prefetched.first_run(lookup.key) || !table.may_contain(lookup, options)? {
             return Ok(None);
         }
-        if self.0.len() <= run {
-            self.0.resize_with(run + 1, || None);
+        if self.runs.len() <= run {
+            self.runs.resize_with(run + 1, || None);
         }
-        let Some(slot) = self.0.get_mut(run) else {
+        let Some(slot) = self.runs.get_mut(run) else {
             unreachable!("there is a slot for each run");
         };
         slot.take_if(|(known, _)| !Arc::ptr_eq(known, table));

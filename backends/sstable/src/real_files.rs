@@ -163,6 +163,10 @@ impl ReadFile for RealReadFile {
     fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         page_cache::read_at(&self.0, offset, out)
     }
+
+    fn start_reading(&self, offset: u64, bytes: NonZeroU64) {
+        Platform::current().prefetch_pages(&self.0, offset, bytes);
+    }
 }
 
 impl ReadFile for DirectFile {

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use crate::cache::recent_blocks::RecentBlocks;
 use crate::point_read::{self, Cursors, Kept};
+use crate::prefetched::{NO_RUN, Prefetched};
 use crate::scan::{Bounds, MergingScan};
 use crate::view::{OnLoss, ThreadView, View};
 
@@ -89,11 +90,22 @@ impl ViewSnapshot {
     }
 
     #[inline]
+    fn has_cursors(&self) -> bool {
+        self.options.bypass_cache && !self.options.nonblocking
+    }
+
+    #[inline]
     fn read(&self, key: &[u8], on_loss: OnLoss) -> Result<Option<Bytes>, Error> {
-        let has_cursors = self.options.bypass_cache && !self.options.nonblocking;
+        let has_cursors = self.has_cursors();
         let mut cursors = has_cursors.then(|| self.cursors.try_lock()).flatten();
         let kept = match (&mut cursors, &self.recent) {
-            (Some(cursors), _) => Kept::Cursors(cursors),
+            (Some(cursors), _) => {
+                let has_losses = !self.view()?.0.version.losses().is_empty();
+                if !has_losses && cursors.prefetched.first_run(key) == NO_RUN {
+                    return Ok(None);
+                }
+                Kept::Cursors(cursors)
+            }
             (None, Some(recent)) => Kept::Blocks(recent),
             (None, None) => Kept::Nothing,
         };
@@ -145,6 +157,16 @@ impl Snapshot for ViewSnapshot {
             self.options,
             self.recent.clone(),
         )))
+    }
+
+    fn prefetch(&self, keys: &[&[u8]]) -> bool {
+        let Some(view) = self.view.as_ref().filter(|_| self.has_cursors()) else {
+            return false;
+        };
+        // The read of a key meets the error again, if it concerns that key.
+        let prefetched = Prefetched::new(&view.0, keys).unwrap_or_default();
+        self.cursors.lock().prefetched = prefetched;
+        true
     }
 
     fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {

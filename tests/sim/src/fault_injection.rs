@@ -386,6 +386,10 @@ impl Snapshot for FaultInjectingEngine<Arc<dyn Snapshot>> {
         self.fault_plan.call(|| self.inner.get_since_loss(key))
     }
 
+    fn prefetch(&self, keys: &[&[u8]]) -> bool {
+        self.inner.prefetch(keys)
+    }
+
     fn may_have_lost(&self, key: &[u8]) -> Option<bool> {
         self.inner.may_have_lost(key)
     }

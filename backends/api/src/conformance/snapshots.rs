@@ -107,6 +107,10 @@ pub(super) fn multi_get_equals_gets(under_test: &dyn EngineUnderTest) -> Checked
     put_numbers(&*engine, (0..400).filter(|number| number % 3 != 0), 0, 50)?;
     put_numbers(&*engine, (0..400).filter(|number| number % 7 == 0), 1, 50)?;
     let snapshot = engine.snapshot();
+    let bypassing = engine.snapshot_with(ReadOptions {
+        nonblocking: false,
+        bypass_cache: true,
+    });
     put_numbers(&*engine, 0..400, 2, 50)?;
     let orders: [Vec<u32>; 3] = [
         (0..420).collect(),
@@ -130,6 +134,15 @@ pub(super) fn multi_get_equals_gets(under_test: &dyn EngineUnderTest) -> Checked
                 "the result for {}",
                 super::fixtures::shown(key)
             );
+        }
+        if keys.is_sorted() && bypassing.prefetch(&keys) {
+            for (key, got) in keys.iter().zip(got.iter().skip(1)) {
+                ensure!(
+                    *got == bypassing.get(key)?,
+                    "the prefetched result for {}",
+                    super::fixtures::shown(key)
+                );
+            }
         }
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! A file of SSTables.
 
 use std::io;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -102,6 +103,17 @@ impl TableFile {
             file.read_cached_at(offset, out)
         } else {
             file.read_at(offset, out)
+        }
+    }
+
+    /// As [`ReadFile::start_reading`]. If the file cannot be opened, the read that follows says so.
+    pub(super) fn start_reading(&self, offset: u64, bytes: NonZeroU64) {
+        if let Some(pinned) = self.pinned.get() {
+            pinned.start_reading(offset, bytes);
+        } else if !self.is_direct()
+            && let Ok(file) = self.cache.files.get(self.id, &self.path, false)
+        {
+            file.start_reading(offset, bytes);
         }
     }
 }

@@ -148,6 +148,13 @@ impl Indexes {
         self.rebuilt(source, start, handle, access).map(Cow::Owned)
     }
 
+    /// Whether the partition with this number and handle is pinned or cached.
+    pub(super) fn has_partition(&self, source: &Source, number: usize, handle: Handle) -> bool {
+        let slot = (self.pinned.get()).and_then(|pinned| pinned.partitions.get(number));
+        let cache = &source.cache().blocks;
+        slot.and_then(OnceLock::get).is_some() || cache.get(source.id, handle.offset).is_some()
+    }
+
     /// `None` if it is damaged.
     fn load_partition(
         &self,

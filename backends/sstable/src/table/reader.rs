@@ -161,7 +161,7 @@ impl Table {
 
     /// The only data block that can have a key.
     #[inline]
-    fn block_of(&self, key: &[u8], access: Access) -> Result<Handle, Error> {
+    pub(super) fn block_of(&self, key: &[u8], access: Access) -> Result<Handle, Error> {
         let top = self.indexes.top(&self.source, access)?;
         let partitions = TopIndex::parse_partitions(&top).expect("it was parsed when it was read");
         let (table, number) = (self.descriptor(), partitions.find(key));
@@ -229,6 +229,11 @@ impl Table {
                 .offer(self.source.id, handle.offset, &block, miss);
         }
         Ok(block)
+    }
+
+    /// Whether the limit of filter memory lets it keep its filters.
+    pub(super) fn keeps_filters(&self) -> bool {
+        self.filters.load().is_some()
     }
 
     /// False if the bounds or the filter rule out the key.

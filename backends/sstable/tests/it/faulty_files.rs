@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::io;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -196,6 +197,11 @@ impl ReadFile for FaultyReads {
 
     fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.1.read_cached_at(offset, out)
+    }
+
+    fn start_reading(&self, offset: u64, bytes: NonZeroU64) {
+        self.0.observe("start_reading");
+        self.1.start_reading(offset, bytes);
     }
 }
 

@@ -14,6 +14,7 @@ mod faulty_files;
 mod filter_memory;
 mod golden;
 mod model;
+mod prefetch;
 mod restricted;
 mod support;
 mod transfer;

@@ -209,6 +209,11 @@ impl Reader {
         Ok(values)
     }
 
+    /// As [`Snapshot::prefetch`]. It does nothing for a long key.
+    pub fn prefetch(&self, keys: &[&[u8]]) -> bool {
+        catch_panic(|| Ok(self.snapshot.prefetch(keys))).unwrap_or(false)
+    }
+
     #[cold]
     fn get_cut(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         let (cut, rest) = key.split_at(CUT_KEY_BYTES);

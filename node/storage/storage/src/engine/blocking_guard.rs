@@ -44,6 +44,11 @@ impl Snapshot for BlockingSnapshot {
         self.0.multi_get(keys, out)
     }
 
+    fn prefetch(&self, keys: &[&[u8]]) -> bool {
+        ShardScope::check_may_block("prefetch keys");
+        self.0.prefetch(keys)
+    }
+
     fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         ShardScope::check_may_block("read a lost key");
         self.0.get_since_loss(key)

@@ -308,6 +308,10 @@ impl Snapshot for PlainSnapshot {
         self.snapshot.get_since_loss(key)
     }
 
+    fn prefetch(&self, keys: &[&[u8]]) -> bool {
+        self.snapshot.prefetch(keys)
+    }
+
     fn may_have_lost(&self, key: &[u8]) -> Option<bool> {
         self.snapshot.may_have_lost(key)
     }
