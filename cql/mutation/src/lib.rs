@@ -119,4 +119,4 @@ pub use view::{
     BaseRewrite, DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row,
 };
 pub use view::{StrongView, ViewRow, ViewRowError, rewrite_cells};
-pub use view::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates, retraction_of};
+pub use view::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates, retraction_of, view_generation};

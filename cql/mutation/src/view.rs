@@ -29,6 +29,7 @@ mod updater;
 
 pub use check::{DerivedRows, Difference, Mismatch, ViewComparer, flat_row};
 pub use key::PrimaryKey;
+pub use liveness::generation as view_generation;
 pub use rewrite::BaseRewrite;
 pub use row::retraction_of;
 pub use strong::{StrongView, ViewRow, ViewRowError, rewrite_cells};

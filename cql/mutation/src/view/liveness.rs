@@ -23,8 +23,11 @@ pub(crate) fn elements(row: RowRef<'_>) -> Option<Elements<'_>> {
     }
 }
 
+/// The generation of a view row, which replaces all versions of an earlier one.
+///
 /// `None` for a row of another table, a bare row deletion, and the other parts of a large row.
-pub(crate) fn generation(row: RowRef<'_>) -> Option<WriteTime> {
+#[must_use]
+pub fn generation(row: RowRef<'_>) -> Option<WriteTime> {
     elements(row)?.map(|(_, cell)| cell.timestamp).max()
 }
 

@@ -20,7 +20,7 @@
 //! whatever the size of rows and memtables.
 //! However large it gets, it stays one ingest: the flushed position of the log is true with the last row and not before.
 //!
-//! Cost of a flush: one sorted read for each row that is flushed (a filter lookup if it is new), one write.
+//! A flush costs one write for each row, and a sorted read for those that need their stored version (a filter lookup if new).
 //! A step handles a few hundred rows, so that other work gets its share.
 
 pub(crate) mod chunk_merge;
@@ -34,6 +34,7 @@ pub(crate) mod gc_notes;
 mod hidden;
 mod index_host;
 mod large_row;
+mod lookahead;
 pub(crate) mod lost_metadata;
 pub(crate) mod memtable;
 pub(crate) mod metadata;

@@ -7,3 +7,4 @@
 
 pub(crate) mod operator;
 pub(crate) mod rule;
+mod write_times;

@@ -178,7 +178,7 @@ impl FlushJob for RowCopy {
             }
             row.engine_key(*space, &mut key);
             let newer = RowRef::trusted(row.value);
-            if self.sink.try_operand(&key, newer, false)? {
+            if self.sink.try_blind_write(&key, newer, false)? {
                 continue;
             }
             let older = self

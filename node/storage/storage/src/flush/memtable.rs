@@ -7,6 +7,7 @@ use cql_types::{Seconds, Space, WriteTime};
 use node_env::injected_bug;
 
 use super::large_row::is_large;
+use super::lookahead::Lookahead;
 use super::partition::{OpenPartition, PartitionStep, gc_due};
 use super::sink::{RowChange, Sink};
 use super::{FlushContext, FlushJob, Step, WorkBudget};
@@ -27,6 +28,7 @@ pub(crate) struct MemtableFlush {
     stage: Stage,
     purging: Purging,
     cursor: Cursor,
+    lookahead: Lookahead,
     /// The partition at the cursor was flushed up to and with this row.
     flushed_to: Option<ClusteringKey>,
     /// For rows that new deletions shadow.
@@ -93,6 +95,7 @@ impl MemtableFlush {
             stage: Stage::Start,
             purging: Purging::Allowed,
             cursor: Cursor::START,
+            lookahead: Lookahead::default(),
             flushed_to: None,
             shadowing,
             left_rows: false,
@@ -210,11 +213,14 @@ impl MemtableFlush {
             let key = prefix.row(clustering);
             let is_bare = clustering.is_empty();
             let is_cached = is_bare && matches!(self.memtable.origin(), Origin::Log(_));
-            if self.sink.try_operand(&key, row.as_ref(), is_cached)? {
+            if self.sink.try_blind_write(&key, row.as_ref(), is_cached)? {
                 step_budget.spend(0);
                 last = Some(clustering);
                 continue;
             }
+            let from = (&*self.memtable, self.cursor);
+            self.lookahead
+                .before_read(&key, clustering, from, &mut self.sink);
             let older = if is_bare {
                 self.sink.older_bare_row(&key, row.as_ref())?
             } else {

@@ -217,7 +217,7 @@ impl OpenPartition {
             }
             // Under a deletion the older row must be read, to take away what that shadows.
             let deletion = self.deletion_at(clustering, sink)?;
-            if deletion.is_none() && sink.try_operand(&key, row.as_ref(), false)? {
+            if deletion.is_none() && sink.try_blind_write(&key, row.as_ref(), false)? {
                 step_budget.spend(0);
             } else {
                 let older = sink.older(&key)?;

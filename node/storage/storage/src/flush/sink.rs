@@ -20,7 +20,7 @@ use super::FlushContext;
 use super::hidden::HiddenEntries;
 use super::stored_metadata::NumberChange;
 use super::turn::Turn;
-use crate::engine::operands::rule::OperandRule;
+use crate::engine::operands::rule::{BlindWrite, OperandRule};
 use crate::error::StorageError;
 use crate::index::flush::PostingsBuffer;
 use crate::layout::VALUE_MAX;
@@ -41,6 +41,8 @@ pub(crate) struct Sink {
     pub(crate) reader: Reader,
     /// The same, for rows whose blocks are not worth caching; made when the first one comes.
     bypassing: Option<Reader>,
+    /// The last key that `bypassing` has prefetched.
+    prefetched_to: Vec<u8>,
     /// What `reader` reads, unless that is the files of an import.
     pub(crate) stored: SinceLoss,
     /// There are none without a loss, and none among the files of an import.
@@ -78,7 +80,9 @@ pub(crate) struct MergeStats {
     pub(crate) rows: u64,
     /// Rows among them that were written as operands.
     operands: u64,
-    /// Rows among them of which the engine had an older version.
+    /// Rows whose stored version was looked up.
+    lookups: u64,
+    /// Rows among those merged of which the engine had an older version.
     pub(super) with_older: u64,
     /// Rows of which nothing was left.
     pub(crate) dropped: u64,
@@ -96,6 +100,7 @@ impl MergeStats {
     fn count(self, counters: &NodeCounters) {
         counters.rows_merged.add(self.rows);
         counters.operands.add(self.operands);
+        counters.row_lookups.add(self.lookups);
         counters.rows_with_older.add(self.with_older);
         counters.rows_dropped.add(self.dropped);
         counters.rows_shadowed.add(self.shadowed);
@@ -155,6 +160,7 @@ impl Sink {
         Self {
             reader,
             bypassing: None,
+            prefetched_to: Vec::new(),
             hidden: HiddenEntries::new(&stored),
             stored,
             operands,
@@ -187,7 +193,29 @@ impl Sink {
 
     /// The stored value of a key, as far as it can be read.
     pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+        self.look_up(key, false)
+    }
+
+    /// As [`Sink::older`], for a row with an empty clustering key. Lookups of such rows touch blocks all over the table, and
+    /// would fill the block cache with them.
+    pub(super) fn older_bare_row(
+        &mut self,
+        key: &[u8],
+        newer: RowRef<'_>,
+    ) -> Result<Option<Bytes>, StorageError> {
+        self.look_up(key, self.row_cache.replaces_block(newer.as_bytes()))
+    }
+
+    fn look_up(&mut self, key: &[u8], bypass_cache: bool) -> Result<Option<Bytes>, StorageError> {
         self.slice.count_entry();
+        self.stats.lookups += 1;
+        // An error is met again below.
+        if (bypass_cache || key <= self.prefetched_to.as_slice())
+            && !self.stored.is_lost(key)
+            && let Ok(older) = self.bypassing().get(key)
+        {
+            return Ok(older);
+        }
         match self.reader.get(key) {
             Err(error) if error.is_damage() => {
                 self.damaged(key, None, &error);
@@ -198,26 +226,27 @@ impl Sink {
         }
     }
 
-    /// As [`Sink::older`], for a row with an empty clustering key. Lookups of such rows touch blocks all over the table, and
-    /// would fill the block cache with them.
-    pub(super) fn older_bare_row(
-        &mut self,
-        key: &[u8],
-        newer: RowRef<'_>,
-    ) -> Result<Option<Bytes>, StorageError> {
-        if !self.stored.is_lost(key) && self.row_cache.replaces_block(newer.as_bytes()) {
-            let options = ReadOptions {
-                nonblocking: false,
-                bypass_cache: true,
-            };
-            let snapshot = || Reader::of(self.engine.snapshot_with(options));
-            // An error is met again below.
-            if let Ok(older) = self.bypassing.get_or_insert_with(snapshot).get(key) {
-                self.slice.count_entry();
-                return Ok(older);
-            }
+    fn bypassing(&mut self) -> &Reader {
+        let options = ReadOptions {
+            nonblocking: false,
+            bypass_cache: true,
+        };
+        let snapshot = || Reader::of(self.engine.snapshot_with(options));
+        self.bypassing.get_or_insert_with(snapshot)
+    }
+
+    /// A guess whether a row that closely follows the last one in its space will be read.
+    pub(super) fn expects_read(&self, row: RowRef<'_>) -> bool {
+        (self.operands.as_ref()).is_none_or(|rule| rule.expects_read(row))
+    }
+
+    /// Announces the keys that are read next; they ascend. Returns whether the engine has a use for that.
+    pub(super) fn prefetch(&mut self, keys: &[&[u8]]) -> bool {
+        let is_used = self.bypassing().prefetch(keys);
+        if let Some(last) = keys.last().filter(|_| is_used) {
+            self.prefetched_to = last.to_vec();
         }
-        self.older(key)
+        is_used
     }
 
     /// Deletes the entries of `start..end` that a loss hides, when the merge passes them; ranges ascend.
@@ -290,20 +319,28 @@ impl Sink {
         })
     }
 
-    /// Writes a row as an operand, if it may be one; keys ascend. `is_visible` says that reads see its memtable until the
-    /// install, so that it can stay in the row cache.
+    /// Writes a row without reading its stored version, if the rule allows that; keys ascend. `is_visible` says that reads see
+    /// its memtable until the install, so that an operand can stay in the row cache.
     #[inline]
-    pub(super) fn try_operand(
+    pub(super) fn try_blind_write(
         &mut self,
         key: &[u8],
         row: RowRef<'_>,
         is_visible: bool,
     ) -> Result<bool, StorageError> {
         // No properties tell whether a lost version was the head of a large row.
-        if self.stored.is_lost(key)
-            || !(self.operands.as_mut()).is_some_and(|rule| rule.admits(key, row))
-        {
+        if self.stored.is_lost(key) {
             return Ok(false);
+        }
+        match (self.operands.as_mut()).and_then(|rule| rule.admits(key, row)) {
+            None => return Ok(false),
+            Some(BlindWrite::Put) => {
+                // Nothing is purged, since only a delete would then hide the stored version.
+                self.stats.rows += 1;
+                self.replace(key, None, Some(row.as_bytes()))?;
+                return Ok(true);
+            }
+            Some(BlindWrite::Operand) => {}
         }
         self.slice.count_entry();
         self.pass_hidden(Some(key))?;

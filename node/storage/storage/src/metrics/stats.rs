@@ -65,6 +65,8 @@ counters! {
         rows_merged: Counter = "messina_merger_rows_total",
         /// Flushed rows that were written as merge operands, without reading an older version.
         operands: Counter = "messina_flush_operands_total",
+        /// Rows whose stored version a flush has looked up, whether or not there was one.
+        row_lookups: Counter = "messina_flush_row_lookups_total",
         /// Flushed rows that were merged with an older version.
         rows_with_older: Counter = "messina_merger_rows_with_older_total",
         /// Rows that flushes dropped because they were entirely deleted or expired.

@@ -67,6 +67,10 @@ impl RowsSummary {
         self.flags |= other.flags;
     }
 
+    pub(crate) fn has_row_deletion(&self) -> bool {
+        self.flags & HAS_DELETION != 0
+    }
+
     /// Whether a tombstone of this write time may shadow something in them.
     pub(crate) fn reaches_back_to(&self, timestamp: WriteTime) -> bool {
         self.min_timestamp <= timestamp

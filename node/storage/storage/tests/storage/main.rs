@@ -25,6 +25,7 @@ mod estimates;
 mod expiry;
 mod export;
 mod file_streams;
+mod flush_reads;
 mod flush_workers;
 mod garbage;
 mod golden;
