@@ -102,7 +102,7 @@ proptest! {
         let mut builder = RowBuilder::new();
         for row in [&x, &y] {
             for (number, column) in row.columns.iter().rev() {
-                let number = cql_schema::ColumnNumber(*number);
+                let number = ColumnNumber(*number);
                 match column {
                     cql_mutation::Column::Simple(cell) => { builder.cell(number, cell.as_ref()); }
                     cql_mutation::Column::Complex { deletion, elements } => {
