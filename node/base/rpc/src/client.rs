@@ -229,6 +229,7 @@ impl<W> ClientState<W> {
     fn begin_call(&mut self, verb: &Verb, first: SentRequest<W>, now: Duration, due: Tick) -> u32 {
         if self.calls.is_empty() {
             self.quiet_since = now;
+            self.due.drop_before(due);
         }
         self.pings_left = unused_pings_max(verb.class);
         self.unreported_calls += 1;

@@ -112,7 +112,7 @@ impl FramedSocket {
     }
 }
 
-/// A timer that is reset only when its deadline changes.
+/// A timer that is reset only when it has fired or would fire too late.
 pub(crate) struct Timer {
     timer: Pin<Box<Sleep>>,
     at: Option<Duration>,
@@ -126,7 +126,7 @@ impl Timer {
         }
     }
 
-    /// Whether `at` has come; if not, the task is woken then.
+    /// Whether `at` has come; if not, the task is woken then or sooner.
     pub(crate) fn poll_expired(
         &mut self,
         at: Duration,
@@ -136,11 +136,52 @@ impl Timer {
         if now >= at {
             return true;
         }
+        // The deadline moves back and forth with each call, and an earlier timer can cost a system call.
+        if self.at.is_some_and(|armed| armed < at) && self.timer.as_mut().poll(context).is_pending()
+        {
+            return false;
+        }
         if self.at != Some(at) {
             self.at = Some(at);
             let then = Deadline::after(at.saturating_sub(now)).instant();
             self.timer.as_mut().reset(then);
         }
         pin!(&mut self.timer).poll(context).is_ready()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use tokio::time::Instant;
+
+    use super::*;
+
+    /// Returns when a timer expires whose deadline has moved from `first` to `second`, and after how many polls.
+    async fn expiry(first: u64, second: u64) -> (Duration, u32) {
+        let (start, mut timer, mut polls) = (Instant::now(), Timer::new(), 0);
+        let expired = poll_fn(|context| {
+            let now = start.elapsed();
+            if polls == 0 {
+                assert!(!timer.poll_expired(Duration::from_secs(first), now, context));
+            }
+            polls += 1;
+            if timer.poll_expired(Duration::from_secs(second), now, context) {
+                Poll::Ready(now)
+            } else {
+                Poll::Pending
+            }
+        });
+        let at = expired.await;
+        (at, polls)
+    }
+
+    #[test]
+    fn a_timer_keeps_an_earlier_wake_up_and_expires_at_its_last_deadline() {
+        node_env::simulation::run(async {
+            assert_eq!(expiry(1, 3).await, (Duration::from_secs(3), 3));
+            assert_eq!(expiry(3, 1).await, (Duration::from_secs(1), 2));
+        });
     }
 }

@@ -279,6 +279,9 @@ impl ServerState {
         }
         self.calls += 1;
         let (sequence, due) = (self.calls, Tick::after(until));
+        if self.in_flight.is_empty() {
+            self.due.drop_before(due);
+        }
         let in_flight = InFlightCall {
             sequence,
             unanswered: costs.len(),

@@ -22,7 +22,7 @@ impl Tick {
     }
 }
 
-/// Which calls are due when. One that has ended stays listed until then; code that looks it up must see that.
+/// Which calls are due when. One that has ended may stay listed until then; code that looks it up must see that.
 #[derive(Debug, Default)]
 pub(crate) struct TimerQueue {
     due: BTreeMap<Tick, Vec<u32>>,
@@ -31,6 +31,15 @@ pub(crate) struct TimerQueue {
 impl TimerQueue {
     pub(crate) fn add(&mut self, tick: Tick, call: u32) {
         self.due.entry(tick).or_default().push(call);
+    }
+
+    /// Drops the ticks before this one, so that nobody wakes for them. All their calls must have ended.
+    pub(crate) fn drop_before(&mut self, tick: Tick) {
+        while let Some(first) = self.due.first_entry()
+            && *first.key() < tick
+        {
+            first.remove();
+        }
     }
 
     /// The calls of the first tick that is over.

@@ -220,6 +220,39 @@ impl Schedule {
 }
 
 #[test]
+fn no_end_wakes_for_the_deadlines_of_calls_that_were_answered() {
+    let mut schedule = Schedule::new(0);
+    let timeout = Duration::from_millis(100);
+    for waiter in 0..1_000_u64 {
+        schedule.now += Duration::from_millis(1);
+        let (now, body) = (schedule.now, waiter.to_le_bytes());
+        let call = schedule
+            .client
+            .send_request(&ECHO, &body, now, timeout, waiter)
+            .unwrap();
+        schedule
+            .calls
+            .insert(waiter, (Completion::Nothing, now + timeout, call));
+        schedule.to_server = schedule.client.out.split();
+        schedule.deliver_to_server();
+        for next in [
+            schedule.client.next_deadline(),
+            schedule.server.next_deadline(),
+        ] {
+            let latest = now + timeout + Duration::from_millis(10);
+            assert!(
+                (now + timeout..=latest).contains(&next),
+                "{next:?} at {now:?}"
+            );
+        }
+        schedule.work();
+        schedule.to_client = schedule.server.out.split();
+        schedule.deliver_to_client();
+        assert!(schedule.client.is_idle());
+    }
+}
+
+#[test]
 fn each_call_is_answered_once_and_in_time() {
     let asked = test_seeds::asked("MESSINA_RPC_SCHEDULES");
     for seed in asked.unwrap_or(0..test_seeds::by_length(200, 2_000)) {
