@@ -205,7 +205,7 @@ impl MemtableFlush {
         let after = self.flushed_to.take();
         let mut last = None;
         let mut end = RowsEnd::Partition;
-        for (clustering, row) in partition.rows_after(after.as_ref()) {
+        for (clustering, row) in partition.prefetched_rows_after(after.as_ref()) {
             if step_budget.is_spent() {
                 end = RowsEnd::Step;
                 break;

@@ -6,10 +6,14 @@ use cql_mutation::{
 };
 use cql_types::PartitionKey;
 
+use super::cache_lines::prefetch;
 use super::row::Row;
 use super::rows::Rows;
 use crate::commitlog::LogPosition;
 use crate::scheduling::cpu_priority::TimeSlice;
+
+/// A flush prefetches the bytes of a row so many rows ahead.
+const ROWS_AHEAD: usize = 8;
 
 /// Rows of one partition, and what shadows them.
 #[derive(Debug)]
@@ -48,9 +52,17 @@ impl Partition {
     /// Drops it a row at a time.
     pub(super) fn free(self, slice: &mut TimeSlice) {
         slice.count_entry();
-        if let Rows::Many(rows) = self.rows {
-            for _row in rows {
-                slice.count_entry();
+        match self.rows {
+            Rows::One(..) => {}
+            Rows::Sorted(rows) => {
+                for _row in rows {
+                    slice.count_entry();
+                }
+            }
+            Rows::Many(rows) => {
+                for _row in rows {
+                    slice.count_entry();
+                }
             }
         }
     }
@@ -216,7 +228,7 @@ impl Partition {
     pub(super) fn only_row(&self) -> Option<&Row> {
         match &self.rows {
             Rows::One(_, row) => Some(row),
-            Rows::Few(_) | Rows::Many(_) => None,
+            Rows::Sorted(_) | Rows::Many(_) => None,
         }
     }
 
@@ -226,6 +238,20 @@ impl Partition {
         after: Option<&ClusteringKey>,
     ) -> impl Iterator<Item = (&ClusteringKey, &Row)> {
         self.rows.after(after)
+    }
+
+    /// As [`Partition::rows_after`], for a caller that reads each row. Rows lie all over the heap, so it prefetches them.
+    pub(crate) fn prefetched_rows_after(
+        &self,
+        after: Option<&ClusteringKey>,
+    ) -> impl Iterator<Item = (&ClusteringKey, &Row)> {
+        let is_long = self.rows.len() > ROWS_AHEAD;
+        let mut ahead = is_long.then(|| self.rows.after(after).skip(ROWS_AHEAD));
+        self.rows.after(after).inspect(move |_| {
+            if let Some((_, Row::Whole(row))) = ahead.as_mut().and_then(Iterator::next) {
+                prefetch(row.as_bytes());
+            }
+        })
     }
 }
 
