@@ -369,6 +369,14 @@ impl<'c> Reconciler<'c> {
         self.garbage
     }
 
+    /// Whether the partition that was begun last has shown a row.
+    #[must_use]
+    pub fn partition_has_rows(&self) -> bool {
+        self.current
+            .as_ref()
+            .is_some_and(|current| current.has_rows)
+    }
+
     /// The clustering key of the last row that it has looked at in the current partition.
     #[must_use]
     pub fn last_row(&self) -> &[u8] {

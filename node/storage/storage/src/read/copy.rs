@@ -26,6 +26,10 @@ const BYTES_MAX: usize = 1 << 20;
 const ROWS_EXPECTED: usize = 128;
 /// Partitions that one turn looks at; each costs a microsecond or two, mostly for allocations.
 const PARTITIONS_MAX: usize = 256;
+/// A scan for up to so many rows copies them all, which costs less than a second turn might.
+const SHORT_SCAN_ROWS: usize = 32;
+/// The first turn of a longer scan expects at most one in so many of its partitions to be in the memtables.
+const SCANNED_PER_COPY: usize = 4;
 /// Candidates of one partition that one turn looks up.
 const CANDIDATES_MAX: usize = 256;
 /// About what a copied partition takes beside its rows.
@@ -54,6 +58,30 @@ impl CopyBudget {
             bytes: length_usize(command.page.bytes).min(BYTES_MAX),
             partitions: PARTITIONS_MAX,
             partition_rows: partition_rows_wanted(command),
+        }
+    }
+
+    /// Less for a scan of one-row partitions that ends at its LIMIT. The engine mostly has nearly all of its rows, so copies
+    /// for the whole limit would reach far beyond its end. If they are too few, the second turn copies enough for the rest.
+    pub(crate) fn for_limited_scan(self, table: &Table, command: &ReadCommand, round: u32) -> Self {
+        let is_limited_scan = matches!(command.partitions, Partitions::Range { .. })
+            && command
+                .row_limit
+                .is_some_and(|limit| limit <= command.page.rows)
+            && table.clustering().is_empty()
+            && command.filter.is_empty();
+        if !is_limited_scan {
+            return self;
+        }
+        let wanted = length_usize(command.rows_left());
+        let partitions = match round {
+            0 if wanted > SHORT_SCAN_ROWS => wanted / SCANNED_PER_COPY,
+            1 => wanted.max(ROWS_MIN),
+            _ => self.partitions,
+        };
+        Self {
+            partitions: partitions.min(self.partitions),
+            ..self
         }
     }
 
@@ -583,6 +611,43 @@ mod tests {
         assert!(bytes < PAGE + most, "{bytes} bytes");
         assert!(bytes > PAGE / 2, "{bytes} bytes");
         assert_eq!(copied.extent, Extent::Cut);
+    }
+
+    #[test]
+    fn a_scan_with_a_limit_first_copies_a_part_of_it() {
+        let table = Table::builder("ks", "t")
+            .partition_key("pk", CqlType::Int)
+            .build()
+            .unwrap();
+        let (space, watermarks) = (Space(1025), Arc::new(PurgeWatermarks::before_replay()));
+        let mut memtable = Memtable::new(watermarks, PART_BYTES, Origin::Import);
+        for pk in 0..1_000_i32 {
+            let key = PartitionKey::from_components(&[&pk.to_be_bytes()]).unwrap();
+            let mut row = RowBuilder::new();
+            let row = row.liveness(Liveness::non_expiring(WriteTime(1))).take();
+            let update = PartitionUpdate::of_row(ClusteringKey::default(), row);
+            memtable.apply(space, table.token(&key), key, update, LogPosition::NONE);
+        }
+        for (limit, page_rows, round, expected) in [
+            (100, 5_000, 0, 25),
+            (75, 5_000, 1, 75),
+            (50, 5_000, 2, 204),
+            (20, 5_000, 0, 21),
+            (100, 50, 0, 51),
+            (4_000, 5_000, 0, PARTITIONS_MAX),
+        ] {
+            let all = Partitions::Range {
+                start: Bound::Unbounded,
+                end: Bound::Unbounded,
+            };
+            let mut command = ReadCommand::all_of(&table, all, Seconds(0));
+            (command.row_limit, command.page.rows) = (Some(limit), page_rows);
+            let budget = CopyBudget::for_round(&command, round);
+            let budget = budget.for_limited_scan(&table, &command, round);
+            let owned_ranges = [SpaceRange::whole(space)];
+            let copied = copy(&table, &command, &owned_ranges, &[&memtable], budget).unwrap();
+            assert_eq!(copied.partitions.len(), expected, "LIMIT {limit}");
+        }
     }
 
     #[test]

@@ -213,9 +213,12 @@ impl<'c> MergeScan<'c> {
     /// The rows. They also say where to go on if the copies ended before the page was full.
     pub(crate) fn finish(self) -> ReadResult {
         let rows_left = self.command.rows_left();
+        let has_rows = self.reconciler.partition_has_rows();
         let mut result = self.reconciler.finish();
         let limit_left = rows_left.saturating_sub(result.row_count());
         if let (None, Some(mut position)) = (&result.more, self.horizon) {
+            // A page that is full here must end as on a replica whose copies go further.
+            position.partition_has_rows = has_rows;
             position.remaining_rows = self.command.row_limit.map(|_| limit_left);
             result.more = Some(position);
         }

@@ -32,9 +32,13 @@ pub(super) struct Round<'a> {
 }
 
 impl Round<'_> {
-    fn copy(&self, memtables: &[&Memtable]) -> Result<Copied, StorageError> {
+    /// `may_cut_short` says that another round follows at little cost if the copies are too few.
+    fn copy(&self, memtables: &[&Memtable], may_cut_short: bool) -> Result<Copied, StorageError> {
         let Self { table, command, .. } = *self;
-        let budget = CopyBudget::for_round(command, self.number);
+        let mut budget = CopyBudget::for_round(command, self.number);
+        if may_cut_short && self.candidates.is_none() {
+            budget = budget.for_limited_scan(table, command, self.number);
+        }
         match self.candidates {
             Some(candidates) => Ok(read::copy_candidates(
                 table, command, candidates, memtables, budget,
@@ -48,6 +52,8 @@ impl Round<'_> {
 pub(super) trait RoundOutput: Send + 'static {
     /// Whether the shard looks at its sockets between the turns. Otherwise the runtime does so only every few turns.
     const POLLS_SOCKETS: bool;
+    /// Whether storage itself goes on where the copies of a round end.
+    const JOINS_ROUNDS: bool;
 
     fn reconciler<'c>(command: &'c ReadCommand, table: &'c Table) -> Reconciler<'c>;
 
@@ -58,6 +64,7 @@ pub(super) trait RoundOutput: Send + 'static {
 impl RoundOutput for ReadResult {
     /// A connection has a time slice of its own.
     const POLLS_SOCKETS: bool = false;
+    const JOINS_ROUNDS: bool = true;
 
     fn reconciler<'c>(command: &'c ReadCommand, table: &'c Table) -> Reconciler<'c> {
         Reconciler::new(command, table)
@@ -72,6 +79,7 @@ impl RoundOutput for ReadResult {
 impl RoundOutput for ReplicaRows {
     /// View builds and checks read page after page.
     const POLLS_SOCKETS: bool = true;
+    const JOINS_ROUNDS: bool = false;
 
     fn reconciler<'c>(command: &'c ReadCommand, table: &'c Table) -> Reconciler<'c> {
         Reconciler::retaining(command, table)
@@ -200,7 +208,7 @@ impl Shard {
         let skipper = Skipper::new(&self.old_stretches, round.table);
         let (mut copied, reader) = self
             .with_memtables(round.command.bypass_cache, |memtables, reader| {
-                Ok((round.copy(memtables)?, reader))
+                Ok((round.copy(memtables, T::JOINS_ROUNDS)?, reader))
             })?;
         for (at, rows) in std::mem::take(&mut copied.shadowed) {
             self.active.borrow_mut().drop_rows_if_shadowed(at, &rows);
@@ -240,7 +248,7 @@ impl Shard {
                 statistics,
             )
         };
-        let take = |memtables: &[&Memtable]| round.copy(memtables);
+        let take = |memtables: &[&Memtable]| round.copy(memtables, false);
         on_thread(self, round.command.bypass_cache, input, take, merge::<T>).await
     }
 }

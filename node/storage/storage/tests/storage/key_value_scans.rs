@@ -81,3 +81,32 @@ fn pages_have_each_live_row_once(
         assert_eq!(found, expected);
     });
 }
+
+/// Replicas compare the ends of their pages, so these must not show where the copies of a memtable have ended.
+#[test]
+fn a_page_with_a_limit_ends_at_the_same_position_after_a_flush() {
+    run(async {
+        let mut world = World::new(2);
+        let instance = key_value_node(&mut world, "NONE").await;
+        let mut rng = world.rng.fork("rows");
+        for pk in 0..KEYS {
+            write(&instance, pk, random_update(&mut rng, 100)).await;
+        }
+        let mut ends = [Vec::new(), Vec::new()];
+        for found in &mut ends {
+            for bytes in (100..3_000).step_by(20) {
+                let ring = Partitions::Range {
+                    start: Unbounded,
+                    end: Unbounded,
+                };
+                let mut command = ReadCommand::all_of(&instance.table, ring, Seconds(0));
+                (command.row_limit, command.page.bytes) = (Some(40), bytes);
+                let result = instance.read(0, &command).await.unwrap().result;
+                found.push((result.row_count(), result.more));
+            }
+            instance.shards[0].flush().await.unwrap();
+        }
+        assert!(ends[0].iter().any(|(_, more)| more.is_some()));
+        assert_eq!(ends[0], ends[1]);
+    });
+}
