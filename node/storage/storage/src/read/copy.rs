@@ -349,6 +349,10 @@ impl<'a> Copier<'a> {
                 else {
                     break;
                 };
+                // Only a further partition cuts the copies, or the last page of a scan could promise more.
+                if self.budget.is_used_up() && !partitions.is_empty() {
+                    return (partitions, Extent::Cut);
+                }
                 let key = key.clone();
                 let depends_on = &mut self.depends_on;
                 let found = walks.iter_mut().zip(self.memtables);
@@ -370,9 +374,6 @@ impl<'a> Copier<'a> {
                     &found,
                     &slices,
                 ));
-                if self.budget.is_used_up() {
-                    return (partitions, Extent::Cut);
-                }
             }
         }
         (partitions, Extent::All)
@@ -647,6 +648,36 @@ mod tests {
             let owned_ranges = [SpaceRange::whole(space)];
             let copied = copy(&table, &command, &owned_ranges, &[&memtable], budget).unwrap();
             assert_eq!(copied.partitions.len(), expected, "LIMIT {limit}");
+        }
+    }
+
+    #[test]
+    fn copies_of_a_scan_are_cut_only_before_a_further_partition() {
+        let table = Table::builder("ks", "t")
+            .partition_key("pk", CqlType::Int)
+            .build()
+            .unwrap();
+        let (space, watermarks) = (Space(1025), Arc::new(PurgeWatermarks::before_replay()));
+        let mut memtable = Memtable::new(watermarks, PART_BYTES, Origin::Import);
+        let all = Partitions::Range {
+            start: Bound::Unbounded,
+            end: Bound::Unbounded,
+        };
+        let command = ReadCommand::all_of(&table, all, Seconds(0));
+        let owned_ranges = [SpaceRange::whole(space)];
+        let budget = CopyBudget {
+            partitions: 2,
+            ..CopyBudget::for_round(&command, 0)
+        };
+        let cases = [(1, Extent::All), (2, Extent::All), (2, Extent::Cut)];
+        for (expected, pk) in cases.into_iter().zip(0_i32..) {
+            let key = PartitionKey::from_components(&[&pk.to_be_bytes()]).unwrap();
+            let mut row = RowBuilder::new();
+            let row = row.liveness(Liveness::non_expiring(WriteTime(1))).take();
+            let update = PartitionUpdate::of_row(ClusteringKey::default(), row);
+            memtable.apply(space, table.token(&key), key, update, LogPosition::NONE);
+            let copied = copy(&table, &command, &owned_ranges, &[&memtable], budget).unwrap();
+            assert_eq!((copied.partitions.len(), copied.extent), expected);
         }
     }
 
