@@ -20,10 +20,11 @@ use super::flush_hold::FlushHold;
 use super::slice_backoff::SliceBackoff;
 use crate::commitlog::{LogError, LogId, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::error::{StorageError, WriteError};
+use crate::layout::key::SpaceToken;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::layout::value::decode_number;
-use crate::memtable::{Memtable, Origin, large_row_bytes};
+use crate::memtable::{Memtable, Origin, PREFETCH_BATCH, large_row_bytes};
 use crate::metrics::request_samples::RequestSampler;
 use crate::metrics::stats::{LogCounters, ShardCounters};
 use crate::metrics::table_activity::{Operation, ShardActivity};
@@ -95,6 +96,19 @@ pub(super) fn flushed_position(snapshot: &Reader, log: LogId) -> Result<Option<u
     flushed.as_deref().map(decode_number).transpose()
 }
 
+/// Lets the cache misses of the partitions of a batch overlap. Merging would take them one after the other.
+fn prefetch(memtable: &Memtable, mutations: &[(Space, Mutation)]) {
+    for chunk in mutations.chunks(PREFETCH_BATCH) {
+        let mut keys: SmallVec<[SpaceToken; PREFETCH_BATCH]> = SmallVec::new();
+        for (space, mutation) in chunk {
+            let key = SpaceToken::new(*space, mutation.token);
+            memtable.prefetch_index(key);
+            keys.push(key);
+        }
+        memtable.prefetch_partitions(&keys);
+    }
+}
+
 impl Shard {
     pub(super) fn apply(
         &self,
@@ -136,6 +150,9 @@ impl Shard {
             }
             self.counters.writes.add(1);
             self.counters.mutations.add(batch.mutations.len() as u64);
+            if batch.mutations.len() > 1 && active.is_worth_prefetching() {
+                prefetch(&active, &batch.mutations);
+            }
             for (
                 space,
                 Mutation {
