@@ -37,6 +37,9 @@ pub struct ConditionalUpdate {
     /// An [expiry](crate::expiry_of_row) with a later time keeps it, and applies only if nothing newer is read.
     /// With [`RowTest::Missing`], all times are kept.
     pub update: PartitionUpdate,
+    /// Whether it stands for a transaction. A Raft leader then refuses it instead of letting it wait for a lock, where a timeout
+    /// would leave its outcome unknown. Release 0.5 lacks it.
+    pub is_transaction: bool,
 }
 
 /// The outcome of a conditional update.
@@ -87,6 +90,13 @@ impl ConditionalUpdate {
     pub fn dependent_columns(&self) -> impl Iterator<Item = ColumnNumber> {
         let lists = self.lists.iter().map(|change| change.column);
         lists.chain(self.calculations.iter().map(|one| one.column))
+    }
+
+    /// Whether it is a transaction that needs no rows.
+    #[must_use]
+    #[inline]
+    pub fn is_blind(&self) -> bool {
+        self.is_transaction && self.conditions.is_empty() && !self.has_dependent_changes()
     }
 
     /// Tests the conditions against what [`ConditionalUpdate::read`] has found. If they hold, returns what to write at `time`.

@@ -18,13 +18,17 @@ use crate::update::PartitionUpdate;
 const FORMAT: u8 = 1;
 /// This format also has calculations, and needs their cluster feature.
 const CALCULATING_FORMAT: u8 = 2;
+/// The same for a transaction, which needs a finalized upgrade from release 0.5.
+const TRANSACTION_FORMAT: u8 = 3;
 const WHAT: &str = "a conditional update";
 
 impl ConditionalUpdate {
     /// Appends the bytes that go to another node.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        let calculates = !self.calculations.is_empty();
-        out.push(if calculates {
+        let calculates = self.is_transaction || !self.calculations.is_empty();
+        out.push(if self.is_transaction {
+            TRANSACTION_FORMAT
+        } else if calculates {
             CALCULATING_FORMAT
         } else {
             FORMAT
@@ -63,9 +67,10 @@ impl ConditionalUpdate {
     /// [`DecodeError`] says what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let reader = &mut Reader::new(bytes);
-        let calculates = match reader.byte().or_truncated(WHAT)? {
-            FORMAT => false,
-            CALCULATING_FORMAT => true,
+        let (calculates, is_transaction) = match reader.byte().or_truncated(WHAT)? {
+            FORMAT => (false, false),
+            CALCULATING_FORMAT => (true, false),
+            TRANSACTION_FORMAT => (true, true),
             found => return Err(DecodeError::UnknownFormat { what: WHAT, found }),
         };
         let read = ReadCommand::decode(reader.bytes().or_truncated(WHAT)?)?;
@@ -86,6 +91,7 @@ impl ConditionalUpdate {
                 Vec::new()
             },
             update: PartitionUpdate::decode(reader)?,
+            is_transaction,
         };
         reader.finish(WHAT)?;
         Ok(update)

@@ -104,6 +104,7 @@ fn without_conditions(writes: &[Write]) -> ConditionalUpdate {
         lists: Vec::new(),
         calculations: Vec::new(),
         update: update(writes),
+        is_transaction: false,
     }
 }
 
@@ -113,9 +114,11 @@ fn conditional() -> impl Strategy<Value = ConditionalUpdate> {
         vec(condition(), 0..4),
         vec(list_change(), 0..3),
         vec(calculation(), 0..3),
+        proptest::bool::ANY,
     )
         .prop_map(
-            |(writes, conditions, lists, calculations)| ConditionalUpdate {
+            |(writes, conditions, lists, calculations, is_transaction)| ConditionalUpdate {
+                is_transaction,
                 conditions,
                 lists,
                 calculations,

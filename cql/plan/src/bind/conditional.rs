@@ -326,6 +326,7 @@ impl ConditionalBinder {
                     .map(|(_, one)| one)
                     .collect(),
                 update: self.update.finish(),
+                is_transaction: false,
             },
             table,
             failure: self.failure,

@@ -8,6 +8,7 @@
 
 mod binder;
 mod calls;
+mod conditional;
 mod evaluate;
 mod reads;
 mod references;

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use cql_mutation::Mutation;
 use cql_plan::{BindContext, KeyLimits, PlanError, PreparedKind, RowSink};
 use cql_types::{Bound, Seconds, WriteTime};
 
@@ -58,6 +59,38 @@ impl Fixture {
             .collect())
     }
 
+    /// Whether a transaction has a conditional update. That must write what the transaction writes.
+    fn is_conditional(&mut self, body: &str, values: &[Bound<&[u8]>]) -> bool {
+        let prepared = self
+            .0
+            .prepare(&format!("BEGIN TRANSACTION {body} COMMIT TRANSACTION"));
+        let PreparedKind::Transaction(plan) = prepared.kind else {
+            panic!("{body} is no transaction")
+        };
+        let (bound, keys) = plan.bind(&Values(values), &CONTEXT, &|_| false).unwrap();
+        let Some(conditional) = bound.as_conditional(&keys) else {
+            return false;
+        };
+        let (table, time) = (plan.first_table(), WriteTime(10));
+        let reads = keys.reads.iter();
+        let found = Vec::from_iter(reads.map(|(_, command)| read(&self.1, table, command)));
+        let mut expected = bound.evaluate(&found, &mut Ignored).unwrap();
+        for mutation in &mut expected {
+            mutation.update = mutation.update.at_time(table, time);
+        }
+        let rows = read(&self.1, table, &conditional.read);
+        let (_, update) = conditional.evaluate(table, rows, time).unwrap();
+        let update = update.filter(|update| !update.is_empty());
+        let actual = update.map(|update| Mutation::new(table, conditional.key.clone(), update));
+        let [expected, actual] = [expected, Vec::from_iter(actual)].map(|mutations| {
+            let mut store = self.1.clone();
+            write(&mut store, mutations);
+            store
+        });
+        assert_eq!(actual, expected, "{body} with {values:?} on {:?}", self.1);
+        true
+    }
+
     fn assert_refused(&mut self, body: &str, values: &[Bound<&[u8]>], reason: &str) {
         let error = self.run(body, values).unwrap_err();
         assert!(error.message.contains(reason), "{error}");
@@ -75,6 +108,67 @@ fn a_row_is_read_once_with_the_columns_that_are_used() {
          UPDATE t SET v += 1 WHERE k IN (1, 2) AND c = 1; UPDATE t SET v = x.v WHERE k = 3 AND c = 1; END IF"
     );
     assert_eq!(Fixture::new().run(&body, &[]), Ok(vec![2, 1]));
+}
+
+#[test]
+fn a_conditional_update_writes_what_its_transaction_writes() {
+    const WRITES: &str = "UPDATE t SET w = 7 WHERE k = 1 AND c = 2; \
+        UPDATE t SET v += 1 WHERE k = 1 AND c = 1; DELETE FROM t WHERE k = 1 AND c = 1;";
+    // Each is valid both as a number and as a text.
+    let cells: [Bound<&[u8]>; 5] = [
+        Bound::Null,
+        Bound::Value(b"".as_slice()),
+        Bound::Value(b"aaaa".as_slice()),
+        Bound::Value(b"bbbb".as_slice()),
+        Bound::Value(b"cccc".as_slice()),
+    ];
+    for stored in cells.into_iter().map(Some).chain([None]) {
+        let mut fixture = Fixture::new();
+        if let Some(cell) = stored {
+            let insert = "INSERT INTO t (k, c, v, s) VALUES (1, 1, ?, ?);";
+            fixture.run(insert, &[cell, cell]).unwrap();
+        }
+        assert!(fixture.is_conditional(WRITES, &[]));
+        let mut check = |condition: &str, values: &[Bound<&[u8]>]| {
+            let body = format!("{ROW} IF {condition} THEN {WRITES} END IF");
+            fixture.is_conditional(&body, values)
+        };
+        for subject in ["x", "x.v", "x.s"] {
+            assert!(check(&format!("{subject} IS NULL"), &[]));
+            assert!(check(&format!("{subject} IS NOT NULL"), &[]));
+        }
+        for (column, first_value) in [("x.v", 2), ("x.s", 1)] {
+            for operator in ["=", "!=", "<", "<=", ">", ">="] {
+                for (index, operand) in cells.into_iter().enumerate() {
+                    for condition in [
+                        format!("{column} {operator} ?"),
+                        format!("? {operator} {column}"),
+                    ] {
+                        assert_eq!(check(&condition, &[operand]), index >= first_value);
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn what_only_a_coordinator_can_evaluate_is_no_conditional_update() {
+    const SET: &str = "UPDATE t SET w = 7 WHERE k = 1 AND c = 1;";
+    let mut fixture = Fixture::new();
+    assert!(fixture.is_conditional(&format!("{ROW} SELECT [applied]; {SET}"), &[]));
+    for body in [
+        format!("{ROW} SELECT x.v; {SET}"),
+        format!("{ROW} UPDATE t SET w = x.v WHERE k = 1 AND c = 1;"),
+        format!("{ROW} IF x.v = x.w THEN {SET} END IF"),
+        format!("{ROW} IF x.c = 1 THEN {SET} END IF"),
+        format!("{ROW} IF x.v = 1 THEN DELETE FROM t WHERE k = 2; END IF"),
+        format!("LET x = (SELECT v FROM t WHERE k = 1 LIMIT 1); IF x.v = 1 THEN {SET} END IF"),
+        format!("{SET} DELETE FROM t WHERE k = 2;"),
+        "UPDATE t SET s += 'a' WHERE k = 1 AND c = 1;".to_owned(),
+    ] {
+        assert!(!fixture.is_conditional(&body, &[]), "{body}");
+    }
 }
 
 #[test]

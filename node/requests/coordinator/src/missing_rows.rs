@@ -480,6 +480,7 @@ impl PartitionRestore<'_> {
             lists: Vec::new(),
             calculations: Vec::new(),
             update,
+            is_transaction: false,
         }
     }
 

@@ -535,7 +535,7 @@ impl StrongClient {
         self.submit(target, token, operation, context).await.is_ok()
     }
 
-    async fn submit_until(
+    pub(crate) async fn submit_until(
         &self,
         (table, truncation): (&Arc<Table>, WriteTime),
         token: Token,

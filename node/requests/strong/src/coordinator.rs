@@ -11,7 +11,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{Mutation, ReadCommand, ReadResult};
+use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadCommand, ReadResult};
+use cql_schema::Table;
 use cql_types::{Seconds, WriteTime, length_u32};
 use futures_util::future::join_all;
 use node_cluster::ClusterFeature;
@@ -25,6 +26,7 @@ use crate::client::StrongClient;
 use crate::coordinator::attempt_bytes::AttemptBytes;
 use crate::coordinator::lock_set::{LockSet, Use, reads_of, short_read};
 use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
+use crate::operation::{Operation, Outcome};
 use crate::tablet_time::{hides_cells, second_of};
 use crate::transaction::step::{
     READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
@@ -367,8 +369,50 @@ impl Drop for Transaction {
 }
 
 impl StrongClient {
+    /// Has the leader of a partition evaluate an update that [is a transaction](ConditionalUpdate::is_transaction).
+    /// Without a result it has had no effect, and must [run with locks](Self::transact), which also finds the error that it may have.
+    ///
+    /// # Cancel safety
+    /// It may have been applied.
+    pub async fn transact_on_leader(
+        &self,
+        table: &Arc<Table>,
+        update: ConditionalUpdate,
+        context: RequestContext,
+    ) -> Option<Result<ConditionalResult, WriteError>> {
+        if context.deadline.remaining() < COMMIT_TIME_MIN {
+            return None;
+        }
+        let target = (table, self.state().last_truncation([table.id]));
+        let token = table.token(&update.key);
+        let operation = Arc::new(Operation::Conditional(Arc::new(update)));
+        let response = self.submit_until(target, token, &operation, context).await;
+        let counters = self.handle().counters();
+        let result = match response {
+            Ok(Outcome::Conditional(result)) => Ok(result.ok()?),
+            Ok(other) => unreachable!("a conditional update got {other:?}"),
+            Err(error) if error.may_be_applied() => {
+                counters.writes_unknown.add(1);
+                counters.transactions_unknown.add(1);
+                Err(error)
+            }
+            Err(WriteError::Unreachable(WriteCause::AffectsViews)) => return None,
+            // A request for the lock would fail in the same way, and may have no time left.
+            Err(error @ (WriteError::Unreachable(_) | WriteError::Unavailable(_))) => {
+                counters.writes_failed.add(1);
+                counters.transactions_failed.add(1);
+                Err(error)
+            }
+            Err(_) => return None,
+        };
+        counters.writes.add(1);
+        counters.transactions.add(1);
+        self.note(|| "The transaction has ended without taking a lock".to_owned());
+        Some(result)
+    }
+
     /// Runs a transaction. `body` locks and reads, and returns the result and the mutations, whose
-    /// write times count from [`cql_mutation::ConditionalUpdate::UNASSIGNED`]. It runs again for each attempt.
+    /// write times count from [`ConditionalUpdate::UNASSIGNED`]. It runs again for each attempt.
     ///
     /// The rows may come from a deposed leader, so an error that follows from them must be a result
     /// without mutations. With `awaits_apply`, this also waits until the leaders have applied the writes.

@@ -281,7 +281,8 @@ impl Operation {
 
     /// Whether what it writes depends on the stored rows.
     pub(crate) fn needs_rows(&self, table: &Table) -> bool {
-        matches!(self, Self::Conditional(_) | Self::Increment(_))
+        matches!(self, Self::Conditional(one) if !one.is_blind())
+            || matches!(self, Self::Increment(_))
             || table.options.cdc.has_images() && self.read(table, Seconds(0)).is_some()
     }
 
@@ -297,6 +298,7 @@ impl Operation {
     /// The read of those rows, at the second `now` or a later one.
     pub(crate) fn read(&self, table: &Table, now: Seconds) -> Option<Cow<'_, ReadCommand>> {
         match self {
+            Self::Conditional(one) if one.is_blind() && !table.options.cdc.has_images() => None,
             Self::Conditional(conditional) => {
                 let mut command = cdc::widen(table, conditional);
                 if command.now < now {

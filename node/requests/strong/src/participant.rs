@@ -343,11 +343,16 @@ impl Participant {
         let token = request.token;
         let Operation::Transaction(id, step) = &*request.operation else {
             let must_wait = request.operation.is_write() && self.locks.is_locked(token);
-            return if must_wait {
-                self.refuse_wait()
-            } else {
-                Some(Action::Proceed)
-            };
+            if !must_wait {
+                return Some(Action::Proceed);
+            }
+            // Its coordinator waits for the lock instead, and so knows after a timeout that nothing was written.
+            if matches!(&*request.operation, Operation::Conditional(one) if one.is_transaction) {
+                return Some(fail(WriteError::Overloaded(
+                    WriteCause::TooManyTransactions,
+                )));
+            }
+            return self.refuse_wait();
         };
         let (id, time) = (*id, next_time(request));
         let change = |command| RecordChange { token, id, command };

@@ -219,6 +219,7 @@ impl Deleter<'_> {
             lists: Vec::new(),
             calculations: Vec::new(),
             update,
+            is_transaction: false,
         });
         let options = CasOptions {
             serial: Consistency::Serial,

@@ -3,6 +3,7 @@
 mod batches;
 mod commits;
 mod expiry;
+mod one_partition;
 mod procedures;
 mod reads;
 mod statements;

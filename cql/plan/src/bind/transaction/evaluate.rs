@@ -50,7 +50,7 @@ pub(super) struct DependentWrite {
 /// Mutations within the limit of a transaction.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Written {
-    mutations: Vec<Mutation>,
+    pub(super) mutations: Vec<Mutation>,
     bytes: usize,
 }
 
@@ -82,6 +82,11 @@ impl Budget {
             "use at most {USED_BYTES_MAX} bytes of its rows, counting each use"
         )))
     }
+}
+
+/// As in Cassandra, a value without bytes is null unless its type has such a value.
+pub(super) const fn may_be_empty(ty: &CqlType) -> bool {
+    matches!(ty, CqlType::Ascii | CqlType::Text | CqlType::Blob)
 }
 
 fn item<T>(items: &[T], index: usize) -> &T {
@@ -216,11 +221,9 @@ impl BoundTransaction {
             values.run(&self.plan.calls, last, self.ctx, meter)?;
         }
         let values = &*values;
-        // As in Cassandra, a value without bytes is null unless its type has such a value.
         let operand = |term, ty: &CqlType| {
-            let may_be_empty = matches!(ty, CqlType::Ascii | CqlType::Text | CqlType::Blob);
             self.value(term, values)
-                .map(|value| value.filter(|bytes| may_be_empty || !bytes.is_empty()))
+                .map(|value| value.filter(|bytes| may_be_empty(ty) || !bytes.is_empty()))
         };
         Ok(match condition {
             ReferenceTest::Row { index, is_null } => values.references.has_row(*index) != *is_null,

@@ -1,11 +1,14 @@
 //! Transactions on strongly consistent tables.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{Mutation, ReadResult};
+use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadResult};
+use cql_schema::Table;
 use cql_types::Consistency;
 use futures_util::future::LocalBoxFuture;
+use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::{RequestContext, ShardView};
 use node_strong::LockSet;
@@ -28,9 +31,48 @@ pub struct TransactionOptions {
 }
 
 impl Coordinator {
+    fn transaction_context(
+        &self,
+        state: &ShardView,
+        options: TransactionOptions,
+    ) -> RequestContext {
+        let timeout = (options.timeout).unwrap_or_else(|| self.options.get().cas_timeout());
+        let deadline = Deadline::after(timeout.saturating_sub(options.waited));
+        RequestContext::new(state, options.level, deadline)
+    }
+
+    /// Whether the leaders of a table can [evaluate transactions](Self::transact_on_leader). Views need locks, and the records of
+    /// CDC count toward the limits that a coordinator checks.
+    #[must_use]
+    pub fn can_transact_on_leader(state: &ShardView, table: &Table) -> bool {
+        state.feature_enabled(ClusterFeature::Transactions)
+            && state.feature_enabled(ClusterFeature::DataFormat6)
+            && state.route(table.id).is_some_and(|route| {
+                route.strong_views().is_empty() && route.captured_table().is_none()
+            })
+    }
+
+    /// Runs a transaction on one partition in one round trip. Without a result it has had no effect, and must
+    /// [run with locks](Self::transact).
+    pub fn transact_on_leader(
+        &self,
+        state: &ShardView,
+        table: Arc<Table>,
+        update: ConditionalUpdate,
+        options: TransactionOptions,
+    ) -> LocalBoxFuture<'static, Option<Result<ConditionalResult, CasError>>> {
+        let context = self.transaction_context(state, options);
+        let client = Rc::clone(&self.strong.client);
+        Box::pin(async move {
+            let result = client.transact_on_leader(&table, update, context).await?;
+            Some(result.map_err(CasError::of_single_call))
+        })
+    }
+
     /// Runs a transaction. `evaluate` gets the result of each read, once for each attempt; see
     /// [`StrongClient::transact`](node_strong::StrongClient::transact) for what it returns.
     /// `request_bytes` measures what `evaluate` holds, if the client disconnects.
+    /// Its timeout begins now, but nothing is sent until the future is polled.
     ///
     /// # Errors
     /// [`CasError`] says whether it may have been applied.
@@ -46,9 +88,7 @@ impl Coordinator {
         for table in read.chain(locks.writes.iter().map(|(table, _)| table)) {
             self.local.tracer().note_table(table.id);
         }
-        let timeout = (options.timeout).unwrap_or_else(|| self.options.get().cas_timeout());
-        let deadline = Deadline::after(timeout.saturating_sub(options.waited));
-        let context = RequestContext::new(state, options.level, deadline);
+        let context = self.transaction_context(state, options);
         let (strong, writer) = (Rc::clone(&self.strong), Rc::clone(&self.strong.views));
         let transaction = Box::pin(async move {
             let body = |rows| {

@@ -31,6 +31,12 @@ pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String
             ]
         }
         Bound::Write(_, reply, writes) => write_lines(coordinator, state, reply, writes),
+        Bound::Transaction(_, request) if request.for_leader(state).is_some() => {
+            vec![
+                "path: a transaction that its Raft leader evaluates, committed in one Raft entry"
+                    .to_owned(),
+            ]
+        }
         Bound::Transaction(_, request) => {
             let partitions =
                 BTreeSet::from_iter(request.partitions().map(|(table, key)| (table.id, key)));

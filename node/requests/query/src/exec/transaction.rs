@@ -6,14 +6,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::{Mutation, PartitionUpdate, Partitions, ReadResult, ReadStats};
+use cql_mutation::{
+    ConditionalResult, ConditionalUpdate, Mutation, PartitionUpdate, Partitions, ReadResult,
+    ReadStats,
+};
 use cql_plan::{BoundTransaction, PlanError, RowSink, TransactionKeys, TransactionPlan};
 use cql_protocol::{Described, ErrorBody, Head, RateLimitedOperation, RowsMetadata, WriteType};
 use cql_schema::Table;
 use cql_types::PartitionKey;
 use node_auth::GuardrailCheck;
 use node_coordinator::{
-    LockSet, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, TransactionOptions,
+    CasError, Coordinator, LockSet, ShardView, TRANSACTION_PARTITIONS_MAX,
+    TRANSACTION_WRITE_BYTES_MAX, TransactionOptions,
 };
 
 use super::execution::Execution;
@@ -148,11 +152,25 @@ impl TransactionRequest {
         )
     }
 
+    /// What the leader of its only partition can evaluate in its place. Guardrails on sizes need the mutations of an evaluation.
+    pub(super) fn for_leader(&self, state: &ShardView) -> Option<(Arc<Table>, ConditionalUpdate)> {
+        let [(table, _)] = self.keys.writes.as_slice() else {
+            return None;
+        };
+        if table.options.large_data_guardrails_enabled
+            || !Coordinator::can_transact_on_leader(state, table)
+        {
+            return None;
+        }
+        Some((Arc::clone(table), self.bound.as_conditional(&self.keys)?))
+    }
+
     pub(super) fn run(self, mut writing: WriteExecution) -> Result<Outcome, ErrorBody> {
         self.admit(&mut writing)?;
         if writing.reply.responder.wants_routing {
             writing.reply.routing = self.routing(&writing);
         }
+        let for_leader = self.for_leader(&writing.state);
         let Self {
             statement,
             bound,
@@ -188,20 +206,29 @@ impl TransactionRequest {
             writes: writes.collect(),
             queue_max: None,
         };
-        let evaluator = Evaluator {
+        let evaluator = Rc::new(Evaluator {
             statement,
             bound,
             described,
             reply,
             clients,
             tombstone_warn: limits.tombstone_warn,
-        };
+        });
+        let on_leader = for_leader.map(|(table, update)| {
+            let deciding = coordinator.transact_on_leader(&state, table, update, options);
+            (deciding, Rc::clone(&evaluator))
+        });
         let evaluate = move |found: Vec<ReadResult>| evaluator.evaluate(&found);
         let running = coordinator.transact(&state, locks, options, move || bytes, evaluate);
         Ok(Outcome::later(responder, async move {
-            let evaluated = running
-                .await
-                .map_err(|error| failure::transaction(&error, level, is_read_only))?;
+            let failed = |error: CasError| failure::transaction(&error, level, is_read_only);
+            if let Some((deciding, evaluator)) = on_leader
+                && let Some(result) = deciding.await
+            {
+                let response = evaluator.encode_decision(&result.map_err(failed)?)?;
+                return Ok(Response::new(response, SyncWait::NONE));
+            }
+            let evaluated = running.await.map_err(failed)?;
             recorder.read(evaluated.rows, &evaluated.stats);
             Ok(Response::new(evaluated.response?, SyncWait::NONE))
         }))
@@ -289,6 +316,42 @@ impl Evaluator {
             return self.encode(found, &warnings);
         }
         Ok((response, mutations))
+    }
+
+    /// The response to a transaction that a leader has evaluated. Its result is at most `[applied]`.
+    fn encode_decision(&self, result: &ConditionalResult) -> Result<BytesMut, ErrorBody> {
+        let WriteReply {
+            responder,
+            routing,
+            warnings,
+            rights,
+            ..
+        } = &self.reply;
+        let is_applied = matches!(result, ConditionalResult::Applied { .. });
+        // An error would say that nothing was written.
+        if !is_applied && let Some(rights) = rights {
+            rights.readmit_transaction(&self.statement.plan, &self.bound)?;
+        }
+        let payload = routing.as_ref().map(Routing::payload);
+        let head = Head {
+            payload: payload.as_slice(),
+            ..responder.head(warnings)
+        };
+        let mut out = BytesMut::new();
+        if !self.statement.plan.has_result() {
+            responder.encoder.void(&mut out, head);
+            return Ok(out);
+        }
+        let metadata = RowsMetadata {
+            columns: &self.statement.columns,
+            described: self.described,
+            paging_state: None,
+        };
+        let mut writer = responder.encoder.rows(&mut out, head, &metadata);
+        writer.cell(&[is_applied.into()]);
+        writer.end_row();
+        finish(writer)?;
+        Ok(out)
     }
 
     fn encode(

@@ -158,6 +158,7 @@ mod tests {
         )
         .result;
         let conditional = Arc::new(ConditionalUpdate {
+            is_transaction: false,
             read: read.clone(),
             key: key.clone(),
             conditions: vec![Condition {

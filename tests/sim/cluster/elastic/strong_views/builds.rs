@@ -39,7 +39,10 @@ fn violation(member: &Member) -> Option<String> {
 
 #[rstest]
 #[case::plain("UPDATE k.t SET v = 1 WHERE p = 0")]
-#[case::one_phase("BEGIN TRANSACTION UPDATE k.t SET v = 1 WHERE p = 0; COMMIT TRANSACTION")]
+#[case::on_leader("BEGIN TRANSACTION UPDATE k.t SET v = 1 WHERE p = 0; COMMIT TRANSACTION")]
+#[case::one_phase(
+    "BEGIN TRANSACTION SELECT v FROM k.t WHERE p = 0; UPDATE k.t SET v = 1 WHERE p = 0; COMMIT TRANSACTION"
+)]
 #[case::two_phases(
     "BEGIN BATCH UPDATE k.t SET v = 1 WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH"
 )]

@@ -1,0 +1,84 @@
+//! Transactions that the leader of their only partition evaluates.
+
+use cql_types::Consistency::Quorum;
+use futures_util::future::join_all;
+use node_env::InjectedBugs;
+use tokio::time::sleep;
+
+use super::super::SECOND;
+use super::super::strong::answer;
+use super::{AFTER, Bank, select, set, transaction};
+use crate::machine::run;
+
+fn withdraw(key: i32, amount: i32, result: &str) -> String {
+    transaction(&format!(
+        "LET a = ({}); SELECT {result}; \
+         IF a.v >= {amount} THEN UPDATE k.t SET v -= {amount} WHERE p = {key}; END IF",
+        select(key)
+    ))
+}
+
+#[test]
+fn a_transaction_on_one_partition_takes_one_round_trip() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key) = (bank.node(3), bank.from);
+        let counts = || {
+            let [leader, coordinator] = [1, 3].map(|one| &bank.node(one).node.shared.strong);
+            [
+                coordinator.counters().transactions.get(),
+                coordinator.counters().forwarded.get(),
+                leader.counters().entries_applied.get(),
+            ]
+        };
+        let (blind, old) = (format!("{};", set(key, 8)), 5_i32.to_be_bytes().to_vec());
+        for (statement, cell, requests, entries) in [
+            (transaction(&blind), None, 1, 1),
+            (withdraw(key, 3, "[applied]"), Some(vec![1]), 1, 1),
+            (withdraw(key, 6, "[applied]"), Some(vec![0]), 1, 0),
+            // Only a lock gives the coordinator the rows of a transaction that is applied.
+            (withdraw(key, 1, "a.v"), Some(old), 2, 1),
+        ] {
+            sleep(SECOND).await;
+            let [begun, sent, applied] = counts();
+            let rows = answer(node, &statement).await.unwrap();
+            assert_eq!(rows.into_iter().flatten().flatten().next(), cell);
+            let expected = [begun + 1, sent + requests, applied + entries];
+            assert_eq!(counts(), expected, "{statement}");
+        }
+        assert_eq!(node.run(Quorum, &select(key)).await, [4]);
+    });
+}
+
+#[test]
+fn transactions_with_and_without_locks_lose_no_update() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        bank.node(3).run(Quorum, &set(bank.from, 100)).await;
+        let statements = ["[applied]", "a.v"].map(|result| withdraw(bank.from, 1, result));
+        let members = bank.cluster.members.iter().cycle();
+        let clients = members.zip(statements.iter().cycle()).take(30);
+        for response in join_all(clients.map(|(member, one)| answer(member, one))).await {
+            response.unwrap();
+        }
+        assert_eq!(bank.balances().await, [70, 20]);
+    });
+}
+
+#[test]
+fn a_transaction_that_times_out_behind_a_lock_is_not_applied() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        bank.transfer_unresolved().await;
+        let statement = transaction(&format!("{};", set(bank.from, 0)));
+        for number in [1, 3] {
+            let response = bank.node(number).request(Quorum, &statement).await;
+            let error = response.unwrap_err().to_string();
+            assert!(
+                error.contains("locked") && !error.contains("may have been"),
+                "{error}"
+            );
+        }
+        assert_eq!(bank.balances().await, AFTER);
+    });
+}
