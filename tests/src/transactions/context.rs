@@ -87,7 +87,7 @@ pub struct Setup {
     pub scratch_table: Option<&'static str>,
     /// Whether there is a table `k.users` with a unique index and a view.
     pub has_users: bool,
-    /// Whether a batch over several partitions may have conditions, which Cassandra refuses.
+    /// Whether a batch over several partitions may have conditions, and a transaction may return `[applied]`. Cassandra refuses both.
     pub has_conditional_batches: bool,
 }
 
@@ -148,6 +148,15 @@ pub(super) fn transaction(reads: &[Row], condition: Option<&str>, writes: &[Stri
         None => writes,
     };
     format!("BEGIN TRANSACTION {body}COMMIT TRANSACTION")
+}
+
+/// A transaction that tests the row it updates, as `r0`, and returns only `[applied]`. Its leader evaluates it without a lock.
+pub(super) fn transaction_without_lock(row: Row, condition: &str, update: &str) -> String {
+    format!(
+        "BEGIN TRANSACTION LET r0 = ({}); SELECT [applied]; \
+         IF {condition} THEN {update}; END IF COMMIT TRANSACTION",
+        row.select()
+    )
 }
 
 pub(super) fn int(cell: &Option<Vec<u8>>) -> Option<i32> {

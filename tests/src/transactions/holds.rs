@@ -9,7 +9,9 @@ use list_append::{Key, Outcome, Transaction, Value, expiring_cell};
 use node_env::{Rng as _, SeededRng};
 use tokio::time::sleep;
 
-use super::context::{COLUMNS, Client, Context, Row, Setup, elements, insist, transaction};
+use super::context::{
+    COLUMNS, Client, Context, Row, Setup, elements, insist, transaction, transaction_without_lock,
+};
 
 const TABLE: &str = "k.holds";
 
@@ -131,7 +133,12 @@ impl Holds {
 
     async fn append_if_held(&self, client: &dyn Client, p: i32) {
         let (position, update) = self.begin(Some(p));
-        let statement = format!("{} IF v = 1", update.unwrap());
+        let statement = if position.is_multiple_of(2) && self.context.setup.has_conditional_batches
+        {
+            transaction_without_lock(row(p), "r0.v = 1", &update.unwrap())
+        } else {
+            format!("{} IF v = 1", update.unwrap())
+        };
         let (outcome, response) = self.context.send(client, "conditions", &statement).await;
         let is_applied = response.ok().map(|rows| rows[0][0] != Some(vec![0]));
         if is_applied == Some(false) {

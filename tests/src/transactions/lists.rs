@@ -10,6 +10,7 @@ use node_env::{Rng as _, SeededRng};
 
 use super::context::{
     COMMITS, Client, Context, Failure, Row, choose, elements, insist, int, repeat, transaction,
+    transaction_without_lock,
 };
 
 /// The table, partition and row of each list. Two share a partition, and two of different tables a token.
@@ -61,6 +62,10 @@ impl Lists {
                 }
             }
             11 => self.scan(client, rng.index(2)).await,
+            12 if has_condition => _ = self.transact(client, &[], one, false).await,
+            13 if has_condition && self.context.setup.has_conditional_batches => {
+                self.transact_without_lock(client, writes[0]).await;
+            }
             12 => self.write(client, one, false).await,
             13 => self.write(client, one, true).await,
             _ => {
@@ -160,6 +165,24 @@ impl Lists {
             self.add_reads(start, outcome, found);
         }
         Ok(())
+    }
+
+    /// Reads a list, and appends to it unless it has changed since.
+    async fn transact_without_lock(&self, client: &dyn Client, list: usize) {
+        let Some(read) = self.read(client, list).await else {
+            return;
+        };
+        let condition = match read.1.last() {
+            Some(value) => format!("r0.v = {value}"),
+            None => "r0.v IS NULL".to_owned(),
+        };
+        let (kind, (position, updates)) = ("transactions without a lock", self.begin(&[list]));
+        let statement = transaction_without_lock(self.row(list), &condition, &updates[0]);
+        let (mut outcome, response) = self.context.send(client, kind, &statement).await;
+        if response.is_ok_and(|rows| rows[0][0] == Some(vec![0])) {
+            outcome = Outcome::Aborted;
+        }
+        self.end(position, outcome, vec![read]);
     }
 
     async fn read(&self, client: &dyn Client, list: usize) -> Option<Read> {

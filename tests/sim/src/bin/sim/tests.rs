@@ -227,6 +227,7 @@ fn transactions_of_every_kind_commit_and_are_restored() {
         "audits",
         "conditional batches",
         "conditional transactions",
+        "transactions without a lock",
         "restores of transactions",
         "scans",
         "unknown outcomes",
