@@ -141,7 +141,7 @@ impl Context {
         }
         for (responder, response) in std::mem::take(&mut self.responses) {
             match response {
-                Ok(outcome @ (Outcome::Done | Outcome::Conditional(_))) => {
+                Ok(outcome @ (Outcome::Done | Outcome::Conditional(_) | Outcome::Evaluated(_))) => {
                     self.after_sync.push(AfterSync::Respond(responder, outcome));
                 }
                 other => self.responses.push((responder, other)),

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadCommand, ReadResult};
+use cql_mutation::{ConditionalUpdate, Mutation, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{Seconds, WriteTime, length_u32};
 use futures_util::future::join_all;
@@ -26,7 +26,7 @@ use crate::client::StrongClient;
 use crate::coordinator::attempt_bytes::AttemptBytes;
 use crate::coordinator::lock_set::{LockSet, Use, reads_of, short_read};
 use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
-use crate::operation::{Operation, Outcome};
+use crate::operation::{Evaluation, Operation, Outcome};
 use crate::tablet_time::{hides_cells, second_of};
 use crate::transaction::step::{
     READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
@@ -379,7 +379,7 @@ impl StrongClient {
         table: &Arc<Table>,
         update: ConditionalUpdate,
         context: RequestContext,
-    ) -> Option<Result<ConditionalResult, WriteError>> {
+    ) -> Option<Result<Evaluation, WriteError>> {
         if context.deadline.remaining() < COMMIT_TIME_MIN {
             return None;
         }
@@ -388,10 +388,16 @@ impl StrongClient {
         let operation = Arc::new(Operation::Conditional(Arc::new(update)));
         let response = self.submit_until(target, token, &operation, context).await;
         let counters = self.handle().counters();
+        // As with locks, it counts as a write only if it may have written.
         let result = match response {
-            Ok(Outcome::Conditional(result)) => Ok(result.ok()?),
+            Ok(Outcome::Evaluated(evaluation)) => {
+                counters.writes.add(u64::from(evaluation.is_applied));
+                Ok(evaluation)
+            }
+            Ok(Outcome::Conditional(Err(_))) => return None,
             Ok(other) => unreachable!("a conditional update got {other:?}"),
             Err(error) if error.may_be_applied() => {
+                counters.writes.add(1);
                 counters.writes_unknown.add(1);
                 counters.transactions_unknown.add(1);
                 Err(error)
@@ -399,13 +405,11 @@ impl StrongClient {
             Err(WriteError::Unreachable(WriteCause::AffectsViews)) => return None,
             // A request for the lock would fail in the same way, and may have no time left.
             Err(error @ (WriteError::Unreachable(_) | WriteError::Unavailable(_))) => {
-                counters.writes_failed.add(1);
                 counters.transactions_failed.add(1);
                 Err(error)
             }
             Err(_) => return None,
         };
-        counters.writes.add(1);
         counters.transactions.add(1);
         self.note(|| "The transaction has ended without taking a lock".to_owned());
         Some(result)

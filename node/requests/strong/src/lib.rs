@@ -81,7 +81,9 @@ pub use freeze::Freezing;
 pub use handle::{Inbox, StrongHandle, Suspects};
 pub use handover::Handover;
 pub use host::{GroupHost, HostParts};
-pub use operation::{FlushRequest, FrozenLog, LogEnd, MergeRequest, Operation, Outcome, Standing};
+pub use operation::{
+    Evaluation, FlushRequest, FrozenLog, LogEnd, MergeRequest, Operation, Outcome, Standing,
+};
 pub use tablet_time::ReadTime;
 pub use transaction::report::{ReportedPartition, TransactionReport};
 pub use transaction::shared::{LockWait, NodeTransactions};

@@ -129,6 +129,19 @@ pub struct Standing {
     pub may_spare: bool,
 }
 
+/// What a leader has found for a conditional update that [is a transaction](ConditionalUpdate::is_transaction).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Evaluation {
+    /// Whether the conditions held.
+    pub is_applied: bool,
+    /// The live rows that it has read.
+    pub rows: u64,
+    /// The rows that it has looked at.
+    pub rows_scanned: u64,
+    /// The tombstones that it has met.
+    pub tombstones: u64,
+}
+
 /// The result of an [`Operation`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -136,6 +149,8 @@ pub enum Outcome {
     Done,
     /// Of a conditional update.
     Conditional(Result<ConditionalResult, ConditionError>),
+    /// Of a conditional update that is a transaction, unless its evaluation fails.
+    Evaluated(Evaluation),
     /// Of a barrier: the last write time in the log.
     Time(WriteTime),
     /// Of [`Operation::ReadBarrier`].
@@ -371,7 +386,17 @@ impl Operation {
             })
             .totals(&rows, COUNTER_WRITER, now),
             Self::Conditional(conditional) => {
+                let (count, stats) = (rows.row_count(), rows.stats);
                 return match cdc::evaluate(table, conditional, rows, time) {
+                    Ok((_, update, old)) if conditional.is_transaction => {
+                        let evaluation = Evaluation {
+                            is_applied: update.is_some(),
+                            rows: count,
+                            rows_scanned: stats.rows_scanned,
+                            tombstones: stats.tombstones,
+                        };
+                        (Outcome::Evaluated(evaluation), update, old)
+                    }
                     Ok((result, update, old)) => (Outcome::Conditional(Ok(result)), update, old),
                     Err(error) => (Outcome::Conditional(Err(error)), None, None),
                 };

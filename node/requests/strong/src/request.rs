@@ -17,7 +17,8 @@ use node_replica::{MessageError, WriteCause, WriteError};
 use node_transactions::TransactionId;
 
 use crate::operation::{
-    FlushRequest, FrozenLog, LogEnd, MergeRequest, Operation, Outcome, Refusal, Response, Standing,
+    Evaluation, FlushRequest, FrozenLog, LogEnd, MergeRequest, Operation, Outcome, Refusal,
+    Response, Standing,
 };
 use crate::transaction::encoding::{
     FORGET, decode_outcome, decode_step, encode_outcome, encode_step,
@@ -247,6 +248,7 @@ const FROZEN: u8 = 18;
 const STEP: u8 = 19;
 const CALCULATION_FAILED: u8 = 20;
 const CONSTRAINT_VIOLATED: u8 = 21;
+const EVALUATED: u8 = 22;
 
 /// No Raft group has more members.
 const VOTERS_MAX: u32 = 1_024;
@@ -327,6 +329,13 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
             unreachable!("the barrier of a read has come from another node")
         }
         Ok(Outcome::LogEnd(end)) => with(END, &[&encode_end(end)]),
+        Ok(Outcome::Evaluated(one)) => {
+            let counts = [one.rows, one.rows_scanned, one.tombstones].map(u64::to_le_bytes);
+            with(
+                EVALUATED,
+                &[&[u8::from(one.is_applied)], counts.as_flattened()],
+            )
+        }
         Ok(Outcome::Conditional(result)) => match result {
             Ok(ConditionalResult::Applied { has_newer_cells }) => {
                 with(APPLIED, &[&[has_newer_cells.into()]])
@@ -408,14 +417,23 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             Outcome::Time(WriteTime(body.try_get_i64_le()?))
         }
         (END, Operation::LogEnd) => Outcome::LogEnd(decode_end(&mut body)?),
-        (APPLIED, Operation::Conditional(_)) => {
+        (EVALUATED, Operation::Conditional(one)) if one.is_transaction => {
+            Outcome::Evaluated(Evaluation {
+                is_applied: body.try_get_u8()? != 0,
+                rows: body.try_get_u64_le()?,
+                rows_scanned: body.try_get_u64_le()?,
+                tombstones: body.try_get_u64_le()?,
+            })
+        }
+        (APPLIED, Operation::Conditional(one)) if !one.is_transaction => {
             Outcome::Conditional(Ok(ConditionalResult::Applied {
                 has_newer_cells: body.try_get_u8()? != 0,
             }))
         }
-        (NOT_APPLIED, Operation::Conditional(conditional)) => Outcome::Conditional(Ok(
-            ConditionalResult::NotApplied(ReadResult::decode_response(&body, &conditional.read)?),
-        )),
+        (NOT_APPLIED, Operation::Conditional(one)) if !one.is_transaction => {
+            let rows = ReadResult::decode_response(&body, &one.read)?;
+            Outcome::Conditional(Ok(ConditionalResult::NotApplied(rows)))
+        }
         (DROPPED_COLUMN, Operation::Conditional(_)) => failed(ConditionError::DroppedColumn),
         (SET_IN_NULL_LIST, Operation::Conditional(_)) => failed(ConditionError::SetInNullList),
         (DELETE_FROM_NULL_LIST, Operation::Conditional(_)) => {

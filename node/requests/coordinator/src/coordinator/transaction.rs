@@ -4,14 +4,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadResult};
+use cql_mutation::{ConditionalUpdate, Mutation, ReadResult};
 use cql_schema::Table;
 use cql_types::Consistency;
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::{RequestContext, ShardView};
-use node_strong::LockSet;
+use node_strong::{Evaluation, LockSet};
 
 use super::Coordinator;
 use crate::paxos::CasError;
@@ -60,7 +60,7 @@ impl Coordinator {
         table: Arc<Table>,
         update: ConditionalUpdate,
         options: TransactionOptions,
-    ) -> LocalBoxFuture<'static, Option<Result<ConditionalResult, CasError>>> {
+    ) -> LocalBoxFuture<'static, Option<Result<Evaluation, CasError>>> {
         let context = self.transaction_context(state, options);
         let client = Rc::clone(&self.strong.client);
         Box::pin(async move {

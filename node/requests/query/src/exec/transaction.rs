@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{
-    ConditionalResult, ConditionalUpdate, Mutation, PartitionUpdate, Partitions, ReadResult,
-    ReadStats,
+    ConditionalUpdate, Mutation, PartitionUpdate, Partitions, ReadResult, ReadStats,
 };
 use cql_plan::{BoundTransaction, PlanError, RowSink, TransactionKeys, TransactionPlan};
 use cql_protocol::{Described, ErrorBody, Head, RateLimitedOperation, RowsMetadata, WriteType};
@@ -16,7 +15,7 @@ use cql_schema::Table;
 use cql_types::PartitionKey;
 use node_auth::GuardrailCheck;
 use node_coordinator::{
-    CasError, Coordinator, LockSet, ShardView, TRANSACTION_PARTITIONS_MAX,
+    CasError, Coordinator, Evaluation, LockSet, ShardView, TRANSACTION_PARTITIONS_MAX,
     TRANSACTION_WRITE_BYTES_MAX, TransactionOptions,
 };
 
@@ -222,13 +221,13 @@ impl TransactionRequest {
         let running = coordinator.transact(&state, locks, options, move || bytes, evaluate);
         Ok(Outcome::later(responder, async move {
             let failed = |error: CasError| failure::transaction(&error, level, is_read_only);
-            if let Some((deciding, evaluator)) = on_leader
+            let evaluated = if let Some((deciding, evaluator)) = on_leader
                 && let Some(result) = deciding.await
             {
-                let response = evaluator.encode_decision(&result.map_err(failed)?)?;
-                return Ok(Response::new(response, SyncWait::NONE));
-            }
-            let evaluated = running.await.map_err(failed)?;
+                evaluator.of_leader(&result.map_err(failed)?)
+            } else {
+                running.await.map_err(failed)?
+            };
             recorder.read(evaluated.rows, &evaluated.stats);
             Ok(Response::new(evaluated.response?, SyncWait::NONE))
         }))
@@ -253,19 +252,36 @@ struct Evaluated {
 }
 
 impl Evaluator {
+    fn warnings(&self, rows: u64, tombstones: u64) -> Vec<String> {
+        let mut warnings = self.reply.warnings.clone();
+        if tombstones > self.tombstone_warn {
+            warnings.push(format!(
+                "Read {rows} live rows and {tombstones} tombstone cells for a transaction"
+            ));
+        }
+        warnings
+    }
+
+    fn of_leader(&self, evaluation: &Evaluation) -> Evaluated {
+        let warnings = self.warnings(evaluation.rows, evaluation.tombstones);
+        Evaluated {
+            response: self.encode_decision(evaluation.is_applied, &warnings),
+            rows: evaluation.rows,
+            stats: ReadStats {
+                rows_scanned: evaluation.rows_scanned,
+                tombstones: evaluation.tombstones,
+                ..ReadStats::default()
+            },
+        }
+    }
+
     fn evaluate(&self, found: &[ReadResult]) -> (Evaluated, Vec<Mutation>) {
         let (mut rows, mut stats) = (0, ReadStats::default());
         for result in found {
             rows += result.row_count();
             stats.add(result.stats);
         }
-        let mut warnings = self.reply.warnings.clone();
-        if stats.tombstones > self.tombstone_warn {
-            warnings.push(format!(
-                "Read {rows} live rows and {} tombstone cells for a transaction",
-                stats.tombstones
-            ));
-        }
+        let warnings = self.warnings(rows, stats.tombstones);
         let (response, mutations) = match self.guarded(found, warnings) {
             Ok((response, mutations)) => (Ok(response), mutations),
             Err(error) => (Err(error), Vec::new()),
@@ -319,15 +335,17 @@ impl Evaluator {
     }
 
     /// The response to a transaction that a leader has evaluated. Its result is at most `[applied]`.
-    fn encode_decision(&self, result: &ConditionalResult) -> Result<BytesMut, ErrorBody> {
+    fn encode_decision(
+        &self,
+        is_applied: bool,
+        warnings: &[String],
+    ) -> Result<BytesMut, ErrorBody> {
         let WriteReply {
             responder,
             routing,
-            warnings,
             rights,
             ..
         } = &self.reply;
-        let is_applied = matches!(result, ConditionalResult::Applied { .. });
         // An error would say that nothing was written.
         if !is_applied && let Some(rights) = rights {
             rights.readmit_transaction(&self.statement.plan, &self.bound)?;

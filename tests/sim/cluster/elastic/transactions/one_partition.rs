@@ -29,6 +29,7 @@ fn a_transaction_on_one_partition_takes_one_round_trip() {
                 coordinator.counters().transactions.get(),
                 coordinator.counters().forwarded.get(),
                 leader.counters().entries_applied.get(),
+                coordinator.counters().writes.get(),
             ]
         };
         let (blind, old) = (format!("{};", set(key, 8)), 5_i32.to_be_bytes().to_vec());
@@ -40,13 +41,44 @@ fn a_transaction_on_one_partition_takes_one_round_trip() {
             (withdraw(key, 1, "a.v"), Some(old), 2, 1),
         ] {
             sleep(SECOND).await;
-            let [begun, sent, applied] = counts();
+            let [begun, sent, applied, written] = counts();
             let rows = answer(node, &statement).await.unwrap();
             assert_eq!(rows.into_iter().flatten().flatten().next(), cell);
-            let expected = [begun + 1, sent + requests, applied + entries];
+            let expected = [
+                begun + 1,
+                sent + requests,
+                applied + entries,
+                written + entries,
+            ];
             assert_eq!(counts(), expected, "{statement}");
         }
         assert_eq!(node.run(Quorum, &select(key)).await, [4]);
+    });
+}
+
+#[test]
+fn a_transaction_warns_of_tombstones_with_and_without_a_lock() {
+    run(1, async {
+        let mut bank = Bank::new(InjectedBugs::NONE).await;
+        let mut machine = bank.cluster.kill(3).await;
+        machine.options.query.limits.tombstone_warn = 0;
+        bank.cluster.start(3, machine).await;
+        sleep(5 * SECOND).await;
+        let (node, read) = (bank.node(3), select(bank.from));
+        let delete = format!("DELETE v FROM k.t WHERE p = {}", bank.from);
+        node.run(Quorum, &delete).await;
+        for test in ["IS NULL", "IS NOT NULL"] {
+            let [on_leader, locked] = ["[applied]", "a.v"].map(|result| {
+                transaction(&format!(
+                    "LET a = ({read}); SELECT {result}; IF a.v {test} THEN {delete}; END IF"
+                ))
+            });
+            sleep(SECOND).await;
+            let expected = node.warnings(&locked).await;
+            assert!(expected.contains("tombstone cells"), "{expected}");
+            sleep(SECOND).await;
+            assert_eq!(node.warnings(&on_leader).await, expected);
+        }
     });
 }
 
