@@ -358,7 +358,12 @@ fn a_direct_read_gives_the_result_and_the_counts_of_the_general_one() {
                 loop {
                     let general = instance.read(0, &command).await.unwrap();
                     let direct = store.try_read_inline(&instance.table, &command, None, &ranges);
-                    if let Some(direct) = direct.unwrap() {
+                    // The general read may seek past deleted rows, and so leave their blocks uncached.
+                    let direct = match direct {
+                        Err(error) if error.is_would_block() => None,
+                        direct => direct.unwrap(),
+                    };
+                    if let Some(direct) = direct {
                         assert!(
                             direct.result.iter().eq(general.result.iter()),
                             "{command:?}"
