@@ -332,6 +332,20 @@ impl Participant {
         Some(self.log(change, cx))
     }
 
+    /// Decides on a request that takes no lock, but may not write to a locked partition.
+    fn decide_without_lock(&self, request: &Request) -> Option<Action> {
+        if !request.operation.is_write() || !self.locks.is_locked(request.token) {
+            return Some(Action::Proceed);
+        }
+        // Its coordinator waits for the lock instead, and so knows after a timeout that nothing was written.
+        if matches!(&*request.operation, Operation::Conditional(one) if one.is_transaction) {
+            return Some(fail(WriteError::Overloaded(
+                WriteCause::TooManyTransactions,
+            )));
+        }
+        self.refuse_wait()
+    }
+
     /// Decides on a request that has arrived. `next_time` gives the leader's next write time.
     /// Without an action, the request must [wait](Self::enqueue) for the lock.
     pub(crate) fn decide(
@@ -342,17 +356,7 @@ impl Participant {
     ) -> Option<Action> {
         let token = request.token;
         let Operation::Transaction(id, step) = &*request.operation else {
-            let must_wait = request.operation.is_write() && self.locks.is_locked(token);
-            if !must_wait {
-                return Some(Action::Proceed);
-            }
-            // Its coordinator waits for the lock instead, and so knows after a timeout that nothing was written.
-            if matches!(&*request.operation, Operation::Conditional(one) if one.is_transaction) {
-                return Some(fail(WriteError::Overloaded(
-                    WriteCause::TooManyTransactions,
-                )));
-            }
-            return self.refuse_wait();
+            return self.decide_without_lock(request);
         };
         let (id, time) = (*id, next_time(request));
         let change = |command| RecordChange { token, id, command };
