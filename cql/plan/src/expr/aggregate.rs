@@ -105,6 +105,11 @@ impl Accumulator {
         self.value.as_ref().map_or(0, Vec::len)
     }
 
+    /// Bytes of the parts of variable length that [`Accumulator::encode`] writes.
+    pub(crate) fn partial_bytes(&self) -> usize {
+        self.retained_bytes() + length_usize(self.varint.bits().div_ceil(8))
+    }
+
     /// Whether another value can change the result.
     pub(crate) fn is_open(&self, aggregate: Aggregate) -> bool {
         aggregate != Aggregate::First || self.count == 0

@@ -16,8 +16,8 @@ use cql_mutation::{
     Reconciler,
 };
 use cql_plan::{
-    BindContext, Computation, ComputedValues, Paging, PlanError, PreparedKind, ReadPlan,
-    ResultColumn, RowCursor, RowSink, Writes,
+    BindContext, Computation, ComputedValues, Paging, PlanError, PreparedKind, RangeAggregates,
+    ReadPlan, ResultColumn, RowCursor, RowSink, Writes,
 };
 use cql_schema::Table;
 use cql_types::{Bound, PartitionKey, Partitioner, Seconds, TableId, Token, WriteTime, to_literal};
@@ -265,6 +265,51 @@ fn only_a_long_call_pauses_when_it_runs_on(#[case] condition: &str, #[case] paus
     drop(computation.run_on());
     assert_eq!(computation.is_in_long_call(), pauses);
     assert_eq!(computation.retained_bytes() >= 200_000, pauses);
+}
+
+#[rstest::rstest]
+#[case::values("max", "text", "'")]
+#[case::sums("sum", "varint", "")]
+fn partial_states_stop_growing_at_their_limit(
+    #[case] function: &str,
+    #[case] ty: &str,
+    #[case] quote: &str,
+) {
+    let (mut session, mut store) = (Session::new(), Store::new());
+    let ctx = BindContext {
+        timestamp: WriteTime(1),
+        node_time: 1,
+        now: Seconds(100),
+        unique: 1,
+        statement: 0,
+        key_limits: cql_plan::KeyLimits::DEFAULT,
+    };
+    let columns = Vec::from_iter((0..32).map(|n| format!("c{n} {ty}"))).join(", ");
+    session.run(&format!("CREATE TABLE t (k int PRIMARY KEY, {columns})"));
+    let digits = "9".repeat(3_000);
+    for n in 0..32 {
+        let insert = format!("INSERT INTO t (k, c{n}) VALUES (1, {quote}{digits}{quote})");
+        assert_eq!(run(&mut session, &mut store, &insert, &ctx), "");
+    }
+    let selection = Vec::from_iter((0..32).map(|n| format!("{function}(c{n})"))).join(", ");
+    let prepared = session.prepare(&format!("SELECT {selection} FROM t"));
+    let PreparedKind::Read(plan) = &prepared.kind else {
+        panic!("the SELECT is not a read")
+    };
+    let paging = Paging {
+        rows: None,
+        state: None,
+        bytes: u64::MAX,
+        tombstones: u64::MAX,
+    };
+    let values: &[Bound<&[u8]>] = &[];
+    let command = plan.bind(values, &ctx, &paging).unwrap();
+    let rows = read(&store, plan.table(), &command);
+    let aggregates = RangeAggregates::of(plan).unwrap();
+    let mut states = aggregates.empty_states();
+    assert!(!aggregates.add_rows(&mut states, &rows, ctx.now));
+    let bytes = states.encode().len();
+    assert!((8_192..16_384).contains(&bytes), "{bytes}");
 }
 
 struct Written {

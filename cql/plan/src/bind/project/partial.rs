@@ -21,7 +21,7 @@ use crate::plan::{Aggregated, Projection, ReadPlan, Source};
 /// With so few, a part of a page does not keep its shard for long.
 const AGGREGATES_MAX: usize = 32;
 
-/// The most bytes of the values that the states of one range keep. Many responses are in flight, and no budget counts them.
+/// The most bytes of the values and sums that the states of one range keep. Many responses are in flight, and no budget counts them.
 const STATE_BYTES_MAX: usize = 8 << 10;
 
 /// The position of a function is its number in a request.
@@ -156,10 +156,11 @@ impl RangeAggregates {
                         return false;
                     }
                 }
-                kept += state.retained_bytes();
-            }
-            if kept > STATE_BYTES_MAX {
-                return false;
+                // The permit of a page covers one copy of a value, but not one for each aggregate.
+                kept += state.partial_bytes();
+                if kept > STATE_BYTES_MAX {
+                    return false;
+                }
             }
         }
         true
