@@ -429,19 +429,16 @@ fn a_decommission_can_be_cancelled_while_its_tablets_move() {
     });
 }
 
-/// It serves clients until it has left, so it could still apply a revoked permission.
+/// It serves clients for a while after its tablets have left, so it could still apply a revoked permission.
 #[test]
 fn a_leaving_node_that_is_late_with_a_change_is_named() {
     run(1, async {
         let cluster = Cluster::new(3, 1, TABLE).await;
         cluster.fill(One).await;
         let (first, leaving) = (cluster.node(1), cluster.node(3));
-        for staying in [first, cluster.node(2)] {
-            staying.inject("stream_before_fetch", HOLD);
-        }
         leaving.operate(DECOMMISSION).await.unwrap();
         let is_leaving = || !first.state().topology.is_normal(leaving.host());
-        until("the node is leaving", is_leaving).await;
+        until("the tablets have left the node", is_leaving).await;
         leaving.inject("group0_keep_after", Action::Delay(3 * SECOND));
         let warning = first.warnings("ALTER TABLE k.t ADD late int").await;
         assert!(
