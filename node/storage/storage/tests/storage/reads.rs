@@ -368,9 +368,15 @@ fn a_direct_read_gives_the_result_and_the_counts_of_the_general_one() {
                             direct.result.iter().eq(general.result.iter()),
                             "{command:?}"
                         );
-                        assert_eq!(direct.result.more, general.result.more, "{command:?}");
                         // The general read counts its partition in each round, of 16 rows at least.
                         assert!(rows > 16 || direct == general, "{direct:?}, {general:?}");
+                        if direct.result.more != general.result.more {
+                            // Only deleted rows follow the full page, and the general read has passed them.
+                            assert_eq!(general.result.more, None, "{command:?}");
+                            command.resume = direct.result.more;
+                            let rest = instance.read(0, &command).await.unwrap().result;
+                            assert_eq!((rest.row_count(), rest.more), (0, None), "{command:?}");
+                        }
                     }
                     command.resume = general.result.more;
                     if command.resume.is_none() {
