@@ -70,8 +70,8 @@ pub(crate) struct Estimator {
 }
 
 impl Estimator {
-    /// Its estimates lie `errors` standard errors below the likeliest distance. For the cosine, the query and the coded vectors
-    /// have unit length.
+    /// Creates an estimator whose estimates lie `errors` standard errors below the likeliest distance. For the cosine, the query
+    /// and the coded vectors have unit length.
     pub(crate) fn new(
         similarity: Similarity,
         query: &[f32],

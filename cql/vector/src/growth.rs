@@ -31,7 +31,7 @@ const NEIGHBOURS: usize = 8;
 const READS_PER_CHANGE: i64 = 8;
 const READS_PER_BATCH: i64 = 2_048;
 
-/// So many new vectors are placed side by side. They take as much memory as those of a split.
+/// The number of new vectors that are placed in one round. They take as much memory as those of a split.
 const INSERTS_PER_ROUND: usize = LIST_MAX as usize;
 
 /// About a quarter of a millisecond of work.

@@ -6,7 +6,7 @@ use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint}
 
 /// A set of column numbers; up to 64 columns take no allocation, and asking costs a shift.
 ///
-/// Of some columns no more than single elements may be wanted, and then the others are not read.
+/// The set may select single elements of a column; the other elements of that column are then not read.
 #[derive(Debug, Default)]
 pub struct ColumnSet {
     first: u64,

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use bytes::Bytes;
 use cql_types::{CqlType, compare, validate};
 
-/// So many operands are always searched one by one.
+/// The largest number of operands that are always searched one by one.
 const FEW: usize = 8;
 
 /// Sorting costs about as much as so many linear searches, so a read of fewer rows does without it.

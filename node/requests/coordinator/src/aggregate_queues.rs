@@ -16,7 +16,7 @@ use node_rpc::{Handlers, Reply, verb};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-/// So many requests wait for one shard, and so many run on it. Further ones fail, and their senders read the rows themselves.
+/// The most requests that wait for a shard, and the most that run on it. Further ones fail, and their senders read the rows.
 pub(crate) const JOBS_MAX: usize = 256;
 
 /// The most requests that a shard has in flight for all of its statements.

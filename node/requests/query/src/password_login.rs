@@ -58,7 +58,7 @@ impl PasswordError {
     }
 }
 
-/// So many logins wait for an external check beyond those that have begun. These places go to other addresses first.
+/// The most logins that wait for an external check, beyond those in progress. These places go to other addresses first.
 const EXTERNAL_WAITING_MAX: usize = 8;
 
 /// Limits the logins of a port that wait for their check. Client addresses take turns.

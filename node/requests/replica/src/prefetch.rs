@@ -26,7 +26,7 @@ pub(crate) struct Prefetch {
     size: u64,
     /// The size of the parts that the page has read.
     done: u64,
-    /// So many parts are read alone before the next wave.
+    /// The number of parts that are read alone before the next wave.
     pause: u64,
     /// The pause after the next wave that is of no use.
     backoff: u64,

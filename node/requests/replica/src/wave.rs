@@ -32,8 +32,8 @@ const ROWS_MIN: u64 = 16;
 /// Storage copies no more bytes from its memtables than a response may have, and needs about so many for a short partition.
 const KEY_BYTES: u64 = 1 << 10;
 
-/// A request that may hang for rows which the page does not need gets one in so many parts of the remaining time.
-const PATIENCE: u32 = 4;
+/// A request that may hang for rows which the page does not need gets the remaining time divided by this.
+const TIMEOUT_DIVISOR: u32 = 4;
 
 /// The inner error is that of a shard, with which the page may be able to continue.
 pub(crate) type PartResponse = Result<Result<(ReadResult, LogPosition), FetchError>, ReadError>;
@@ -49,7 +49,7 @@ pub(crate) struct WaveSize {
 /// What a wave may take.
 #[derive(Clone, Copy)]
 pub(crate) struct WaveLimits {
-    /// Its result stays below this.
+    /// The limit that the result of the wave stays below.
     pub(crate) room: PageLimit,
     /// Whether its requests are [tentative](PageLimit::is_tentative).
     pub(crate) is_tentative: bool,
@@ -188,8 +188,8 @@ impl<'w> Wave<'w> {
         }
     }
 
-    fn patience(&self) -> Deadline {
-        Deadline::after(self.limits.deadline.remaining() / PATIENCE)
+    fn wait_deadline(&self) -> Deadline {
+        Deadline::after(self.limits.deadline.remaining() / TIMEOUT_DIVISOR)
     }
 
     /// Sends all requests, and joins their results in the order of the parts. `command` has the limits of one response.
@@ -210,7 +210,7 @@ impl<'w> Wave<'w> {
             pending.push(async move { (index, self.ask(request, command, send).await) });
             responses.push(None);
         }
-        let (mut room, patience) = (self.limits.room, self.patience());
+        let (mut room, wait_deadline) = (self.limits.room, self.wait_deadline());
         // Behind an empty result even a single one is copied, so the page does not keep the rest of its response.
         let (mut results, mut depends_on) = (vec![ReadResult::default()], LogPosition::NONE);
         let (mut parts, mut fitting, mut outcome) = (0_usize, 0_u64, Outcome::Complete);
@@ -222,7 +222,7 @@ impl<'w> Wave<'w> {
             let is_shared = request.parts.len() > 1;
             let Some(response) = slot else {
                 let next = if is_shared {
-                    patience.run(pending.next()).await.ok().flatten()
+                    wait_deadline.run(pending.next()).await.ok().flatten()
                 } else {
                     pending.next().await
                 };
@@ -296,7 +296,9 @@ impl<'w> Wave<'w> {
             let sent = if response.results.is_empty() {
                 Ok(send(request.first, &command).await)
             } else {
-                self.patience().run(send(request.first, &command)).await
+                self.wait_deadline()
+                    .run(send(request.first, &command))
+                    .await
             };
             let (rows, position) = match sent {
                 Ok(Ok(Ok(found))) => found,

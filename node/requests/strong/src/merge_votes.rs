@@ -19,7 +19,7 @@ const FREEZE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The attempt of a vote that nobody can withdraw. Release 0.5 names no other.
 const UNKNOWN_ATTEMPT: u64 = 0;
 
-/// So many attempts are told apart; each leader of group 0 makes one.
+/// The largest number of attempts that are told apart; each leader of group 0 makes one.
 const ATTEMPTS_MAX: usize = 64;
 
 struct Freeze {
@@ -30,7 +30,7 @@ struct Freeze {
     votes: BTreeMap<u64, bool>,
 }
 
-/// Of the groups that run on a shard.
+/// The merge votes of the groups that run on a shard.
 #[derive(Default)]
 pub(crate) struct MergeVotes {
     /// Those that have seen their tablet since they started, so that all their votes for later merges are known.

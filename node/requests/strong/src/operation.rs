@@ -147,23 +147,23 @@ pub struct Evaluation {
 pub enum Outcome {
     /// A write is committed, or a flush is done.
     Done,
-    /// Of a conditional update.
+    /// The result of a conditional update.
     Conditional(Result<ConditionalResult, ConditionError>),
-    /// Of a conditional update that is a transaction, unless its evaluation fails.
+    /// The result of a conditional update that is a transaction, unless its evaluation fails.
     Evaluated(Evaluation),
-    /// Of a barrier: the last write time in the log.
+    /// The result of a barrier: the last write time in the log.
     Time(WriteTime),
-    /// Of [`Operation::ReadBarrier`].
+    /// The result of [`Operation::ReadBarrier`].
     Readable(ReadTime),
-    /// Of [`Operation::Advance`], [`Operation::Fence`] and [`Operation::Raise`]: later writes are above this time, up to this token.
+    /// The result of [`Operation::Advance`], `Fence` and `Raise`: later writes are above this time, up to this token.
     Covered(WriteTime, Token),
-    /// Of [`Operation::Standing`].
+    /// The result of [`Operation::Standing`].
     Standing(Standing),
-    /// Of [`Operation::LogEnd`].
+    /// The result of [`Operation::LogEnd`].
     LogEnd(LogEnd),
-    /// Of [`Operation::Frozen`].
+    /// The result of [`Operation::Frozen`].
     Frozen(FrozenLog),
-    /// Of [`Operation::Transaction`].
+    /// The result of [`Operation::Transaction`].
     Step(StepOutcome),
 }
 

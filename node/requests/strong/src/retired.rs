@@ -1,6 +1,6 @@
 //! Lets a group do without the voter of a replica that was given up, before its leader has removed that voter.
 //!
-//! Of four voters three are a majority, but of the three replicas that remain two are. If one of those dies, the group could
+//! A majority is three of four voters, but only two of the three remaining replicas. If one of those dies, the group could
 //! not even elect the leader that removes the voter. So each member that has applied the command of group 0 counts the voter as
 //! agreeing, which makes a majority of the tablet's replicas a quorum. With an odd number of voters it is one anyway.
 //!

@@ -28,7 +28,7 @@ pub struct ReadTime {
 }
 
 impl ReadTime {
-    /// That of no tablet.
+    /// The read time of an empty set of tablets.
     pub(crate) const NONE: Self = Self {
         latest: WriteTime::MIN,
         settled: WriteTime::MAX,

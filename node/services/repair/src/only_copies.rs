@@ -96,7 +96,7 @@ struct LastReport {
 /// The reports that this node has asked for.
 #[derive(Default)]
 pub(crate) struct OnlyCopyReports {
-    /// Those of the current run, each with the time since it was asked for.
+    /// The reports of the current run, each with the time since it was asked for.
     run: Mutex<BTreeMap<HostId, (Stopwatch, OnlyCopies)>>,
     last: Mutex<BTreeMap<HostId, LastReport>>,
 }

@@ -11,7 +11,7 @@ use crate::local_session::stored_ranges;
 use crate::only_copies::{Cause, Holder};
 use crate::tasks::Repairs;
 
-/// So many tables are named for one cause.
+/// The largest number of tables that are named for one cause.
 const NAMED_MAX: usize = 5;
 
 /// The seconds between two repairs of a tablet; `configured` is 0 to derive them.

@@ -59,7 +59,7 @@ pub struct PartialStates {
 }
 
 impl RangeAggregates {
-    /// Those of a plan; `None` if its result could differ from that of one pass over all rows, or needs more than the rows.
+    /// The aggregates of a plan; `None` if its result could differ from a single pass over all rows, or needs more than the rows.
     #[must_use]
     pub fn of(plan: &ReadPlan) -> Option<Self> {
         let projection = &plan.projection;

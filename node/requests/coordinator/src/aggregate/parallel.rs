@@ -168,7 +168,7 @@ struct Progress<'p> {
     plan: &'p ParallelAggregation<'p>,
     requests_max: usize,
     states: RefCell<PartialStates>,
-    /// Those of the finished ranges, by rank.
+    /// The tombstone bounds of the finished ranges, by rank.
     tombstones: RefCell<BTreeMap<usize, TombstoneBound>>,
     /// The nodes that have not responded to a call. The failure detector takes longer to miss them.
     unreachable: RefCell<BTreeSet<HostId>>,

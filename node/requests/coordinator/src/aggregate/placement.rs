@@ -17,7 +17,7 @@ const RANGES_PER_SHARD: usize = 2;
 
 /// The part of the scan that was one tablet when it began. It stays as it is if that splits or moves.
 pub(super) struct TokenRange {
-    /// Its position in token order.
+    /// The position of the range in token order.
     pub(super) rank: usize,
     pub(super) first: Token,
     pub(super) last: Token,

@@ -72,7 +72,7 @@ impl Coordinator {
     /// Runs a transaction. `evaluate` gets the result of each read, once for each attempt; see
     /// [`StrongClient::transact`](node_strong::StrongClient::transact) for what it returns.
     /// `request_bytes` measures what `evaluate` holds, if the client disconnects.
-    /// Its timeout begins now, but nothing is sent until the future is polled.
+    /// The transaction's timeout begins now, but nothing is sent until the future is polled.
     ///
     /// # Errors
     /// [`CasError`] says whether it may have been applied.

@@ -54,7 +54,7 @@ struct Parser {
     statements: StatementCache,
     keyspace: Option<Arc<str>>,
     context: BindContext,
-    /// That of the node's clock.
+    /// The lag of the node's clock, in microseconds.
     lag: i64,
     limits: QueryLimits,
 }

@@ -293,7 +293,7 @@ pub enum WriteCause {
         "the partition is locked by a transaction whose outcome is not known yet; see `messina nodetool health`"
     )]
     TransactionUndecided,
-    /// Its coordinator has just started, and its clock is unconfirmed or wrong.
+    /// The coordinator of the request has just started, and its clock is unconfirmed or wrong.
     #[error(
         "the other nodes have not confirmed the clock of this node, so nothing was executed; retry on another node, and synchronize the clocks"
     )]

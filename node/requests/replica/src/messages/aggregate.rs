@@ -24,7 +24,7 @@ pub struct AggregateRequest {
     pub is_traced: bool,
     /// The aggregates name the columns of this version.
     pub table_version: Uuid,
-    /// That of the topology that the sender knows.
+    /// The version of the topology that the sender knows.
     pub topology_version: i64,
     /// The last truncation of the table that the sender knows.
     pub truncation: WriteTime,

@@ -1,7 +1,7 @@
 //! The rows that stored postings have named for the filters of recent searches. Few conditions pass many rows, so they repeat.
 //!
 //! Postings have no version in the engine. So a merge announces its changes of an index before it installs them, and a set counts
-//! only if no such change has been under way since before its snapshot was taken. Compactions only remove postings, and a set
+//! only if no such change has been in progress since before its snapshot was taken. Compactions only remove postings, and a set
 //! may have rows that do not pass.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub struct Epoch(u64);
 #[derive(Clone)]
 pub(super) enum CachedLookup {
     Rows(Arc<RowSet>),
-    /// So many searches have found them too many to read.
+    /// The number of searches that have found too many postings to read.
     Wide(usize),
 }
 
@@ -50,7 +50,7 @@ impl Weighter<Vec<u8>, (Epoch, CachedLookup)> for ByBytes {
 #[derive(Debug, Default)]
 struct Epochs {
     now: Epoch,
-    /// For each index, the changes that are under way, and the end of the last one.
+    /// For each index, the changes that are in progress, and the end of the last one.
     indexes: BTreeMap<IndexId, (usize, Epoch)>,
     /// Stands for the last change of every other index.
     forgotten: Epoch,

@@ -36,7 +36,7 @@ const FILTER_FACTORS: [u32; 2] = [2, 3];
 /// However few rows of a shard pass a filter, it scans so many of their codes before it judges the farther lists by them.
 const FILTERED_CODES_MIN: usize = 512;
 
-/// So many of the best candidates, and two more for each wanted row, tell whether farther lists still have near rows.
+/// The number of best candidates, plus two for each wanted row, that tell whether farther lists still have near rows.
 const WATCHED_CANDIDATES: usize = 12;
 
 /// With more vectors that are too long for a code, the search scans.

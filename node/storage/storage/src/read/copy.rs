@@ -41,7 +41,7 @@ pub(crate) struct CopyBudget {
     rows: usize,
     bytes: usize,
     partitions: usize,
-    /// Of one partition in one memtable.
+    /// The most rows to copy from one partition in one memtable.
     partition_rows: usize,
 }
 
@@ -417,7 +417,7 @@ impl<'a> Copier<'a> {
             if let Some(rows) = self.rows(partition, slices, share) {
                 copied.rows.push(rows);
             }
-            // Only the newest memtable can change, and the flushes of the others are under way.
+            // Only the newest memtable can change, and the flushes of the others are in progress.
             if at == 0 && partition.has_own_deletions() && may_omit_shadowed(self.table) {
                 let count = before - self.budget.rows;
                 self.note_shadowed(SpaceToken::new(space, token), partition, slices, count);

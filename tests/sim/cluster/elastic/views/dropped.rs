@@ -140,7 +140,7 @@ fn a_node_that_has_just_been_cut_off_gives_no_partial_answer(
     });
 }
 
-/// Its lease outlasts the DROP, and has ended after ten seconds.
+/// The node's lease outlasts the `DROP`, and has ended after ten seconds.
 #[rstest]
 fn a_node_that_requires_a_lease_gives_no_partial_answer_at_one(#[values(0, 10)] seconds: u32) {
     run(1, async {

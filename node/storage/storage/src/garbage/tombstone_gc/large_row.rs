@@ -76,7 +76,7 @@ enum Fate {
 
 /// A row whose parts and pieces have all been read, so that damage among them fails no batch.
 struct DeadRow {
-    /// That of the row, or of the header that has it.
+    /// The key of the row, or of the header that has it.
     key: Vec<u8>,
     older: Bytes,
     newer: Option<Vec<u8>>,
