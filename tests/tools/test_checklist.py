@@ -7,7 +7,7 @@ from urllib.request import Request, urlopen
 from background import TIMEOUT
 from cassandra.auth import PlainTextAuthProvider
 from slapd import Slapd
-from test_ldap import as_superuser, log_in, query
+from test_ldap import as_superuser, log_in, query, until
 
 
 def checklist(binary, node, *flags):
@@ -56,6 +56,8 @@ def test_one_node_checks_the_whole_cluster(binary, start, connect):
         post(seed, "/v2/config/audit?value=log")
         post(asked, "/v2/config/require_lease_to_answer_alone?value=false")
         post(seed, "/v2/error_injection/injection/stop_begins")
+        # On a busy machine, a changed option takes effect some time after the response.
+        until(asked, lambda: {"answers-alone", "nodes-differ"} <= findings(run("--json")).keys())
         found = findings(run("--json"))
         assert found["answers-alone"] == [asked.address]
         assert found["error-injection"] == [seed.address]
