@@ -258,7 +258,8 @@ impl PendingChanges {
             && rejection.needs_barrier()
             && !rejection.is_temporary(&cx.machine.state().topology)
         {
-            cx.out.send(*host, Body::rejected(&rejection));
+            cx.out
+                .send(*host, Body::rejected(&rejection, change.request.at));
         }
         match self.builder.prepare(&change.request, cx.machine, cx.now) {
             Ok(Preparation::Command(prepared)) => {

@@ -39,7 +39,7 @@ use crate::command::Command;
 use crate::context::Context;
 use crate::error::{FatalError, LogRegression, RaftTimeout};
 use crate::event::{Effect, Event, Output};
-use crate::join_wait::{SeedProgress, SeedReason, asks_why, with_group};
+use crate::join_wait::{LATE_REQUEST, SeedProgress, SeedReason, asks_why, with_group};
 use crate::message::{Body, Load, Message, Rejected, Status};
 use crate::options::RelayOptions;
 use crate::peers::{DOWN_TICKS, PeerCheck, Peers, other_nodes};
@@ -705,6 +705,10 @@ impl Group0 {
             Body::Waiting(reason) => {
                 self.seed_reason.0 = Some((reason, now.tick));
                 self.seed_progress.record(message.applied, now.tick);
+            }
+            // One message cannot tell a delay from a clock that is behind, but a round trip can.
+            Body::Rejected(rejected) if rejected.may_be_delayed(now.for_peers()) => {
+                self.seed_reason.0 = Some((LATE_REQUEST.to_owned(), now.tick));
             }
             Body::Rejected(rejected)
                 if rejected.is_temporary

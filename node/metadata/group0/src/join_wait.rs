@@ -20,6 +20,10 @@ pub(crate) fn asks_why(tick: u64) -> bool {
     tick > ASK_TICKS && tick.is_multiple_of(ASK_TICKS)
 }
 
+/// The reason for which a node asks again although its time was rejected.
+pub(crate) const LATE_REQUEST: &str = "the time in its request was too old on arrival; check the load of both nodes, the network \
+    between them and their clocks";
+
 /// The last reason that the seed has given, and the tick at which it came.
 #[derive(Debug, Default)]
 pub(crate) struct SeedReason(pub(crate) Option<(String, u64)>);

@@ -10,9 +10,10 @@
 use std::fmt;
 
 use bytes::Bytes;
+use cql_types::WriteTime;
 use node_raft::{GroupId, PeerMessage};
 use node_rpc::body;
-use node_topology::JoinRequest;
+use node_topology::{JoinRejection, JoinRequest};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -64,12 +65,13 @@ pub(crate) enum Body {
 }
 
 impl Body {
-    /// Rejects a join.
-    pub(crate) fn rejected(reason: &dyn fmt::Display) -> Self {
+    /// Rejects a join whose request was checked at `now`.
+    pub(crate) fn rejected(rejection: &JoinRejection, now: WriteTime) -> Self {
         Self::Rejected(Rejected {
-            reason: reason.to_string(),
+            reason: rejection.to_string(),
             has_left: false,
             is_temporary: false,
+            earliest_clock: rejection.earliest_clock(now).map(|time| time.0),
         })
     }
 
@@ -79,6 +81,7 @@ impl Body {
             reason: reason.to_string(),
             has_left: false,
             is_temporary: true,
+            earliest_clock: None,
         })
     }
 
@@ -88,6 +91,7 @@ impl Body {
             reason: reason.to_string(),
             has_left: true,
             is_temporary: false,
+            earliest_clock: None,
         })
     }
 }
@@ -204,6 +208,17 @@ pub(crate) struct Rejected {
     /// The same request may succeed later. Earlier releases ignore that, and exit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_temporary: bool,
+    /// The request had an earlier time than this one, in µs. Earlier releases ignore that, and exit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) earliest_clock: Option<i64>,
+}
+
+impl Rejected {
+    /// Whether the clock of the joining node has reached the time that its request lacked, so that a delay may be the only cause.
+    pub(crate) fn may_be_delayed(&self, now: WriteTime) -> bool {
+        self.earliest_clock
+            .is_some_and(|earliest| earliest <= now.0)
+    }
 }
 
 /// Why bytes are not a message of this version.

@@ -401,7 +401,8 @@ pub(crate) fn handle_join_request(
             if !rejection.needs_barrier()
                 || injected_bug!(cx.machine.bugs, RejectReplacementBeforeBarrier) =>
         {
-            cx.out.send(host, Body::rejected(&rejection));
+            cx.out
+                .send(host, Body::rejected(&rejection, now.for_peers()));
         }
         // This member may be behind, so such a request is checked again after the barrier of the change.
         JoinStatus::New | JoinStatus::Rejected(_) | JoinStatus::Waiting(_) => {

@@ -179,6 +179,17 @@ impl JoinRejection {
         )
     }
 
+    /// The earliest time that was acceptable at `now`, if the request had an earlier one. It may just have been delayed.
+    #[must_use]
+    pub const fn earliest_clock(&self, now: WriteTime) -> Option<WriteTime> {
+        match self {
+            Self::ClockSkew(..0) => Some(WriteTime(
+                now.0.saturating_sub_unsigned(CLOCK_SKEW_MAX_MICROS),
+            )),
+            _ => None,
+        }
+    }
+
     /// Whether its cause ends by itself: no node lacks the feature, so it is about to be enabled.
     #[must_use]
     pub fn is_temporary(&self, topology: &Topology) -> bool {

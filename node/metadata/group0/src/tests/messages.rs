@@ -64,6 +64,7 @@ fn samples() -> Vec<Message> {
         Body::Admitted,
         Body::Rejected(Rejected {
             is_temporary: false,
+            earliest_clock: None,
             has_left: false,
             reason: "no".to_owned(),
         }),

@@ -18,6 +18,7 @@ use crate::rows::history;
 #[case::leaders("leaders")]
 #[case::laggards("laggards")]
 #[case::refused("refused")]
+#[case::late_request("late_request")]
 #[case::restored("restored")]
 fn scenario(#[case] name: &str) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts/cluster");
@@ -47,6 +48,8 @@ enum Command {
     Crash(u64),
     /// Nobody hears a node, and it hears nobody.
     Isolate(u64),
+    /// A node does nothing for so many tenths of a second, and then gets all its messages.
+    Pause(u64, u64),
     /// Everybody hears everybody.
     Heal,
     /// Tenths of a second pass.
@@ -144,6 +147,10 @@ impl Runner for Scenario {
                 for other in world.nodes.keys().copied().filter(|other| other != node) {
                     world.cut.extend([(*node, other), (other, *node)]);
                 }
+            }
+            Command::Pause(node, tenths) => {
+                let until = world.now + tenths * super::world::TICK;
+                world.paused.insert(*node, until);
             }
             Command::Heal => world.cut.clear(),
             Command::Halfway(node) => {

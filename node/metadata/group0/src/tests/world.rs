@@ -89,6 +89,8 @@ pub(super) struct World {
     messages: u64,
     /// Ways on which nothing arrives.
     pub(super) cut: BTreeSet<(u64, u64)>,
+    /// Nodes that do nothing until this step, while their messages wait.
+    pub(super) paused: BTreeMap<u64, u64>,
     /// One in so many messages is lost, or doubled; 0 for none.
     pub(super) loss: u64,
     pub(super) delay: u64,
@@ -134,6 +136,7 @@ impl World {
             network: BTreeMap::new(),
             messages: 0,
             cut: BTreeSet::new(),
+            paused: BTreeMap::new(),
             loss: 0,
             delay: 1,
             sync_time: 1,
@@ -507,6 +510,9 @@ impl World {
 
     fn next_event(&mut self, id: u64) -> Option<Event> {
         let now = self.now;
+        if self.paused.get(&id).is_some_and(|until| now < *until) {
+            return None;
+        }
         let node = self.nodes.get_mut(&id).unwrap();
         let group0 = node.group0.as_ref()?;
         if let Some((there, _)) = &node.keeping {
