@@ -110,7 +110,7 @@ pub use read::{
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, PlainRow,
-    PlainValues, ROW_FORMAT, RowBuf, RowBuilder, RowRef, WrittenClustering,
+    PlainValues, ROW_FORMAT, RowBuf, RowBuilder, RowRef, VersionBuf, VersionRef, WrittenClustering,
 };
 pub use row_mutation::RowMutation;
 pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};

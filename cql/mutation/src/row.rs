@@ -30,6 +30,7 @@ mod format;
 mod front;
 mod plain;
 mod plain_row;
+mod version;
 mod view;
 mod write;
 
@@ -43,5 +44,6 @@ pub(crate) use front::Front;
 pub use front::WrittenClustering;
 pub(crate) use plain_row::WantedCells;
 pub use plain_row::{PlainRow, PlainValues};
+pub use version::{VersionBuf, VersionRef};
 pub use view::{RowBuf, RowRef};
 pub(crate) use write::{HEADER_BYTES, Header, RowWriter};

@@ -18,7 +18,7 @@ use super::wanted::{merge_for_reader, write_wanted};
 use super::{ColumnSet, Position, ReadCommand, ReadResult, ReadStats};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::range::{RangeTombstoneRuns, RangeTombstones};
-use crate::row::{Deletion, PlainRow, RowBuf, RowRef, WantedCells};
+use crate::row::{Deletion, PlainRow, RowBuf, RowRef, VersionRef, WantedCells};
 
 /// The most work of a read. A plain row counts one, any other two, and each 4 KiB of it one more.
 const WORK_MAX: u64 = 512;
@@ -248,9 +248,9 @@ impl<'c> DirectRead<'c> {
     }
 
     /// Merges as much of the next row as the read needs, to be offered. Returns `None` if the caller is to merge it whole.
-    pub fn merge_needed(&mut self, key: &[u8], versions: &[RowRef<'_>]) -> Option<RowBuf> {
+    pub fn merge_needed(&mut self, key: &[u8], versions: &[VersionRef<'_>]) -> Option<RowBuf> {
         let row = merge_for_reader(versions, &self.view(self.tombstones.covering(key)))?;
-        self.work += work_of(versions.iter().map(|row| row.as_bytes().len()).sum());
+        self.work += work_of(versions.iter().map(|one| one.row().as_bytes().len()).sum());
         Some(row)
     }
 

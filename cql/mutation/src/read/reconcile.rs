@@ -43,7 +43,7 @@ use crate::header::RangeChunks;
 use crate::large::{PART_BYTES, RowPart, RowParts, head_of, merge_heads};
 use crate::merge::{SHORT_ROW_BYTES, merge, replaces};
 use crate::range::RangeTombstoneRuns;
-use crate::row::{Deletion, RowBuf, RowRef};
+use crate::row::{Deletion, RowBuf, RowRef, VersionRef};
 use retain::RetainedRows;
 
 /// Room for a row of usual size, so that reading one grows nothing.
@@ -503,11 +503,11 @@ impl<'c> Reconciler<'c> {
     }
 
     /// Merges as much of a row of the current partition as the read needs. Returns `None` if it is to be merged whole.
-    pub fn merge_needed(&mut self, key: &[u8], versions: &[RowRef<'_>]) -> Option<RowBuf> {
+    pub fn merge_needed(&mut self, key: &[u8], versions: &[VersionRef<'_>]) -> Option<RowBuf> {
         let current = self.current.as_ref()?;
         let deletion = current.deletion.max(current.range_deletion_at(key));
         let row = merge_for_reader(versions, &self.view(deletion))?;
-        self.work += work_of(versions.iter().map(|row| row.as_bytes().len()).sum());
+        self.work += work_of(versions.iter().map(|one| one.row().as_bytes().len()).sum());
         Some(row)
     }
 
@@ -648,7 +648,8 @@ impl<'c> Reconciler<'c> {
             return Ok(Progress::Budget);
         }
         if versions().any(|row| row.as_bytes().len() > SHORT_ROW_BYTES)
-            && let Some(row) = self.merge_needed(&key, &Vec::from_iter(versions()))
+            && let Some(row) =
+                self.merge_needed(&key, &Vec::from_iter(versions().map(VersionRef::from)))
         {
             for source in sources.iter_mut() {
                 if source

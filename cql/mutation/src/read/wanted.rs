@@ -13,20 +13,24 @@ use super::emit::{RowFilterView, RowVisibility, without_value, write_visible};
 use crate::merge::{COSTLY_WORK, SHORT_ROW_BYTES, merge_work};
 use crate::row::{
     CellRef, CellValue, Deletion, Elements, Header, RawColumn, RowBuf, RowRef, RowWriter,
+    VersionRef,
 };
 use crate::view::liveness::LIVENESS;
+
+/// A column, and the version of the row in which it lies.
+type ColumnVersion<'a> = (RawColumn<'a>, VersionRef<'a>);
 
 /// The merge of the versions of a row, with its marker, its deletions and the wanted cells, dead or alive.
 ///
 /// Returns `None` if that saves little, if the row is large, or if it has a generation. Merge the versions whole then.
 #[must_use]
-pub fn merge_wanted(versions: &[RowRef<'_>], wanted: &ColumnSet) -> Option<RowBuf> {
+pub fn merge_wanted(versions: &[VersionRef<'_>], wanted: &ColumnSet) -> Option<RowBuf> {
     merge_cells_of(versions, wanted, None)
 }
 
 /// As [`merge_wanted`], and with the cells that tell a reader whether the row exists.
 pub(super) fn merge_for_reader(
-    versions: &[RowRef<'_>],
+    versions: &[VersionRef<'_>],
     view: &RowFilterView<'_>,
 ) -> Option<RowBuf> {
     if view.needs_liveness {
@@ -50,14 +54,14 @@ pub(super) fn write_wanted(
 
 #[inline(never)]
 fn write_long(row: RowRef<'_>, view: &RowFilterView<'_>, out: &mut Vec<u8>) -> RowVisibility {
-    let wanted = merge_for_reader(&[row], view);
+    let wanted = merge_for_reader(&[VersionRef::from(row)], view);
     write_visible(wanted.as_ref().map_or(row, RowBuf::as_ref), view, out)
 }
 
 /// Whether the columns that are not wanted whole are much work, and more than the others.
-fn is_worth_narrowing(versions: &[RowRef<'_>], wanted: &ColumnSet) -> bool {
+fn is_worth_narrowing(versions: &[VersionRef<'_>], wanted: &ColumnSet) -> bool {
     let (mut kept, mut saved) = (0, 0);
-    for column in versions.iter().flat_map(|row| row.raw_columns()) {
+    for column in versions.iter().flat_map(|one| one.row().raw_columns()) {
         if column.number == LIVENESS {
             return false;
         }
@@ -68,23 +72,26 @@ fn is_worth_narrowing(versions: &[RowRef<'_>], wanted: &ColumnSet) -> bool {
             saved += merge_work(&column);
         }
     }
-    saved >= COSTLY_WORK.max(kept) && !versions.iter().any(|row| row.is_head())
+    saved >= COSTLY_WORK.max(kept) && !versions.iter().any(|one| one.row().is_head())
 }
 
 fn merge_cells_of(
-    versions: &[RowRef<'_>],
+    versions: &[VersionRef<'_>],
     wanted: &ColumnSet,
     reader: Option<&RowFilterView<'_>>,
 ) -> Option<RowBuf> {
     if !is_worth_narrowing(versions, wanted) {
         return None;
     }
-    let (mut header, mut columns) = (Header::default(), Vec::<RawColumn<'_>>::new());
-    for front in versions.iter().filter_map(|row| row.front()) {
+    let (mut header, mut columns) = (Header::default(), Vec::<ColumnVersion<'_>>::new());
+    for version in versions {
+        let Some(front) = version.row().front() else {
+            continue;
+        };
         header.liveness = header.liveness.max(front.liveness);
         header.deletion = header.deletion.max(front.deletion);
         header.clustering = header.clustering.max(front.clustering);
-        columns.extend(front.raw_columns());
+        columns.extend(front.raw_columns().map(|column| (column, *version)));
     }
     let header = header.normalized();
     let sees_marker = |view: &RowFilterView<'_>| {
@@ -99,8 +106,8 @@ fn merge_cells_of(
         writer: RowWriter::new(header),
         out: Vec::new(),
     };
-    columns.sort_by_key(|column| column.number);
-    for same in columns.chunk_by(|a, b| a.number == b.number) {
+    columns.sort_by_key(|(column, _)| column.number);
+    for same in columns.chunk_by(|(a, _), (b, _)| a.number == b.number) {
         merge.add_column(same);
     }
     merge.writer.finish(&mut merge.out);
@@ -119,29 +126,31 @@ struct WantedMerge<'a> {
 
 impl WantedMerge<'_> {
     /// Merges the versions of one column.
-    fn add_column(&mut self, versions: &[RawColumn<'_>]) {
-        let Some(number) = versions.first().map(|column| column.number) else {
+    fn add_column(&mut self, versions: &[ColumnVersion<'_>]) {
+        let Some(number) = versions.first().map(|(column, _)| column.number) else {
             return;
         };
         let is_searched = self.search.is_some_and(|view| view.known.contains(number));
         if !is_searched && !self.wanted.contains(number) {
             return;
         }
-        if versions.iter().any(RawColumn::is_complex) {
+        if versions.iter().any(|(column, _)| column.is_complex()) {
             return self.add_elements(number, versions);
         }
-        let cells = versions.iter().filter_map(RawColumn::cell);
+        let cells = versions.iter().filter_map(|(column, _)| column.cell());
         if let Some(cell) = self.winner_of(cells, (number, None), self.deletion) {
             self.writer.cell(number, &cell, &mut self.out);
         }
     }
 
-    fn add_elements(&mut self, number: ColumnNumber, versions: &[RawColumn<'_>]) {
-        let (mut sources, mut own) = (SmallVec::<[Elements<'_>; 8]>::new(), None::<Deletion>);
-        let complex = versions.iter().filter(|column| column.is_complex());
-        for column in complex.filter_map(RawColumn::complex) {
-            own = own.max(column.deletion);
-            sources.push(column.elements());
+    fn add_elements(&mut self, number: ColumnNumber, versions: &[ColumnVersion<'_>]) {
+        let mut sources = SmallVec::<[(Elements<'_>, VersionRef<'_>); 8]>::new();
+        let mut own = None::<Deletion>;
+        for (column, version) in versions.iter().filter(|(column, _)| column.is_complex()) {
+            if let Some(complex) = column.complex() {
+                own = own.max(complex.deletion);
+                sources.push((complex.elements(), *version));
+            }
         }
         let own = own.filter(|own| self.deletion.is_none_or(|row| !row.shadows(own.timestamp)));
         if let Some(own) = own {
@@ -151,15 +160,21 @@ impl WantedMerge<'_> {
         let (deletion, wanted) = (own.or(self.deletion), self.wanted);
         let (is_whole, mut named) = (wanted.has_whole(number), wanted.elements(number));
         loop {
-            let next = if is_whole || self.search.is_some() {
-                let firsts = sources.iter().filter_map(|one| one.clone().next());
+            let takes_each = is_whole || self.search.is_some();
+            let next = if takes_each {
+                let firsts = sources.iter().filter_map(|(one, _)| one.clone().next());
                 firsts.map(|(path, _)| path).min()
             } else {
                 // One that the search has passed is in no source any more.
                 named.next()
             };
             let Some(path) = next else { break };
-            let cells = sources.iter_mut().filter_map(|one| take_at(one, path));
+            if !takes_each {
+                for (elements, version) in &mut sources {
+                    version.seek_near(number, elements, path);
+                }
+            }
+            let cells = sources.iter_mut().filter_map(|(one, _)| take_at(one, path));
             if let Some(cell) = self.winner_of(cells, (number, Some(path)), deletion) {
                 if !self.writer.is_open() {
                     self.writer
@@ -208,7 +223,7 @@ mod tests {
 
     use super::*;
     use crate::large::cells;
-    use crate::row::{Liveness, RowBuilder};
+    use crate::row::{Liveness, RowBuilder, VersionBuf};
 
     /// Columns 1 and 3 are collections.
     const COLUMNS: u16 = 5;
@@ -287,7 +302,8 @@ mod tests {
             let void = Vec::from_iter(void.map(|until| (MAP, WriteTime(until))));
             let view = RowFilterView { bound: bound.map(WriteTime), void: &void, ..view_of(&known, &wanted) };
             let all = RowBuf::merged_all(versions.clone());
-            let versions = Vec::from_iter(versions.iter().map(RowBuf::as_ref));
+            let versions = Vec::from_iter(versions.into_iter().map(VersionBuf::new));
+            let versions = Vec::from_iter(versions.iter().map(VersionBuf::as_ref));
 
             let narrowed = merge_for_reader(&versions, &view).unwrap();
             prop_assert!(RowRef::parse(narrowed.as_bytes()).is_ok());
@@ -311,11 +327,12 @@ mod tests {
         let mut wanted: ColumnSet = [ColumnNumber(2)].into_iter().collect();
         wanted.insert_element(MAP, &700_u16.to_be_bytes());
         for elements in [1_000, 30_000] {
-            let (old, new) = (long_map(elements, 1), long_map(2, 2));
+            let [old, new] = [long_map(elements, 1), long_map(2, 2)].map(VersionBuf::new);
             let versions = [new.as_ref(), old.as_ref()];
             let row = merge_for_reader(&versions, &view_of(&known, &wanted)).unwrap();
             // The first element shows that the row exists.
             assert_eq!(cells(row.as_ref()).count(), 2);
+            assert!(old.is_indexed() && !new.is_indexed());
             assert!(merge_wanted(&versions, &known).is_none());
         }
     }

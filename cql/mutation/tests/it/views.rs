@@ -638,7 +638,7 @@ proptest! {
             let (mut cells, mut narrowed) = (ColumnSet::new(), stored.clone());
             updater.add_needed_cells(&write.update, &mut cells);
             for (_, row) in &mut narrowed.rows {
-                if let Some(less) = merge_wanted(&[RowBuf::as_ref(row)], &cells) {
+                if let Some(less) = merge_wanted(&[RowBuf::as_ref(row).into()], &cells) {
                     *row = less;
                 }
             }

@@ -288,7 +288,7 @@ mod tests {
             partition.apply(deletion, LogPosition(1), PART_BYTES);
             partition.apply(add(0..400, long_time), LogPosition(2), PART_BYTES);
             let (_, bytes) = partition.apply(add(400..401, short_time), LogPosition(3), PART_BYTES);
-            assert_eq!(partition.row(&key).unwrap().unmerged().len(), 2);
+            assert_eq!(partition.row(&key).unwrap().unmerged().count(), 2);
             let freed = partition.drop_hidden_among(std::slice::from_ref(&key));
             assert_eq!(partition.row(&key).is_some(), stays);
             assert_eq!(freed, if stays { 0 } else { bytes });

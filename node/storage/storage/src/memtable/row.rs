@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_mutation::{
-    LargeRow, RowBuf, RowMutation, RowParts, RowRef, SHORT_ROW_BYTES, WHOLE_ROW_PARTS_MAX,
-    is_worth_deferring,
+    LargeRow, RowBuf, RowMutation, RowParts, RowRef, SHORT_ROW_BYTES, VersionBuf, VersionRef,
+    WHOLE_ROW_PARTS_MAX, is_worth_deferring,
 };
 
 use super::row_versions::RowVersions;
@@ -153,14 +153,17 @@ impl Row {
 
     /// The versions whose merge is [`Row::as_ref`], for a reader that needs only some cells.
     #[inline]
-    pub(crate) fn unmerged(&self) -> &[RowBuf] {
-        match self {
-            Self::Whole(row) => std::slice::from_ref(row),
+    pub(crate) fn unmerged(&self) -> impl Iterator<Item = VersionRef<'_>> {
+        let (only, versions): (Option<&RowBuf>, &[VersionBuf]) = match self {
+            Self::Whole(row) => (Some(row), &[]),
             Self::Divided(divided) => match &**divided {
-                DividedRow::Versions(versions) => versions.all_versions(),
-                DividedRow::Large(large) => std::slice::from_ref(large.head()),
+                DividedRow::Versions(versions) => (None, versions.all_versions()),
+                DividedRow::Large(large) => (Some(large.head()), &[]),
             },
-        }
+        };
+        let only = only.map(RowBuf::as_ref).map(VersionRef::from);
+        only.into_iter()
+            .chain(versions.iter().map(VersionBuf::as_ref))
     }
 
     /// Whether it may pay to read only some of its cells.
@@ -199,10 +202,11 @@ impl DividedRow {
         match self {
             Self::Versions(versions) => {
                 let all = versions.all_versions();
-                let lengths = all.iter().map(|row| row.as_bytes().len());
+                let lengths = all.iter().map(|one| one.row().as_bytes().len());
                 let held = size_of_val(all) + lengths.map(allocated_bytes).sum::<usize>();
-                // A reader cannot charge the merge that it leaves behind, so that is charged in advance.
-                held + allocated_bytes(versions.version_bytes())
+                // A reader cannot charge the indexes and the merge that it leaves behind, so those are charged in advance.
+                let indexes: usize = all.iter().map(VersionBuf::index_bytes_max).sum();
+                held + indexes + allocated_bytes(versions.version_bytes())
             }
             Self::Large(large) => large.heap_bytes(),
         }
@@ -259,7 +263,7 @@ mod tests {
                 };
                 model = model.merged(&write);
                 row.merge(write, PART_BYTES);
-                most_versions = most_versions.max(row.unmerged().len());
+                most_versions = most_versions.max(row.unmerged().count());
                 if step == 399 || rng.below(40) == 0 {
                     let charged = row.heap_bytes();
                     assert_eq!(row.as_ref(), model.as_ref(), "seed {seed}, step {step}");
@@ -277,7 +281,7 @@ mod tests {
             for element in elements..elements + 3_000 {
                 row.merge(set_of(element..element + 1, 1), PART_BYTES);
                 // The last version is the one that the write has made.
-                merged += row.unmerged().last().unwrap().as_bytes().len();
+                merged += row.unmerged().last().unwrap().row().as_bytes().len();
             }
             assert!(merged / 3_000 < 600, "{merged} bytes");
         }

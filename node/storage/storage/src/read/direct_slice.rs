@@ -107,7 +107,7 @@ impl<'a, I: Iterator<Item = Entry<'a>>> MemtableRows<'a, I> {
         let first_bytes = self
             .batch
             .iter()
-            .map(|(_, row)| row.unmerged().first()?.as_bytes().first());
+            .map(|(_, row)| row.unmerged().next()?.row().as_bytes().first());
         std::hint::black_box(first_bytes.flatten().fold(0_u8, |all, byte| all | byte));
     }
 

@@ -1,6 +1,6 @@
 //! Merges the versions of one row that memtables and the engine lend.
 
-use cql_mutation::{RowBuf, RowRef, SHORT_ROW_BYTES, merge, replaces};
+use cql_mutation::{RowBuf, RowRef, SHORT_ROW_BYTES, VersionRef, merge, replaces};
 use smallvec::SmallVec;
 
 use crate::memtable::Row;
@@ -20,7 +20,7 @@ impl VersionMerge {
         &'m mut self,
         unflushed: impl Iterator<Item = &'v Row>,
         stored: Option<RowRef<'v>>,
-        merge_needed: impl FnOnce(&[RowRef<'_>]) -> Option<RowBuf>,
+        merge_needed: impl FnOnce(&[VersionRef<'_>]) -> Option<RowBuf>,
     ) -> Option<RowRef<'m>> {
         let mut rows = SmallVec::<[&'v Row; 4]>::new();
         let mut is_long = stored.is_some_and(|row| row.as_bytes().len() > SHORT_ROW_BYTES);
@@ -45,11 +45,10 @@ impl VersionMerge {
         &mut self,
         rows: &[&Row],
         stored: Option<RowRef<'_>>,
-        merge_needed: impl FnOnce(&[RowRef<'_>]) -> Option<RowBuf>,
+        merge_needed: impl FnOnce(&[VersionRef<'_>]) -> Option<RowBuf>,
     ) -> bool {
-        let unflushed = rows.iter().flat_map(|row| row.unmerged());
-        let mut versions = Vec::from_iter(unflushed.map(RowBuf::as_ref));
-        versions.extend(stored);
+        let mut versions = Vec::from_iter(rows.iter().flat_map(|row| row.unmerged()));
+        versions.extend(stored.map(VersionRef::from));
         let Some(row) = merge_needed(&versions) else {
             return false;
         };
