@@ -1,6 +1,7 @@
 //! Materialized views and global indexes follow their base table: at rest each replica of a view equals the base.
 
 mod backlog;
+mod base_reads;
 mod builders;
 mod builds;
 mod dropped;

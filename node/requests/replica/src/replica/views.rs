@@ -256,6 +256,8 @@ impl<'r> ViewWriter<'r> {
     async fn prepare(self, mutations: &[Mutation], extent: Extent) -> Result<Prepared, ApplyError> {
         let (replica, mut locks) = (self.replica, Vec::new());
         let skips_locks = injected_bug!(replica.store.bugs(), SkipViewLock);
+        // What one poll could not read without the locks, it cannot read with them either.
+        let mut is_tried = false;
         loop {
             replica.await_tablets(mutations).await;
             let state = replica.state();
@@ -263,14 +265,17 @@ impl<'r> ViewWriter<'r> {
                 .holds(&state, mutations, self.origin.fencing_token)
                 .is_some();
             let partitions = affected_partitions(&state, if is_here { mutations } else { &[] });
-            if (!locks.is_empty() || !self.is_locked(&partitions))
-                && let Some(derived) = self.derive_now(&state, &partitions)?
-            {
-                return Ok(Prepared {
-                    state,
-                    derived,
-                    _locks: locks,
-                });
+            // Without partitions nothing may wait, since `is_same_for` would not notice that they are back.
+            let may_try = !is_tried || partitions.is_empty();
+            if may_try && (!locks.is_empty() || !self.is_locked(&partitions)) {
+                if let Some(derived) = self.derive_now(&state, &partitions)? {
+                    return Ok(Prepared {
+                        state,
+                        derived,
+                        _locks: locks,
+                    });
+                }
+                is_tried = true;
             }
             if locks.is_empty() && !skips_locks {
                 // In one order, so that two batches cannot wait for each other.
