@@ -362,6 +362,15 @@ impl<'r> ViewWriter<'r> {
         let _permit = self.replica.view_reads.acquire().await;
         let (reader, mut all, mut deleted) = (StoredReader(&self.replica.store), Vec::new(), 0);
         for partition in partitions {
+            // One partition may have kept the others from being read by key.
+            if partitions.len() > 1
+                && let Some(stored) = reader
+                    .read_if_new(partition)
+                    .map_err(|error| read_failed(&error))?
+            {
+                all.push(stored);
+                continue;
+            }
             let stored = match reader.read(partition, extent).await {
                 Ok(Some(stored)) => stored,
                 Ok(None) => return Ok(None),

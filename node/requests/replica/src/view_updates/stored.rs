@@ -12,8 +12,11 @@ use node_storage::{ShardStore, SpaceRange, StorageError, WithTombstones};
 use super::derived::AffectedPartition;
 use super::large_deletion::deletes_ranges;
 
-/// The most rows of a write that are read in one poll.
+/// The most stored rows of a partition that are read in one poll.
 const INLINE_ROWS_MAX: usize = 16;
+/// The most new rows of a partition that are looked up one by one. For more, the false positives of the filters would read
+/// about as many blocks as a scan.
+const NEW_ROWS_MAX: usize = 128;
 /// Of a longer row, only the columns that the views need are read.
 const WHOLE_ROW_BYTES: u64 = 64 << 10;
 const PAGE_BYTES: usize = 256 << 10;
@@ -42,26 +45,48 @@ impl StoredReader<'_> {
         partition: &AffectedPartition<'_>,
     ) -> Result<Option<PartitionUpdate>, StorageError> {
         let write = &*partition.write;
+        if deletes_ranges(write) {
+            let views = partition.route.views();
+            let has_one_row = views.iter().all(|view| view.base().clustering().is_empty());
+            return if has_one_row {
+                self.by_key(partition, [&[][..]].into_iter(), 1)
+            } else {
+                Ok(None)
+            };
+        }
+        if write.update.rows.len() > INLINE_ROWS_MAX {
+            return self.read_if_new(partition);
+        }
+        self.by_key(partition, named_rows(&write.update), INLINE_ROWS_MAX)
+    }
+
+    /// The deletions that cover the rows of a write, if it has several and this poll finds that none is stored. Filters rule out
+    /// most new rows, whereas [`Self::read`] would scan from the first to the last.
+    pub(crate) fn read_if_new(
+        &self,
+        partition: &AffectedPartition<'_>,
+    ) -> Result<Option<PartitionUpdate>, StorageError> {
+        let write = &*partition.write;
+        if deletes_ranges(write) || !(2..=NEW_ROWS_MAX).contains(&write.update.rows.len()) {
+            return Ok(None);
+        }
+        self.by_key(partition, named_rows(&write.update), 0)
+    }
+
+    fn by_key<'k>(
+        &self,
+        partition: &AffectedPartition<'_>,
+        rows: impl Iterator<Item = &'k [u8]>,
+        found_max: usize,
+    ) -> Result<Option<PartitionUpdate>, StorageError> {
+        let write = &*partition.write;
         let place = (partition.space, write.token, &write.key);
         let views = partition.route.views();
         let wanted = || {
             let may_narrow = !views.iter().any(ViewUpdater::prefers_whole_rows);
             may_narrow.then(|| needed_cells(views, &write.update))
         };
-        if deletes_ranges(write) {
-            let has_one_row = views.iter().all(|view| view.base().clustering().is_empty());
-            return if has_one_row {
-                self.0
-                    .read_rows_by_key(place, [&[][..]].into_iter(), &wanted)
-            } else {
-                Ok(None)
-            };
-        }
-        if write.update.rows.len() > INLINE_ROWS_MAX {
-            return Ok(None);
-        }
-        self.0
-            .read_rows_by_key(place, named_rows(&write.update), &wanted)
+        self.0.read_rows_by_key(place, rows, found_max, &wanted)
     }
 
     /// `None` if the write deletes too many rows. The caller holds the partition's lock.

@@ -14,10 +14,11 @@ use crate::layout::long_keys::Reader;
 use crate::layout::range_tombstones::{add_header, stored_deletion};
 use crate::memtable::{Memtable, Partition, Row};
 
-/// `None` if a row is large. `wanted` is asked only for a long row, which may then lack other cells.
+/// `None` if a row is large, or more than `found_max` exist. `wanted` is asked only for a long row, which may then lack other cells.
 pub(crate) fn read_raw_rows<'k>(
     (space, token, key): (Space, Token, &PartitionKey),
     rows: impl Iterator<Item = &'k [u8]>,
+    found_max: usize,
     has_statics: bool,
     wanted: &dyn Fn() -> Option<ColumnSet>,
     memtables: &[&Memtable],
@@ -67,7 +68,7 @@ pub(crate) fn read_raw_rows<'k>(
             .filter_map(|partition| partition.row(clustering));
         let stored = stored.as_deref().map(RowRef::trusted);
         let row = merge.merged_row(versions, stored, |all| merge_wanted(all, &wanted()?));
-        if row.is_some_and(RowRef::is_head) {
+        if row.is_some_and(|row| row.is_head() || found.rows.len() == found_max) {
             return Ok(None);
         }
         if let Some(row) = row {

@@ -104,6 +104,7 @@ impl TombstoneMode for WithTombstones {
             read::read_raw_rows(
                 (space, token, key),
                 rows,
+                usize::MAX,
                 true,
                 &|| None,
                 memtables,
@@ -197,7 +198,8 @@ impl ShardStore {
     }
 
     /// Reads rows of a partition in this turn, including tombstones, for a caller that has no command. The keys ascend. `None` if a row
-    /// is large or needs the disk, and takes [`ShardStore::read`]. Of a long row it may leave out the cells that `wanted` lacks.
+    /// is large or needs the disk, or more than `found_max` rows exist; that takes [`ShardStore::read`]. Of a long row it may leave
+    /// out the cells that `wanted` lacks.
     ///
     /// # Errors
     /// The engine's.
@@ -205,10 +207,13 @@ impl ShardStore {
         &self,
         partition: (Space, Token, &PartitionKey),
         rows: impl Iterator<Item = &'k [u8]>,
+        found_max: usize,
         wanted: &dyn Fn() -> Option<ColumnSet>,
     ) -> Result<Option<PartitionUpdate>, StorageError> {
         self.shard.read_cached(|memtables, reader| {
-            read::read_raw_rows(partition, rows, false, wanted, memtables, &reader)
+            read::read_raw_rows(
+                partition, rows, found_max, false, wanted, memtables, &reader,
+            )
         })
     }
 

@@ -196,8 +196,12 @@ fn the_read_before_a_write_of_a_new_base_row_ends_at_the_filters() {
         let row = clustering(0);
         let is_absent = |pk: &i32| {
             let partition = (SPACE, token(*pk), &key(*pk));
-            let found =
-                instance.shards[0].read_rows_by_key(partition, std::iter::once(&row[..]), &|| None);
+            let found = instance.shards[0].read_rows_by_key(
+                partition,
+                std::iter::once(&row[..]),
+                1,
+                &|| None,
+            );
             found.unwrap().is_some_and(|found| found.rows.is_empty())
         };
         assert!((200..600).filter(is_absent).count() > 360);
