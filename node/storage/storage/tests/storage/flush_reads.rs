@@ -183,6 +183,35 @@ fn a_flush_of_new_indexed_rows_reads_few_blocks_without_filters_in_memory() {
     });
 }
 
+#[rstest]
+fn new_rows_cost_few_blocks_with_filters_in_memory(
+    #[values("sstable", "lsm", "fjall")] engine: &str,
+) {
+    run(async {
+        let node = indexed(engine).await;
+        node.instance.storage.pause_compactions(true);
+        let row = cell(Col::V, 1, b"a").merged(&cell(Col::W, 1, &[b'w'; 1_000]));
+        flush(&node, (100..1_100).map(|pk| (pk, row.clone()))).await;
+        // These reads load the filters.
+        assert!((100..1_100).all(|pk| stored(&node.instance, pk).is_some()));
+        blocks_read(&node.instance);
+
+        let (store, first) = (&node.instance.shards[0], clustering(0));
+        let is_absent = |pk: &i32| {
+            let partition = (SPACE, token(*pk), &key(*pk));
+            let found = store.read_rows_by_key(partition, std::iter::once(&first[..]), 0, &|| None);
+            found.unwrap().is_some()
+        };
+        assert!((0..100).filter(is_absent).count() > 80);
+        let blocks = blocks_read(&node.instance);
+        assert!(blocks < 20, "before the writes: {blocks}");
+
+        flush(&node, hundred(&row)).await;
+        let blocks = blocks_read(&node.instance);
+        assert!(blocks < 20, "in the flush: {blocks}");
+    });
+}
+
 #[test]
 fn the_read_before_a_write_of_a_new_base_row_ends_at_the_filters() {
     run(async {
