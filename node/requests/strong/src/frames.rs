@@ -112,6 +112,9 @@ impl Frames {
         let bytes_max = FRAME_BYTES.min(store.batch_max());
         // One delay for all frames of a turn: no group sends heartbeats meanwhile.
         let mut is_first = true;
+        // The rows of committed entries need no sync of their own, behind which the next entry would wait.
+        let is_recoverable =
+            self.parts.iter().all(|part| part.writer.is_some()) && !store.is_archived();
         while !self.parts.is_empty() {
             let (mut count, mut bytes, mut length) = (0, 0, 0);
             for part in &self.parts {
@@ -154,6 +157,12 @@ impl Frames {
             }
             if !dated.is_empty() && store.is_archived() {
                 store.apply_dated(batch_of(&state, frame, assigned)?, &dated)?;
+            } else if is_recoverable && !frame.is_empty() {
+                debug_assert!(
+                    state.knows_columns(&frame),
+                    "an entry has a column or field that this node has not applied"
+                );
+                store.apply_recoverable(batch_of(&state, frame, assigned)?)?;
             } else if !frame.is_empty() {
                 replica.append(&state, frame, Some(assigned))?;
             }

@@ -295,6 +295,9 @@ impl GroupHost {
             || self.on_transferred.is_some()
             || self.has_changed
             || !self.receiver.is_empty();
+        if !needs_ticks {
+            replica.store().sync_deferred();
+        }
         let (mut event, mut completed) = (None, None);
         tokio::select! {
             biased;
@@ -663,6 +666,7 @@ impl GroupHost {
 
     fn tick(&mut self) {
         self.next_tick = Deadline::after(TICK);
+        self.cx.replica.store().sync_deferred();
         if self.is_ahead && self.cx.holders.is_ready() {
             self.is_ahead = false;
             self.groups.follow_all(&mut self.cx);

@@ -9,6 +9,7 @@
 //! ```
 //!
 //! Batches form by themselves: what arrives while one sync is in flight is written and synced together by the next.
+//! A frame that nobody waits for may be deferred, and then shares the sync of a later one.
 //! An append costs a copy of the body, but for long values, which log and memtable share, and a short uncontended lock; the
 //! crc is computed on the sync thread, which also encrypts if the node has a keyring.
 //! Segments are made when they are needed: the first, a short one, for the first frame, others in reserve once that one is
@@ -81,6 +82,9 @@ pub struct LogPosition(pub u64);
 impl LogPosition {
     /// Depends on nothing in the log.
     pub const NONE: Self = Self(0);
+
+    /// Behind every frame.
+    pub const MAX: Self = Self(u64::MAX);
 }
 
 /// When responses leave.

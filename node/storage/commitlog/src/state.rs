@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use super::frame::{self, Kind, SharedValue};
 use super::segment::frames_start;
-use super::{LogError, LogLocation, LogOptions, LogPosition};
+use super::{LogError, LogLocation, LogOptions, LogPosition, SyncMode};
 use crate::capture_queue::{CaptureQueue, TIME_BYTES};
 use crate::metrics::LogCounters;
 
@@ -113,6 +113,8 @@ struct Used {
 pub(super) struct State {
     pending: SyncGroup,
     next_sequence: u64,
+    /// The first pending frame, if all pending frames are deferred. The sync thread then leaves them alone.
+    deferred_from: Option<u64>,
     /// The offset of the first frame in each segment.
     frames_start: u64,
     /// `None` until the first frame asks for space: a log that nobody writes takes nothing of the disk.
@@ -196,6 +198,7 @@ impl SharedLog {
             state: Mutex::new(State {
                 pending: SyncGroup::default(),
                 next_sequence: 1,
+                deferred_from: None,
                 frames_start,
                 next_number: FIRST_NUMBER,
                 requested: 0,
@@ -243,6 +246,19 @@ impl SharedLog {
         shared: Vec<SharedValue>,
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(LogPosition, bool), LogError> {
+        self.append_frame(most, shared, false, write)
+    }
+
+    /// As [`SharedLog::append`]. With `may_defer`, a short frame gets no sync of its own in batch mode: it stays pending until
+    /// a frame follows that is not deferred, or until [`SharedLog::end_deferral`].
+    #[inline]
+    pub fn append_frame(
+        &self,
+        most: usize,
+        shared: Vec<SharedValue>,
+        may_defer: bool,
+        write: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<(LogPosition, bool), LogError> {
         let state = &mut *self.lock();
         let size = self.check_size(most, state)?;
         if let Some(cause) = &state.failure {
@@ -260,8 +276,11 @@ impl SharedLog {
         // Nothing fails from here on. Replay takes a gap in the sequences for damage.
         let sequence = state.next_sequence;
         state.next_sequence += 1;
-        let was_empty = state.pending.bytes.is_empty();
+        let deferred_from = state.deferred_from.take();
+        let is_first_due = state.pending.bytes.is_empty() || deferred_from.is_some();
         let is_long = !shared.is_empty();
+        // The archive cannot pass a frame that is pending.
+        let may_defer = may_defer && state.capturing.is_none();
         let time = state.capturing.as_mut().map(|capturing| {
             let now = capturing.capture.now();
             capturing.pending_since.get_or_insert(now);
@@ -292,14 +311,26 @@ impl SharedLog {
                 "a frame exceeds its reserved size"
             );
         });
+        // Pending frames hold memory until the sync thread takes them.
+        let is_large = is_long || state.pending.bytes.len() > PENDING_BYTES;
         let must_wake = if state.is_batching {
-            // It comes back by itself, but pending frames hold memory until then.
-            is_long || state.pending.bytes.len() > PERIODIC_BYTES
+            // It comes back by itself.
+            is_large
+        } else if may_defer && is_first_due && !is_large && self.options.sync == SyncMode::Batch {
+            state.deferred_from = deferred_from.or(Some(sequence));
+            false
         } else {
-            // The first pending frame has woken it for all that follow.
-            was_empty
+            // The first frame that is due has woken it for all that follow.
+            is_first_due
         };
         Ok((LogPosition(sequence), must_wake))
+    }
+
+    /// Makes the deferred frames due if a position needs one of them; returns whether the sync thread must be woken for that.
+    #[inline]
+    pub fn end_deferral(&self, position: LogPosition) -> bool {
+        let is_needed = |first: &mut u64| *first <= position.0;
+        self.lock().deferred_from.take_if(is_needed).is_some()
     }
 
     /// Whether a body of this many bytes would be accepted now.
@@ -516,17 +547,19 @@ impl SharedLog {
         !std::mem::replace(&mut self.lock().is_sync_requested, true)
     }
 
-    /// Takes what is pending; `into` is empty and lends its memory to the next batch. Returns whether a sync was requested,
+    /// Takes what is due; `into` is empty and lends its memory to the next batch. Returns whether a sync was requested,
     /// and who wants the frames.
     pub(super) fn take(&self, into: &mut SyncGroup) -> (bool, Option<Arc<CaptureQueue>>) {
         let state = &mut *self.lock();
         if let Some(capturing) = &mut state.capturing {
             capturing.taken_since = earlier(capturing.taken_since, capturing.pending_since.take());
         }
-        std::mem::swap(&mut state.pending, into);
+        if state.deferred_from.is_none() {
+            std::mem::swap(&mut state.pending, into);
+        }
         // After a round without frames the sync thread sleeps until it is woken, in either mode.
         state.is_batching =
-            matches!(self.options.sync, super::SyncMode::Periodic(_)) && !into.bytes.is_empty();
+            matches!(self.options.sync, SyncMode::Periodic(_)) && !into.bytes.is_empty();
         if !state.wants_spares && state.current.as_ref().is_some_and(Open::is_half_full) {
             state.wants_spares = true;
             self.allocator.wake();
@@ -565,6 +598,7 @@ impl SharedLog {
         let state = &mut *self.lock();
         let mut older = std::mem::take(batch);
         let newer = std::mem::take(&mut state.pending);
+        state.deferred_from = None;
         let moved = older.runs.split_off(failed_run);
         let Some(run) = moved.first() else {
             unreachable!("run {failed_run} of {} has failed", older.runs.len())
@@ -619,8 +653,8 @@ impl SharedLog {
     }
 }
 
-/// In periodic mode the sync thread is woken early when this much waits.
-const PERIODIC_BYTES: usize = 256 << 10;
+/// In periodic mode, and for deferred frames, the sync thread is woken early when this much waits.
+const PENDING_BYTES: usize = 256 << 10;
 
 fn fits(segment: &Segment, size: usize) -> bool {
     segment.start() + size as u64 <= segment.length

@@ -10,7 +10,7 @@ use super::capture_queue::{CaptureQueue, CapturedFrames};
 use super::cipher::FrameCipher;
 use super::frame;
 use super::state::{Run, Segment, SharedLog, SyncGroup};
-use super::{SYNC_LOG_FRAMES, SyncMode};
+use super::{LogPosition, SYNC_LOG_FRAMES, SyncMode};
 
 /// Operators set the level of these lines by this name.
 const LOGGER: &str = "node_storage::commitlog::sync";
@@ -199,6 +199,9 @@ impl SyncLoop {
     }
 
     fn work(&mut self, phase: Phase) -> Result<LoopPoll, FileError> {
+        if phase == Phase::Stopping {
+            self.log.end_deferral(LogPosition::MAX);
+        }
         let mut next = std::mem::take(&mut self.batch);
         let (is_requested, capture) = self.log.take(&mut next);
         (self.batch, self.capture) = (next, capture);

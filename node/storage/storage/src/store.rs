@@ -352,11 +352,26 @@ impl ShardStore {
     /// # Errors
     /// [`WriteError::Log`], [`WriteError::NotForData`]: nothing has changed.
     pub fn apply(&self, batch: WriteBatch) -> Result<LogPosition, WriteError> {
-        let applied = self.shard.apply(batch, &[]);
+        let applied = self.shard.apply(batch, &[], false);
         if applied.is_err() {
             self.shard.counters.rejected.add(1);
         }
         applied
+    }
+
+    /// As [`ShardStore::apply`], for a batch that is applied again from a Raft log if a crash loses it. No read waits for its
+    /// frame. That is synced with the next other frame, when somebody waits for it, or by [`ShardStore::sync_deferred`].
+    ///
+    /// # Errors
+    /// As [`ShardStore::apply`].
+    pub fn apply_recoverable(&self, batch: WriteBatch) -> Result<LogPosition, WriteError> {
+        let applied = self.shard.apply(batch, &[], true);
+        applied.inspect_err(|_| self.shard.counters.rejected.add(1))
+    }
+
+    /// Begins the sync of the frames that [`ShardStore::apply_recoverable`] has left pending.
+    pub fn sync_deferred(&self) {
+        self.shard.end_deferral(LogPosition::MAX);
     }
 
     /// As [`ShardStore::apply`], for a batch in which some mutations have their own time in the archive of writes.
@@ -369,7 +384,7 @@ impl ShardStore {
         times: &[ArchiveTime],
     ) -> Result<LogPosition, WriteError> {
         debug_assert!(times.is_sorted_by(|a, b| a.mutation < b.mutation));
-        let applied = self.shard.apply(batch, times);
+        let applied = self.shard.apply(batch, times, false);
         let position = applied.inspect_err(|_| self.shard.counters.rejected.add(1))?;
         if let Some(earliest) = times.iter().map(|one| one.time).min() {
             self.shard.log.backdate(earliest);
@@ -447,6 +462,7 @@ impl ShardStore {
             None => {
                 if !std::mem::replace(&mut counted, true) {
                     shard.log_counters.waits.add(1);
+                    shard.end_deferral(position);
                 }
                 shard.waiters.add(position, context.waker());
                 Poll::Pending

@@ -150,6 +150,35 @@ fn statements_get_the_answers_of_an_eventually_consistent_table() {
 }
 
 #[test]
+fn a_lone_write_takes_one_sync_on_each_replica() {
+    const WRITES: u64 = 50;
+    run(1, async {
+        let cluster = strong(3, 3).await;
+        let (leader, _) = leader_and_followers(&cluster);
+        let syncs = |member: &Member| -> u64 {
+            let shards = member.node.shards.iter();
+            shards
+                .map(|shard| shard.replica.store().log_counters().syncs.get())
+                .sum()
+        };
+        let write = "INSERT INTO k.t (p, v) VALUES (0, 1)";
+        leader.run(Quorum, write).await;
+        let before = Vec::from_iter(cluster.members.iter().map(syncs));
+        let start = tokio::time::Instant::now();
+        for _ in 0..WRITES {
+            leader.run(Quorum, write).await;
+            sleep(SECOND / 100).await;
+        }
+        // Each tick stores the commit index.
+        let ticks = u64::try_from(start.elapsed().as_millis() / 50).unwrap();
+        for (member, before) in cluster.members.iter().zip(before) {
+            let count = syncs(member) - before;
+            assert!(count <= WRITES + ticks + 5, "{count} in {ticks} ticks");
+        }
+    });
+}
+
+#[test]
 fn conditions_see_the_uncommitted_writes_before_them() {
     const TABLES: [&str; 2] = [
         "CREATE TABLE $.r (p int, c int, s int STATIC, v int, w int, l list<int>, PRIMARY KEY (p, c))",

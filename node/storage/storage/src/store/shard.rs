@@ -110,10 +110,12 @@ fn prefetch(memtable: &Memtable, mutations: &[(Space, Mutation)]) {
 }
 
 impl Shard {
+    /// A batch that `is_recoverable` from a Raft log gets no sync of its own, and no read waits for it.
     pub(super) fn apply(
         &self,
         mut batch: WriteBatch,
         times: &[ArchiveTime],
+        is_recoverable: bool,
     ) -> Result<LogPosition, WriteError> {
         if let Some((space, _)) = batch
             .mutations
@@ -128,10 +130,12 @@ impl Shard {
         let mut long = Vec::new();
         let (position, wake) = match batch.share_long(large_row_bytes(self.node.options.part_bytes))
         {
-            None => self.log.append(most, Vec::new(), |out| {
-                batch.encode(out);
-                ArchiveTime::encode_all(times, out);
-            })?,
+            None => self
+                .log
+                .append_frame(most, Vec::new(), is_recoverable, |out| {
+                    batch.encode(out);
+                    ArchiveTime::encode_all(times, out);
+                })?,
             Some(mut body) => {
                 ArchiveTime::encode_all(times, &mut body.bytes);
                 long = body.cells;
@@ -150,6 +154,11 @@ impl Shard {
             }
             self.counters.writes.add(1);
             self.counters.mutations.add(batch.mutations.len() as u64);
+            let mut depends_on = position;
+            if is_recoverable {
+                active.note_frame(position);
+                depends_on = LogPosition::NONE;
+            }
             if batch.mutations.len() > 1 && active.is_worth_prefetching() {
                 prefetch(&active, &batch.mutations);
             }
@@ -171,7 +180,7 @@ impl Shard {
                 let is_trimmed =
                     partitioner == Partitioner::FixedShard && !update.tombstones.is_empty();
                 self.backlog.note_write(&self.node.backlog, space, token);
-                active.merge(space, token, key, update, long, position);
+                active.merge(space, token, key, update, long, depends_on);
                 if is_trimmed {
                     active.drop_shadowed_rows(space, token);
                 }
@@ -280,6 +289,8 @@ impl Shard {
     }
 
     pub(super) fn seal_even_if_empty(&self) {
+        // The flush frees segments, for which no frame should be left pending.
+        self.end_deferral(LogPosition::MAX);
         let mut active = self.active.borrow_mut();
         let new = self.node.memtable(active.origin());
         let memtable = Arc::new(std::mem::replace(&mut *active, new));
@@ -381,6 +392,14 @@ impl Shard {
                 Err(LogError::NoSpace { cause: None }) => changed.await,
                 result => return result,
             }
+        }
+    }
+
+    /// Begins the sync of the deferred frames if a position needs one of them.
+    #[inline]
+    pub(super) fn end_deferral(&self, position: LogPosition) {
+        if self.log.end_deferral(position) {
+            self.to_sync.notify_one();
         }
     }
 

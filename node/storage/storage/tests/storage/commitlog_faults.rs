@@ -334,6 +334,38 @@ fn many_waiters_are_woken_by_few_syncs() {
 }
 
 #[test]
+fn a_recoverable_batch_shares_a_later_sync_and_holds_up_no_read() {
+    run(async {
+        let mut world = World::new(11);
+        let instance = world.boot(1).await.unwrap();
+        let store = &instance.shards[0];
+        let syncs = async || {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            store.log_counters().syncs.get()
+        };
+        let defer = |ck| store.apply_recoverable(encode(&instance, ck, 10)).unwrap();
+        let first = write(&instance, 1, 10).await;
+        // The sync thread has not gone to sleep yet, and must leave these alone.
+        defer(2);
+        defer(3);
+        assert_eq!(syncs().await, 1);
+        let (seen, output) = instance.partition(1).await.unwrap();
+        assert!(seen.rows.len() == 3 && output.depends_on <= first);
+
+        store.apply(encode(&instance, 4, 10)).unwrap();
+        assert_eq!(syncs().await, 2);
+        store.durable(defer(5)).await.unwrap();
+        assert_eq!(syncs().await, 3);
+        defer(6);
+        store.sync_deferred();
+        assert_eq!(syncs().await, 4);
+        world.cut_power(Some(instance));
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await, [1, 2, 3, 4, 5, 6]);
+    });
+}
+
+#[test]
 fn only_a_full_disk_is_called_full() {
     let cause = Some(node_env::FileError {
         operation: node_env::files::FileOperation::Create,
