@@ -53,6 +53,12 @@ fn update(update: &PartitionUpdate, table: Option<&Table>, time: WriteTime) -> P
 }
 
 pub(super) fn row(row: RowRef<'_>, table: Option<&Table>, time: WriteTime) -> RowBuf {
+    let plain = row.retime_plain(|old| later(old, time));
+    plain.unwrap_or_else(|| rebuild_row(row, table, time))
+}
+
+/// The seconds of deletion and expiry are stored relative to their write times, so these cells are encoded again.
+fn rebuild_row(row: RowRef<'_>, table: Option<&Table>, time: WriteTime) -> RowBuf {
     let mut out = RowBuilder::with_capacity([row.as_bytes().len()].into_iter());
     if let Some(marker) = row.liveness() {
         out.liveness(Liveness {
@@ -108,5 +114,41 @@ fn cell(old: CellRef<'_>, time: WriteTime) -> CellRef<'_> {
     CellRef {
         timestamp: later(old.timestamp, time),
         ..old
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_schema::ColumnNumber;
+    use cql_types::Seconds;
+
+    use super::*;
+
+    #[test]
+    fn only_a_plain_row_gets_its_time_without_being_encoded_again() {
+        let (zero, long) = (WriteTime(0), [7; 300]);
+        let cells = [
+            (CellRef::live(zero, &long), true),
+            (CellRef::live(WriteTime(1), b"b"), false),
+            (CellRef::expiring(zero, 5, Seconds(9), b"b"), false),
+            (CellRef::tombstone(zero, Seconds(4)), false),
+        ];
+        for (second, is_plain) in cells {
+            for has_marker in [false, true] {
+                let mut builder = RowBuilder::new();
+                if has_marker {
+                    builder.liveness(Liveness::non_expiring(zero));
+                }
+                builder.set(ColumnNumber(0), zero, b"a");
+                builder.cell(ColumnNumber(70), second);
+                let old = builder.finish();
+                for time in [-3, 1 << 50, 1 << 60].map(WriteTime) {
+                    let expected = is_plain.then(|| rebuild_row(old.as_ref(), None, time));
+                    assert_eq!(old.as_ref().retime_plain(|_| time), expected);
+                }
+            }
+        }
+        let empty = RowBuilder::new().finish();
+        assert_eq!(empty.as_ref().retime_plain(|_| WriteTime(1)), None);
     }
 }

@@ -3,11 +3,12 @@
 use cql_schema::ColumnNumber;
 use cql_types::WriteTime;
 
+use super::cell::Liveness;
 use super::columns::{RawColumns, split_plain};
 use super::format::{FLAG_MARKER, HEAD_SKIP_MASK, ROW_FORMAT};
 use super::front::narrow_base;
-use super::view::RowRef;
-use super::write::{HEADER_BYTES, put_head};
+use super::view::{RowBuf, RowRef};
+use super::write::{HEADER_BYTES, Header, RowWriter, put_head};
 use crate::codec::Reader;
 
 impl<'a> RowRef<'a> {
@@ -46,6 +47,33 @@ impl<'a> RowRef<'a> {
             next_number += 1;
         }
         (rest.is_empty() && next_number <= 64).then(|| (narrow_base(base), columns))
+    }
+
+    /// A copy with another write time, if the row has only one and nothing in it is deleted, expiring or a collection.
+    /// Only the header holds that time, so no cell is encoded again.
+    pub(crate) fn retime_plain(
+        self,
+        retime: impl FnOnce(WriteTime) -> WriteTime,
+    ) -> Option<RowBuf> {
+        let (header, columns) = self.as_bytes().split_first_chunk::<HEADER_BYTES>()?;
+        let [ROW_FORMAT, flags @ (0 | FLAG_MARKER), base @ ..] = *header else {
+            return None;
+        };
+        let has_marker = flags == FLAG_MARKER;
+        let has_time = has_marker || !columns.is_empty();
+        let mut raw = RawColumns::new(WriteTime(0), Reader::new(columns));
+        if !has_time || raw.any(|column| column.kind != 0) {
+            return None;
+        }
+        let time = retime(narrow_base(base));
+        let header = Header {
+            liveness: has_marker.then_some(Liveness::non_expiring(time)),
+            ..Header::default()
+        };
+        let mut out = Vec::with_capacity(self.as_bytes().len());
+        RowWriter::begin(header, time, &mut out);
+        out.extend_from_slice(columns);
+        Some(RowBuf::from_written(out))
     }
 
     /// Appends the row with only the wanted columns, if it has a marker and nothing in it is deleted, expiring or a collection.
