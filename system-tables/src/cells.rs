@@ -85,6 +85,11 @@ impl<'a> CellWriter<'a> {
         }
     }
 
+    /// Adds the row marker. Behind the cells, it would make the builder copy them and merge them again.
+    pub(crate) fn marker(&mut self) {
+        self.row.liveness(self.moment.liveness());
+    }
+
     pub(crate) fn finish(self) -> Result<RowBuilder, TableError> {
         match self.error {
             Some(error) => Err(error),

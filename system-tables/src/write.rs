@@ -44,10 +44,9 @@ impl<H: Home> Table<H> {
         self.change(key, stamp, |moment, update| {
             let clustering = clustering_key(self.schema(), |out| row.write_clustering(out))?;
             let mut cells = CellWriter::new(self.schema(), moment, absent);
+            cells.marker();
             row.write(&mut cells);
-            let mut builder = cells.finish()?;
-            builder.liveness(moment.liveness());
-            update.row(clustering, builder.finish());
+            update.row(clustering, cells.finish()?.finish());
             Ok(())
         })
     }
