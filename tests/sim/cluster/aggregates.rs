@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
-use cql_protocol::{ErrorCode, OutgoingParameters};
+use bytes::BytesMut;
+use cql_protocol::{
+    ErrorCode, FrameDecoder, Limits, OutgoingParameters, Peer, RequestEncoder, Response,
+    ResultBody, Version,
+};
 use cql_types::Consistency::{self, All, LocalQuorum, One, Quorum};
 use futures_util::future::join_all;
 use messina_tests::client::{ClientError, QueryResponse};
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 
 use super::{HEAL_TIMEOUT, Member, cluster, cluster_of, cluster_with, isolate};
@@ -318,6 +323,67 @@ fn the_statements_of_a_shard_share_its_requests() {
         assert!((7..=40).contains(&in_flight), "{in_flight}");
         for found in counts {
             assert_eq!(found.unwrap(), loaded_rows());
+        }
+    });
+}
+
+fn delay_reads(member: &Member, delay: Duration) {
+    for point in ["rpc_receive_read", "rpc_receive_digest"] {
+        member.inject(point, Action::Delay(delay));
+    }
+}
+
+/// The requests for the only shard of the second node begin together, and then wait for another replica.
+#[test]
+fn the_aggregates_of_a_connection_share_its_read_memory_on_a_replica() {
+    const COUNTS: i16 = 20;
+    run(1, async {
+        let (_network, members) = cluster(1, &[TRIPLE, &table("r.t")]).await;
+        load(&members[0], "r.t", 1).await;
+        let encoder = RequestEncoder {
+            version: Version::V4,
+            compression: None,
+        };
+        let parameters = OutgoingParameters {
+            page_size: Some(100),
+            ..OutgoingParameters::new(Quorum)
+        };
+        let mut requests = BytesMut::new();
+        encoder.startup(&mut requests, 0, &[("CQL_VERSION", "3.0.0")]);
+        for stream in 1..=COUNTS {
+            encoder.query(
+                &mut requests,
+                stream,
+                "SELECT count(*) FROM r.t",
+                &parameters,
+            );
+        }
+        let delay = Duration::from_secs(2);
+        delay_requests(&members[1..2], delay);
+        let mut connection = members[0].node.pipe(0, 1 << 20);
+        connection.write_all(&requests).await.unwrap();
+        sleep(delay * 3 / 4).await;
+        delay_reads(&members[0], delay);
+        delay_reads(&members[2], delay);
+        sleep(delay * 3 / 4).await;
+        let executor = &members[1].node.shards[0].service.executor;
+        let memory = executor.coordinator().read_memory();
+        let used = memory.used_bytes();
+        assert!((1..=memory.limit_bytes() / 4).contains(&used), "{used}");
+
+        members.iter().for_each(Member::end_injections);
+        let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
+        let (mut responses, mut answered) = (BytesMut::with_capacity(1 << 20), 0);
+        while answered < COUNTS {
+            let Some(frame) = decoder.decode(&mut responses).unwrap() else {
+                assert_ne!(connection.read_buf(&mut responses).await.unwrap(), 0);
+                continue;
+            };
+            match Response::decode(&frame).unwrap().1 {
+                Response::Result(ResultBody::Rows(_)) => answered += 1,
+                Response::Ready => {}
+                other => panic!("{other:?}"),
+            }
         }
     });
 }

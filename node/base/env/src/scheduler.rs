@@ -173,6 +173,14 @@ struct Waiter {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FlowId(u64);
 
+impl FlowId {
+    /// The number by which other shards and nodes tell it from the other flows of its shard.
+    #[must_use]
+    pub const fn number(self) -> u64 {
+        self.0
+    }
+}
+
 /// A connection or a task that takes turns.
 pub struct Flow {
     id: FlowId,
@@ -268,8 +276,12 @@ impl Scheduler {
 
     /// A new flow without a level.
     pub fn flow(&self) -> Rc<Flow> {
+        self.flow_with_id(None)
+    }
+
+    fn flow_with_id(&self, id: Option<FlowId>) -> Rc<Flow> {
         Rc::new(Flow {
-            id: FlowId(self.next_number()),
+            id: id.unwrap_or_else(|| FlowId(self.next_number())),
             class: RefCell::new(Rc::clone(&self.default)),
             used: Cell::default(),
             expected: Cell::default(),
@@ -402,13 +414,27 @@ impl Scheduler {
     ///
     /// # Cancel safety
     /// As `work`.
-    pub async fn scope<F: Future>(
+    pub fn scope<F: Future>(
         self: Rc<Self>,
         share: impl Into<Option<Arc<Share>>>,
         work: F,
+    ) -> impl Future<Output = F::Output> {
+        self.scope_as(None, share.into(), work)
+    }
+
+    /// As [`Scheduler::scope`]. With an `id`, the task takes its own turns, but shares all other limits of that flow, such as
+    /// its part of the read memory.
+    ///
+    /// # Cancel safety
+    /// As `work`.
+    pub async fn scope_as<F: Future>(
+        self: Rc<Self>,
+        id: Option<FlowId>,
+        share: Option<Arc<Share>>,
+        work: F,
     ) -> F::Output {
-        let (flow, mut work) = (self.flow(), pin!(work));
-        self.set_level(&flow, share.into());
+        let (flow, mut work) = (self.flow_with_id(id), pin!(work));
+        self.set_level(&flow, share);
         // A task has saved up nothing, because one client can begin any number of them.
         flow.used.set(flow.class.borrow().flows_now.get());
         poll_fn(|context| {

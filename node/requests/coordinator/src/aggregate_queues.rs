@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_mutation::{Partitions, ReadCommand};
-use cql_types::ShardId;
+use cql_types::{HostId, ShardId};
 use node_env::Deadline;
-use node_env::scheduler::Share;
+use node_env::scheduler::{FlowId, Share};
 use node_replica::LocalShards;
 use node_replica::messages::aggregate::{AggregateRequest, AggregateResponse};
 use node_rpc::{Handlers, Reply, verb};
@@ -25,6 +25,10 @@ pub(crate) const REQUESTS_MAX: usize = 1_024;
 /// A request on its way to its shard.
 pub(crate) struct AggregateJob {
     pub(crate) request: AggregateRequest,
+    /// The node that has sent it, unless that is this one.
+    pub(crate) from: Option<HostId>,
+    /// The flow of its client's connection, if that is on the shard that serves it.
+    pub(crate) flow: Option<FlowId>,
     /// The service level of its client.
     pub(crate) share: Option<Arc<Share>>,
     pub(crate) deadline: Deadline,
@@ -52,8 +56,9 @@ impl AggregateQueues {
                 return Reply::Now(Err("the request is malformed".to_owned()));
             };
             let (queues, local, deadline) = (queues.clone(), Rc::clone(&local), call.deadline);
+            let from = Some(call.from.host_id);
             Reply::later(async move {
-                let response = queues.ask_owner(&local, request, deadline).await;
+                let response = queues.ask_owner(&local, from, request, deadline).await;
                 response.map(|response| Bytes::from(response.to_bytes()))
             })
         })
@@ -63,15 +68,20 @@ impl AggregateQueues {
     pub(crate) async fn ask_owner(
         &self,
         local: &LocalShards,
+        from: Option<HostId>,
         request: AggregateRequest,
         deadline: Deadline,
     ) -> Result<AggregateResponse, String> {
         // Any shard can serve it, so a tablet that has just moved is no error.
         let shard = owner(local, &request.command).unwrap_or_else(|| local.shard());
         let (reply, response) = oneshot::channel();
+        let scheduler = &local.shard_client().scheduler;
+        let is_own = from.is_none() && shard == local.shard();
         let job = AggregateJob {
             request,
-            share: local.shard_client().scheduler.current(),
+            from,
+            flow: scheduler.current_flow().filter(|_| is_own),
+            share: scheduler.current(),
             deadline,
             reply,
         };

@@ -12,6 +12,7 @@ use cql_types::{Consistency, HostId, length_u32, length_usize};
 use futures_util::{TryStreamExt as _, stream};
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
+use node_env::scheduler::FlowId;
 use node_replica::messages::aggregate::{AggregateRequest, AggregateResponse, PageCounts};
 use node_replica::{ReadError, ShardView};
 use node_rpc::{CallError, RemoteError, verb};
@@ -28,7 +29,7 @@ use crate::plan::ReadPath;
 /// The most bytes of the requests that a shard has in flight. Commands with long filters get fewer.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 
-/// A shard has so many requests in flight for each shard of the cluster. Each is a flow, so more would crowd out other clients.
+/// A shard has so many requests in flight for each shard of the cluster. Each takes its own turns, so more would crowd out other clients.
 const REQUESTS_PER_SHARD: usize = 8;
 
 /// A replica gets no more time for a request, however long the statement's timeout is.
@@ -281,10 +282,13 @@ impl Progress<'_> {
         // The state must not be held while the request runs, since topology changes wait for it.
         let (request, is_here) = {
             let state = local.state();
+            let flow = coordinator.scheduler().current_flow();
             let request = AggregateRequest {
                 level: plan.options.level,
                 is_traced: trace.is_some(),
                 table_version: plan.aggregates.table().version,
+                shard: local.shard(),
+                flow: flow.map_or(0, FlowId::number),
                 topology_version: state.topology.version,
                 truncation: state.last_truncation([plan.command.table]),
                 aggregates: plan.aggregates.as_bytes().to_vec(),
@@ -295,7 +299,7 @@ impl Progress<'_> {
         let deadline = Deadline::after(plan.request_time());
         let mut response = if is_here {
             let queues = &coordinator.aggregate_queues;
-            queues.ask_owner(local, request, deadline).await?
+            queues.ask_owner(local, None, request, deadline).await?
         } else {
             self.ask_node(host, &request.to_bytes(), deadline).await?
         };

@@ -1,14 +1,15 @@
 //! The verb `aggregate`: a replica coordinates the read of a token range, and returns the partial states of aggregates.
 //!
 //! ```text
-//! consistency level u16    is traced u8    version of the table 16    length u16    aggregates    a request of `read`
+//! consistency level u16    is traced u8    version of the table 16    shard u32    flow u64
+//! length u16    aggregates    a request of `read`
 //! ```
 //!
 //! Numbers are little-endian. The response is CBOR. A failure has no encoding, since the sender then reads the range itself.
 
 use bytes::Buf as _;
 use cql_mutation::{PageLimit, Partitions, ReadCommand};
-use cql_types::{Consistency, Uuid, WriteTime};
+use cql_types::{Consistency, ShardId, Uuid, WriteTime};
 use node_rpc::body;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,10 @@ pub struct AggregateRequest {
     pub is_traced: bool,
     /// The aggregates name the columns of this version.
     pub table_version: Uuid,
+    /// The sender's shard that has the client's connection.
+    pub shard: ShardId,
+    /// The number of that connection's flow on its shard.
+    pub flow: u64,
     /// The version of the topology that the sender knows.
     pub topology_version: i64,
     /// The last truncation of the table that the sender knows.
@@ -71,6 +76,8 @@ impl AggregateRequest {
         let mut out = self.level.code().to_le_bytes().to_vec();
         out.push(u8::from(self.is_traced));
         out.extend_from_slice(self.table_version.as_bytes());
+        out.extend(self.shard.0.to_le_bytes());
+        out.extend(self.flow.to_le_bytes());
         out.extend(length.to_le_bytes());
         out.extend_from_slice(&self.aggregates);
         out.extend(read::encode(version, truncation, &self.command, |_| true));
@@ -83,6 +90,8 @@ impl AggregateRequest {
         let level = Consistency::from_code(bytes.try_get_u16_le().ok()?)?;
         let is_traced = bytes.try_get_u8().ok()? != 0;
         let table_version = Uuid::from_u128(bytes.try_get_u128().ok()?);
+        let shard = ShardId(bytes.try_get_u32_le().ok()?);
+        let flow = bytes.try_get_u64_le().ok()?;
         let length = usize::from(bytes.try_get_u16_le().ok()?);
         let (aggregates, rest) = bytes.split_at_checked(length)?;
         let read = read::decode(rest).ok()?;
@@ -102,6 +111,8 @@ impl AggregateRequest {
             level,
             is_traced,
             table_version,
+            shard,
+            flow,
             topology_version: read.version,
             truncation: read.truncation,
             aggregates: aggregates.to_vec(),
@@ -143,13 +154,21 @@ mod tests {
             level: Consistency::LocalQuorum,
             is_traced: true,
             table_version: Uuid::from_u128(7),
+            shard: ShardId(1),
+            flow: 2,
             topology_version: 3,
             truncation: WriteTime(9),
             aggregates: vec![1, 0, 0, 0],
             command,
         };
         let bytes = request.to_bytes();
-        let head: [&[u8]; 4] = [&[6, 0, 1], &[0; 15], &[7, 4, 0], &[1, 0, 0, 0, 0xff, 3]];
+        let head: [&[u8]; 5] = [
+            &[6, 0, 1],
+            &[0; 15],
+            &[7, 1, 0, 0, 0],
+            &[2, 0, 0, 0, 0, 0, 0, 0],
+            &[4, 0, 1, 0, 0, 0, 0xff, 3],
+        ];
         assert!(bytes.starts_with(&head.concat()));
         assert_eq!(
             AggregateRequest::from_bytes(&bytes).as_ref(),
