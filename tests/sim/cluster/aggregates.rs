@@ -387,3 +387,50 @@ fn the_aggregates_of_a_connection_share_its_read_memory_on_a_replica() {
         }
     });
 }
+
+#[test]
+fn the_coordinator_does_not_wait_out_the_timeout_of_a_node_that_hangs() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        delay_requests(&members[1..2], Duration::from_secs(60));
+        let counting = timeout(Duration::from_secs(5), count(&members[0], One, "s.t"));
+        assert_eq!(counting.await.unwrap().unwrap(), loaded_rows());
+        // Its only shard has got two ranges, and no further one.
+        assert!((1..=2).contains(&delayed_requests(&members[1..2])));
+    });
+}
+
+/// The reads hang only from the end of the first page until shortly before the coordinator's own page times out.
+#[test]
+fn a_serial_scan_takes_over_if_a_page_times_out() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        let forever = Duration::from_secs(60);
+        delay_requests(&members[1..2], forever);
+        let hanging = async {
+            sleep(Duration::from_secs(1)).await;
+            delay_reads(&members[1], forever);
+            sleep(Duration::from_secs(11)).await;
+            members[1].end_injections();
+        };
+        let (found, ()) = tokio::join!(count(&members[0], One, "s.t"), hanging);
+        assert_eq!(found.unwrap(), loaded_rows());
+    });
+}
+
+#[test]
+fn an_aggregate_finishes_beside_a_node_that_is_a_second_late() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TRIPLE, &table("r.t")]).await;
+        load(&members[0], "r.t", 1).await;
+        let delay = Duration::from_secs(1);
+        delay_requests(&members[2..], delay);
+        delay_reads(&members[2], delay);
+        for level in [One, Quorum, All] {
+            let found = count(&members[0], level, "r.t").await;
+            assert_eq!(found.unwrap(), loaded_rows());
+        }
+    });
+}

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  parallel ─ a tablet's range ─► verb `aggregate`, or this node ─► AggregateQueues ─► service ─► pages
-//!     └ if that fails ────────────────────────────────────────────────────────────────────────► pages
+//!     └ if that fails or is late ──────────────────────────────────────────────────────────────► pages
 //! ```
 //!
 //! The shard that gets a range reads it as any coordinator does, so consistency levels, read repair, Raft barriers and tablet

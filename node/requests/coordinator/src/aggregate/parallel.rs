@@ -1,7 +1,7 @@
 //! Sends the ranges of an aggregate to their shards, and merges the partial states.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
@@ -34,6 +34,12 @@ const REQUESTS_PER_SHARD: usize = 8;
 
 /// A replica gets no more time for a request, however long the statement's timeout is.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// A request is late after its time divided by this. A replica begins no page after a quarter, so it is rarely late if it is well.
+const LATE_DIVISOR: u32 = 3;
+
+/// For so long a statement sends nothing to a node that was late or has not responded.
+const NODE_BACKOFF: Duration = Duration::from_secs(10);
 
 /// Whether other shards or nodes could aggregate the rows of a command behind its first page.
 #[must_use]
@@ -78,7 +84,7 @@ impl ParallelAggregation<'_> {
     /// The states of all further rows. `None` if it was stopped, or only a serial scan tells what the client must get.
     ///
     /// # Errors
-    /// A page that no replica has aggregated could not be read from this shard either.
+    /// A page that no replica has aggregated could not be read from this shard either, and a serial scan would fail too.
     ///
     /// # Cancel safety
     /// Safe; the other shards and nodes stop.
@@ -88,19 +94,24 @@ impl ParallelAggregation<'_> {
             requests_max: self.requests_max(),
             states: RefCell::new(self.aggregates.empty_states()),
             tombstones: RefCell::default(),
-            unreachable: RefCell::default(),
+            avoided: RefCell::default(),
             fallback: Semaphore::new(1),
         };
         let finished = progress.aggregate_all().await;
-        match finished {
-            Ok(()) => Ok(Some(progress.states.into_inner())),
-            Err(AggregateError::Read(error)) => Err(error),
-            Err(AggregateError::NeedsSerialScan(why)) => {
-                let activity = || format!("Beginning again with a serial scan, because {why}");
-                self.coordinator.note(activity);
-                Ok(None)
-            }
-        }
+        let why = match finished {
+            Ok(()) => return Ok(Some(progress.states.into_inner())),
+            // A serial scan joins neighbouring tablets, so it may ask other replicas. It also needs less memory.
+            Err(AggregateError::Read(
+                ReadError::Timeout(_)
+                | ReadError::TooFewResponses { .. }
+                | ReadError::Overloaded(_),
+            )) => "a page has not got its responses or its memory",
+            Err(AggregateError::Read(error)) => return Err(error),
+            Err(AggregateError::NeedsSerialScan(why)) => why,
+        };
+        let activity = || format!("Beginning again with a serial scan, because {why}");
+        self.coordinator.note(activity);
+        Ok(None)
     }
 
     fn check_tombstones(&self, bound: &TombstoneBound) -> Result<(), AggregateError> {
@@ -171,8 +182,8 @@ struct Progress<'p> {
     states: RefCell<PartialStates>,
     /// The tombstone bounds of the finished ranges, by rank.
     tombstones: RefCell<BTreeMap<usize, TombstoneBound>>,
-    /// The nodes that have not responded to a call. The failure detector takes longer to miss them.
-    unreachable: RefCell<BTreeSet<HostId>>,
+    /// The nodes that were late or have not responded, and until when they get no requests. The failure detector may not miss them.
+    avoided: RefCell<BTreeMap<HostId, Deadline>>,
     /// This shard reads one range at a time, so that it needs no more memory than for a serial scan.
     fallback: Semaphore,
 }
@@ -255,27 +266,65 @@ impl Progress<'_> {
                 return Box::pin(self.fall_back(range, resume, why, permit.ok())).await;
             }
         };
-        let asked = Box::pin(self.ask_replica(range, resume)).await;
-        drop(request);
-        match asked {
-            Ok(partial) => Ok(partial),
-            Err(why) => {
-                let permit = self.fallback.acquire().await;
-                Box::pin(self.fall_back(range, resume, &why, permit.ok())).await
+        let token = resume.map_or(range.first, |at| at.token);
+        let Some(host) = self.with_placement(|placement| placement.host_for(range, token)) else {
+            drop(request);
+            return self
+                .fall_back_in_turn(range, resume, "no replica can take it")
+                .await;
+        };
+        Box::pin(self.ask_or_fall_back(host, range, resume, request.ok())).await
+    }
+
+    /// Asks a replica. If that is late, this shard reads the same pages too, and the first result counts.
+    async fn ask_or_fall_back(
+        &self,
+        host: HostId,
+        range: &TokenRange,
+        resume: Option<&Position>,
+        request: Option<SemaphorePermit<'_>>,
+    ) -> Result<Partial, AggregateError> {
+        let mut asking = Box::pin(async move {
+            let asked = self.ask_replica(host, range, resume).await;
+            drop(request);
+            asked
+        });
+        let late = Deadline::after(self.plan.request_time() / LATE_DIVISOR);
+        let in_time = late.run(asking.as_mut()).await;
+        match in_time {
+            Ok(Ok(partial)) => return Ok(partial),
+            Ok(Err(why)) => {
+                drop(asking);
+                return self.fall_back_in_turn(range, resume, &why).await;
             }
+            Err(_) => {}
+        }
+        tokio::select! {
+            biased;
+            Ok(partial) = asking => Ok(partial),
+            read = self.fall_back_in_turn(range, resume, "its replica is late") => {
+                self.avoid(host);
+                read
+            }
+        }
+    }
+
+    /// This node is never avoided, because a scan at ONE must read its own replicas.
+    fn avoid(&self, host: HostId) {
+        if host != self.plan.coordinator.state().local.host_id {
+            let until = Deadline::after(NODE_BACKOFF);
+            self.avoided.borrow_mut().insert(host, until);
         }
     }
 
     /// Has the shard of a replica add up the next pages of a range.
     async fn ask_replica(
         &self,
+        host: HostId,
         range: &TokenRange,
         resume: Option<&Position>,
     ) -> Result<Partial, String> {
         let (plan, coordinator) = (self.plan, self.plan.coordinator);
-        let token = resume.map_or(range.first, |at| at.token);
-        let host = self.with_placement(|placement| placement.host_for(range, token));
-        let host = host.ok_or("no replica can take it")?;
         let local = &coordinator.local;
         let trace = local.tracer().current();
         let trace = trace.map(|trace| (trace.elapsed(), trace));
@@ -323,12 +372,22 @@ impl Progress<'_> {
         let response = remote.call(host, &verb::AGGREGATE, request, deadline).await;
         let response = response.map_err(|error| {
             if !matches!(error, CallError::Remote(RemoteError::Rejected(_))) {
-                self.unreachable.borrow_mut().insert(host);
+                self.avoid(host);
             }
             format!("node {host} has failed: {error}")
         })?;
         AggregateResponse::from_bytes(&response)
             .ok_or_else(|| format!("the response of node {host} is malformed"))
+    }
+
+    async fn fall_back_in_turn(
+        &self,
+        range: &TokenRange,
+        resume: Option<&Position>,
+        why: &str,
+    ) -> Result<Partial, AggregateError> {
+        let permit = self.fallback.acquire().await;
+        Box::pin(self.fall_back(range, resume, why, permit.ok())).await
     }
 
     /// Reads the next pages of a range as a serial scan does, so that an error is the one which that would give.
@@ -350,9 +409,10 @@ impl Progress<'_> {
 
     fn with_placement<T>(&self, choose: impl FnOnce(&Placement<'_>) -> T) -> T {
         let coordinator = self.plan.coordinator;
-        let (state, unreachable) = (coordinator.state(), self.unreachable.borrow());
+        let (state, avoided) = (coordinator.state(), self.avoided.borrow());
         let is_usable = |host: HostId| {
-            coordinator.writer.remote.is_up(&state, host) && !unreachable.contains(&host)
+            coordinator.writer.remote.is_up(&state, host)
+                && avoided.get(&host).is_none_or(|until| until.has_passed())
         };
         choose(&Placement {
             state: &state,
