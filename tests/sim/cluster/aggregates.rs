@@ -434,3 +434,27 @@ fn an_aggregate_finishes_beside_a_node_that_is_a_second_late() {
         }
     });
 }
+
+#[test]
+fn explain_says_what_runs_in_parallel() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        let keys = Vec::from_iter((0..20).map(|p: i32| p.to_string())).join(", ");
+        let by_keys = format!("count(*) FROM s.t WHERE p IN ({keys})");
+        for (rest, expected) in [
+            ("count(*) FROM s.t", Some("after the first page")),
+            ("sum(f) FROM s.t", Some("several token ranges")),
+            ("p FROM s.t", Some("several token ranges")),
+            (by_keys.as_str(), Some("several partitions")),
+            ("count(*) FROM s.t WHERE p = 1", None),
+            ("p FROM s.t WHERE token(p) > 1 AND token(p) < 9", None),
+        ] {
+            let explain = format!("EXPLAIN SELECT {rest}");
+            let response = select(&members[0], One, &explain).await.unwrap();
+            let cells = response.cells().into_iter().flatten().flatten();
+            let text = String::from_utf8(Vec::from_iter(cells.flatten())).unwrap();
+            let row = format!("parallel: {}", expected.unwrap_or(""));
+            assert_eq!(text.contains(&row), expected.is_some(), "{text}");
+        }
+    });
+}

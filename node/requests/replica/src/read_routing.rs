@@ -194,6 +194,12 @@ pub(crate) fn split(
 pub struct RoutedParts(pub(crate) VecDeque<RoutedPart>);
 
 impl RoutedParts {
+    /// The number of parts.
+    #[must_use]
+    pub fn part_count(&self) -> usize {
+        self.0.len()
+    }
+
     /// The replicas of each part that no shard of this node answers alone.
     pub fn hosts(&self) -> impl Iterator<Item = &ReadHosts> {
         self.0

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use cql_mutation::{DirectRead, LiveRowSink, Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Consistency, ShardId, Token};
+use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::{
     Fallback, LogPosition, PointError, PointRead, Read, ReadDeadline, ReadError, ReadPage,
-    ReplicaRequest, RequestContext, ShardResult, ShardView, check_tombstones,
+    ReplicaRequest, RequestContext, ShardResult, ShardView, check_tombstones, route_read,
 };
 use system_tables::system::batchlog_v2;
 
@@ -37,6 +38,27 @@ impl Coordinator {
         level: Consistency,
     ) -> Result<ReadPath<'p>, ReadError> {
         plan_read(self.planner(state), table, command, level)
+    }
+
+    /// Whether this shard may ask for several parts of a page at once. How many it asks for depends on the rows that it finds.
+    #[must_use]
+    pub fn may_read_in_waves(
+        &self,
+        state: &ShardView,
+        table: &Table,
+        command: &ReadCommand,
+        level: Consistency,
+    ) -> bool {
+        let Ok(ReadPath::Paged(replicas)) = self.plan_read(state, table, command, level) else {
+            return false;
+        };
+        let parts = route_read(state, table, command, replicas.scope());
+        let parts = parts.map_or(0, |parts| parts.part_count());
+        match command.partitions {
+            Partitions::Keys(_) => parts > 1 && state.feature_enabled(ClusterFeature::FINALIZED),
+            // The first range is read alone.
+            Partitions::Range { .. } => parts > 2,
+        }
     }
 
     /// Reads a page, wherever the partitions are; inline if this shard can do it in one poll.

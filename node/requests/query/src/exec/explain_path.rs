@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use cql_mutation::{Mutation, PartitionUpdate, Partitions};
-use cql_plan::{ReadBeforeWrite, Writes};
-use node_coordinator::{Coordinator, ShardView, plan_list_write};
+use cql_mutation::{Mutation, PartitionUpdate, Partitions, ReadCommand};
+use cql_plan::{RangeAggregates, ReadBeforeWrite, ReadPlan, Writes};
+use cql_types::Consistency;
+use node_coordinator::{Coordinator, ShardView, can_aggregate_in_parallel, plan_list_write};
 
 use super::bound::Bound;
 use super::read::read_level;
@@ -22,8 +23,11 @@ pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String
         Bound::Read(read) => {
             let (command, reply) = &**read;
             let level = read_level(coordinator, state, command, reply.options.level);
-            let table = reply.select.plan.table();
-            vec![line(coordinator.plan_read(state, table, command, level))]
+            let plan = &reply.select.plan;
+            let path = coordinator.plan_read(state, plan.table(), command, level);
+            let mut lines = vec![line(path)];
+            lines.extend(parallel_line(coordinator, state, plan, command, level));
+            lines
         }
         Bound::Feed(_) => {
             vec![
@@ -55,6 +59,30 @@ pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String
         }
         Bound::Utility(..) | Bound::Explain(..) => Vec::new(),
     }
+}
+
+/// The row that says what a read does in parallel. It is no part of `path:`, whose text traces have too.
+fn parallel_line(
+    coordinator: &Coordinator,
+    state: &ShardView,
+    plan: &ReadPlan,
+    command: &ReadCommand,
+    level: Consistency,
+) -> Option<String> {
+    let table = plan.table();
+    let what = if plan.is_aggregate()
+        && can_aggregate_in_parallel(coordinator, state, table, command, level)
+        && RangeAggregates::of(plan).is_some()
+    {
+        "after the first page, the shards of the replicas aggregate their tablets"
+    } else if !coordinator.may_read_in_waves(state, table, command, level) {
+        return None;
+    } else if matches!(command.partitions, Partitions::Keys(_)) {
+        "several partitions are read at once, as far as the page has room"
+    } else {
+        "several token ranges are read at once, as far as the page has room"
+    };
+    Some(format!("parallel: {what}"))
 }
 
 fn transaction_line(partitions: usize, writes: bool) -> String {
