@@ -43,6 +43,10 @@ pub(crate) fn read_raw_rows<'k>(
     if has_statics && head.has_large_static_row() {
         return Ok(None);
     }
+    // The caller counts on the filters, but each row would cost a scan for the stored range deletions.
+    if found_max == 0 && head.stored_ranges == RangeChunks::Present {
+        return Ok(None);
+    }
     let mut found = PartitionUpdate {
         deletion: head.deletion,
         static_row: head.static_row.take().filter(|_| has_statics),

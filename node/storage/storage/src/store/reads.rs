@@ -199,7 +199,7 @@ impl ShardStore {
 
     /// Reads rows of a partition in this turn, including tombstones, for a caller that has no command. The keys ascend. `None` if a row
     /// is large or needs the disk, or more than `found_max` rows exist; that takes [`ShardStore::read`]. Of a long row it may leave
-    /// out the cells that `wanted` lacks.
+    /// out the cells that `wanted` lacks. With a `found_max` of 0 it is also `None` if the partition has flushed range deletions.
     ///
     /// # Errors
     /// The engine's.

@@ -66,7 +66,9 @@ fn new_rows_under_a_later_deletion_get_no_view_rows(
             shard.replica.store().flush().await.unwrap();
         }
         let rows = (0..20).map(|c| format!("{} USING TIMESTAMP 10", insert(0, c, 1)));
-        assert_eq!(general_reads(member, rows).await, 0);
+        // One scan finds the flushed ranges of all rows.
+        let scans = u64::from(is_flushed && !range.is_empty());
+        assert_eq!(general_reads(member, rows).await, scans);
         cluster.assert_views_equal_base().await;
     });
 }
