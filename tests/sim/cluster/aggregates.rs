@@ -458,3 +458,18 @@ fn explain_says_what_runs_in_parallel() {
         }
     });
 }
+
+#[test]
+fn a_late_node_still_counts_if_it_refuses_the_coordinators_reads() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        delay_requests(&members[1..2], Duration::from_secs(5));
+        let refusing = async {
+            sleep(Duration::from_secs(1)).await;
+            members[1].inject("rpc_receive_read", Action::Fail);
+        };
+        let (found, ()) = tokio::join!(count(&members[0], One, "s.t"), refusing);
+        assert_eq!(found.unwrap(), loaded_rows());
+    });
+}

@@ -3,12 +3,14 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::pin::pin;
 use std::time::Duration;
 
 use cql_mutation::{Partitions, Position, ReadCommand, ReadStats};
 use cql_plan::{PartialStates, RangeAggregates};
 use cql_schema::{KeyspaceKind, Table};
 use cql_types::{Consistency, HostId, length_u32, length_usize};
+use futures_util::future::{Either, select};
 use futures_util::{TryStreamExt as _, stream};
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
@@ -276,7 +278,7 @@ impl Progress<'_> {
         Box::pin(self.ask_or_fall_back(host, range, resume, request.ok())).await
     }
 
-    /// Asks a replica. If that is late, this shard reads the same pages too, and the first result counts.
+    /// Asks a replica. If that is late, this shard reads the same pages too, and the first success counts.
     async fn ask_or_fall_back(
         &self,
         host: HostId,
@@ -299,10 +301,15 @@ impl Progress<'_> {
             }
             Err(_) => {}
         }
-        tokio::select! {
-            biased;
-            Ok(partial) = asking => Ok(partial),
-            read = self.fall_back_in_turn(range, resume, "its replica is late") => {
+        let reading = pin!(self.fall_back_in_turn(range, resume, "its replica is late"));
+        match select(asking, reading).await {
+            Either::Left((Ok(partial), _)) => Ok(partial),
+            Either::Left((Err(_), reading)) => reading.await,
+            // A busy replica may refuse the second read, and still finish the first.
+            Either::Right((Err(AggregateError::Read(error)), asking)) => {
+                asking.await.map_err(|_| AggregateError::Read(error))
+            }
+            Either::Right((read, _)) => {
                 self.avoid(host);
                 read
             }
