@@ -473,3 +473,26 @@ fn a_late_node_still_counts_if_it_refuses_the_coordinators_reads() {
         assert_eq!(found.unwrap(), loaded_rows());
     });
 }
+
+/// The requests for the second shard wait for memory until they are late.
+#[test]
+fn a_busy_node_does_not_read_its_own_ranges_twice() {
+    run(1, async {
+        let (_network, members) = cluster_of(1, 1, &[SINGLE, &table("s.t")]).await;
+        load(&members[0], "s.t", 1).await;
+        let executor = &members[0].node.shards[1].service.executor;
+        let memory = executor.coordinator().read_memory();
+        let all = memory.try_acquire(memory.limit_bytes() - memory.used_bytes());
+        assert!(all.is_some());
+        let releasing = async move {
+            sleep(Duration::from_secs(4)).await;
+            drop(all);
+        };
+        let explain = "EXPLAIN ANALYZE SELECT count(*) FROM s.t";
+        let (response, ()) = tokio::join!(select(&members[0], One, explain), releasing);
+        let cells = response.unwrap().cells().into_iter().flatten().flatten();
+        let text = String::from_utf8(Vec::from_iter(cells.flatten())).unwrap();
+        assert!(text.contains("token ranges in parallel"), "{text}");
+        assert!(!text.contains("Reading a token range from this"), "{text}");
+    });
+}

@@ -278,7 +278,7 @@ impl Progress<'_> {
         Box::pin(self.ask_or_fall_back(host, range, resume, request.ok())).await
     }
 
-    /// Asks a replica. If that is late, this shard reads the same pages too, and the first success counts.
+    /// Asks a replica. If another node is late, this shard reads the same pages too, and the first success counts.
     async fn ask_or_fall_back(
         &self,
         host: HostId,
@@ -291,8 +291,13 @@ impl Progress<'_> {
             drop(request);
             asked
         });
-        let late = Deadline::after(self.plan.request_time() / LATE_DIVISOR);
-        let in_time = late.run(asking.as_mut()).await;
+        // This node is late because it is busy, and a second read would only add to that.
+        let in_time = if self.is_here(host) {
+            Ok(asking.as_mut().await)
+        } else {
+            let late = Deadline::after(self.plan.request_time() / LATE_DIVISOR);
+            late.run(asking.as_mut()).await
+        };
         match in_time {
             Ok(Ok(partial)) => return Ok(partial),
             Ok(Err(why)) => {
@@ -316,9 +321,13 @@ impl Progress<'_> {
         }
     }
 
+    fn is_here(&self, host: HostId) -> bool {
+        host == self.plan.coordinator.state().local.host_id
+    }
+
     /// This node is never avoided, because a scan at ONE must read its own replicas.
     fn avoid(&self, host: HostId) {
-        if host != self.plan.coordinator.state().local.host_id {
+        if !self.is_here(host) {
             let until = Deadline::after(NODE_BACKOFF);
             self.avoided.borrow_mut().insert(host, until);
         }
