@@ -47,6 +47,13 @@ fn is_current(
     })
 }
 
+/// Whether the tablet of a row has several replicas. Clients of an only replica expect its reads at `ONE` to see every
+/// acknowledged write, also just after a crash.
+fn is_replicated(state: &ShardView, mutation: &Mutation) -> bool {
+    let route = state.route(mutation.table);
+    route.is_some_and(|route| route.tablet(mutation.token).replicas.len() > 1)
+}
+
 /// The mutations keep their positions, because these tables have no Paxos state.
 fn batch_of(
     state: &ShardView,
@@ -157,7 +164,10 @@ impl Frames {
             }
             if !dated.is_empty() && store.is_archived() {
                 store.apply_dated(batch_of(&state, frame, assigned)?, &dated)?;
-            } else if is_recoverable && !frame.is_empty() {
+            } else if is_recoverable
+                && !frame.is_empty()
+                && frame.iter().all(|one| is_replicated(&state, one))
+            {
                 debug_assert!(
                     state.knows_columns(&frame),
                     "an entry has a column or field that this node has not applied"

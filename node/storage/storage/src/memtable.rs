@@ -159,7 +159,7 @@ impl Memtable {
         self.merge(space, token, key, update, long, position);
     }
 
-    /// As [`Memtable::apply`], for an update whose long values were taken out. With [`LogPosition::NONE`], no read waits for it.
+    /// As [`Memtable::apply`], for an update whose long values were taken out.
     pub(crate) fn merge(
         &mut self,
         space: Space,
@@ -261,7 +261,7 @@ impl Memtable {
         change: impl FnOnce(&mut Partition) -> (usize, usize),
     ) {
         debug_assert!(
-            self.last <= position || position == LogPosition::NONE,
+            self.last <= position,
             "log position regressed from {:?} to {position:?}",
             self.last
         );
@@ -456,8 +456,8 @@ impl Memtable {
         self.last
     }
 
-    /// Notes a frame of its log that no partition depends on.
-    pub(crate) fn note_frame(&mut self, position: LogPosition) {
+    /// Notes a frame of its log that has no mutation.
+    pub(crate) fn note_empty_frame(&mut self, position: LogPosition) {
         self.last = self.last.max(position);
     }
 

@@ -359,8 +359,8 @@ impl ShardStore {
         applied
     }
 
-    /// As [`ShardStore::apply`], for a batch that is applied again from a Raft log if a crash loses it. No read waits for its
-    /// frame. That is synced with the next other frame, when somebody waits for it, or by [`ShardStore::sync_deferred`].
+    /// As [`ShardStore::apply`], for a batch that is applied again from a Raft log if a crash loses it. Its frame
+    /// is synced with the next other frame, when somebody waits for it, or by [`ShardStore::sync_deferred`].
     ///
     /// # Errors
     /// As [`ShardStore::apply`].

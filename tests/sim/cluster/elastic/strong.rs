@@ -179,6 +179,24 @@ fn a_lone_write_takes_one_sync_on_each_replica() {
 }
 
 #[test]
+fn an_only_replica_syncs_applied_rows_at_once() {
+    run(1, async {
+        let cluster = strong(1, 1).await;
+        let member = &cluster.members[0];
+        for _ in 0..20 {
+            member
+                .run(Quorum, "INSERT INTO k.t (p, v) VALUES (0, 1)")
+                .await;
+            sleep(SECOND / 100).await;
+            for shard in &member.node.shards {
+                let store = shard.replica.store();
+                assert!(store.is_durable(store.status().accepted));
+            }
+        }
+    });
+}
+
+#[test]
 fn conditions_see_the_uncommitted_writes_before_them() {
     const TABLES: [&str; 2] = [
         "CREATE TABLE $.r (p int, c int, s int STATIC, v int, w int, l list<int>, PRIMARY KEY (p, c))",

@@ -137,7 +137,7 @@ impl Shard {
             let write = |out: &mut Vec<u8>| empty.encode(out);
             if let Ok((position, _)) = self.log.append(empty.encoded_len(), Vec::new(), write) {
                 self.to_sync.notify_one();
-                self.active.borrow_mut().note_frame(position);
+                self.active.borrow_mut().note_empty_frame(position);
                 self.seal_even_if_empty();
                 renewed = position;
             }

@@ -110,7 +110,7 @@ fn prefetch(memtable: &Memtable, mutations: &[(Space, Mutation)]) {
 }
 
 impl Shard {
-    /// A batch that `is_recoverable` from a Raft log gets no sync of its own, and no read waits for it.
+    /// A batch that `is_recoverable` from a Raft log gets no sync of its own until somebody waits for it.
     pub(super) fn apply(
         &self,
         mut batch: WriteBatch,
@@ -154,11 +154,6 @@ impl Shard {
             }
             self.counters.writes.add(1);
             self.counters.mutations.add(batch.mutations.len() as u64);
-            let mut depends_on = position;
-            if is_recoverable {
-                active.note_frame(position);
-                depends_on = LogPosition::NONE;
-            }
             if batch.mutations.len() > 1 && active.is_worth_prefetching() {
                 prefetch(&active, &batch.mutations);
             }
@@ -180,7 +175,7 @@ impl Shard {
                 let is_trimmed =
                     partitioner == Partitioner::FixedShard && !update.tombstones.is_empty();
                 self.backlog.note_write(&self.node.backlog, space, token);
-                active.merge(space, token, key, update, long, depends_on);
+                active.merge(space, token, key, update, long, position);
                 if is_trimmed {
                     active.drop_shadowed_rows(space, token);
                 }

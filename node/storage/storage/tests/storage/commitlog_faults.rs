@@ -334,7 +334,7 @@ fn many_waiters_are_woken_by_few_syncs() {
 }
 
 #[test]
-fn a_recoverable_batch_shares_a_later_sync_and_holds_up_no_read() {
+fn a_recoverable_batch_shares_a_later_sync() {
     run(async {
         let mut world = World::new(11);
         let instance = world.boot(1).await.unwrap();
@@ -344,13 +344,13 @@ fn a_recoverable_batch_shares_a_later_sync_and_holds_up_no_read() {
             store.log_counters().syncs.get()
         };
         let defer = |ck| store.apply_recoverable(encode(&instance, ck, 10)).unwrap();
-        let first = write(&instance, 1, 10).await;
+        write(&instance, 1, 10).await;
         // The sync thread has not gone to sleep yet, and must leave these alone.
         defer(2);
-        defer(3);
+        let last = defer(3);
         assert_eq!(syncs().await, 1);
         let (seen, output) = instance.partition(1).await.unwrap();
-        assert!(seen.rows.len() == 3 && output.depends_on <= first);
+        assert!(seen.rows.len() == 3 && output.depends_on == last);
 
         store.apply(encode(&instance, 4, 10)).unwrap();
         assert_eq!(syncs().await, 2);
