@@ -31,6 +31,7 @@ mod strong_loss;
 mod strong_merges;
 mod strong_retired;
 mod strong_shards;
+mod strong_slow_links;
 mod strong_times;
 mod strong_views;
 mod transactional_mode;

@@ -15,10 +15,14 @@ use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::tablet_time::ReadTime;
 use crate::transaction::records::Records;
 
-/// After this time the coordinator tries another replica.
-const TIMEOUT: Duration = Duration::from_millis(600);
+/// After this time the coordinator tries another replica, because a follower may be cut off from its leader.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_millis(600);
 
-/// The same for a read that waits for transactions, in ticks.
+/// No replica is faster than the leader, so giving up on a slow quorum would only begin the wait again. A leader that has lost
+/// its quorum steps down sooner, which ends its barriers.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The ticks after which the coordinator tries another replica for a read that waits for transactions.
 const BLOCKED_TICKS: u32 = 12;
 
 /// So many reads may wait for transactions. They do not count against the reads of other partitions.
@@ -116,7 +120,12 @@ impl Barriers {
         // No request joins a barrier that has already begun, because its index may precede a write
         // that was acknowledged before the request came.
         let waiters = std::mem::take(&mut self.next);
-        let Ok(id) = driver.read_barrier(group, TIMEOUT) else {
+        let timeout = if driver.position(group).is_some_and(|own| own.is_leader) {
+            LEADER_TIMEOUT
+        } else {
+            FOLLOWER_TIMEOUT
+        };
+        let Ok(id) = driver.read_barrier(group, timeout) else {
             waiters
                 .into_iter()
                 .for_each(|one| one.responder.retry(None));

@@ -1,4 +1,4 @@
-//! Keeps leadership from flapping between the preferred data center and the others.
+//! Keeps leadership from flapping between the preferred leader and the other members.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use node_env::Backoff;
 /// A node that was down gets no leadership from another data center until it has been up for so long.
 pub(crate) const STEADY_AFTER: Duration = Duration::from_secs(30);
 
-/// Between two returns. The members there may be up, and yet keep losing the others.
+/// Between two returns. The preferred leader may be up, and yet too slow or too badly connected to keep its place.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(160));
 
 /// A return that has lasted so long has succeeded.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
 
-/// How often a member has lately tried to return the leadership to the preferred data center.
+/// How often a member has lately tried to return the leadership to the preferred leader.
 #[derive(Default)]
 pub(crate) struct LeaderReturns {
     repeats: u32,

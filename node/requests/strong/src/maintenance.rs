@@ -54,11 +54,17 @@ pub(crate) fn tick(group: &mut Group, cx: &mut Context) {
     } else {
         0
     };
-    let needs_leader = position.leader.is_none() && group.machine.is_some();
+    // Over slow links, one leader after the other is elected and steps down before it commits its first entry.
+    let has_committed = group.applied_term == position.term;
+    let awaits_commit = !has_committed && position.last_term == position.term;
+    let needs_leader = (position.leader.is_none() || awaits_commit) && group.machine.is_some();
     ticks.leaderless = if needs_leader {
-        ticks.leaderless.saturating_add(1)
-    } else {
+        (ticks.leaderless + 1).min(2 * LEADERLESS_TICKS)
+    } else if has_committed {
         0
+    } else {
+        // It is catching up, and cannot tell yet whether its leader commits.
+        ticks.leaderless.saturating_sub(1)
     };
     if position.is_leader {
         group.replicated = cx.driver.replicated(group.id);
@@ -116,13 +122,17 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
                 drop(cx.driver.change_members(group.id, change, CHANGE_TIMEOUT));
             }
         }
-        Some(Step::TransferTo(members)) => transfer(group, &members, status, tablet, cx),
+        Some(Step::TransferTo(members)) => {
+            transfer(group, &members, status, tablet, cx);
+        }
         None if tablet.transition.is_some() || status.members.is_joint() => {}
         None => match better_leaders(group, status, tablet, cx) {
             Some(better)
                 if group.ticks.led >= LED_TICKS_MIN && !must_wait(group, &better, tablet, cx) =>
             {
-                transfer(group, &better, status, tablet, cx);
+                if transfer(group, &better, status, tablet, cx) {
+                    group.returns.add(cx.clock.monotonic());
+                }
             }
             Some(_) => {}
             None => quiesce(group, status, tablet, cx),
@@ -212,26 +222,26 @@ fn is_return(group: &Group, tablet: &Tablet, to: MemberId, cx: &Context) -> bool
 }
 
 /// Whether a leader that is fit to lead keeps its place, because the preferred data center has
-/// only just come back, or has lately failed to keep the leadership.
+/// only just come back, or the preferred leader has lately failed to keep the leadership.
 fn must_wait(group: &Group, to: &BTreeSet<MemberId>, tablet: &Tablet, cx: &Context) -> bool {
     let is_early = |member: MemberId| {
         let steady_at = replica_of(tablet, member).and_then(|one| cx.steady_at.get(&one.host));
-        steady_at.is_some_and(|at| !at.has_passed()) || !group.returns.is_due(cx.clock.monotonic())
+        is_return(group, tablet, member, cx) && steady_at.is_some_and(|at| !at.has_passed())
     };
     !cx.clock.is_outvoted()
         && !full_disk::is_full(cx)
-        && (to.iter()).all(|member| is_return(group, tablet, *member, cx) && is_early(*member))
+        && (!group.returns.is_due(cx.clock.monotonic()) || to.iter().copied().all(is_early))
 }
 
 /// Makes the most advanced of some members the leader, if one can lead and has nearly the whole log. Those in the preferred data
-/// center come first.
+/// center come first. Returns whether the transfer has begun.
 fn transfer(
     group: &mut Group,
     to: &BTreeSet<MemberId>,
     status: &GroupStatus,
     tablet: &Tablet,
     cx: &mut Context,
-) {
+) -> bool {
     let candidates = status.peers.iter().filter(|peer| {
         to.contains(&peer.member)
             && status.members.voters.contains(&peer.member)
@@ -239,22 +249,20 @@ fn transfer(
             && peer.matched > 0
             && cx.can_lead(tablet, peer.member)
     });
-    let is_return = |member| is_return(group, tablet, member, cx);
     let is_preferred = |member| {
         let route = cx.route(group.identity);
         replica_of(tablet, member).is_some_and(|one| route.is_in_leader_data_center(one.host))
     };
     let best =
         candidates.max_by_key(|peer| (peer.is_active, is_preferred(peer.member), peer.matched));
-    if let Some((peer, is_return)) = best.map(|peer| (peer, is_return(peer.member)))
-        && cx.driver.can_propose(group.id)
-        && cx.driver.transfer_leadership(group.id, peer.member).is_ok()
-    {
+    let has_begun = best.is_some_and(|peer| {
+        cx.driver.can_propose(group.id)
+            && cx.driver.transfer_leadership(group.id, peer.member).is_ok()
+    });
+    if has_begun {
         group.ticks.led = 1;
-        if is_return {
-            group.returns.add(cx.clock.monotonic());
-        }
     }
+    has_begun
 }
 
 /// Whether a leader that stops has a member to make way for.

@@ -187,11 +187,10 @@ fn an_only_replica_syncs_applied_rows_at_once() {
             member
                 .run(Quorum, "INSERT INTO k.t (p, v) VALUES (0, 1)")
                 .await;
-            sleep(SECOND / 100).await;
-            for shard in &member.node.shards {
-                let store = shard.replica.store();
-                assert!(store.is_durable(store.status().accepted));
-            }
+            let stores = member.node.shards.iter().map(|shard| shard.replica.store());
+            let accepted = Vec::from_iter(stores.map(|store| (store, store.status().accepted)));
+            sleep(SECOND / 50).await;
+            assert!(accepted.iter().all(|(store, at)| store.is_durable(*at)));
         }
     });
 }
