@@ -88,10 +88,13 @@ pub(crate) async fn inject_at(
         ("one-way", 0) => change(cut, &|from, _| from == 0),
         ("one-way", 1) => change(cut, &|_, to| to == 0),
         ("one-way", _) => change(cut, &|from, to| (from, to) == (0, 1)),
-        ("delay", 0) => change(slow(30_000), &|from, to| (from, to) == (0, 1)),
+        ("delay", 0) => {
+            world.slow_senders.update(|count| count + 1);
+            change(slow(30_000), &|from, to| (from, to) == (0, 1));
+        }
         ("delay", 1) => change(slow(100), &|_, _| true),
         ("delay", 2) => {
-            world.has_slow_links.set(true);
+            world.slow_senders.update(|count| count + 1);
             change(slow(1_200), &|from, _| from == 0);
         }
         ("delay", _) => world

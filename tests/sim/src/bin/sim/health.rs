@@ -30,6 +30,9 @@ const KEYS: i32 = 32;
 /// Health promises no latency, and over a slow link more than one handshake in four times out.
 const SLOW_LINK_RETRIES: usize = 8;
 
+/// With several slow nodes, the hops of a request add up to more than the default timeouts.
+const LONG_TIMEOUT: &str = " USING TIMEOUT 60s";
+
 pub(crate) const CHECKS: &str = "checks of health";
 
 #[derive(Default)]
@@ -85,12 +88,15 @@ async fn probe(world: &World, node: usize) -> Result<(), String> {
     let writes = keys
         .values()
         .map(|key| format!("INSERT INTO k.t (p) VALUES ({key})"));
-    for statement in writes.chain(["SELECT p FROM k.t".to_owned()]) {
+    for mut statement in writes.chain(["SELECT p FROM k.t".to_owned()]) {
+        if world.slow_senders.get() > 1 {
+            statement.push_str(LONG_TIMEOUT);
+        }
         let mut response = world.request(node, Quorum, &statement).await;
         for _ in 0..SLOW_LINK_RETRIES {
             let code = response.as_ref().err().and_then(ClientError::code);
             let is_timeout = matches!(code, Some(ErrorCode::WriteTimeout | ErrorCode::ReadTimeout));
-            if !is_timeout || !world.has_slow_links.get() {
+            if !is_timeout || world.slow_senders.get() == 0 {
                 break;
             }
             response = world.request(node, Quorum, &statement).await;
@@ -98,6 +104,12 @@ async fn probe(world: &World, node: usize) -> Result<(), String> {
         response.map_err(|error| format!("{statement}: {error}"))?;
     }
     Ok(())
+}
+
+/// Whether health reports a Raft group without a leader. Only the replicas of its tablet can know that.
+fn reports_no_leader(world: &World) -> bool {
+    let nodes = world.serving();
+    nodes.iter().any(|node| node.strong.leaderless_groups() > 0)
 }
 
 impl Workload for Health {
@@ -118,6 +130,7 @@ impl Workload for Health {
         // Health knows of no damage that the probe is the first to meet.
         if let Err(why) = probe(world, node).await
             && !(was_damaged || world.is_damaged())
+            && !(world.slow_senders.get() > 1 && reports_no_leader(world))
         {
             // A node that was started with a failing disk dies by itself, and an operator kills some.
             let mut deaths = hosts.iter().flat_map(|host| host.deaths.borrow().clone());

@@ -153,8 +153,8 @@ pub(crate) struct World {
     pub(crate) coming_factor: Cell<Option<usize>>,
     /// Whether an operator has done something that recovers tablets.
     pub(crate) may_recover_tablets: Cell<bool>,
-    /// Whether a link may be so slow that a request times out while its connection opens.
-    pub(crate) has_slow_links: Cell<bool>,
+    /// How many faults have made the links of a node so slow that a request may time out while its connection opens.
+    pub(crate) slow_senders: Cell<usize>,
     /// While any is in force, no damage strikes.
     pub(crate) damage_bans: Tally,
     pub(crate) replacements_for_damage: Tally,
@@ -409,7 +409,7 @@ impl World {
             least_factor: Cell::new(variant.replication_factor),
             coming_factor: Cell::new(None),
             may_recover_tablets: Cell::new(false),
-            has_slow_links: Cell::new(false),
+            slow_senders: Cell::new(0),
             damage_bans: Tally::default(),
             replacements_for_damage: Tally::default(),
             damaged_snapshots: RefCell::default(),
@@ -945,7 +945,7 @@ impl World {
     pub(crate) fn heal_network(&self) {
         self.network.heal();
         self.renew_cuts();
-        self.has_slow_links.set(false);
+        self.slow_senders.set(0);
     }
 
     /// Waits until nothing is left to do; then all must show one schema. No node may be damaged.
