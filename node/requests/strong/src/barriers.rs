@@ -97,6 +97,8 @@ pub(crate) struct Barriers {
     next: Vec<Waiter>,
     in_flight: VecDeque<(RequestId, Vec<Waiter>)>,
     blocked: Vec<Blocked>,
+    /// Whether one of those in flight may have the timeout of a leader.
+    has_led: bool,
 }
 
 impl Barriers {
@@ -121,6 +123,7 @@ impl Barriers {
         // that was acknowledged before the request came.
         let waiters = std::mem::take(&mut self.next);
         let timeout = if driver.position(group).is_some_and(|own| own.is_leader) {
+            self.has_led = true;
             LEADER_TIMEOUT
         } else {
             FOLLOWER_TIMEOUT
@@ -193,8 +196,13 @@ impl Barriers {
         }
     }
 
-    /// Ends the reads that have waited too long for a transaction. This replica may be cut off from its leader.
-    pub(crate) fn tick(&mut self) {
+    /// Ends the barriers of a former leader, and the reads that have waited too long for a transaction. This replica may be cut
+    /// off from its leader.
+    pub(crate) fn tick(&mut self, is_leader: bool) {
+        if !is_leader && std::mem::take(&mut self.has_led) {
+            let waiters = self.in_flight.drain(..).flat_map(|(_, all)| all);
+            waiters.for_each(|one| one.responder.retry(None));
+        }
         let is_overdue = |read: &mut Blocked| {
             read.ticks += 1;
             read.ticks > BLOCKED_TICKS

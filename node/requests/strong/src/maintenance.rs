@@ -56,7 +56,7 @@ pub(crate) fn tick(group: &mut Group, cx: &mut Context) {
     };
     // Over slow links, one leader after the other is elected and steps down before it commits its first entry.
     let has_committed = group.applied_term == position.term;
-    let awaits_commit = !has_committed && position.last_term == position.term;
+    let awaits_commit = !has_committed && position.last_term == position.term && !group.is_copying;
     let needs_leader = (position.leader.is_none() || awaits_commit) && group.machine.is_some();
     ticks.leaderless = if needs_leader {
         (ticks.leaderless + 1).min(2 * LEADERLESS_TICKS)
@@ -80,7 +80,7 @@ pub(crate) fn tick(group: &mut Group, cx: &mut Context) {
     {
         participant.tick(cx);
     }
-    group.barriers.tick();
+    group.barriers.tick(position.is_leader);
     if group.has_requests() || group.has_transactions() {
         cx.touched.insert(group.id);
     }
@@ -130,7 +130,7 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
             Some(better)
                 if group.ticks.led >= LED_TICKS_MIN && !must_wait(group, &better, tablet, cx) =>
             {
-                if transfer(group, &better, status, tablet, cx) {
+                if transfer(group, &better, status, tablet, cx) && is_fit_to_lead(cx) {
                     group.returns.add(cx.clock.monotonic());
                 }
             }
@@ -221,6 +221,10 @@ fn is_return(group: &Group, tablet: &Tablet, to: MemberId, cx: &Context) -> bool
         && replica_of(tablet, to).is_some_and(|one| route.is_in_leader_data_center(one.host))
 }
 
+fn is_fit_to_lead(cx: &Context) -> bool {
+    !cx.clock.is_outvoted() && !full_disk::is_full(cx)
+}
+
 /// Whether a leader that is fit to lead keeps its place, because the preferred data center has
 /// only just come back, or the preferred leader has lately failed to keep the leadership.
 fn must_wait(group: &Group, to: &BTreeSet<MemberId>, tablet: &Tablet, cx: &Context) -> bool {
@@ -228,8 +232,7 @@ fn must_wait(group: &Group, to: &BTreeSet<MemberId>, tablet: &Tablet, cx: &Conte
         let steady_at = replica_of(tablet, member).and_then(|one| cx.steady_at.get(&one.host));
         is_return(group, tablet, member, cx) && steady_at.is_some_and(|at| !at.has_passed())
     };
-    !cx.clock.is_outvoted()
-        && !full_disk::is_full(cx)
+    is_fit_to_lead(cx)
         && (!group.returns.is_due(cx.clock.monotonic()) || to.iter().copied().all(is_early))
 }
 

@@ -80,9 +80,12 @@ fn a_preferred_leader_that_is_too_slow_to_lead_is_tried_ever_more_rarely() {
 fn a_group_whose_leaders_step_down_before_they_commit_counts_as_leaderless() {
     run(1, async {
         let cluster = strong_with(InjectedBugs::NONE, 3, 3, 1).await;
-        // A candidate can win within its election timeout, but no leader hears its quorum within 0.6 s.
-        for member in &cluster.members {
-            delay(&cluster, member, 400);
+        // The first delay deposes the leader. With the second, a candidate can win, but hears no quorum within 0.6 s.
+        for millis in [1_000, 400] {
+            for member in &cluster.members {
+                delay(&cluster, member, millis);
+            }
+            let _may_time_out = answer(&cluster.members[0], WRITE).await;
         }
         let mut reports = 0;
         for _ in 0..60 {
