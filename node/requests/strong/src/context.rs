@@ -171,6 +171,11 @@ impl Context {
         self.state.topology.is_up(host, &self.down)
     }
 
+    pub(crate) fn is_majority_up(&self, tablet: &Tablet) -> bool {
+        let voters = tablet.replica_sets().write;
+        2 * voters.iter().filter(|one| self.is_up(one.host)).count() > voters.len()
+    }
+
     pub(crate) fn is_member_up(&self, tablet: &Tablet, member: MemberId) -> bool {
         replica_of(tablet, member).is_some_and(|replica| self.is_up(replica.host))
     }

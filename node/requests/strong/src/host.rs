@@ -589,7 +589,8 @@ impl GroupHost {
         }
     }
 
-    /// Wakes the followers of a node that went down, and the leaders of one that came back.
+    /// Wakes the followers of a node that went down, and the leaders of one that came back. A leader that has lost its majority
+    /// wakes too and steps down, or it would take a write that it cannot commit while the others have a new leader.
     fn follow_down(&mut self) {
         let (cx, down) = (&mut self.cx, self.down.load());
         if Arc::ptr_eq(down, &cx.down) {
@@ -611,9 +612,11 @@ impl GroupHost {
                 cx.route(group.identity),
                 cx.leader_host(group.id, group.identity),
             );
-            let mut replicas = route.tablet(group.identity.last).all_replicas();
+            let tablet = route.tablet(group.identity.last);
             let is_concerned = if leader == Some(cx.state.local.host_id) {
-                replicas.any(|replica| changed.contains(&replica.host) && cx.is_up(replica.host))
+                !cx.is_majority_up(tablet)
+                    || (tablet.all_replicas())
+                        .any(|replica| changed.contains(&replica.host) && cx.is_up(replica.host))
             } else {
                 leader.is_none_or(|leader| !cx.is_up(leader))
             };

@@ -288,6 +288,7 @@ fn quiesce(group: &mut Group, status: &GroupStatus, tablet: &Tablet, cx: &mut Co
         && !group.has_requests()
         && !group.has_transactions()
         && group.applied == index
+        && cx.is_majority_up(tablet)
         && status
             .peers
             .iter()

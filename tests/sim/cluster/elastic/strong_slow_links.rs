@@ -1,4 +1,4 @@
-//! Strongly consistent tables beside a node whose messages are late.
+//! Strongly consistent tables beside a node whose messages are late or lost.
 
 use std::time::Duration;
 
@@ -95,5 +95,21 @@ fn a_group_whose_leaders_step_down_before_they_commit_counts_as_leaderless() {
             sleep(SECOND / 2).await;
         }
         assert!(reports > 45, "only {reports} of 60 checks have reported it");
+    });
+}
+
+#[test]
+fn an_idle_leader_that_is_cut_off_steps_down() {
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 3, 3, 1).await;
+        let (leader, _) = leader_and_followers(&cluster);
+        leader.run(Quorum, WRITE).await;
+        sleep(10 * SECOND).await;
+        assert!(leader.node.shared.strong.led_groups() > 0);
+        for member in &cluster.members {
+            delay(&cluster, member, 60_000);
+        }
+        sleep(10 * SECOND).await;
+        assert_eq!(leader.node.shared.strong.led_groups(), 0);
     });
 }
