@@ -96,6 +96,7 @@ pub struct MutationHeader<'a> {
 impl Mutation {
     /// A change to the partition `key`; hashes the key.
     #[must_use]
+    #[inline]
     pub fn new(table: &Table, key: PartitionKey, update: PartitionUpdate) -> Self {
         Self {
             table: table.id,

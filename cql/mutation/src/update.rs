@@ -104,6 +104,7 @@ pub struct OmittedValue {
 impl PartitionUpdate {
     /// An update of a single row, the usual INSERT or UPDATE.
     #[must_use]
+    #[inline]
     pub fn of_row(key: ClusteringKey, row: RowBuf) -> Self {
         Self {
             rows: vec![(key, row)],

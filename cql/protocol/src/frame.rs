@@ -304,6 +304,7 @@ impl FrameDecoder {
     }
 
     /// Reads the header; an error says that what follows may be anything.
+    #[inline(always)]
     fn header(&self, buffer: &[u8]) -> Result<Option<Header>, FrameError> {
         if let Some(error) = self.unsupported_version(buffer) {
             return Err(error);

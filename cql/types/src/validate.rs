@@ -17,7 +17,20 @@ use crate::ty::CqlType;
 ///
 /// # Errors
 /// What does not fit, in words for the client.
+#[inline]
 pub fn validate(ty: &CqlType, bytes: &[u8]) -> Result<(), ValueError> {
+    // Every bound value comes here, and for most the call would cost more than the check.
+    match (ty, bytes.len()) {
+        (CqlType::Blob, _)
+        | (CqlType::Int | CqlType::Float, 4)
+        | (CqlType::BigInt | CqlType::Double | CqlType::Timestamp, 8)
+        | (CqlType::Uuid, 16) => Ok(()),
+        (CqlType::Text, _) if bytes.is_ascii() => Ok(()),
+        _ => validate_any(ty, bytes),
+    }
+}
+
+fn validate_any(ty: &CqlType, bytes: &[u8]) -> Result<(), ValueError> {
     match ty {
         CqlType::Ascii if !bytes.is_ascii() => Err(ValueError::invalid("ascii", "non-ASCII byte")),
         CqlType::Text if std::str::from_utf8(bytes).is_err() && !is_wide_utf8(bytes) => {

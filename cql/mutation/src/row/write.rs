@@ -47,6 +47,7 @@ impl Header<'_> {
         marker.or(self.deletion.map(|deletion| deletion.timestamp))
     }
 
+    #[inline]
     fn write(&self, base: WriteTime, out: &mut Vec<u8>) {
         let low = base.0.to_le_bytes();
         let wide = (base.0 << 8) >> 8 != base.0;

@@ -55,7 +55,7 @@ impl ReadPlan {
                 .with_code(DiagnosticCode::Paging)
                 .help("repeat the statement with the position of the last row"));
         }
-        let limit = self.row_limit(self.limit.as_ref(), "LIMIT", values, ctx)?;
+        let limit = Self::row_limit(self.limit.as_ref(), "LIMIT", values, ctx)?;
         let page = paging.rows.map(|rows| u64::from(rows).max(1));
         let (from, streams) = (feed.start(values, ctx)?, feed.streams(values, ctx)?);
         // The coordinator checks these too, but only a request that fails here is tried again

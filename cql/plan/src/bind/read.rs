@@ -59,8 +59,8 @@ impl ReadPlan {
             let clustering = &self.restrictions.clustering;
             clustering.slices(&self.table, values, ctx)?
         };
-        let row_limit = self.row_limit(self.limit.as_ref(), "LIMIT", values, ctx)?;
-        let per_partition_limit = self.row_limit(
+        let row_limit = Self::row_limit(self.limit.as_ref(), "LIMIT", values, ctx)?;
+        let per_partition_limit = Self::row_limit(
             self.per_partition_limit.as_ref(),
             "PER PARTITION LIMIT",
             values,
@@ -178,7 +178,7 @@ impl ReadPlan {
         Ok(Some(CrossPartitionOrder {
             columns,
             order: self.order,
-            limit: self.row_limit(self.limit.as_ref(), "LIMIT", values, ctx)?,
+            limit: Self::row_limit(self.limit.as_ref(), "LIMIT", values, ctx)?,
         }))
     }
 
@@ -194,7 +194,7 @@ impl ReadPlan {
     ) -> Result<Groups, PlanError> {
         // A clause that is absent or unset limits nothing.
         let limit = |term: &Option<Term>, clause| {
-            self.row_limit(term.as_ref(), clause, values, ctx)
+            Self::row_limit(term.as_ref(), clause, values, ctx)
                 .map(|limit| limit.unwrap_or(u64::MAX))
         };
         let limits = GroupLimits {
@@ -226,14 +226,22 @@ impl ReadPlan {
         Ok(position)
     }
 
+    #[inline(always)]
     pub(super) fn row_limit<V: BindValues + ?Sized>(
-        &self,
         term: Option<&Term>,
         clause: &str,
         values: &V,
         ctx: &BindContext,
     ) -> Result<Option<u64>, PlanError> {
-        let Some(term) = term else { return Ok(None) };
+        term.map_or(Ok(None), |term| Self::limit_of(term, clause, values, ctx))
+    }
+
+    fn limit_of<V: BindValues + ?Sized>(
+        term: &Term,
+        clause: &str,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<Option<u64>, PlanError> {
         match term.evaluate(values, ctx)? {
             Bound::Unset => Ok(None),
             Bound::Null => Err(PlanError::invalid(format!(

@@ -21,6 +21,9 @@ const KEY_COLUMNS_MAX: usize = 6;
 /// The most values that a statement sets on this path.
 const VALUES_MAX: usize = 24;
 
+/// Most statements set no more values than this, and need not clear the places of the others.
+const FEW_VALUES: usize = 6;
+
 /// Whether a statement has the shape for [`bind`].
 #[inline]
 pub(super) fn applies_to(plan: &WritePlan) -> bool {
@@ -39,7 +42,14 @@ pub(super) fn bind<V: BindValues + ?Sized>(
     values: &V,
 ) -> Option<Mutation> {
     let empty: &[u8] = &[];
-    let mut cells = [(ColumnNumber(0), empty); VALUES_MAX];
+    let (mut few, mut many);
+    let cells: &mut [(ColumnNumber, &[u8])] = if plan.operations.len() <= FEW_VALUES {
+        few = [(ColumnNumber(0), empty); FEW_VALUES];
+        &mut few
+    } else {
+        many = [(ColumnNumber(0), empty); VALUES_MAX];
+        &mut many
+    };
     let (mut count, mut last) = (0_usize, None::<ColumnNumber>);
     for operation in &plan.operations {
         let Action::Set(term) = &operation.action else {
@@ -126,7 +136,7 @@ fn value_of<'v, V: BindValues + ?Sized>(term: &'v Term, values: &'v V) -> Option
     }
 }
 
-#[inline]
+#[inline(always)]
 fn key_value<'v, V: BindValues + ?Sized>(choice: &'v ValueSet, values: &'v V) -> Option<&'v [u8]> {
     match value_of(choice.single()?, values)? {
         Bound::Value(bytes) => Some(bytes),

@@ -314,6 +314,7 @@ impl Projection {
     }
 
     /// Whether a row of the result is about all rows, or about a group.
+    #[inline]
     pub(crate) fn is_aggregate(&self) -> bool {
         !self.aggregates.is_empty()
             || self.grouping.is_some()

@@ -143,6 +143,7 @@ impl ReadPlan {
 
     /// Whether a row of the answer stands for many: these go to [`ReadPlan::groups`].
     #[must_use]
+    #[inline]
     pub fn is_aggregate(&self) -> bool {
         self.projection.is_aggregate()
     }

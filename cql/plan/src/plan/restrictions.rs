@@ -52,6 +52,7 @@ impl Restrictions {
     }
 
     /// Whether every partition key column has a value.
+    #[inline]
     pub(crate) fn names_partitions(&self) -> bool {
         self.partition.iter().all(Option::is_some)
     }

@@ -119,7 +119,7 @@ pub(crate) fn read_flags(
 }
 
 impl<'a> QueryParameters<'a> {
-    #[inline]
+    #[inline(always)]
     fn read(
         reader: &mut Reader<'a>,
         version: Version,
@@ -176,6 +176,7 @@ pub(crate) struct Tail<'a> {
 }
 
 impl<'a> Tail<'a> {
+    #[inline(always)]
     pub(crate) fn read(reader: &mut Reader<'a>, flags: u32) -> Result<Self, ProtocolError> {
         let serial_consistency = match flags & SERIAL_CONSISTENCY {
             0 => None,

@@ -42,6 +42,7 @@ impl<'a> Values<'a> {
     }
 
     /// Reads the count and finds all values.
+    #[inline(always)]
     pub(crate) fn read(
         reader: &mut Reader<'a>,
         version: Version,

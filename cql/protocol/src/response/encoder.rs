@@ -246,8 +246,16 @@ impl Encoder {
     }
 
     /// RESULT without content.
+    #[inline]
     pub fn void<'h>(&self, out: &mut BytesMut, head: impl Into<Head<'h>>) {
-        self.small(out, head.into(), Opcode::Result, |out| out.put_u32(VOID));
+        let head = head.into();
+        if head.tracing_id.is_some() || !head.warnings.is_empty() || !head.payload.is_empty() {
+            return self.small(out, head, Opcode::Result, |out| out.put_u32(VOID));
+        }
+        // This answers nearly every write, and is too short to be compressed.
+        let ([s0, s1], [k0, k1, k2, k3]) = (head.stream.to_be_bytes(), VOID.to_be_bytes());
+        let (version, opcode) = (self.version.number() | RESPONSE, Opcode::Result.code());
+        out.extend_from_slice(&[version, 0, s0, s1, opcode, 0, 0, 0, 4, k0, k1, k2, k3]);
     }
 
     /// RESULT of USE.

@@ -155,15 +155,22 @@ impl<T: fmt::Debug> fmt::Debug for Reader<T> {
 
 impl<T> Reader<T> {
     /// The value now; one atomic load unless it was replaced since the last call.
+    #[inline]
     pub fn load(&mut self) -> &Arc<T> {
         if self.slot.version.load(Ordering::Acquire) != self.seen {
-            let guard = self.slot.lock();
-            self.seen = self.slot.version.load(Ordering::Acquire);
-            let old = std::mem::replace(&mut self.cached, guard.clone());
-            drop(guard);
-            drop(old);
+            self.refresh();
         }
         &self.cached
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn refresh(&mut self) {
+        let guard = self.slot.lock();
+        self.seen = self.slot.version.load(Ordering::Acquire);
+        let old = std::mem::replace(&mut self.cached, guard.clone());
+        drop(guard);
+        drop(old);
     }
 
     /// The value that this reader saw last, without looking for a newer one.
@@ -204,6 +211,7 @@ pub struct Setting<T> {
 impl<T: Copy> Setting<T> {
     /// The value now; costs as much as [`Reader::load`].
     #[must_use]
+    #[inline]
     pub fn get(&self) -> T {
         **self.reader.borrow_mut().load()
     }

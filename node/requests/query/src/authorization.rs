@@ -251,7 +251,7 @@ impl Caller {
     }
 
     /// Keeps the lists that a write must read from a role that may not select them, or sees masks.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn conceal(
         &self,
         drafts: &mut [ReadBeforeWrite],

@@ -191,7 +191,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             {
                 return CloseReason::ByNode;
             }
-            self.session.last_statement.forget();
+            self.session.recent_statements.release();
             self.client.follow_keyspace(self.session.keyspace.as_ref());
             self.unsynced.release(
                 |position| coordinator.is_durable(position),
@@ -336,7 +336,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                     if self.look_ahead.is_batch_due() && !self.inbound.is_empty() {
                         self.look_ahead.prefetch_batch(
                             self.service.executor.coordinator(),
-                            (&frame, &self.session.last_statement),
+                            (&frame, &self.session.recent_statements),
                             self.inbound.unread(),
                         );
                     }

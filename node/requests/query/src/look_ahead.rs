@@ -8,7 +8,7 @@ use node_coordinator::Coordinator;
 
 use crate::peek::{ExecuteLayout, PeekedExecute, split_frame};
 use crate::statement::{Statement, StatementKind, WriteStatement};
-use crate::statement_cache::LastStatement;
+use crate::statement_cache::RecentStatements;
 use crate::statement_id::StatementId;
 
 /// The number of frames in a batch is prime, so that statements that take turns are all learned.
@@ -112,7 +112,7 @@ impl LookAhead {
             .find(|known| known.id == *id)
     }
 
-    fn learn_markers(&mut self, last: &LastStatement) {
+    fn learn_markers(&mut self, last: &RecentStatements) {
         let Some(new) = last
             .executed()
             .and_then(|(id, statement)| KeyMarkers::of_statement(id, statement))
@@ -139,7 +139,7 @@ impl LookAhead {
     pub(crate) fn prefetch_batch(
         &mut self,
         coordinator: &Coordinator,
-        (executed, last): (&Frame, &LastStatement),
+        (executed, last): (&Frame, &RecentStatements),
         mut input: &[u8],
     ) {
         let store = coordinator.local_shards().replica().store();

@@ -10,7 +10,7 @@ use cql_protocol::{Encoder, EventTypes, Frame, Opcode, ProtocolError, Segments, 
 use crate::authorization::Caller;
 use crate::responder::Responder;
 use crate::routing::TABLETS_ROUTING;
-use crate::statement_cache::{KnownColumns, LastStatement};
+use crate::statement_cache::{KnownColumns, RecentStatements};
 
 /// Keys of extensions, in SUPPORTED and STARTUP.
 pub(crate) const METADATA_ID: &str = "SCYLLA_USE_METADATA_ID";
@@ -36,8 +36,8 @@ pub(crate) struct Session {
     pub(crate) used_by_retry: Rc<RefCell<Option<Arc<str>>>>,
     /// Events that the client registered for.
     pub(crate) events: EventTypes,
-    /// The statement that this time slice has executed last.
-    pub(crate) last_statement: LastStatement,
+    /// The connection releases the last of these when a time slice ends.
+    pub(crate) recent_statements: RecentStatements,
     /// Those that frames travel in, in version 5.
     pub(crate) segments: Option<Segments>,
     /// Where the client is.
@@ -73,7 +73,7 @@ impl Session {
             keyspace: None,
             used_by_retry: Rc::default(),
             events: EventTypes::default(),
-            last_statement: LastStatement::default(),
+            recent_statements: RecentStatements::default(),
             segments: None,
             client,
             caller: Caller::default(),
@@ -86,7 +86,7 @@ impl Session {
         Self {
             keyspace: self.keyspace.clone(),
             used_by_retry: Rc::clone(&self.used_by_retry),
-            last_statement: LastStatement::default(),
+            recent_statements: RecentStatements::default(),
             caller: self.caller.clone(),
             known_columns: KnownColumns::default(),
             ..*self

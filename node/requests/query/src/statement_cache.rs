@@ -1,7 +1,8 @@
-//! Prepared statements: the cache that all connections of the node share, and the last one of each connection.
+//! Prepared statements: the cache that all connections of the node share, and the recent ones of each connection.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use cql_plan::DiagnosticCode;
 use cql_protocol::{ErrorBody, Prepare};
@@ -13,16 +14,26 @@ use crate::failure;
 use crate::statement::{Statement, check_keyspace};
 use crate::statement_id::{IdOwners, StatementId, fingerprint, statement_id};
 
-/// The prepared statement that was executed last. The next request of a time slice, or statement of a batch, mostly asks for
-/// the same, and a look-up in the cache costs as much as a small write.
-///
-/// It is forgotten with the time slice or batch.
-/// So the cache sees what is used, and no connection keeps a statement alive.
-#[derive(Debug, Default)]
-pub(crate) struct LastStatement(Option<(StatementId, Arc<Statement>)>);
+/// The most earlier statements that a connection or a batch remembers.
+const EARLIER_MAX: usize = 32;
 
-impl LastStatement {
+/// The prepared statements that a connection or a batch has executed lately. A lookup in the cache costs as much as a tenth of a
+/// small request, and writes to memory that all shards share.
+///
+/// Only an insertion makes the cache evict or replace a statement, and the earlier ones are looked up again after each. So the
+/// cache still sees which statements are in use.
+#[derive(Debug, Default)]
+pub(crate) struct RecentStatements {
+    last: Option<(StatementId, Arc<Statement>)>,
+    /// They are weak, so that no idle connection keeps a statement alive.
+    earlier: Vec<(StatementId, Weak<Statement>)>,
+    /// The insertions into the cache before any of these was looked up.
+    insertions: u64,
+}
+
+impl RecentStatements {
     /// The statement with this id, if it is known and its tables did not change.
+    #[inline]
     pub(crate) fn current(
         &mut self,
         cache: &StatementCache,
@@ -30,22 +41,53 @@ impl LastStatement {
         id: &[u8],
     ) -> Result<&Arc<Statement>, ErrorBody> {
         let id = StatementId::try_from(id).map_err(|_| ErrorBody::unprepared(id))?;
-        let is_wanted =
-            |last: &(StatementId, Arc<Statement>)| last.0 == id && last.1.is_current(state);
-        let statement = match self.0.take().filter(is_wanted) {
-            Some((_, statement)) => statement,
-            None => cache.current(state, &id)?,
+        if !matches!(&self.last, Some(last) if last.0 == id && last.1.is_current(state)) {
+            self.look_up(cache, state, id)?;
+        }
+        let Some((_, statement)) = &self.last else {
+            unreachable!("a statement that was found is the last one");
         };
-        Ok(&self.0.insert((id, statement)).1)
+        Ok(statement)
     }
 
-    /// The statement and its id, unless it is forgotten.
+    #[inline(never)]
+    fn look_up(
+        &mut self,
+        cache: &StatementCache,
+        state: &ClusterState,
+        id: StatementId,
+    ) -> Result<(), ErrorBody> {
+        self.release();
+        let insertions = cache.insertions.load(Ordering::Acquire);
+        if std::mem::replace(&mut self.insertions, insertions) != insertions {
+            self.earlier.clear();
+        }
+        let earlier = self.earlier.iter().find(|earlier| earlier.0 == id);
+        let statement = match earlier.and_then(|earlier| earlier.1.upgrade()) {
+            Some(statement) if statement.is_current(state) => statement,
+            _ => cache.current(state, &id)?,
+        };
+        self.last = Some((id, statement));
+        Ok(())
+    }
+
+    /// The last statement and its id, unless it is released.
     pub(crate) fn executed(&self) -> Option<(&StatementId, &Statement)> {
-        self.0.as_ref().map(|(id, statement)| (id, &**statement))
+        self.last.as_ref().map(|(id, statement)| (id, &**statement))
     }
 
-    pub(crate) fn forget(&mut self) {
-        self.0 = None;
+    /// Stops keeping the last statement alive.
+    pub(crate) fn release(&mut self) {
+        let Some((id, statement)) = self.last.take() else {
+            return;
+        };
+        if self.earlier.iter().all(|earlier| earlier.0 != id) {
+            if self.earlier.len() == EARLIER_MAX {
+                // An id is a hash, so this evicts at random.
+                self.earlier.swap_remove(usize::from(id[0]) % EARLIER_MAX);
+            }
+            self.earlier.push((id, Arc::downgrade(&statement)));
+        }
     }
 }
 
@@ -64,9 +106,14 @@ impl KnownColumns {
     /// Notes that the client hears of the columns of a statement; tells whether they may be new to it.
     #[inline]
     pub(crate) fn learn(&mut self, id: &[u8], statement: &Statement) -> bool {
+        statement.has_changed && self.learn_change(id, statement)
+    }
+
+    #[cold]
+    fn learn_change(&mut self, id: &[u8], statement: &Statement) -> bool {
         /// Beyond so many a client prepares some once more than it must.
         const KNOWN_MAX: usize = 1_000;
-        let is_new = statement.has_changed && self.0.get(id) != Some(&columns_id(statement));
+        let is_new = self.0.get(id) != Some(&columns_id(statement));
         if is_new {
             if self.0.len() == KNOWN_MAX {
                 self.0.pop_first();
@@ -85,6 +132,7 @@ const LARGE: usize = 256 << 10;
 pub struct StatementCache {
     statements: Cache<StatementId, Arc<Statement>>,
     owners: Arc<IdOwners>,
+    insertions: Arc<AtomicU64>,
 }
 
 impl StatementCache {
@@ -101,6 +149,7 @@ impl StatementCache {
         Self {
             statements: cache.eviction_policy(EvictionPolicy::lru()).build(),
             owners: Arc::default(),
+            insertions: Arc::default(),
         }
     }
 
@@ -122,6 +171,7 @@ impl StatementCache {
     pub(crate) fn insert(&self, id: StatementId, statement: Arc<Statement>) {
         let is_large = statement.bytes > LARGE;
         self.statements.insert(id, statement);
+        self.insertions.fetch_add(1, Ordering::Release);
         if is_large {
             // The cache puts itself in order now and then; until then it may hold any number of them.
             self.statements.run_pending_tasks();
@@ -199,6 +249,56 @@ mod tests {
         "TEXTCOLLBYfGiJUETHQ4hEcKSMd5zYpgqf1YRDhkmxHkhPWptrkoyz28wnI9V0aHmSZaAAAA()(()()(()((((((()((()((()())))()(()))))())(())))))()(()",
     ];
     const TEXT: &str = "SELECT key FROM system.local";
+
+    fn prepared(cache: &StatementCache, state: &ClusterState, number: usize) -> StatementId {
+        let text = &format!("{TEXT} LIMIT {}", number + 1);
+        let keyspace = None;
+        let (id, statement) = cache
+            .prepare(state, None, Prepare { text, keyspace })
+            .unwrap();
+        cache.insert(id, statement);
+        id
+    }
+
+    #[test]
+    fn recent_statements_need_no_lookup_until_the_next_insertion() {
+        let (state, cache) = (empty_cluster(), StatementCache::new(1 << 20));
+        let ids = [0, 1].map(|number| prepared(&cache, &state, number));
+        let mut recent = RecentStatements::default();
+        let held = ids.map(|id| Arc::clone(recent.current(&cache, &state, &id).unwrap()));
+        recent.release();
+
+        // A lookup in the cache would now fail.
+        cache.statements.invalidate_all();
+        for (id, held) in ids.iter().zip(&held) {
+            let found = recent.current(&cache, &state, id).unwrap();
+            assert!(Arc::ptr_eq(found, held));
+        }
+
+        prepared(&cache, &state, 2);
+        for id in ids {
+            let error = recent.current(&cache, &state, &id).unwrap_err();
+            assert_eq!(error, ErrorBody::unprepared(&id));
+        }
+    }
+
+    #[test]
+    fn recent_statements_are_bounded_and_keep_none_alive() {
+        let (state, cache) = (empty_cluster(), StatementCache::new(1 << 24));
+        let ids = Vec::from_iter((0..3 * EARLIER_MAX).map(|at| prepared(&cache, &state, at)));
+        let mut recent = RecentStatements::default();
+        for id in ids.iter().chain(&ids) {
+            let cached = cache.get(id).unwrap();
+            let holders = Arc::strong_count(&cached);
+            assert!(Arc::ptr_eq(
+                recent.current(&cache, &state, id).unwrap(),
+                &cached
+            ));
+            recent.release();
+            assert_eq!(Arc::strong_count(&cached), holders);
+        }
+        assert_eq!(recent.earlier.len(), EARLIER_MAX);
+    }
 
     #[test]
     fn a_second_statement_with_one_md5_is_refused_also_after_an_eviction() {

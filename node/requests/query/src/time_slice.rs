@@ -106,6 +106,7 @@ impl TimeSlice {
     }
 
     /// Whether another frame may be executed; some may in every time slice.
+    #[inline]
     pub(crate) fn accepts_frames(&self) -> bool {
         let frames = self.frames.get();
         let checks_clock = frames > 0 && frames.is_multiple_of(FRAMES_PER_CLOCK_CHECK);

@@ -22,6 +22,7 @@ impl<'r> MarkerValues<'r> {
     ///
     /// # Errors
     /// `INVALID` if there are too few or too many, or a name is missing.
+    #[inline]
     pub(crate) fn new(values: &'r Values<'r>, markers: &[Variable]) -> Result<Self, PlanError> {
         if values.is_named() {
             return by_name(values, markers).map(Self::Named);

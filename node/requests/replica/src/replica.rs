@@ -173,22 +173,28 @@ impl Replica {
 
     /// The cluster as it is now. From this moment on the shard takes nothing for tablets that have left it.
     #[must_use]
+    #[inline]
     pub fn state(&self) -> Rc<ShardView> {
         let mut states = self.states.borrow_mut();
         let state = states.load();
         let mut view = self.view.borrow_mut();
         if !view.is_of(state) {
-            let mut pending_tablets = self.pending_tablets.borrow_mut();
-            if !pending_tablets.is_current(&state.tablets) {
-                pending_tablets.update(&state.tablets, self.address(state));
-            }
-            if state.topology.version != view.topology.version {
-                self.version
-                    .replace(Rc::new(self.drain.hold(state.topology.version)));
-            }
-            *view = Rc::new(view.next(Arc::clone(state)));
+            self.update_view(&mut view, state);
         }
         Rc::clone(&view)
+    }
+
+    #[cold]
+    fn update_view(&self, view: &mut Rc<ShardView>, state: &Arc<ClusterState>) {
+        let mut pending_tablets = self.pending_tablets.borrow_mut();
+        if !pending_tablets.is_current(&state.tablets) {
+            pending_tablets.update(&state.tablets, self.address(state));
+        }
+        if state.topology.version != view.topology.version {
+            self.version
+                .replace(Rc::new(self.drain.hold(state.topology.version)));
+        }
+        *view = Rc::new(view.next(Arc::clone(state)));
     }
 
     /// What [`Replica::state`] has returned last.

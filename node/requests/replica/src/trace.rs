@@ -114,7 +114,7 @@ impl Tracer {
     }
 
     /// Adds a step to the current trace, if there is one.
-    #[inline]
+    #[inline(always)]
     pub fn note(&self, activity: impl FnOnce() -> String) {
         if let Some(trace) = self.current() {
             trace.note(activity());
@@ -122,10 +122,10 @@ impl Tracer {
     }
 
     /// Records that the current request reads or writes a table.
-    #[inline]
+    #[inline(always)]
     pub fn note_table(&self, table: TableId) {
         if let Some(trace) = self.current() {
-            trace.0.tables.borrow_mut().insert(table);
+            trace.note_table(table);
         }
     }
 
@@ -200,6 +200,11 @@ impl Trace {
     #[must_use]
     pub fn tables(&self) -> BTreeSet<TableId> {
         self.0.tables.borrow().clone()
+    }
+
+    #[cold]
+    fn note_table(&self, table: TableId) {
+        self.0.tables.borrow_mut().insert(table);
     }
 
     /// Adds a step.

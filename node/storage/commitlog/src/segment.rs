@@ -177,6 +177,7 @@ pub(crate) fn decode_key_block(bytes: &[u8]) -> Option<KeyHeader> {
 }
 
 /// The largest frame that a segment of this length takes: half of it.
+#[inline]
 pub fn frame_max(length: u64) -> usize {
     length_usize(length / 2) / frame::ALIGN * frame::ALIGN
 }

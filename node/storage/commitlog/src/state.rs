@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use encryption::{FileKey, TAG_LEN};
 use node_env::{File, FileError, Rng, SeededRng, Waker};
@@ -135,7 +135,6 @@ pub(super) struct State {
     pub(super) rng: SeededRng,
     /// Set while the operating system refuses space.
     pub(super) allocation_error: Option<FileError>,
-    failure: Option<FileError>,
     /// Whether the sync thread will look at pending frames without being woken, as it does in periodic mode.
     is_batching: bool,
     /// Whether what was accepted so far must be synced now, in periodic mode too.
@@ -165,6 +164,8 @@ pub struct SharedLog {
     pub(super) counters: Arc<LogCounters>,
     state: Mutex<State>,
     durable: AtomicU64,
+    /// It is set under the lock, so that no frame is accepted after it. Each response reads it without the lock.
+    failure: OnceLock<FileError>,
     /// The durable position moved, or the log failed.
     pub(super) moved: Notify,
     /// There is other space than before.
@@ -211,13 +212,13 @@ impl SharedLog {
                 free: Vec::new(),
                 rng,
                 allocation_error: None,
-                failure: None,
                 is_batching: false,
                 is_sync_requested: false,
                 flushed: (0, 0),
                 capturing: None,
             }),
             durable: AtomicU64::new(0),
+            failure: OnceLock::new(),
             moved: Notify::new(),
             space_changed: Notify::new(),
             grew: Notify::new(),
@@ -261,7 +262,7 @@ impl SharedLog {
     ) -> Result<(LogPosition, bool), LogError> {
         let state = &mut *self.lock();
         let size = self.check_size(most, state)?;
-        if let Some(cause) = &state.failure {
+        if let Some(cause) = self.failure.get() {
             return Err(LogError::Stopped {
                 cause: cause.clone(),
             });
@@ -338,7 +339,7 @@ impl SharedLog {
     pub fn check_space(&self, body: usize) -> Result<(), LogError> {
         let state = &mut *self.lock();
         let size = self.check_size(body, state)?;
-        if let Some(cause) = &state.failure {
+        if let Some(cause) = self.failure.get() {
             return Err(LogError::Stopped {
                 cause: cause.clone(),
             });
@@ -357,6 +358,7 @@ impl SharedLog {
         self.options.body_max()
     }
 
+    #[inline]
     fn check_size(&self, body: usize, state: &State) -> Result<usize, LogError> {
         let max = self.options.body_max();
         if body <= max {
@@ -387,7 +389,7 @@ impl SharedLog {
     /// The failure that ended the log, if one did.
     #[inline]
     pub fn failure(&self) -> Option<FileError> {
-        self.lock().failure.clone()
+        self.failure.get().cloned()
     }
 
     /// Waits until the durable position moved or the log failed, since the last call.
@@ -583,7 +585,9 @@ impl SharedLog {
     pub fn fail(&self, cause: FileError) {
         tracing::error!(target: LOGGER, log = %self.location.id, error = %cause, "the commit log has failed: rejecting all writes");
         // The first failure is the cause; later ones follow from it.
-        self.lock().failure.get_or_insert(cause);
+        let state = self.lock();
+        self.failure.get_or_init(|| cause);
+        drop(state);
         self.moved.notify_one();
         self.space_changed.notify_waiters();
     }

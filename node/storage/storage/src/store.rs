@@ -473,6 +473,7 @@ impl ShardStore {
 
     /// Whether a response that depends on a position may leave now; what [`ShardStore::durable`] waits for.
     #[must_use]
+    #[inline]
     pub fn is_durable(&self, position: LogPosition) -> bool {
         matches!(self.shard.is_durable(position), Some(Ok(())))
     }

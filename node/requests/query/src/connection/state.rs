@@ -29,7 +29,7 @@ use crate::outbound::{Outbound, RequestMeta};
 use crate::progress::Progress;
 use crate::request_memory::MemoryPermit;
 use crate::responder::Responder;
-use crate::response::{Response, error_code, error_message};
+use crate::response::{Response, SyncWait, error_code, error_message};
 use crate::service::Service;
 use crate::session::Session;
 use crate::shedding::Backlog;
@@ -258,25 +258,16 @@ impl<S> Connection<'_, S> {
             at,
             profile: self.service.executor.recorder.current.take(),
         };
-        let outcome = outcome.unwrap_or_else(|error| {
-            self.slice.count_error();
-            self.service.executor.clients.counters.count(&error);
-            responder.error(&error, &mut self.outbound.bytes);
-            Outcome::READY
-        });
+        // An outcome is large, so it is taken apart where it lies.
         match outcome {
-            Outcome::Ready(sync) => {
-                let (_, response) = self.outbound.bytes.split_at(start);
-                self.finish_profile(&mut meta.profile, response);
-                let coordinator = self.service.executor.coordinator();
-                if coordinator.is_durable(sync.until) {
-                    self.outbound.count(meta, None);
-                } else {
-                    self.unsynced.push(meta, sync, response);
-                    self.outbound.bytes.truncate(start);
-                }
+            Ok(Outcome::Ready(sync)) => self.queue_response(meta, start, sync),
+            Err(error) => {
+                self.slice.count_error();
+                self.service.executor.clients.counters.count(&error);
+                responder.error(&error, &mut self.outbound.bytes);
+                self.queue_response(meta, start, SyncWait::NONE);
             }
-            Outcome::Sent(ticket, reply) => {
+            Ok(Outcome::Sent(ticket, reply)) => {
                 let tag = self.sent.insert(ShardRequest {
                     request: meta,
                     reply,
@@ -285,7 +276,7 @@ impl<S> Connection<'_, S> {
                 let coordinator = self.service.executor.coordinator();
                 coordinator.deliver(ticket, Rc::clone(&self.mailbox), tag);
             }
-            Outcome::InFlight(in_flight) => {
+            Ok(Outcome::InFlight(in_flight)) => {
                 let entry = self.replicated.vacant_entry();
                 in_flight.deliver(&self.mailbox, entry.key());
                 entry.insert(ReplicatedRequest {
@@ -294,7 +285,7 @@ impl<S> Connection<'_, S> {
                     permit,
                 });
             }
-            Outcome::Later(mut request) => {
+            Ok(Outcome::Later(mut request)) => {
                 if permit.is_some() {
                     request = self.without_flow(request);
                 }
@@ -308,6 +299,20 @@ impl<S> Connection<'_, S> {
                 })));
                 self.runnable.raise();
             }
+        }
+    }
+
+    /// Lets the response that begins at `start` of the output leave, now or once the log is durable.
+    #[inline(always)]
+    fn queue_response(&mut self, mut meta: RequestMeta, start: usize, sync: SyncWait) {
+        let (_, response) = self.outbound.bytes.split_at(start);
+        self.finish_profile(&mut meta.profile, response);
+        let coordinator = self.service.executor.coordinator();
+        if coordinator.is_durable(sync.until) {
+            self.outbound.count(meta, None);
+        } else {
+            self.unsynced.push(meta, sync, response);
+            self.outbound.bytes.truncate(start);
         }
     }
 

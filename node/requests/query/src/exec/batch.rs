@@ -34,7 +34,7 @@ use crate::plan_cache::{PlanCache, Planned};
 use crate::response::Response;
 use crate::session::Session;
 use crate::statement::{Statement, StatementKind, WriteStatement};
-use crate::statement_cache::{LastStatement, StatementCache};
+use crate::statement_cache::{RecentStatements, StatementCache};
 use crate::stats::RequestClass;
 use crate::values::MarkerValues;
 
@@ -69,7 +69,7 @@ pub(super) struct BatchBinder {
     client_time: Option<Seconds>,
     writes: Writes,
     drafts: Vec<StatementDraft>,
-    last_statement: LastStatement,
+    recent: RecentStatements,
     plans: Rc<PlanCache>,
     /// Whether a parameterized statement has failed to bind. The batch then starts again without
     /// the plan cache, so that the error points into the client's text.
@@ -125,7 +125,7 @@ impl BatchBinder {
             client_time,
             writes,
             drafts: Vec::new(),
-            last_statement: LastStatement::default(),
+            recent: RecentStatements::default(),
             plans,
             bypasses_plans: false,
             kind: batch.kind,
@@ -258,7 +258,7 @@ impl BatchBinder {
                 let literals = planned.literals.as_deref();
                 (&planned.statement, literals.map(|values| (text, values)))
             }
-            StatementSource::Prepared(id) => (self.last_statement.current(cache, state, id)?, None),
+            StatementSource::Prepared(id) => (self.recent.current(cache, state, id)?, None),
         };
         let sent = parameterized.map(|(text, _)| text);
         let StatementKind::Write(WriteStatement::One(plan)) = &statement.kind else {

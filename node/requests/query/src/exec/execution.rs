@@ -67,7 +67,7 @@ impl<'r> Execution<'r> {
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` if the values do not match the markers.
-    #[inline]
+    #[inline(always)]
     pub(super) fn new(
         responder: Responder,
         caller: &'r Caller,

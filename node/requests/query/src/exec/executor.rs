@@ -115,6 +115,7 @@ impl Executor {
     }
 
     /// The node's clock and RNG for one request.
+    #[inline]
     pub(super) fn context(&self) -> BindContext {
         let time = self.coordinator.clock().request_time();
         BindContext {
@@ -128,6 +129,7 @@ impl Executor {
     }
 
     /// The same for a statement.
+    #[inline(always)]
     fn context_for(&self, statement: &Statement) -> BindContext {
         let lag = self.coordinator.clock().lag();
         super::expiry::for_statement(&statement.kind, self.context(), lag)
@@ -192,13 +194,13 @@ impl Executor {
             if let Some(deferred) = DeferredExecution::of(&planned.statement, &execution) {
                 return Ok(self.run_deferred(state, deferred));
             }
-            return self.run(&mut session.keyspace, state, execution, out);
+            return self.run(&mut session.keyspace, state, &execution, out);
         };
         caller.admit(statement, Some(query.text), parameters.consistency, &state)?;
         let values = MarkerValues::Literals(literals);
         let execution =
             Execution::admitted(responder, caller, statement, parameters, values, context);
-        match self.run(&mut session.keyspace, Rc::clone(&state), execution, out) {
+        match self.run(&mut session.keyspace, Rc::clone(&state), &execution, out) {
             Err(error) if error.kind == ErrorKind::Invalid => {
                 let exact = self.bind_text(session, responder, &state, query, context);
                 Err(exact.err().unwrap_or(error))
@@ -238,8 +240,8 @@ impl Executor {
     ) -> Result<Outcome, ErrorBody> {
         let state = self.coordinator.state();
         let parameters = &execute.parameters;
-        let last_statement = &mut session.last_statement;
-        let statement = last_statement.current(&self.clients.statements, &state, execute.id)?;
+        let recent_statements = &mut session.recent_statements;
+        let statement = recent_statements.current(&self.clients.statements, &state, execute.id)?;
         if parameters.skip_metadata
             && parameters.metadata_id.is_none()
             && session.known_columns.learn(execute.id, statement)
@@ -258,7 +260,7 @@ impl Executor {
         if let Some(deferred) = DeferredExecution::of(statement, &execution) {
             return Ok(self.run_deferred(state, deferred));
         }
-        self.run(&mut session.keyspace, state, execution, out)
+        self.run(&mut session.keyspace, state, &execution, out)
     }
 
     /// BATCH.
@@ -365,7 +367,7 @@ impl Executor {
         &self,
         keyspace: &mut Option<Arc<str>>,
         state: Rc<ShardView>,
-        execution: Execution<'_>,
+        execution: &Execution<'_>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         self.coordinator
@@ -376,7 +378,7 @@ impl Executor {
                 self.read(state, execution, select, out)
             }
             StatementKind::Write(statement) => self.write(state, execution, statement, out),
-            StatementKind::Transaction(statement) => self.transact(state, &execution, statement),
+            StatementKind::Transaction(statement) => self.transact(state, execution, statement),
             StatementKind::Use(name) => {
                 let Responder {
                     encoder, stream, ..
@@ -481,20 +483,20 @@ impl Executor {
     fn read(
         &self,
         state: Rc<ShardView>,
-        execution: Execution<'_>,
+        execution: &Execution<'_>,
         select: &Arc<Select>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let limits = self.limits.get();
         if select.plan.changes_of().is_some() {
-            return FeedPoll::bind(&execution, select, &limits)?
+            return FeedPoll::bind(execution, select, &limits)?
                 .run(&self.coordinator, self.reply_handles());
         }
         // A command is large: it stays where it is made.
         let command = execution.command(select, &limits);
         let command = command.as_ref();
         let command = command.map_err(|error| failure::plan(error, &select.text))?;
-        let reply = RowsReply::new(&execution, select, Some(command), &limits)?;
+        let reply = RowsReply::new(execution, select, Some(command), &limits)?;
         read::fetch(
             &self.coordinator,
             &self.clients.rate_limiter,
@@ -510,12 +512,12 @@ impl Executor {
     fn write(
         &self,
         state: Rc<ShardView>,
-        execution: Execution<'_>,
+        execution: &Execution<'_>,
         statement: &WriteStatement,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         if statement.is_conditional() {
-            return self.write_conditional(state, &execution, statement, out);
+            return self.write_conditional(state, execution, statement, out);
         }
         let uses_fast_paths = self.coordinator.fast_paths().is_enabled();
         let (reply, writes) = execution.writes(statement, uses_fast_paths)?;
@@ -558,6 +560,7 @@ impl Executor {
     }
 
     /// The writes of a request that runs in this state of the cluster.
+    #[inline(always)]
     fn writing(&self, state: Rc<ShardView>, mut reply: WriteReply) -> WriteExecution {
         if reply.is_counter {
             self.recorder.classify(RequestClass::Counter);

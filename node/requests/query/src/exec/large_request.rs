@@ -33,7 +33,7 @@ use crate::responder::Responder;
 use crate::response::Response;
 use crate::session::Session;
 use crate::statement::{Statement, check_keyspace};
-use crate::statement_cache::{LastStatement, StatementCache};
+use crate::statement_cache::{RecentStatements, StatementCache};
 use crate::statement_id::StatementId;
 use crate::stats::{Description, Subject};
 
@@ -88,9 +88,9 @@ impl Parser {
                 )
             }
             Request::Execute(execute) => {
-                let mut last_statement = LastStatement::default();
+                let mut recent_statements = RecentStatements::default();
                 let statement =
-                    last_statement.current(&self.statements, &self.state, execute.id)?;
+                    recent_statements.current(&self.statements, &self.state, execute.id)?;
                 self.bind(statement, &execute.parameters)
             }
             Request::Prepare(prepare) => {

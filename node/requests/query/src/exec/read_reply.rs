@@ -97,7 +97,7 @@ impl Summary<'static> {
 
 impl RowsReply {
     /// The reply to an execution of a SELECT, whose `command` may have waited too long. The poll of a feed has none.
-    #[inline]
+    #[inline(always)]
     pub(super) fn new(
         execution: &Execution<'_>,
         select: &Arc<Select>,

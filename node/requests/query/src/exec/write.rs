@@ -69,7 +69,7 @@ impl StatementDraft {
 
 impl Execution<'_> {
     /// What a statement writes with these values.
-    #[inline]
+    #[inline(always)]
     pub(super) fn writes(
         &self,
         statement: &WriteStatement,
@@ -456,6 +456,7 @@ impl WriteExecution {
     }
 
     /// Gives mutations that were admitted to the coordinator.
+    #[inline]
     fn begin(&mut self, mutations: Vec<Mutation>) -> Result<WriteOutcome, WriteError> {
         if self.reply.responder.wants_routing
             && let [one] = &mutations[..]

@@ -305,6 +305,7 @@ impl Shard {
     }
 
     /// After its memtables have grown or shrunk.
+    #[inline]
     pub(super) fn resize_row_cache(&self) {
         let (before, now) = (self.reported_bytes.get(), self.unflushed_bytes());
         if before.abs_diff(now) >= RESIZE_STEP_BYTES {
@@ -419,6 +420,7 @@ impl Shard {
     }
 
     /// `None` while the position is on its way.
+    #[inline]
     pub(super) fn is_durable(&self, position: LogPosition) -> Option<Result<(), LogError>> {
         let durable = self.log.durable().max(self.flushed.get());
         if position <= durable {
