@@ -6,8 +6,11 @@
 //! ```
 //!
 //! This is fair queueing on two tiers. A level's virtual time is the time that its turns have taken, divided by its
-//! shares; a flow's is the time of its own turns. Both save up a little while they are idle. So a light client waits for about
-//! one round, however many heavy ones there are, and the shard never idles while there is work.
+//! shares; a flow's is the time of its own turns. Both save up a little while they are idle. The shard never idles while there is work.
+//!
+//! In that order alone, a flow that is slightly ahead would wait for a turn of every other. So after each turn in order, the
+//! flows of its level with the shortest turns may pass the queue for half as long. A light client thus waits for about one
+//! round, however many heavy ones there are.
 //!
 //! A turn is one poll. Nothing waits for a flow to take its turn, so a future that nobody polls holds up no other.
 //! A class is current while its task is polled, so it is not passed down; requests to other shards carry its [`Share`].
@@ -40,6 +43,12 @@ const ALL_SHARES: u32 = 1_000;
 const CREDIT: Duration = Duration::from_millis(20);
 /// The time of the turns between two looks at the sockets, and the time that an idle flow saves up.
 const ROUND: Duration = Duration::from_millis(1);
+/// The usual length of a heavy flow's turn. A longer one counts as this long in deciding which flows may pass the queue.
+const QUANTUM: Duration = Duration::from_micros(500);
+/// The mean turn of a new flow. It may pass the queue, but only after the flows that have shown that they are light.
+const FIRST_MEAN: Duration = Duration::from_micros(125);
+/// A turn has one part in so many of its flow's mean, so that a few that lose their processor do not make a light flow heavy.
+const MEAN_TURNS: u32 = 8;
 /// A longer turn has probably lost its processor, for which a light flow must not wait behind many turns of each heavy one.
 const TURN_CHARGE_MAX: Duration = Duration::from_millis(2);
 /// A long turn counts for so much less with each turn after it.
@@ -160,12 +169,17 @@ pub struct Class {
     flows_now: Cell<Duration>,
     /// By the virtual time at which their turns would end, so that a light flow passes heavy ones that were idle too.
     queue: RefCell<BTreeMap<(Duration, u64), Waiter>>,
+    /// The same waiters by their mean turns, each with the virtual time of its place in `queue`.
+    by_mean: RefCell<BTreeMap<(Duration, u64), Duration>>,
+    /// The time that short turns may take before the next turn in the order of `queue`.
+    slack: Cell<Duration>,
 }
 
 struct Waiter {
     flow: Weak<Flow>,
     /// The virtual time at which its turn would begin.
     used: Duration,
+    mean: Duration,
     since: Instant,
 }
 
@@ -188,6 +202,10 @@ pub struct Flow {
     used: Cell<Duration>,
     /// What its next turn probably takes: the longest of its recent ones.
     expected: Cell<Duration>,
+    /// The moving average of its turns.
+    mean: Cell<Duration>,
+    /// Whether the turn that it has been granted passes the queue.
+    is_passing: Cell<bool>,
     state: Cell<FlowState>,
     waker: Cell<Option<Waker>>,
     /// The units of work of this poll.
@@ -230,7 +248,35 @@ impl Class {
             used: Cell::new(used),
             flows_now: Cell::default(),
             queue: RefCell::default(),
+            by_mean: RefCell::default(),
+            slack: Cell::default(),
         })
+    }
+
+    fn push(&self, flow: &Rc<Flow>, number: u64) {
+        let waiter = Waiter {
+            flow: Rc::downgrade(flow),
+            used: flow.used(self),
+            mean: flow.mean.get(),
+            since: Instant::now(),
+        };
+        let end = waiter.used + flow.expected.get();
+        self.by_mean.borrow_mut().insert((waiter.mean, number), end);
+        self.queue.borrow_mut().insert((end, number), waiter);
+    }
+
+    /// Takes the waiter with the shortest turns if those fit into the slack, and else the first. Tells whether they fit.
+    fn pop(&self) -> Option<(Waiter, bool)> {
+        let (mut queue, mut by_mean) = (self.queue.borrow_mut(), self.by_mean.borrow_mut());
+        let (&(mean, number), &end) = by_mean.first_key_value()?;
+        let is_passing = mean < self.slack.get();
+        let ((_, number), waiter) = if is_passing {
+            queue.remove_entry(&(end, number))?
+        } else {
+            queue.pop_first()?
+        };
+        by_mean.remove(&(waiter.mean, number));
+        Some((waiter, is_passing))
     }
 }
 
@@ -249,6 +295,33 @@ impl Flow {
     fn used(&self, class: &Class) -> Duration {
         let saved_up = class.flows_now.get().saturating_sub(ROUND);
         self.used.get().max(saved_up)
+    }
+
+    /// Learns from a turn that has taken `time`.
+    fn end_turn(&self, class: &Class, time: Duration) {
+        self.state.set(FlowState::Idle);
+        if self.expected.get().is_zero() {
+            // Without this, a stream of new flows would keep the time from reaching one that has had a long turn.
+            let flows = u32::try_from(class.queue.borrow().len() + 1).unwrap_or(u32::MAX);
+            class.flows_now.update(|now| now + time / flows);
+        }
+        self.expected.update(|expected| {
+            expected
+                .saturating_sub(FORGOTTEN_PER_TURN)
+                .max(time)
+                .min(ROUND)
+        });
+        let time = time.min(QUANTUM);
+        self.mean
+            .update(|mean| (mean * (MEAN_TURNS - 1) + time) / MEAN_TURNS);
+        if self.is_passing.take() {
+            class.slack.update(|slack| slack.saturating_sub(time));
+            // It may pass for ever, and must not run up a debt that starves its next heavy request.
+            let used_max = class.flows_now.get() + TURN_CHARGE_MAX;
+            self.used.update(|used| used.min(used_max));
+        } else {
+            class.slack.set(time / 2);
+        }
     }
 }
 
@@ -285,6 +358,8 @@ impl Scheduler {
             class: RefCell::new(Rc::clone(&self.default)),
             used: Cell::default(),
             expected: Cell::default(),
+            mean: Cell::new(FIRST_MEAN),
+            is_passing: Cell::default(),
             state: Cell::new(FlowState::Idle),
             waker: Cell::default(),
             work: Cell::default(),
@@ -357,18 +432,7 @@ impl Scheduler {
         flow.used.set(flow.used(&class) + time.min(TURN_CHARGE_MAX));
         self.charge(&class, time);
         if flow.state.get() == FlowState::Running {
-            flow.state.set(FlowState::Idle);
-            if flow.expected.get().is_zero() {
-                // Without this, a stream of new flows would keep the time from reaching one that has had a long turn.
-                let flows = u32::try_from(class.queue.borrow().len() + 1).unwrap_or(u32::MAX);
-                class.flows_now.update(|now| now + time / flows);
-            }
-            flow.expected.update(|expected| {
-                expected
-                    .saturating_sub(FORGOTTEN_PER_TURN)
-                    .max(time)
-                    .min(ROUND)
-            });
+            flow.end_turn(&class, time);
             self.last_used.set(class.used.get());
             self.spent.set(self.spent.get() + time);
             if self.is_round_due() {
@@ -391,18 +455,14 @@ impl Scheduler {
         if is_turn {
             flow.state.set(FlowState::Running);
             self.virtual_now.update(|now| now.max(self.used(&class)));
-            class.flows_now.update(|now| now.max(flow.used(&class)));
+            if !flow.is_passing.get() {
+                class.flows_now.update(|now| now.max(flow.used(&class)));
+            }
             return Poll::Ready(());
         }
         flow.waker.set(Some(context.waker().clone()));
         if flow.state.replace(FlowState::Queued) == FlowState::Idle {
-            let waiter = Waiter {
-                flow: Rc::downgrade(flow),
-                used: flow.used(&class),
-                since: Instant::now(),
-            };
-            let place = (waiter.used + flow.expected.get(), self.next_number());
-            class.queue.borrow_mut().insert(place, waiter);
+            class.push(flow, self.next_number());
             self.waiting.update(|waiting| waiting + 1);
             self.wake_dispatcher();
         }
@@ -546,9 +606,9 @@ impl Scheduler {
         waiting.min_by_key(|class| self.used(class)).cloned()
     }
 
-    /// Wakes the first flow of a class, and gives it unless it has ended.
+    /// Wakes the next flow of a class, and gives it unless it has ended.
     fn grant(&self, class: &Class) -> Option<Rc<Flow>> {
-        let Some((_, waiter)) = class.queue.borrow_mut().pop_first() else {
+        let Some((waiter, is_passing)) = class.pop() else {
             unreachable!("only a class whose flows wait gets a turn");
         };
         self.waiting.update(|waiting| waiting - 1);
@@ -558,6 +618,7 @@ impl Scheduler {
         }
         let flow = waiter.flow.upgrade()?;
         flow.state.set(FlowState::Granted);
+        flow.is_passing.set(is_passing);
         if let Some(waker) = flow.waker.take() {
             waker.wake();
         }

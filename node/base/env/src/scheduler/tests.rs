@@ -128,6 +128,29 @@ fn a_light_flow_waits_for_one_round_beside_many_heavy_ones() {
     });
 }
 
+/// The light flow has saved up nothing, and asks for more than an even part. One of its turns may lose its processor.
+#[rstest]
+#[case::steady(1)]
+#[case::preempted(40)]
+fn a_light_flow_passes_heavy_ones_that_arrive_at_once(#[case] units_once: u32) {
+    run(async {
+        let shard = shard();
+        let (scheduler, light) = (&shard.0, shard.0.flow());
+        for _ in 0..40 {
+            take_turn(scheduler, &light, 1).await;
+        }
+        let heavy = [10; 100].map(|units| keep_working(&shard, None, units));
+        for turn in 0..300 {
+            sleep(ROUND).await;
+            let start = Instant::now();
+            take_turn(scheduler, &light, if turn == 50 { units_once } else { 1 }).await;
+            assert!(start.elapsed() <= 4 * ROUND, "{:?}", start.elapsed());
+        }
+        assert!(light.used.get() <= scheduler.default.flows_now.get() + TURN_CHARGE_MAX);
+        assert!(heavy.iter().all(|done| done.get() >= 20));
+    });
+}
+
 #[test]
 fn a_stream_of_short_tasks_does_not_starve_a_flow() {
     run(async {
