@@ -16,8 +16,11 @@ use crate::large::{
 use crate::row::{Header, RowBuf, RowBuilder, RowRef};
 use crate::view::liveness::{self, LIVENESS};
 
-/// A row that has grown to so many bytes gets capacity for the longest that is allowed, or for [`RESERVE_BYTES_MAX`].
+/// A row of more bytes gets its capacity before they are written.
 const LONG: usize = 1 << 20;
+/// Up to here that capacity doubles, because the allocator reuses such blocks, whereas it maps far longer ones anew and
+/// each of their pages faults. A longer row gets capacity for the longest that is allowed, or for [`RESERVE_BYTES_MAX`].
+const DOUBLED_BYTES_MAX: usize = 8 << 20;
 const RESERVE_BYTES_MAX: usize = 64 << 20;
 
 /// The wanted columns of a large row, while they are being put together.
@@ -144,6 +147,9 @@ impl LargeRead {
         let mut parts = parts(&self.key, &self.at)?;
         parts.extend(self.whole.iter().filter_map(|whole| whole.part(&self.at)));
         let (window, end) = merge_window(&self.at, limit.as_ref(), parts);
+        if !self.wanted.is_empty() {
+            self.reserve(window.len());
+        }
         let front = front(&self.head, &self.deletions, view);
         for cell in cells(RowRef::trusted(&window)) {
             let (number, path, value) = cell;
@@ -179,10 +185,6 @@ impl LargeRead {
         if self.row.len().max(retained) as u64 > self.most_bytes {
             return Ok(LargeStep::OutgrowsPage);
         }
-        if self.row.len() > LONG {
-            self.row
-                .reserve_whole(length_usize(self.most_bytes).min(RESERVE_BYTES_MAX));
-        }
         if let Some(end) = end.filter(|end| Some(end) != limit.as_ref()) {
             self.at = end;
         } else if self.wanted.pop_front().is_some() {
@@ -194,6 +196,20 @@ impl LargeRead {
             return Ok(LargeStep::Done);
         }
         Ok(LargeStep::More(window.len()))
+    }
+
+    /// Makes room for so many further bytes of a long row, unless it would outgrow its page.
+    fn reserve(&mut self, bytes: usize) {
+        let (needed, most) = (self.row.len() + bytes, length_usize(self.most_bytes));
+        if needed <= LONG || needed > most {
+            return;
+        }
+        let capacity = if needed <= DOUBLED_BYTES_MAX {
+            needed.next_power_of_two()
+        } else {
+            RESERVE_BYTES_MAX
+        };
+        self.row.reserve_whole(capacity.min(most));
     }
 
     fn read_liveness(
@@ -285,4 +301,46 @@ fn wanted_positions(view: &RowFilterView<'_>) -> VecDeque<(CellPosition, Option<
         }
     }
     places
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::Seconds;
+
+    use super::*;
+    use crate::large::head_of;
+    use crate::read::ColumnSet;
+
+    const COLUMN: ColumnNumber = ColumnNumber(1);
+
+    fn read_in_parts(row: &RowBuf, wanted: &ColumnSet) -> (Vec<u8>, RowVisibility) {
+        let known: ColumnSet = [COLUMN].into_iter().collect();
+        let view = RowFilterView {
+            now: Seconds(5),
+            gc_before: Seconds::MIN,
+            known: &known,
+            wanted,
+            wants_all: wanted.has_columns_of(&known),
+            void: &[],
+            bound: None,
+            needs_liveness: false,
+        };
+        let head = head_of(row.as_ref());
+        let mut read = LargeRead::new(&[], head, &view, u64::MAX, Vec::new(), None);
+        read.add_whole(row.as_ref());
+        while read.step(&view, |_, _| Ok::<_, ()>(Vec::new())) != Ok(LargeStep::Done) {}
+        let (_, out, seen) = read.finish(&view);
+        (out, seen)
+    }
+
+    #[test]
+    fn the_buffer_of_a_long_value_follows_its_length() {
+        let wanted: ColumnSet = [COLUMN].into_iter().collect();
+        for bytes in [1_500_000, 4_000_000] {
+            let mut row = RowBuilder::new();
+            row.set(COLUMN, WriteTime(1), &vec![7; bytes]);
+            let (out, _) = read_in_parts(&row.finish(), &wanted);
+            assert!(out.len() > bytes && out.capacity() < 2 * bytes);
+        }
+    }
 }
