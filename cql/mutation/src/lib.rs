@@ -106,7 +106,7 @@ pub use read::{
     ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, Rounds,
     RowCopies, RowName, RowRead, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd,
     Statics, WrittenRows, is_prefix_pattern, may_omit_shadowed, merge_wanted, reconcile,
-    reconcile_narrowed,
+    reconcile_narrowed, slices_after,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, PlainRow,

@@ -63,6 +63,7 @@ pub use named_rows::NamedRows;
 pub use narrow::{Narrowing, RowName};
 pub use nearest::Nearest;
 pub use page::PageLimit;
+pub use partition_state::slices_after;
 pub use position::Position;
 pub use ranking::{Neighbour, Ranking};
 pub use reconcile::{PartitionAction, PartitionHead, Progress, Reconciler};

@@ -6,7 +6,7 @@ use cql_types::{PartitionKey, Token};
 
 use super::result::put_partition;
 use super::{Order, Position, ReadCommand};
-use crate::clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice, Slices};
+use crate::clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice};
 use crate::header::RangeChunks;
 use crate::range::{RangeTombstoneRef, RangeTombstoneRuns};
 use crate::row::{Deletion, RowRef};
@@ -130,7 +130,8 @@ pub(super) fn slices_up_to(
 }
 
 /// The slices of the command without what was read before `position`.
-pub(super) fn slices_after<'c>(
+#[must_use]
+pub fn slices_after<'c>(
     command: &'c ReadCommand,
     key: &PartitionKey,
     position: Option<&Position>,
@@ -142,14 +143,58 @@ pub(super) fn slices_after<'c>(
     let Some(last) = &position.clustering else {
         return Cow::Borrowed(&[]);
     };
+    slices_behind(slices, command.order, last)
+}
+
+/// An IN has thousands of slices and many rounds, so they are copied only if the row divides one.
+fn slices_behind<'s>(slices: &'s [Slice], order: Order, last: &[u8]) -> Cow<'s, [Slice]> {
     let row = Slice::row(last);
-    let behind = slices.iter().cloned().map(|mut slice| {
-        match command.order {
-            Order::Forward if slice.start < row.end => slice.start.clone_from(&row.end),
-            Order::Reverse if slice.end > row.start => slice.end.clone_from(&row.start),
-            Order::Forward | Order::Reverse => {}
+    match order {
+        Order::Forward => {
+            let at = slices.partition_point(|slice| slice.end <= row.end);
+            let mut left = Cow::Borrowed(slices.split_at(at).1);
+            if left.first().is_some_and(|next| next.start < row.end)
+                && let Some(next) = left.to_mut().first_mut()
+            {
+                next.start = row.end;
+            }
+            left
         }
-        slice
-    });
-    Cow::Owned(Slices::new(behind).as_slice().to_vec())
+        Order::Reverse => {
+            let at = slices.partition_point(|slice| slice.start < row.start);
+            let mut left = Cow::Borrowed(slices.split_at(at).0);
+            if left.last().is_some_and(|next| next.end > row.start)
+                && let Some(next) = left.to_mut().last_mut()
+            {
+                next.end = row.start;
+            }
+            left
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slices_behind_a_row_are_copied_only_if_it_divides_one() {
+        let range = Slice {
+            start: ClusteringKey::new(&[5]),
+            end: ClusteringKey::new(&[9]),
+        };
+        let slices = [Slice::row(&[1]), Slice::row(&[3]), range, Slice::row(&[11])];
+        let has = |all: &[Slice], key: u8| all.iter().any(|slice| slice.contains(&[key]));
+        for (order, is_forward) in [(Order::Forward, true), (Order::Reverse, false)] {
+            for last in 0..13_u8 {
+                let left = slices_behind(&slices, order, &[last]);
+                assert!(left.iter().all(|slice| slice.start < slice.end));
+                for key in 0..13_u8 {
+                    let is_behind = if is_forward { key > last } else { key < last };
+                    assert_eq!(has(&left, key), is_behind && has(&slices, key));
+                }
+                assert!(matches!(left, Cow::Borrowed(_)) || (5..9).contains(&last));
+            }
+        }
+    }
 }

@@ -46,16 +46,19 @@ impl ClusteringRestriction {
             let choices = part.tuples(name, values, ctx)?;
             check_rows(all.len().saturating_mul(choices.len()), ctx)?;
             check_key_bytes(combined_bytes(&all, &choices))?;
-            all = all
-                .iter()
-                .flat_map(|start| {
-                    choices.iter().map(move |choice| {
-                        let mut longer = start.clone();
-                        longer.extend(choice.iter().cloned());
-                        longer
+            all = if column == 0 {
+                choices
+            } else {
+                all.iter()
+                    .flat_map(|start| {
+                        choices.iter().map(move |choice| {
+                            let mut longer = start.clone();
+                            longer.extend(choice.iter().cloned());
+                            longer
+                        })
                     })
-                })
-                .collect();
+                    .collect()
+            };
             column += part.width();
         }
         Ok(all)

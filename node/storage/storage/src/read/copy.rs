@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use cql_mutation::{
     ClusteringKey, Order, PARTITION_END, PARTITION_START, PartitionHead, Partitions, ReadCommand,
-    RowBuilder, RowCopies, Slice, may_omit_shadowed,
+    RowBuilder, RowCopies, Slice, may_omit_shadowed, slices_after,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token, length_usize};
@@ -495,26 +495,8 @@ impl<'a> Copier<'a> {
 /// The slices of a partition that earlier pages have not done. A row that is done is not among them: it could use up a turn,
 /// and then the next one.
 pub(super) fn slices_left<'c>(command: &'c ReadCommand, key: &PartitionKey) -> Cow<'c, [Slice]> {
-    let slices = command.slices_of(key).as_slice();
-    let Some(position) = command
-        .resume
-        .as_ref()
-        .filter(|position| position.key == *key)
-    else {
-        return Cow::Borrowed(slices);
-    };
-    let Some(done) = &position.clustering else {
-        return Cow::default();
-    };
-    let left = slices.iter().cloned().map(|mut slice| {
-        match command.order {
-            Order::Forward if slice.start <= *done => slice.start = Slice::row(done).end,
-            Order::Reverse if slice.end > *done => slice.end = done.clone(),
-            Order::Forward | Order::Reverse => {}
-        }
-        slice
-    });
-    left.filter(|slice| slice.start < slice.end).collect()
+    let resume = command.resume.as_deref();
+    slices_after(command, key, resume.filter(|position| position.key == *key))
 }
 
 /// From the start of the first slice to the end of the last.
