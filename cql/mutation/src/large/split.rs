@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cql_schema::ColumnNumber;
 
-use super::position::{CellPosition, between};
+use super::position::{CellPosition, between, compare};
 use crate::merge::merge_cells;
 use crate::row::{CellRef, CellValue, ColumnRef, Header, RowRef, RowWriter};
 use crate::view::liveness::{LIVENESS, generation};
@@ -13,10 +13,26 @@ pub(crate) type PositionedCell<'a> = (ColumnNumber, Option<&'a [u8]>, CellRef<'a
 
 /// The cells of a row in the order of their positions.
 pub(crate) fn cells(row: RowRef<'_>) -> impl Iterator<Item = PositionedCell<'_>> {
-    row.cells().flat_map(|(number, column)| {
+    cells_from(row, &[])
+}
+
+/// The cells at and behind a position. The elements before it are not decoded.
+pub(super) fn cells_from<'a>(
+    row: RowRef<'a>,
+    from: &[u8],
+) -> impl Iterator<Item = PositionedCell<'a>> {
+    row.cells().flat_map(move |(number, column)| {
+        let is_whole = compare(number, &[], from).is_ge();
         let (simple, elements) = match column {
-            ColumnRef::Simple(cell) => (Some((number, None, cell)), None),
-            ColumnRef::Complex(complex) => (None, Some(complex.elements())),
+            ColumnRef::Simple(cell) => (is_whole.then_some((number, None, cell)), None),
+            ColumnRef::Complex(complex) => {
+                let mut elements = complex.elements();
+                if !is_whole {
+                    // A position in a later column has no path in this one, which passes all.
+                    elements.pass_before(from.strip_prefix(&number.0.to_be_bytes()));
+                }
+                (None, Some(elements))
+            }
         };
         let elements = elements.into_iter().flatten();
         simple

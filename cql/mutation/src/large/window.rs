@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::PART_BYTES;
 use super::position::{CellPosition, PositionRef, between, cell_position, compare};
-use super::split::{CellWriter, cells, long_cell, merged};
+use super::split::{CellWriter, cells, cells_from, long_cell, merged};
 use crate::row::{Header, RowRef};
 
 /// A part of one version of a large row.
@@ -81,14 +81,12 @@ impl RowPart {
             return self.cells.clone();
         }
         let mut writer = CellWriter::default();
-        for (number, path, cell) in cells(RowRef::trusted(&self.cells)) {
+        for (number, path, cell) in cells_from(RowRef::trusted(&self.cells), from) {
             let at = path.unwrap_or_default();
             if to.is_some_and(|to| compare(number, at, to).is_ge()) {
                 break;
             }
-            if compare(number, at, from).is_ge() {
-                writer.put(Header::default(), (number, path, cell));
-            }
+            writer.put(Header::default(), (number, path, cell));
         }
         writer.finish(Header::default()).into()
     }
@@ -235,6 +233,32 @@ mod tests {
             next = end;
         }
         (found, longest)
+    }
+
+    #[test]
+    fn the_cells_from_a_position_are_those_not_before_it() {
+        let (cell, mut writer) = (CellRef::live(WriteTime(1), b"v"), CellWriter::default());
+        let paths: [&[u8]; 4] = [b"", b"a", b"a\0", b"c"];
+        let mut positions = vec![CellPosition::default()];
+        for number in [0, 1, 2, 300].map(ColumnNumber) {
+            if number.0 == 1 {
+                writer.put(Header::default(), (number, None, cell));
+            }
+            for path in paths {
+                positions.push(cell_position(number, path));
+                if number.0 != 1 && path != b"a\0" {
+                    writer.put(Header::default(), (number, Some(path), cell));
+                }
+            }
+        }
+        let bytes = writer.finish(Header::default());
+        let row = RowRef::trusted(&bytes);
+        for from in &positions {
+            let expected = cells(row).filter(|(number, path, _)| {
+                compare(*number, path.unwrap_or_default(), from).is_ge()
+            });
+            assert!(cells_from(row, from).eq(expected), "{from:?}");
+        }
     }
 
     #[test]

@@ -180,6 +180,13 @@ impl LargeRead {
             } else if live && self.row.len() == 0 {
                 self.row.put(front, (number, path, without_value(value)));
             }
+            // The search is over, and the rest of its window has thousands of cells.
+            if live
+                && self.wanted.is_empty()
+                && self.narrowed.as_ref().is_none_or(|row| row.is_done(true))
+            {
+                break;
+            }
         }
         let retained = self.narrowed.as_ref().map_or(0, NarrowedRow::len);
         if self.row.len().max(retained) as u64 > self.most_bytes {
@@ -310,6 +317,7 @@ mod tests {
     use super::*;
     use crate::large::head_of;
     use crate::read::ColumnSet;
+    use crate::row::CellRef;
 
     const COLUMN: ColumnNumber = ColumnNumber(1);
 
@@ -331,6 +339,22 @@ mod tests {
         while read.step(&view, |_, _| Ok::<_, ()>(Vec::new())) != Ok(LargeStep::Done) {}
         let (_, out, seen) = read.finish(&view);
         (out, seen)
+    }
+
+    #[test]
+    fn the_search_for_a_live_cell_ends_at_the_first() {
+        let mut row = RowBuilder::new();
+        for key in 0..1_000_u16 {
+            let cell = match key {
+                2 => CellRef::live(WriteTime(1), b"v"),
+                _ => CellRef::tombstone(WriteTime(1), Seconds(1)),
+            };
+            row.element(COLUMN, &key.to_be_bytes(), cell);
+        }
+        let mut wanted = ColumnSet::new();
+        wanted.insert_element(COLUMN, b"none");
+        let (_, seen) = read_in_parts(&row.finish(), &wanted);
+        assert_eq!((seen.live, seen.tombstones), (true, 2));
     }
 
     #[test]
