@@ -34,6 +34,7 @@ mod scan;
 mod shadowed;
 mod single;
 mod source;
+mod stored_versions;
 mod versions;
 
 use cql_mutation::ReadResult;
@@ -50,6 +51,7 @@ pub(crate) use scan::{MergeScan, ScanPoll};
 pub(crate) use shadowed::{OldStretches, Skipper};
 pub use single::keys_of_single_rows;
 pub(crate) use single::{SingleKeys, read_single_rows};
+pub(crate) use stored_versions::StoredVersions;
 
 use crate::commitlog::LogPosition;
 

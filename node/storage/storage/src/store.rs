@@ -160,6 +160,7 @@ impl ShardStore {
             cache_sampler: AdmissionSampler::default(),
             slice_backoff: SliceBackoff::new(),
             old_stretches: Arc::new(OldStretches::new(&node.engine, &node.row_cache)),
+            stored_versions: RefCell::default(),
             key_buffer: Cell::default(),
             attached: RefCell::default(),
             flushed: Cell::new(LogPosition::NONE),

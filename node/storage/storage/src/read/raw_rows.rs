@@ -2,11 +2,12 @@
 
 use cql_mutation::{
     ClusteringKey, ColumnSet, PartitionHead, PartitionUpdate, RangeChunks, RangeTombstone, RowRef,
-    Slice, merge_wanted,
+    SHORT_ROW_BYTES, Slice, merge_wanted,
 };
 use cql_types::{PartitionKey, Space, Token};
 use smallvec::SmallVec;
 
+use super::stored_versions::StoredVersions;
 use super::versions::VersionMerge;
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
@@ -21,8 +22,8 @@ pub(crate) fn read_raw_rows<'k>(
     found_max: usize,
     has_statics: bool,
     wanted: &dyn Fn() -> Option<ColumnSet>,
-    memtables: &[&Memtable],
-    reader: &Reader,
+    stored_versions: &mut StoredVersions,
+    (memtables, reader): (&[&Memtable], &Reader),
 ) -> Result<Option<PartitionUpdate>, StorageError> {
     let unflushed = memtables
         .iter()
@@ -71,7 +72,17 @@ pub(crate) fn read_raw_rows<'k>(
             .iter()
             .filter_map(|partition| partition.row(clustering));
         let stored = stored.as_deref().map(RowRef::trusted);
-        let row = merge.merged_row(versions, stored, |all| merge_wanted(all, &wanted()?));
+        let long = stored.filter(|row| row.as_bytes().len() > SHORT_ROW_BYTES);
+        let narrowed = long.and_then(|row| {
+            let wanted = wanted()?;
+            let mut all = Vec::from_iter(versions.clone().flat_map(Row::unmerged));
+            all.push(stored_versions.version(row, &wanted));
+            merge_wanted(&all, &wanted)
+        });
+        let row = match &narrowed {
+            Some(row) => Some(row.as_ref()),
+            None => merge.merged_row(versions, stored, |all| merge_wanted(all, &wanted()?)),
+        };
         if row.is_some_and(|row| row.is_head() || found.rows.len() == found_max) {
             return Ok(None);
         }

@@ -107,8 +107,8 @@ impl TombstoneMode for WithTombstones {
                 usize::MAX,
                 true,
                 &|| None,
-                memtables,
-                &reader,
+                &mut read::StoredVersions::default(),
+                (memtables, &reader),
             )
         })
     }
@@ -211,8 +211,15 @@ impl ShardStore {
         wanted: &dyn Fn() -> Option<ColumnSet>,
     ) -> Result<Option<PartitionUpdate>, StorageError> {
         self.shard.read_cached(|memtables, reader| {
+            let mut stored_versions = self.shard.stored_versions.borrow_mut();
             read::read_raw_rows(
-                partition, rows, found_max, false, wanted, memtables, &reader,
+                partition,
+                rows,
+                found_max,
+                false,
+                wanted,
+                &mut stored_versions,
+                (memtables, &reader),
             )
         })
     }

@@ -29,9 +29,9 @@ use crate::metrics::request_samples::RequestSampler;
 use crate::metrics::stats::{LogCounters, ShardCounters};
 use crate::metrics::table_activity::{Operation, ShardActivity};
 use crate::node::{Node, ReplayGroup};
-use crate::read::OldStretches;
 use crate::read::incomplete_rows::request_reader;
 use crate::read::row_cache::AdmissionSampler;
+use crate::read::{OldStretches, StoredVersions};
 use crate::scheduling::backpressure::{Admission, MemtableBudget, ShardBacklog};
 use crate::scheduling::cpu_priority::Urgency;
 
@@ -64,6 +64,7 @@ pub(super) struct Shard {
     pub(super) cache_sampler: AdmissionSampler,
     pub(super) slice_backoff: SliceBackoff,
     pub(super) old_stretches: Arc<OldStretches>,
+    pub(super) stored_versions: RefCell<StoredVersions>,
     /// Spares each direct read the allocation of its partition's prefix.
     pub(super) key_buffer: Cell<Vec<u8>>,
     /// What other shards had accepted for tablets that are here now. Who made a memtable flushes it, and then it is gone.
